@@ -16,10 +16,10 @@ use cairn_types::namespace::root::BucketEntry;
 use cairn_types::time::Timestamp;
 use futures::future::{BoxFuture, join_all};
 
-use crate::Notifier;
 use crate::receiver::{ReceiverError, is_topic};
 use crate::record::test_message;
 use crate::subscriber::Subscriber;
+use crate::{Author, Notifier};
 
 /// Time for a test event, including the wait for a connection that other events use.
 const TEST_TIMEOUT: Duration = Duration::from_secs(15);
@@ -46,6 +46,8 @@ pub struct NewRules<'a> {
     pub previous: &'a [Rule],
     /// Sender of the request.
     pub caller: Requester<'a>,
+    /// Stored form of the sender; `None` if it is anonymous or has the root keys.
+    pub author: Option<Author>,
     /// Condition keys of the request.
     pub context: &'a Context,
     /// Ids of the request.
@@ -123,6 +125,7 @@ impl Notifier {
                 owner: new.bucket.owner.clone(),
                 account: new.account.to_owned(),
                 is_by_publisher: is_topic(&name) && decide(&name).is_allowed(),
+                author: new.author.clone().filter(|_| is_topic(&name)),
                 document: write_notification(rules.iter().copied()),
             },
             name,

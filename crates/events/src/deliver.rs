@@ -1,30 +1,42 @@
 //! Feed handler: sends the selected entries, and moves the cursor up to the first unacknowledged one.
 
+use std::sync::Arc;
+
 use cairn_feed::{Handler, Step, Work};
 use cairn_s3::notification::Rule;
 use cairn_targets::Delivery;
 use cairn_types::namespace::feed::{Entry, Payload};
 use futures::future::BoxFuture;
 
-use crate::Notifier;
-use crate::receiver::{ReceiverError, is_topic};
+use crate::receiver::{Receiver, ReceiverError, is_topic};
 use crate::record::{Event, RecordWriter};
 use crate::subscriber::Subscriber;
+use crate::{AuthorCheck, AuthorRights, AuthoredRules, Notifier};
 
 /// Consecutive entries with the rules of their time.
 type Run<'a> = (&'a [Entry], Vec<Rule>);
 
-impl Handler for Notifier {
+pub(crate) struct EventHandler {
+    pub(crate) notifier: Notifier,
+    pub(crate) authors: Arc<dyn AuthorCheck>,
+}
+
+impl Handler for EventHandler {
     fn handle<'a>(&'a self, work: &'a Work) -> BoxFuture<'a, Step> {
         Box::pin(async move {
-            let Some((subscriber, runs)) = decode(work) else {
+            let Some((mut subscriber, rules, runs)) = decode(work) else {
                 return Step {
                     error: Some("the stored notification rules are unreadable".to_owned()),
                     ..Step::default()
                 };
             };
             let events = select(&runs).await;
-            let delivery = self.deliver(work, &subscriber, &events).await;
+            let delivery = if events.is_empty() {
+                Delivery::default()
+            } else {
+                let receiver = self.receiver(work, &mut subscriber, &rules).await;
+                (self.notifier.deliver(work, &subscriber, receiver, &events)).await
+            };
             let end = events
                 .get(delivery.acknowledged)
                 .map_or(u64::MAX, |event| event.sequence);
@@ -38,22 +50,49 @@ impl Handler for Notifier {
     }
 }
 
+impl EventHandler {
+    /// Returns the receiver of a consumer, if the bucket and the author of its rules may use it now.
+    async fn receiver(
+        &self,
+        work: &Work,
+        subscriber: &mut Subscriber,
+        rules: &[Rule],
+    ) -> Result<Receiver, ReceiverError> {
+        let id = &work.consumer.id;
+        if let Some(author) = &subscriber.author {
+            let rights = self.authors.rights(AuthoredRules {
+                author,
+                bucket: id.bucket,
+                bucket_name: &subscriber.bucket,
+                topic: &id.name,
+                rules,
+            });
+            match rights.await.map_err(ReceiverError::AuthorUnknown)? {
+                AuthorRights::Kept { may_publish } => subscriber.is_by_publisher = may_publish,
+                AuthorRights::Lost(reason) => {
+                    let author = author.arn.clone();
+                    return Err(ReceiverError::AuthorDenied { author, reason });
+                }
+            }
+        }
+        self.notifier.receiver(&id.name, subscriber).await
+    }
+}
+
 impl Notifier {
     async fn deliver(
         &self,
         work: &Work,
         subscriber: &Subscriber,
+        receiver: Result<Receiver, ReceiverError>,
         events: &[Event<'_>],
     ) -> Delivery {
         let discarded = Delivery {
             acknowledged: events.len(),
             error: None,
         };
-        if events.is_empty() {
-            return discarded;
-        }
         let name = work.consumer.id.name.as_str();
-        let delivery = match self.receiver(name, subscriber).await {
+        let delivery = match receiver {
             Ok(receiver) => {
                 let Some(target) = &receiver.target else {
                     return discarded;
@@ -76,8 +115,10 @@ impl Notifier {
                 }
                 target.send(&messages).await
             }
-            // Both the bucket and the topic have ended the subscription.
-            Err(ReceiverError::NoTopic | ReceiverError::Denied) if work.consumer.is_draining => {
+            // The bucket has ended the subscription, and the right to it has ended too.
+            Err(
+                ReceiverError::NoTopic | ReceiverError::Denied | ReceiverError::AuthorDenied { .. },
+            ) if work.consumer.is_draining => {
                 return discarded;
             }
             Err(error) => Delivery {
@@ -102,8 +143,8 @@ impl Notifier {
     }
 }
 
-/// Returns the newest subscriber, whose rights count for all entries, and the entries that have rules.
-fn decode(work: &Work) -> Option<(Subscriber, Vec<Run<'_>>)> {
+/// Returns the newest subscriber, whose rights count for all entries, its rules, and the entries that have rules.
+fn decode(work: &Work) -> Option<(Subscriber, Vec<Rule>, Vec<Run<'_>>)> {
     let newest = work.periods.last()?.rules.as_ref()?;
     let (subscriber, newest_rules) = Subscriber::decode(newest)?;
     let stored_at = |entry: &Entry| work.rules_at(entry.position.sequence);
@@ -119,7 +160,7 @@ fn decode(work: &Work) -> Option<(Subscriber, Vec<Run<'_>>)> {
             None => {}
         }
     }
-    Some((subscriber, runs))
+    Some((subscriber, newest_rules, runs))
 }
 
 /// Returns at most one event per entry, in the order of the feed.

@@ -4,6 +4,7 @@
 //! user. `configure` turns the bucket's rules into these consumers, and `deliver` turns their entries into
 //! messages. Both find the receiver, and check the right to use it, in `receiver`.
 
+mod author;
 mod configure;
 mod deliver;
 mod headers;
@@ -18,6 +19,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use cairn_client::{Buckets, Feeds, MetaClient};
+use cairn_feed::Handler;
 use cairn_identity::{IdentityService, PushEndpoint};
 use cairn_remote::AddressGuard;
 use cairn_runtime::{Metrics, SharedClock, Tasks};
@@ -27,6 +29,7 @@ use cairn_types::namespace::root::BucketEntry;
 use quick_cache::UnitWeighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 
+pub use author::{Author, AuthorCheck, AuthorRights, AuthoredRules};
 pub use configure::{ConfigureError, NewRules, send_test_event};
 use reads::ReadQueue;
 pub use receiver::target_name;
@@ -47,7 +50,7 @@ pub struct NotifierConfig {
     pub region: String,
 }
 
-/// Sender of a gateway's events, and the feed handler for notifications. Clones share everything.
+/// Sender of a gateway's events. Clones share everything.
 #[derive(Clone)]
 pub struct Notifier {
     config: NotifierConfig,
@@ -85,10 +88,15 @@ impl Notifier {
         }
     }
 
-    /// Starts the task that appends reads to the change feeds. It appends the remaining ones when `tasks` stops.
-    pub fn start(&self, tasks: &Tasks) {
+    /// Starts the task that appends reads to the change feeds, and returns the feed handler for notifications. The
+    /// task appends the remaining reads when `tasks` stops.
+    pub fn start(self, authors: Arc<dyn AuthorCheck>, tasks: &Tasks) -> Arc<dyn Handler> {
         let appending = Arc::clone(&self.reads).run(tasks.clone());
         tasks.spawn_until_done("append read events", appending);
+        Arc::new(deliver::EventHandler {
+            notifier: self,
+            authors,
+        })
     }
 
     /// Queues a change of the kind `Get` or `Head` without waiting. A full queue drops and counts it.

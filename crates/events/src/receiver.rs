@@ -34,8 +34,18 @@ pub(crate) enum ReceiverError {
     NoTarget,
     #[error("the topic does not exist")]
     NoTopic,
-    #[error("the bucket is not allowed to publish to the topic")]
+    #[error(
+        "the bucket is not allowed to publish to the topic: the author of its rules needs sns:Publish, or the \
+         topic's policy must admit the bucket"
+    )]
     Denied,
+    #[error(
+        "the rules act as {author}, who could not store them now ({reason}): remove the rule to discard its \
+         events, or store the rules again if you trust the topic's push-endpoint (aws sns get-topic-attributes)"
+    )]
+    AuthorDenied { author: String, reason: String },
+    #[error("decide the rights of the rules' author: {0}")]
+    AuthorUnknown(String),
     #[error("the topic's push-endpoint is unusable: {0}")]
     Endpoint(std::io::Error),
     #[error("read the topic: {0}")]

@@ -5,6 +5,8 @@ use cairn_s3::notification::Rule;
 use cairn_s3::xml::notification::parse_notification;
 use serde::{Deserialize, Serialize};
 
+use crate::Author;
+
 /// Bucket as the sender of events to one receiver. It is stored as JSON, so the names of the fields must stay.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Subscriber {
@@ -15,13 +17,18 @@ pub(crate) struct Subscriber {
     pub(crate) account: String,
     /// Whether the caller who stored the rules had `sns:Publish` on the topic.
     pub(crate) is_by_publisher: bool,
+    /// Author of rules for a topic; `None` for a target, the root keys, and rules from before metadata format 9.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) author: Option<Author>,
     /// `NotificationConfiguration` with the rules for this receiver.
     pub(crate) document: String,
 }
 
 impl Subscriber {
     pub(crate) fn encode(&self) -> Bytes {
-        serde_json::to_vec(self).expect("texts and a flag").into()
+        serde_json::to_vec(self)
+            .expect("all keys are strings")
+            .into()
     }
 
     pub(crate) fn decode(stored: &[u8]) -> Option<(Self, Vec<Rule>)> {

@@ -15,6 +15,7 @@ mod caller;
 pub(crate) mod context;
 mod denial;
 mod explain;
+mod notification;
 mod permission_check;
 mod rights;
 mod upload_conditions;

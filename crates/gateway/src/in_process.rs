@@ -125,15 +125,20 @@ impl Gateway {
         key: &ObjectKey,
     ) -> Result<Arc<BucketAccess>, ApiError> {
         let target = RequestTarget::Object(bucket.clone(), key.clone());
-        let caller = Arc::new(RequestCaller::of_replication(
-            identity,
-            target,
-            self.own_environment(),
-        ));
+        let caller = RequestCaller::of_background_work(identity, target, self.own_environment());
+        self.fresh_access(&Arc::new(caller), bucket).await
+    }
+
+    /// Returns a permission checker with the current rules of a bucket, outside any request.
+    pub(crate) async fn fresh_access(
+        &self,
+        caller: &Arc<RequestCaller>,
+        bucket: &BucketName,
+    ) -> Result<Arc<BucketAccess>, ApiError> {
         let engine = RequestEngine::new(&self.engine, &self.clock);
         let access = self
             .authorizer
-            .bucket_access(&caller, bucket, &engine)
+            .bucket_access(caller, bucket, &engine)
             .await?;
         access.refresh_rules().await?;
         Ok(access)
@@ -158,7 +163,8 @@ impl Gateway {
             .is_ok_and(|policy| trusts_service(&policy, S3_PRINCIPAL, &context))
     }
 
-    fn own_environment(&self) -> RequestEnvironment<'_> {
+    /// Returns the environment of work that no client has requested.
+    pub(crate) fn own_environment(&self) -> RequestEnvironment<'_> {
         RequestEnvironment {
             client: Some(Ipv4Addr::UNSPECIFIED.into()),
             encryption: Encryption::Tls(None),
@@ -202,8 +208,14 @@ impl Gateway {
         let identity = service
             .delegated(&directory, &actor.delegation)
             .ok_or_else(|| {
+                let first = if actor.is_role {
+                    "create the role again or name another one"
+                } else {
+                    "check their destination"
+                };
                 io::Error::other(format!(
-                    "the rules act as {arn}, which is deleted or suspended: store them again"
+                    "the rules act as {arn}, which is deleted or suspended: {first}, then store them again. \
+                     Without a role, they get the rights of whoever stores them"
                 ))
             })?;
         if let (true, Subject::Role(role)) = (actor.is_role, identity.subject())

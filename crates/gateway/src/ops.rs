@@ -2,7 +2,7 @@
 //! its own file.
 
 mod abort_multipart_upload;
-mod account_limits;
+pub(crate) mod account_limits;
 mod bucket_acl;
 mod bucket_cors;
 mod bucket_encryption;
@@ -307,6 +307,20 @@ impl<'a> OperationContext<'a> {
     /// An internal error if the operation does not address an existing bucket.
     pub(crate) fn bucket_access(&self) -> Result<&'a Arc<BucketAccess>, ApiError> {
         self.authorized.bucket_access()
+    }
+
+    /// Returns a delegation of the caller's permissions, for work that happens after the request.
+    ///
+    /// # Errors
+    /// `AccessDenied` for an anonymous caller, or the metadata is unavailable.
+    pub(crate) async fn delegation(&self) -> Result<String, ApiError> {
+        let gateway = self.gateway;
+        let claim = gateway
+            .authenticator
+            .parse_claim(self.parts, &self.route.query)?;
+        let key = claim.access_key().ok_or(Code::AccessDenied)?;
+        let signer = gateway.signer(key, claim.session_token()).await?;
+        Ok(signer.ok_or(Code::AccessDenied)?.delegation())
     }
 
     /// Returns the IAM action of the operation.

@@ -151,10 +151,10 @@ impl GatewayParts<'_> {
             root_owner: root.identity.id.to_string(),
             metrics: self.context.metrics.clone(),
         });
-        notifier.start(tasks);
+        let events = notifier.start(Arc::<Gateway>::clone(gateway), tasks);
         let logs = gateway.start_access_logs(tasks);
         let handlers: [(_, Arc<dyn Handler>); 4] = [
-            (ConsumerKind::Notification, Arc::new(notifier)),
+            (ConsumerKind::Notification, events),
             (ConsumerKind::Replication, Arc::new(replication.clone())),
             (ConsumerKind::Journal, Arc::clone(&logs)),
             (ConsumerKind::AccessLog, logs),

@@ -31,7 +31,7 @@ pub struct Message {
 }
 
 /// Outcome of sending a list of messages.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[must_use]
 pub struct Delivery {
     /// Length of the prefix that the receiver has acknowledged. The outcome of the other messages is unknown.

@@ -116,20 +116,21 @@ impl RequestCaller {
         }
     }
 
-    /// Creates the caller for decisions about replication outside any request, and so without headers.
-    pub(crate) fn of_replication(
+    /// Creates the caller for decisions outside any request. It has no headers, and counts as signed in the usual way.
+    pub(crate) fn of_background_work(
         identity: Arc<Identity>,
         target: RequestTarget,
         environment: RequestEnvironment<'_>,
     ) -> Self {
-        let conditions = context::environment_conditions(&http::HeaderMap::new(), environment);
+        let mut conditions = context::environment_conditions(&http::HeaderMap::new(), environment);
+        context::add_usual_signature(&mut conditions);
         Self {
             identity: Some(identity),
             region: environment.region.into(),
             canned_acl: None,
             accepts_charges: false,
             may_change: false,
-            // No permission is implied: these decisions concern the source.
+            // No permission is implied: only the writes of replication have such permissions.
             is_replication: false,
             client: environment.client,
             target,
@@ -169,6 +170,11 @@ impl RequestCaller {
                 _ => None,
             },
         }
+    }
+
+    /// Returns the user or session that signed the request; `None` for an anonymous caller.
+    pub(crate) fn identity(&self) -> Option<&Identity> {
+        self.identity.as_deref()
     }
 
     /// Returns the owner of the buckets that the caller creates; `None` for an anonymous caller.

@@ -142,6 +142,12 @@ pub(super) fn request_conditions(
     context
 }
 
+/// Adds the keys of a signature of Version 4 in the headers, for a decision without a request.
+pub(super) fn add_usual_signature(context: &mut Context) {
+    context.add_text("s3:authType", SignatureLocation::Header.name());
+    context.add_text("s3:signatureversion", SignatureVersion::Four.name());
+}
+
 /// Returns the policy condition keys for the tags in a `PutObjectTagging` request.
 pub(crate) fn tag_conditions(tags: &Tags) -> Context {
     let mut context = Context::new();

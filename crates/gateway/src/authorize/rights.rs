@@ -7,7 +7,6 @@ use cairn_policy::context::{Context, Value};
 use cairn_policy::policy::Policy;
 use cairn_policy::requester::Requester;
 use cairn_policy::{Action, Identity, Resource};
-use cairn_s3::auth::{SignatureLocation, SignatureVersion};
 use cairn_s3::operations::Operation;
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::root::BucketEntry;
@@ -15,7 +14,7 @@ use cairn_types::settings::BucketSettings;
 use futures::future::BoxFuture;
 
 use super::action::versioned_action;
-use super::context::environment_conditions;
+use super::context::{add_usual_signature, environment_conditions};
 use super::{PermissionCheck, explain};
 use crate::request_engine::RequestEngine;
 use crate::rules::BucketRules;
@@ -147,8 +146,7 @@ fn s3_conditions(
     let creates_object = action == Operation::PutObject.row().action;
     context.add("s3:ObjectCreationOperation", Value::Flag(creates_object));
     if identity.is_some() {
-        context.add_text("s3:authType", SignatureLocation::Header.name());
-        context.add_text("s3:signatureversion", SignatureVersion::Four.name());
+        add_usual_signature(&mut context);
     }
     context.overlay(further);
     context

@@ -11,7 +11,7 @@ use cairn_types::namespace::Refusal;
 use crate::Gateway;
 use crate::api_error::ApiError;
 use crate::authorize::RequestCaller;
-use crate::ops::create_bucket;
+use crate::ops::{account_limits, create_bucket};
 use crate::request_engine::RequestEngine;
 
 /// Creates the bucket that a request addresses, unless it exists. The bucket belongs to the caller and has
@@ -21,16 +21,17 @@ use crate::request_engine::RequestEngine;
 /// creates or deletes the bucket.
 ///
 /// # Errors
-/// The metadata is unavailable.
+/// `TooManyBuckets`, or the metadata is unavailable.
 pub(super) async fn create(
     gateway: &Gateway,
     route: &Route,
     caller: &RequestCaller,
     engine: &RequestEngine,
 ) -> Result<bool, ApiError> {
-    let (Some(name), Some(owner)) = (route.target.bucket(), caller.account()) else {
+    let (Some(name), Some(signer)) = (route.target.bucket(), caller.identity()) else {
         return Ok(false);
     };
+    let owner = &signer.id;
     if matches!(
         route.operation,
         Operation::CreateBucket | Operation::DeleteBucket
@@ -54,6 +55,7 @@ pub(super) async fn create(
     if !may_create {
         return Ok(false);
     }
+    account_limits::check_new_bucket(gateway, &engine, signer, name).await?;
     let initial = create_bucket::default_settings(&gateway.config)?;
     match buckets.create_with(name, owner.as_str(), &initial).await {
         Ok(_) => {

@@ -2,6 +2,8 @@
 //!
 //! They do not bind the root keys. Concurrent requests can exceed a limit by their own number or size.
 
+use cairn_engine::Engine;
+use cairn_policy::Identity;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_types::name::BucketName;
@@ -9,6 +11,7 @@ use cairn_types::settings::SettingChange;
 use futures::TryStreamExt;
 
 use super::OperationContext;
+use crate::Gateway;
 use crate::api_error::ApiError;
 use crate::rules::BucketRules;
 
@@ -18,16 +21,20 @@ const SMALL_DOCUMENT_LEN: usize = 4 * 1024;
 /// Length up to which a policy is always accepted, because it may take a right away.
 const SMALL_POLICY_LEN: usize = 20 * 1024;
 
-/// Checks that the caller's account may have this bucket beside its others.
-pub(super) async fn check_new_bucket(
-    context: OperationContext<'_>,
+/// Checks that the signer's account may have this bucket beside its others.
+///
+/// # Errors
+/// `TooManyBuckets`, or the metadata is unavailable.
+pub(crate) async fn check_new_bucket(
+    gateway: &Gateway,
+    engine: &Engine,
+    signer: &Identity,
     name: &BucketName,
 ) -> Result<(), ApiError> {
-    let (signer, engine) = (context.signer()?, context.engine());
     if signer.is_root {
         return Ok(());
     }
-    let limit = context.gateway.identities.service.limits().buckets;
+    let limit = gateway.identities.service.limits().buckets;
     let (mut buckets, mut count) = (engine.buckets().all(Some(signer.id.as_str())), 0);
     while let Some(bucket) = buckets.try_next().await? {
         if bucket.name == *name {

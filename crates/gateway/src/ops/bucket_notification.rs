@@ -1,14 +1,8 @@
 //! `GetBucketNotificationConfiguration`, `PutBucketNotificationConfiguration`, and events for reads.
 
-use std::collections::BTreeSet;
-
-use cairn_events::{ConfigureError, NewRules};
-use cairn_identity::Topic;
-use cairn_policy::Action;
-use cairn_policy::authorization::{Decision, decide_action};
+use cairn_events::{Author, ConfigureError, NewRules};
 use cairn_s3::code::Code;
-use cairn_s3::error::S3Error;
-use cairn_s3::notification::{EventFormat, Rule};
+use cairn_s3::notification::Rule;
 use cairn_s3::output::bucket_configured;
 use cairn_s3::xml::notification::{parse_notification, write_notification};
 use cairn_types::namespace::feed::{Change, ChangeKind};
@@ -44,7 +38,10 @@ async fn store(context: OperationContext<'_>, rules: &[Rule]) -> Result<u64, Api
     // No settings guard covers the test event, so outdated rules must not authorize it.
     let current = access.fresh_rules().await?;
     context.require_feeds().await?;
-    refuse_denied(context, rules).await?;
+    let directory = context.gateway.identities.service.current().await?;
+    access
+        .refuse_denied_notifications(&directory, rules)
+        .await?;
     let (bucket, caller) = (access.entry(), access.caller());
     let skip = context
         .parts
@@ -56,6 +53,7 @@ async fn store(context: OperationContext<'_>, rules: &[Rule]) -> Result<u64, Api
         rules,
         previous: &current.notifications,
         caller: context.verified.identity().into(),
+        author: author(context).await?,
         context: caller.all_conditions(),
         origin: &caller.origin(),
         skips_validation: skip.is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"true")),
@@ -80,36 +78,20 @@ async fn store(context: OperationContext<'_>, rules: &[Rule]) -> Result<u64, Api
     .await
 }
 
-/// Rejects a caller who is explicitly denied what the events reveal, or publishing to their topic.
-async fn refuse_denied(context: OperationContext<'_>, rules: &[Rule]) -> Result<(), ApiError> {
-    let access = context.bucket_access()?;
-    let directory = context.gateway.identities.service.current().await?;
-    let mut reads = BTreeSet::new();
-    for rule in rules {
-        for prefix in rule.prefixes() {
-            access.refuse_denied_listing(prefix)?;
-            // Only this format has the metadata of objects.
-            if rule.destination.format == EventFormat::Minio {
-                reads.insert((Action::new("s3:GetObject"), prefix));
-            }
-        }
-        let arn = &rule.destination.arn;
-        let topic = directory.topic(arn).map_or_else(|| arn.clone(), Topic::arn);
-        if let (Some(author), Some(_)) = (context.verified.identity(), Topic::parse_arn(arn))
-            && let Decision::Deny(reason) = decide_action(
-                author,
-                Topic::PUBLISH,
-                &topic,
-                access.caller().all_conditions(),
-            )
-            && reason.is_final()
-        {
-            let message = reason.message(author, Topic::PUBLISH, arn);
-            return Err(S3Error::with_message(Code::AccessDenied, message).into());
-        }
-        tokio::task::yield_now().await;
-    }
-    access.refuse_denied(&reads).await
+/// Returns the caller as the author of rules; `None` if it is anonymous or has the root keys.
+async fn author(context: OperationContext<'_>) -> Result<Option<Author>, ApiError> {
+    let Some(identity) = context
+        .verified
+        .identity()
+        .filter(|identity| !identity.is_root)
+    else {
+        return Ok(None);
+    };
+    Ok(Some(Author {
+        arn: identity.arn().to_owned(),
+        delegation: context.delegation().await?,
+        address: context.bucket_access()?.caller().origin().source_ip,
+    }))
 }
 
 /// Queues the event for a successful GET or HEAD, if a rule selects it.

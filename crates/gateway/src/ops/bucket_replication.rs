@@ -126,15 +126,9 @@ async fn passed_role(context: OperationContext<'_>, arn: &str) -> Result<Option<
 }
 
 async fn author(context: OperationContext<'_>) -> Result<Actor, ApiError> {
-    let gateway = context.gateway;
-    let claim = gateway
-        .authenticator
-        .parse_claim(context.parts, &context.route.query)?;
-    let key = claim.access_key().ok_or(Code::AccessDenied)?;
-    let signer = gateway.signer(key, claim.session_token()).await?;
     Ok(Actor {
         is_role: false,
-        delegation: signer.ok_or(Code::AccessDenied)?.delegation(),
+        delegation: context.delegation().await?,
         arn: context.signer()?.arn().to_owned(),
     })
 }

@@ -43,9 +43,9 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
         return Err(other_location(location, &config.region).into());
     }
     let initial = initial_settings(context, &input).await?;
-    account_limits::check_new_bucket(context, &input.bucket).await?;
-    let owner = context.signer()?.id.as_str();
-    let engine = context.engine();
+    let (signer, engine) = (context.signer()?, context.engine());
+    account_limits::check_new_bucket(context.gateway, &engine, signer, &input.bucket).await?;
+    let owner = signer.id.as_str();
     let buckets = engine.buckets();
     match buckets.create_with(&input.bucket, owner, &initial).await {
         Ok(_) => Ok(bucket_created(&input.bucket).map(ResponseBody::full)),

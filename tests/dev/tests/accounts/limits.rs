@@ -41,3 +41,16 @@ fn account_has_limited_buckets_and_settings() {
     acme.send(put_cors("two", 20_000)).ok();
     acme.send(create("three")).ok();
 }
+
+#[test]
+fn bucket_that_is_created_on_first_use_counts_toward_the_limit() {
+    let settings = [
+        ("CAIRN_IAM_MAX_BUCKETS", "1"),
+        ("CAIRN_DEV_AUTO_CREATE_BUCKETS", "true"),
+    ];
+    let (_scratch, server) = one_disk_server("account-limits-auto", &settings);
+    let acme = server.add_account("acme", ACME);
+    acme.send(Request::key("PUT", "one", "key")).ok();
+    acme.send(Request::key("PUT", "two", "key"))
+        .assert_error(400, "TooManyBuckets");
+}

@@ -197,6 +197,64 @@ fn each_use_of_a_topic_needs_its_own_permission() {
 }
 
 #[test]
+fn events_go_to_a_topic_only_while_their_author_could_store_the_rules_again() {
+    let fixture = Fixture::start(&OPEN_LOOPBACK);
+    let (root, user) = (&fixture.root, fixture.root.create_user("alice"));
+    let allow = |action| policy::statement("Allow", action, "*");
+    // The request has met both conditions, so they must not stop the events.
+    let guards = [
+        "'NotIpAddress':{'aws:SourceIp':'127.0.0.1/32'}",
+        "'StringNotEquals':{'s3:signatureversion':'AWS4-HMAC-SHA256'}",
+    ]
+    .map(|condition| {
+        format!(
+            "{},'Condition':{{{condition}}}",
+            policy::statement("Deny", "s3:*", "*")
+        )
+    });
+    let permit = |statements: &[String]| {
+        root.put_policy(
+            "User",
+            "alice",
+            &policy::document(&[statements, &guards].concat()),
+        );
+    };
+    permit(&[allow("*")]);
+    create(&user, &fixture.hook.url).ok();
+    user.send(subscribe(BUCKET)).ok();
+
+    let no_listing = policy::statement("Deny", "s3:ListBucket", "*");
+    let withdrawals = [
+        (vec![allow("sns:*")], "s3:PutBucketNotification"),
+        (vec![allow("s3:*")], "not allowed to publish"),
+        (vec![allow("*"), no_listing], "s3:ListBucket"),
+    ];
+    for (delivered, (statements, reason)) in withdrawals.iter().enumerate() {
+        permit(statements);
+        fixture.put("a");
+        fixture.wait_for_error(reason);
+        assert_eq!(fixture.hook.records(delivered).len(), delivered);
+        permit(&[allow("*")]);
+        fixture.wait_until_delivered();
+    }
+
+    assert!(
+        fixture
+            .server
+            .admin(&["user", "remove", "alice"])
+            .status
+            .success()
+    );
+    _ = root.create_user("alice");
+    permit(&[allow("*")]);
+    fixture.put("b");
+    fixture.wait_for_error("deleted or suspended");
+    assert_eq!(fixture.hook.records(3).len(), 3);
+    fixture.send(subscribe(BUCKET));
+    assert_eq!(fixture.hook.events(4)[3], "ObjectCreated:Put b");
+}
+
+#[test]
 fn topics_are_validated_listed_and_deleted() {
     let fixture = Fixture::start(&[]);
     let root = &fixture.root;

@@ -72,6 +72,18 @@ impl BucketAccess {
             .await
     }
 
+    /// Rejects a caller who may not perform an action on the bucket. Does not count toward the bucket's rate.
+    ///
+    /// # Errors
+    /// `AccessDenied`.
+    pub(crate) fn require(&self, action: Action) -> Result<(), ApiError> {
+        let check = PermissionCheck::on_bucket(action);
+        match self.decide(&check).0 {
+            Decision::Allow(_) => Ok(()),
+            Decision::Deny(reason) => Err(self.denied(&check, &reason)),
+        }
+    }
+
     fn refuse_if_denied(&self, check: &PermissionCheck) -> Result<(), ApiError> {
         let change = PermissionCheck::on_bucket(Action::new("s3:PutBucketPolicy"));
         match self.decide(check).0 {

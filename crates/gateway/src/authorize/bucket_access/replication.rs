@@ -47,11 +47,21 @@ impl BucketAccess {
             actions.extend(["s3:GetObjectAcl", "s3:GetObjectVersionAcl"].map(Action::new));
         }
         let is_granted = is_role && self.decide(&check(GET_FOR_REPLICATION)).0.is_allowed();
+        let narrowest = check(if is_role {
+            GET_FOR_REPLICATION
+        } else {
+            GET_VERSION
+        });
         for check in actions.into_iter().map(check) {
             if let Decision::Deny(reason) = self.decide(&check).0
                 && (reason.is_final() || (check.action == GET_VERSION && !is_granted))
             {
-                return Err(self.denied(&check, &reason));
+                let named = if reason.is_final() {
+                    &check
+                } else {
+                    &narrowest
+                };
+                return Err(self.denied(named, &reason));
             }
         }
         Ok(())
