@@ -5,6 +5,7 @@
 pub(crate) mod forecast;
 mod iam;
 mod listing;
+mod retired;
 mod spec;
 mod subject;
 
@@ -14,15 +15,11 @@ use std::sync::Arc;
 use cairn_client::Identities;
 use cairn_crypto::{KeyRing, OpenError, Purpose};
 use cairn_identity::{Directory, IdentityService, UserKind};
-use cairn_policy::ownership::Ownership;
 use cairn_runtime::{Secret, random};
-use cairn_s3::xml::ownership_controls::parse_ownership_controls;
 use cairn_types::account::{AccessKeyId, Account, CanonicalId, IssuedKey, SealedSecret};
 use cairn_types::namespace::AccountMutation;
 use cairn_types::namespace::root::BucketEntry;
-use cairn_types::settings::DocumentKind;
 use cairn_types::time::Timestamp;
-use futures::TryStreamExt;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
@@ -66,6 +63,15 @@ pub struct UserChangeResult {
     pub secret_key: Option<String>,
     /// Text that describes the result for humans. May contain the secret.
     pub done: String,
+}
+
+impl UserChangeResult {
+    fn with_warning(mut self, warning: Option<String>) -> Self {
+        if let Some(warning) = warning {
+            self.done = format!("{}\nwarning: {warning}", self.done);
+        }
+        self
+    }
 }
 
 /// Users of a cluster, or the roots of its accounts. A change holds on all gateways after `barrier`, or else
@@ -139,6 +145,13 @@ impl Users {
             return Err(subject::exists(&entry.account));
         }
         check_free(&directory, &key_pair.0)?;
+        if !spec.inherits
+            && let Some(inheritance) = self.inheritance(&directory, &id).await
+        {
+            return Err(ChangeError::refused(format!(
+                "{inheritance}. Choose another id, or add --inherit if it is the same holder"
+            )));
+        }
         let put_key = self.sealed_key(identities, &id, &key_pair).await?;
         self.put(|_| Ok(account.clone()), true).await?;
         self.change(put_key).await?;
@@ -187,7 +200,14 @@ impl Users {
             self.change(put_key).await?;
         }
         Ok(match entry {
-            None => done(&id, true, format!("created {} {id}", self.subject)),
+            None => {
+                // Not refused, because the file is applied at each start, also after the user's removal by hand.
+                let inheritance = self.inheritance(&directory, &id).await;
+                if let Some(inheritance) = &inheritance {
+                    tracing::warn!(inheritance, "provisioned a retired id again");
+                }
+                done(&id, true, format!("created {} {id}", self.subject)).with_warning(inheritance)
+            }
             Some(_) => self.updated(&id, !(is_account_current && is_key_current)),
         })
     }
@@ -235,29 +255,19 @@ impl Users {
         name: &str,
     ) -> Result<UserChangeResult, ChangeError> {
         let id = &self.subject.find(directory, name)?.id;
-        self.change(AccountMutation::Delete { id: id.clone() })
-            .await?;
-        let mut result = self.deleted(id);
-        if self.may_have_object_acls().await {
-            result.done.push_str("\nwarning: objects in buckets with ACLs may still have this id as owner or grantee: \
-                 do not give the id to somebody else");
-        }
-        Ok(result)
-    }
-
-    /// Whether ACLs are enabled in any bucket, or that cannot be determined.
-    async fn may_have_object_acls(&self) -> bool {
-        let buckets = self.service.buckets();
-        let found = buckets.all_settings(None).try_any(|read| {
-            let controls = read
-                .settings
-                .documents
-                .get(&DocumentKind::OwnershipControls);
-            let ownership =
-                controls.and_then(|document| parse_ownership_controls(document.text()).ok());
-            std::future::ready(ownership != Some(Ownership::BucketOwnerEnforced))
+        let references = self.references(id).await;
+        let retires = references.is_some() && self.can_retire().await;
+        let deleting = self.service.change_without_barrier(|transaction| {
+            transaction.change_account(AccountMutation::Delete { id: id.clone() })?;
+            if retires {
+                transaction.retire(id);
+            }
+            Ok::<_, ChangeError>(())
         });
-        found.await.unwrap_or(true)
+        deleting.await?;
+        let warning =
+            references.map(|places| format!("{places}: do not give the id to somebody else"));
+        Ok(self.deleted(id).with_warning(warning))
     }
 
     /// Returns whether a stored user of any kind has this access key.
@@ -515,7 +525,7 @@ mod tests {
             email: Some("tenant@example.com".to_owned()),
             access_key: Some("HIJKLMNOPQRSTUVWXYZA".to_owned()),
             secret_key: Some("opqrstuvwxyzabcdefgh".to_owned()),
-            quota: None,
+            ..UserSpec::default()
         }
     }
 

@@ -464,6 +464,9 @@ pub(crate) enum UserCommand {
         /// Tenant of the user: the account field of the user's ARN.
         #[arg(long, value_name = "TENANT")]
         tenant: Option<String>,
+        /// Accept the id of a deleted user, with the objects, grants and KMS keys that still name it.
+        #[arg(long)]
+        inherit: bool,
         #[command(flatten)]
         key: KeyArguments,
     },

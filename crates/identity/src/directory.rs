@@ -146,6 +146,15 @@ impl Directory {
         self.record_keys(owner).next().is_some()
     }
 
+    /// Whether the id was retired by `Transaction::retire`, and nobody has taken it since.
+    pub fn is_retired(&self, id: &CanonicalId) -> bool {
+        self.stored.contains_key(&self.retired_key(id))
+    }
+
+    pub(crate) fn retired_key(&self, id: &CanonicalId) -> RecordKey {
+        RecordName::Retired(id.as_str()).key(self.root.clone())
+    }
+
     /// Returns the alias of an account.
     pub fn alias(&self, account: &str) -> Option<&str> {
         self.aliases.get(account).map(String::as_str)

@@ -181,6 +181,11 @@ impl IdentityService {
         )
     }
 
+    /// Returns the providers of the cluster's keys.
+    pub fn keys(&self) -> &Keys {
+        &self.shared.keys
+    }
+
     fn cluster_keys(&self) -> &ClusterKeys {
         self.shared.keys.cluster_keys()
     }

@@ -73,6 +73,11 @@ impl Keys {
         &self.default_kms_key
     }
 
+    /// Whether any key is reserved for this account or standalone user by name.
+    pub fn has_owner(&self, owner: &str) -> bool {
+        self.key_owners.iter().any(|(_, named)| named == owner)
+    }
+
     /// Whether an account or standalone user, or for `None` an anonymous caller, may use a key for SSE-KMS.
     /// A key without owners is open to all who sign their requests, and the built-in one to everybody.
     pub fn admits(&self, name: &str, owner: Option<&str>) -> bool {

@@ -360,7 +360,11 @@ impl Server {
         self.add_with_key(id, &["user", "add", id])
     }
 
-    fn add_with_key(&self, name: &str, command: &[&str]) -> Caller {
+    /// Runs a command that adds a user or an account, with keys that are derived from `name`.
+    ///
+    /// # Panics
+    /// If the command fails.
+    pub fn add_with_key(&self, name: &str, command: &[&str]) -> Caller {
         let (access_key, secret_key) = (format!("{name}key"), format!("{name}-secret"));
         let file = tempfile::NamedTempFile::new().expect("create a temporary file");
         std::fs::write(&file, &secret_key).expect("write the secret key");

@@ -34,6 +34,9 @@ pub struct UserSpec {
     /// Quota, only for provisioning; `None` keeps the current one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota: Option<QuotaLimits>,
+    /// Whether the id may be that of a deleted user or account, with all that still names the id.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub inherits: bool,
 }
 
 impl std::fmt::Debug for UserSpec {

@@ -28,6 +28,9 @@ pub(crate) enum AccountCommand {
         /// E-mail address, unique among all accounts and users.
         #[arg(long, value_name = "ADDRESS")]
         email: Option<String>,
+        /// Accept the id of a deleted account, with the objects, grants and KMS keys that still name it.
+        #[arg(long)]
+        inherit: bool,
         #[command(flatten)]
         key: KeyArguments,
     },
@@ -95,6 +98,7 @@ pub(super) fn run(cli: &Cli, command: &AccountCommand) -> Result<()> {
             name,
             id,
             email,
+            inherit,
             key,
         } => {
             let body = UserSpec {
@@ -103,6 +107,7 @@ pub(super) fn run(cli: &Cli, command: &AccountCommand) -> Result<()> {
                 email: email.clone(),
                 access_key: key.access_key.clone(),
                 secret_key: secret(key)?,
+                inherits: *inherit,
                 ..UserSpec::default()
             };
             change(cli, ADD_ACCOUNT, &body)

@@ -38,6 +38,7 @@ pub(super) fn run(cli: &Cli, command: &UserCommand) -> Result<()> {
             display_name,
             email,
             tenant,
+            inherit,
             key,
         } => {
             // Scripts may rely on a random id, but a person has forgotten the name.
@@ -54,6 +55,7 @@ pub(super) fn run(cli: &Cli, command: &UserCommand) -> Result<()> {
                 access_key: key.access_key.clone(),
                 secret_key: secret(key)?,
                 quota: None,
+                inherits: *inherit,
             };
             change(cli, ADD_USER, &spec)
         }

@@ -116,6 +116,7 @@ impl Directory {
                 set(&mut self.last_uses, id.to_owned(), uses);
                 self.last_uses.contains_key(id)
             }
+            RecordName::Retired(_) => value.is_some(),
             RecordName::Additions => {
                 let is_standalone = |user: &User| user.kind() == UserKind::Standalone;
                 let additions = value.map(|value| decode(value).filter(is_standalone));

@@ -125,6 +125,9 @@ pub(crate) enum RecordName<'a> {
     Entity(Kind, &'a str),
     /// `used/ID`: the `LastUses` of the user or role with this id.
     LastUses(&'a str),
+    /// `retired/ID`, of the cluster's root user: the time at which the stored account with this id was deleted, if
+    /// something may still name the id.
+    Retired(&'a str),
 }
 
 impl<'a> RecordName<'a> {
@@ -133,6 +136,7 @@ impl<'a> RecordName<'a> {
             ("account", "") => Some(Self::Head),
             ("standalone", "") => Some(Self::Additions),
             ("used", id) => Some(Self::LastUses(id)),
+            ("retired", id) => Some(Self::Retired(id)),
             (word, id) => {
                 let kind = Kind::ALL.into_iter().find(|kind| kind.word() == word)?;
                 Some(Self::Entity(kind, id))
@@ -146,6 +150,7 @@ impl<'a> RecordName<'a> {
             Self::Additions => "standalone".into(),
             Self::Entity(kind, id) => format!("{kind}/{id}").into(),
             Self::LastUses(id) => format!("used/{id}").into(),
+            Self::Retired(id) => format!("retired/{id}").into(),
         };
         RecordKey { owner, name }
     }

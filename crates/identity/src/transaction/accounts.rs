@@ -1,7 +1,7 @@
 //! Changes of standalone users and of the roots of accounts, which are stored as accounts.
 
 use cairn_keys::KeyError;
-use cairn_types::account::{AccessKeyId, Account, IssuedKey, SealedSecret};
+use cairn_types::account::{AccessKeyId, Account, CanonicalId, IssuedKey, SealedSecret};
 use cairn_types::namespace::AccountMutation;
 use cairn_types::time::Timestamp;
 
@@ -20,6 +20,7 @@ impl Transaction<'_> {
         match &mutation {
             AccountMutation::Put { account, .. } => {
                 directory.check_standalone_name(account)?;
+                self.remove(directory.retired_key(&account.id));
                 self.taken_name =
                     Some(VacantName::of_account(account)).filter(|name| !name.is_taken(directory));
             }
@@ -45,6 +46,11 @@ impl Transaction<'_> {
         self.is_serial = true;
         self.accounts.push(mutation);
         Ok(())
+    }
+
+    /// Records that something may still name the id of a deleted account. Needs metadata format 9.
+    pub fn retire(&mut self, id: &CanonicalId) {
+        self.write(self.directory.retired_key(id), &self.now.as_millis());
     }
 
     /// Stores the keys and the suspension of a user in its account, and everything else in a record.

@@ -85,6 +85,9 @@ pub const FEED_TOTAL_VERSION: u32 = 9;
 /// Apply version that introduced `DocumentKind::MfaDelete`.
 pub const MFA_DELETE_VERSION: u32 = 9;
 
+/// Apply version from which gateways read the identity records of retired ids.
+pub const RETIRED_ID_VERSION: u32 = 9;
+
 impl Mutation {
     /// Returns the lowest apply version that supports every feature that the mutation uses.
     ///

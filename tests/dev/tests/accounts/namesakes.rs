@@ -4,7 +4,7 @@ use cairn_dev_tests::caller::{Caller, query_request};
 use cairn_dev_tests::policy::{document, statement};
 use cairn_dev_tests::request::Request;
 
-use super::{ACME, admin};
+use super::{ACME, admin, assert_refused};
 use crate::fixture::one_disk_server;
 
 fn about(effect: &str, action: &str, principal: &str) -> String {
@@ -63,7 +63,7 @@ fn namesake_inherits_no_grant_and_the_policy_stays_editable() {
 }
 
 #[test]
-fn removal_cleans_bucket_acls_and_topics_and_warns_of_object_acls() {
+fn removal_cleans_bucket_acls_and_topics() {
     let (_scratch, server) = one_disk_server("namesakes-acl", &[]);
     let (root, bob) = (server.root(), server.add_standalone_user("bob"));
     let create = Request::new("PUT", "/bucket").header("x-amz-object-ownership", "ObjectWriter");
@@ -96,9 +96,35 @@ fn removal_cleans_bucket_acls_and_topics_and_warns_of_object_acls() {
     };
     assert_eq!(access(&bob), [200, 200]);
 
-    let removed = server.admin(&["user", "remove", "bob"]).stdout;
-    assert!(removed.contains("do not give the id"), "{removed}");
-    assert_eq!(access(&server.add_standalone_user("bob")), [403, 403]);
+    admin(&server, "user remove bob");
+    let namesake = server.add_with_key("bob", &["user", "add", "bob", "--inherit"]);
+    assert_eq!(access(&namesake), [403, 403]);
+}
+
+#[test]
+fn id_that_objects_or_keys_may_still_name_is_not_given_out_by_accident() {
+    let owners = [("CAIRN_ENCRYPTION_KEY_OWNERS", "default=carol")];
+    let (_scratch, server) = one_disk_server("namesakes-retired", &owners);
+    let assert_retired = |add: &str, remove: &str, place: &str| {
+        admin(&server, add);
+        let removed = admin(&server, remove)["done"].to_string();
+        assert!(removed.contains("do not give the id"), "{removed}");
+        assert_refused(&server, add, place);
+    };
+    assert_retired("user add carol", "user remove carol", "key_owners");
+
+    let create = Request::new("PUT", "/bucket").header("x-amz-object-ownership", "ObjectWriter");
+    server.root().send(create).ok();
+    assert_retired("user add bob", "user remove bob", "ACLs");
+    let add_account = format!("account add acme --id {ACME}");
+    assert_retired(&add_account, "account remove acme", "ACLs");
+    admin(&server, &format!("{add_account} --inherit"));
+
+    server.root().send(Request::new("DELETE", "/bucket")).ok();
+    assert_refused(&server, "user add bob", "--inherit");
+    for command in ["add bob --inherit", "remove bob", "add bob"] {
+        admin(&server, &format!("user {command}"));
+    }
 }
 
 #[test]
