@@ -218,8 +218,7 @@ async fn open_storage(
     context: &ProcessContext,
     tasks: &Tasks,
 ) -> Result<Storage> {
-    let mut storage_config =
-        StorageConfig::new(directories.data().map(Directory::disk_path).collect());
+    let mut storage_config = StorageConfig::new(directories.disk_paths().collect());
     let present = directories.data().filter(|one| one.is_present());
     storage_config.label_new = present.map(Directory::disk_path).collect();
     storage_config.subdirectory = DISK;

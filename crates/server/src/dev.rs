@@ -75,7 +75,11 @@ fn run_with(
     }
     let hand_over = arguments.hand_over.as_deref().map(canonical);
     let meta_directories = &mut config.serve.meta_directories;
-    meta_directories.retain(|path| Some(canonical(path)) != hand_over);
+    meta_directories.retain(|path| {
+        hand_over
+            .as_ref()
+            .is_none_or(|only| canonical(path) != *only)
+    });
     meta_directories.extend(hand_over.clone());
     check_disk_classes(&config)?;
     let root = if config.is_for_real_data {

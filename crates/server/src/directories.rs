@@ -62,13 +62,12 @@ pub(crate) const fn replica_count(directory_count: usize) -> usize {
 }
 
 impl Directories {
-    /// Detects what each directory contains, and creates the new ones. Blocks.
+    /// Creates the new directories, and finds the replicas. Blocks.
     ///
     /// # Errors
     /// When the directories cannot be used, or do not form one store.
-    pub(crate) fn prepare(config: &Config) -> Result<Self> {
-        let mut directories = Self::discover(config)?;
-        for directory in directories.roster.directories.clone() {
+    pub(crate) fn prepare(mut self) -> Result<Self> {
+        for directory in self.roster.directories.clone() {
             let path = directory.path.display();
             if directory.is_removed {
                 tracing::warn!(%path, "the disk in this directory was removed: take it out of the server's directories, or use `cairn admin add-disk`");
@@ -77,44 +76,43 @@ impl Directories {
                 fs::create_dir_all(&directory.path)
                     .with_context(|| format!("cannot use the directory {path}"))?;
                 discovery::warn_of_foreign_files(&directory);
-                records::set_superseded_aside(&directory, &directories.roster)?;
-                directories.add_replica(&directory.meta_path())?;
+                records::set_superseded_aside(&directory, &self.roster)?;
+                self.add_replica(&directory.meta_path())?;
             }
         }
-        let disk = directories.data().find(|one| has_entries(&one.disk_path()));
-        let has_metadata = directories.cluster.is_some() || !directories.damaged.is_empty();
-        if let (false, Some(disk)) = (has_metadata, disk) {
-            let missing = directories.missing(&BTreeSet::new());
+        let disk = self.disk_paths().find(|disk| has_entries(disk));
+        let has_metadata = self.cluster.is_some() || !self.damaged.is_empty();
+        if let (false, Some(disk)) = (has_metadata, &disk) {
+            let missing = self.missing(&BTreeSet::new());
             let missing = missing.map(|missing| format!("or restore {missing}"));
             bail!(
                 "{} holds a disk of a cluster, but none of the directories holds the cluster's metadata: add {}. If the \
                  metadata is lost, run `cairn admin restore-metadata --from-disks` with all directories",
-                disk.path.display(),
+                disk.parent().unwrap_or(disk).display(),
                 missing
                     .as_deref()
                     .unwrap_or("the directories that contain `meta`")
             );
         }
-        directories.has_disks = disk.is_some();
-        let places: Vec<_> = directories
-            .for_metadata()
-            .map(Directory::meta_path)
-            .collect();
-        let existing = directories
+        self.has_disks = disk.is_some();
+        let places: Vec<_> = self.for_metadata().map(Directory::meta_path).collect();
+        let existing = self
             .replicas
             .iter()
             .map(|(_, dir)| dir)
-            .chain(&directories.damaged);
+            .chain(&self.damaged);
         let existing = existing.filter(|dir| places.contains(dir)).count();
-        directories.vacant.retain(|dir| places.contains(dir));
-        directories
-            .vacant
+        self.vacant.retain(|dir| places.contains(dir));
+        self.vacant
             .truncate(replica_count(places.len()).saturating_sub(existing));
-        Ok(directories)
+        Ok(self)
     }
 
-    /// Reads the roster and its witness, and changes nothing.
-    fn discover(config: &Config) -> Result<Self> {
+    /// Detects what each directory contains, reads the roster and its witness, and changes nothing. Blocks.
+    ///
+    /// # Errors
+    /// When a directory cannot be used, or a known store is not found.
+    pub(crate) fn discover(config: &Config) -> Result<Self> {
         let (state, replaces_lost) = (config.state_directory(), config.storage.replace_lost);
         let mut found = Contents::of_configured(config)?;
         if let Some(state) = state.as_ref().filter(|_| config.is_for_real_data) {
@@ -137,7 +135,7 @@ impl Directories {
             .as_ref()
             .map_or(0, |witness| witness.generation);
         roster.generation = roster.generation.max(witnessed);
-        roster.directories = discovery::merge(&roster, &found, replaces_lost);
+        roster.directories = discovery::merge(&roster, &found, replaces_lost)?;
         Ok(Self {
             roster,
             copies,
@@ -151,7 +149,7 @@ impl Directories {
         let mut config = Config::default();
         config.dev.directories = paths.to_vec();
         config.storage.replace_lost = true;
-        let mut directories = Self::prepare(&config)?;
+        let mut directories = Self::discover(&config)?.prepare()?;
         directories.forgo_witness();
         Ok(directories)
     }
@@ -167,6 +165,18 @@ impl Directories {
             .directories
             .iter()
             .filter(|one| one.is_expected())
+    }
+
+    /// Returns the expected directories, except for those that have not responded since the start.
+    pub(crate) fn responsive(&self) -> impl Iterator<Item = &Directory> {
+        self.expected()
+            .filter(|one| one.presence != Presence::Unresponsive)
+    }
+
+    /// Returns the paths of the disks in the responsive directories.
+    pub(crate) fn disk_paths(&self) -> impl Iterator<Item = PathBuf> {
+        let data = self.responsive().filter(|one| !one.is_for_metadata);
+        data.map(Directory::disk_path)
     }
 
     /// Returns the expected directories that are for disks.
@@ -203,8 +213,7 @@ impl Directories {
     /// disk must leave free for the metadata.
     pub(crate) fn space_for_metadata(&self) -> BTreeMap<PathBuf, u64> {
         let shared = self
-            .data()
-            .map(Directory::disk_path)
+            .disk_paths()
             .filter(|disk| self.replicas_beside(disk) > 0);
         let reserves = shared.filter_map(|disk| {
             let bytes = cairn_meta::space_to_leave_free(disk.parent()?).ok()?;

@@ -89,7 +89,7 @@ impl Secrets {
     /// When there are different keys, or a file cannot be read.
     pub(crate) fn with_stored_key(mut self, directories: &Directories) -> Result<Self> {
         let mut files: Vec<PathBuf> = directories
-            .expected()
+            .responsive()
             .map(|one| one.path.join(FILE))
             .collect();
         let configured = self.ring().map(KeyRing::keys);

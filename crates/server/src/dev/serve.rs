@@ -304,8 +304,9 @@ async fn reload_on_hangups(
 
 /// Prepares the directories, and checks the region if they contain no cluster yet.
 fn prepare_directories(config: &Config) -> Result<Directories> {
-    restore::everything::check_complete(config)?;
-    let directories = Directories::prepare(config)?;
+    let directories = Directories::discover(config)?;
+    restore::everything::check_complete(&directories)?;
+    let directories = directories.prepare()?;
     if directories.are_new() {
         config.check_new_region()?;
     }
@@ -456,7 +457,7 @@ mod tests {
             config.dev.directories.push(root.path().to_owned());
             let mut unchecked = config.clone();
             unchecked.s3.region = typed.to_owned();
-            let empty = Directories::prepare(&config).unwrap();
+            let empty = Directories::discover(&config).unwrap().prepare().unwrap();
             start_and_stop(&unchecked, empty).await;
 
             start_and_stop(&config, prepare_directories(&config).unwrap()).await;

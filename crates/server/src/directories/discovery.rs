@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 
 use anyhow::{Result, ensure};
 use cairn_config::Config;
@@ -9,6 +10,7 @@ use cairn_types::id::{ClusterId, NodeId};
 use rustix::fs::Access;
 use rustix::io::Errno;
 
+use super::records::FILE_TIMEOUT;
 use super::roster::{Directory, Presence, Roster};
 use super::{canonical, has_entries};
 
@@ -29,9 +31,17 @@ impl Contents {
             .meta_directories
             .iter()
             .map(|path| (path, true));
+        let configured: Vec<_> = data.chain(meta).collect();
+        // Fewer could not start the server. The others may be disks that are still spinning up.
+        let has_half = |all: &[Self]| {
+            [false, true].into_iter().all(|is_for_metadata| {
+                let kind = all.iter().map(|one| &one.directory);
+                let kind = kind.filter(|one| one.is_for_metadata == is_for_metadata);
+                2 * kind.clone().filter(|one| one.is_present()).count() >= kind.count()
+            })
+        };
         let mut all: Vec<Self> = Vec::new();
-        for (path, is_for_metadata) in data.chain(meta) {
-            let contents = Self::read(canonical(path), is_for_metadata);
+        for contents in Self::read_all(&configured, has_half) {
             let path = &contents.directory.path;
             ensure!(
                 all.iter().all(|other| other.directory.path != *path),
@@ -39,7 +49,8 @@ impl Contents {
                 path.display()
             );
             ensure!(
-                contents.directory.is_present() || !path.join(".minio.sys").exists(),
+                contents.directory.presence != Presence::Missing
+                    || !path.join(".minio.sys").exists(),
                 "{} holds the data of MinIO, which Cairn cannot serve and has not changed: give Cairn an empty \
                  directory, and copy the objects from the running MinIO, for example with `mc mirror`",
                 path.display()
@@ -47,6 +58,53 @@ impl Contents {
             all.push(contents);
         }
         Ok(all)
+    }
+
+    /// Reads directories at the same time, each with its flag `is_for_metadata`. After a timeout, those that have
+    /// not responded are given up if the others `suffice`. Blocks.
+    fn read_all(paths: &[(&PathBuf, bool)], suffice: impl Fn(&[Self]) -> bool) -> Vec<Self> {
+        let (sender, replies) = sync_channel(paths.len());
+        let mut all = Vec::new();
+        for (index, &(path, is_for_metadata)) in paths.iter().enumerate() {
+            all.push(Self::unresponsive(path, is_for_metadata));
+            let (path, sender) = (path.clone(), sender.clone());
+            std::thread::spawn(move || {
+                // Fails if the directory has been given up.
+                let _ = sender.send((index, Self::read(canonical(&path), is_for_metadata)));
+            });
+        }
+        drop(sender);
+        loop {
+            match replies.recv_timeout(FILE_TIMEOUT) {
+                Ok((index, read)) => *all.get_mut(index).expect("an index of `paths`") = read,
+                Err(RecvTimeoutError::Disconnected) => return all,
+                Err(RecvTimeoutError::Timeout) => {
+                    let gives_up = suffice(&all);
+                    for Self { directory, .. } in &all {
+                        if directory.presence == Presence::Unresponsive {
+                            let path = directory.path.display();
+                            tracing::warn!(%path, is_waiting = !gives_up, "a directory does not respond");
+                        }
+                    }
+                    if gives_up {
+                        return all;
+                    }
+                }
+            }
+        }
+    }
+
+    fn unresponsive(path: &Path, is_for_metadata: bool) -> Self {
+        Self {
+            directory: Directory {
+                path: std::path::absolute(path).unwrap_or_else(|_| path.to_owned()),
+                is_for_metadata,
+                presence: Presence::Unresponsive,
+                ..Directory::default()
+            },
+            cluster: None,
+            roster: None,
+        }
     }
 
     fn read(path: PathBuf, is_for_metadata: bool) -> Self {
@@ -65,6 +123,7 @@ impl Contents {
         let is_used = roster.is_some() || has_entries(&disk) || has_entries(&meta);
         let is_broken = rustix::fs::access(&directory.path, Access::WRITE_OK) == Err(Errno::IO);
         directory.presence = if is_used && !is_broken {
+            directory.wait_for_medium();
             Presence::Present
         } else {
             Presence::Missing
@@ -154,15 +213,23 @@ pub(super) fn add_from_witness(found: &mut Vec<Contents>, state: &Path) -> Resul
     Ok(())
 }
 
-fn added_directory(path: &Path) -> Contents {
-    let mut contents = Contents::read(path.to_owned(), false);
+fn added_directory(path: &PathBuf) -> Contents {
+    let mut contents = Contents::read_all(&[(path, false)], |_| true).remove(0);
+    contents.directory.path.clone_from(path);
     contents.directory.is_added = true;
     contents
 }
 
 /// Returns all directories with their states. An empty one is `Present`, and so becomes a new disk, only if it
 /// cannot be the mount point of a known disk, or if `replaces_lost` is set.
-pub(super) fn merge(roster: &Roster, found: &[Contents], replaces_lost: bool) -> Vec<Directory> {
+///
+/// # Errors
+/// When a directory that the roster does not list is unresponsive.
+pub(super) fn merge(
+    roster: &Roster,
+    found: &[Contents],
+    replaces_lost: bool,
+) -> Result<Vec<Directory>> {
     let is_found = |listed: &&Directory| {
         let mut present = found
             .iter()
@@ -186,6 +253,7 @@ pub(super) fn merge(roster: &Roster, found: &[Contents], replaces_lost: bool) ->
         let any = lost
             .iter()
             .position(|listed| has_moved && !listed.is_removed && listed.disk.is_some());
+        let responds = directory.presence != Presence::Unresponsive;
         if directory.is_present() {
             let mut listed = roster.directories.iter();
             directory.is_removed =
@@ -193,11 +261,16 @@ pub(super) fn merge(roster: &Roster, found: &[Contents], replaces_lost: bool) ->
         } else if let Some(listed) = at_path
             .or(any)
             .map(|at| lost.remove(at))
-            .filter(|_| !replaces_lost)
+            .filter(|_| !(replaces_lost && responds))
         {
             directory.disk.clone_from(&listed.disk);
             (directory.replica, directory.is_removed) = (listed.replica, listed.is_removed);
         } else {
+            ensure!(
+                responds,
+                "{} does not respond: check its disk, or start without this directory",
+                directory.path.display()
+            );
             directory.presence = Presence::Present;
         }
         merged.push(directory);
@@ -207,7 +280,7 @@ pub(super) fn merge(roster: &Roster, found: &[Contents], replaces_lost: bool) ->
             .filter(|listed| !listed.is_removed)
             .cloned(),
     );
-    merged
+    Ok(merged)
 }
 
 /// Warns if a directory is used for the first time and contains other files. Empty directories do not count.

@@ -17,7 +17,7 @@ use super::roster::{Directory, Presence, Roster};
 use crate::replicas::move_aside;
 
 /// Time for which the server waits for a directory to store or return a small file.
-const FILE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const FILE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Copies of the roster that exist.
 #[derive(Debug, Default)]
@@ -155,6 +155,7 @@ impl Directories {
         let roster = Arc::new(self.roster.clone());
         let read = move |one: &Directory| {
             if !one.is_present() && one.read_again()?.is_same_as(one) {
+                one.wait_for_medium();
                 set_superseded_aside(one, &roster).ok()?;
             }
             one.read_again()

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use cairn_config::atomic_file;
 use cairn_types::id::{DiskId, NodeId};
+use rustix::fs::{Mode, OFlags};
 use serde::{Deserialize, Serialize, Serializer};
 
 /// Name of the file in each directory.
@@ -63,6 +64,8 @@ pub(crate) enum Presence {
     Omitted,
     /// The path does not lead to the directory's contents. Nothing may be written there.
     Missing,
+    /// Like `Missing`, but the medium did not respond at the start, so any access to the path may block.
+    Unresponsive,
     Present,
 }
 
@@ -146,6 +149,15 @@ impl Directory {
     /// Whether the server uses the directory, or waits for it.
     pub(crate) fn is_expected(&self) -> bool {
         self.presence != Presence::Omitted && !self.is_removed
+    }
+
+    /// Returns once the medium has finished or refused a write, which leaves no trace. Blocks.
+    pub(super) fn wait_for_medium(&self) {
+        let flags = OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC;
+        if let Ok(file) = rustix::fs::open(&self.path, flags, Mode::RUSR) {
+            // An error is a response too, and is reported when the disk or the replica is opened.
+            let _ = rustix::fs::fsync(file);
+        }
     }
 
     /// Whether both describe the same medium, wherever it is mounted.

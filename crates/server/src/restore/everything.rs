@@ -74,8 +74,9 @@ pub(crate) fn run(arguments: &FullRestoreArguments) -> Result<()> {
 }
 
 /// Refuses the directories of a restore that has not ended. Blocks.
-pub(crate) fn check_complete(config: &Config) -> Result<()> {
-    match directories(config).find(|path| path.join(MARKER).exists()) {
+pub(crate) fn check_complete(directories: &Directories) -> Result<()> {
+    let mut paths = directories.responsive().map(|one| &one.path);
+    match paths.find(|path| path.join(MARKER).exists()) {
         Some(path) => bail!(
             "the restore into {} has not ended: wait for it, or empty all its directories and repeat `cairn restore`",
             path.display()
@@ -125,7 +126,7 @@ async fn restore(
         metrics: DEV.metrics(),
         tasks: Tasks::new(),
     };
-    let mut prepared = Directories::prepare(config)?;
+    let mut prepared = Directories::discover(config)?.prepare()?;
     // The original may run on this machine.
     prepared.forgo_witness();
     prepared.roster.has_own_keys = true;
@@ -143,7 +144,7 @@ async fn restore(
         "the backup lacks {}; all else is restored. Start the server: `cairn admin fsck` names the objects",
         counted(missing, "blob")
     );
-    print("Restored. Start `cairn serve` with these directories and this master key.");
+    print("Restored. Start `cairn serve` with these directories and the same --master-key-file.");
     print("Its configuration file is not part of the backup: set backup.url and HTTPS again.");
     Ok(())
 }
@@ -201,6 +202,11 @@ fn claim_directories(config: &Config) -> Result<PathBuf> {
         .context("name one empty directory for each disk")?
         .join("meta");
     for directory in directories(config) {
+        ensure!(
+            !directory.join(MARKER).exists(),
+            "{} has the files of a restore that has not ended: if none is running, empty its directories and repeat it",
+            directory.display()
+        );
         let mut entries = fs::read_dir(directory).into_iter().flatten().flatten();
         ensure!(
             entries.all(|entry| entry.file_name() == "lost+found"),

@@ -4,9 +4,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use cairn_dev_tests::request::Request;
+use cairn_dev_tests::server::{Options, Server};
 use cairn_dev_tests::wait;
 
-use super::{TIMEOUT, has, serve, start_with_objects, wait_for_status, write};
+use super::{TIMEOUT, has, serve, start_with_objects, wait_for_status, wait_until_safe, write};
 use crate::fixture::{BUCKET, runtime};
 
 /// Shell command on a path that is undone by another one.
@@ -30,6 +31,33 @@ fn shell(command: &str, path: &Path) -> bool {
     status.is_ok_and(|status| status.success())
 }
 
+/// Restarts a server while a directory hangs, and checks that it serves, and takes the directory back afterwards.
+fn restart_during(hang: impl FnOnce() -> Undo, server: Server, options: &Options) -> Server {
+    wait_until_safe(&server, 1);
+    server.kill();
+    let hang = hang();
+    let server = Server::start(options);
+    write(&server, "meanwhile");
+    assert!(has(&server, "first") && has(&server, "meanwhile"));
+    wait_for_status(&server, |status| {
+        status["survives"]["disks"] == 0 && status["problems"][0].is_string()
+    });
+    drop(hang);
+    wait_until_safe(&server, 1);
+    server
+}
+
+#[test]
+fn server_starts_while_one_of_two_directories_hangs() {
+    // Reading a pipe blocks until a writer has opened and closed it.
+    const HANG: &str = r#"mv "$0" "$0.kept"; mkfifo "$0""#;
+    const RESUME: &str = r#"exec 3<>"$0"; mv "$0.kept" "$0""#;
+    let (_scratch, options) = serve(2);
+    let roster = options.disks[0].join("cairn-directories.json");
+    let hang = || Undo::after(HANG, RESUME, &roster);
+    restart_during(hang, start_with_objects(&options), &options);
+}
+
 #[test]
 #[ignore = "needs root and a minute: make endurance"]
 fn writes_go_on_while_one_of_two_file_systems_is_frozen() {
@@ -49,9 +77,10 @@ fn writes_go_on_while_one_of_two_file_systems_is_frozen() {
         let mount = |path| Undo::after(MOUNT, r#"umount --lazy "$0""#, path);
         let _mounts = [mount(&paths[0]), mount(&paths[1])];
         let server = start_with_objects(&options);
+        let freeze = |path| Undo::after(r#"fsfreeze -f "$0""#, r#"fsfreeze -u "$0""#, path);
         // The second round always hits the leader.
         for path in &paths {
-            let frozen = Undo::after(r#"fsfreeze -f "$0""#, r#"fsfreeze -u "$0""#, path);
+            let frozen = freeze(path);
             assert!(
                 wait::until(2 * TIMEOUT, || {
                     let put = Request::key("PUT", BUCKET, "probe").body(vec![0; 100_000]);
@@ -66,5 +95,6 @@ fn writes_go_on_while_one_of_two_file_systems_is_frozen() {
             drop(frozen);
             wait_for_status(&server, |status| status["problems"][0].is_null());
         }
+        restart_during(|| freeze(&paths[0]), server, &options);
     }
 }
