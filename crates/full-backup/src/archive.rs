@@ -5,6 +5,7 @@
 //! <cluster>-<restored>/volumes/<volume>         names and lengths of the volume's items, in JSON
 //! <cluster>-<restored>/packs/<volume>-<number>  the items' bytes, one after the other, cut every 8 MiB
 //! <cluster>-<restored>/damaged/<volume>         empty; no new point may use the volume
+//! <cluster>-<restored>/checks                   Checks, in JSON
 //! ```
 //!
 //! `restored` is the time of the server's last restore, or 0, so that a restored server never writes among the
@@ -28,6 +29,8 @@ use serde::{Deserialize, Serialize};
 use crate::Error;
 
 const MAGIC: &[u8] = b"cairnfb1";
+
+const CHECKS: &str = "checks";
 
 /// Files of one server since its last restore. Clones share the count of bytes.
 #[derive(Clone)]
@@ -55,6 +58,15 @@ pub struct Point {
     pub unreadable_blobs: u64,
     pub(crate) metadata_files: BTreeSet<String>,
     pub(crate) volumes: BTreeSet<String>,
+}
+
+/// Results of checks, which outlast a restart of the server.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Checks {
+    /// Time of the last check that has passed, in milliseconds since 1970.
+    pub passed_ms: Option<u64>,
+    /// Time of the point whose check has begun later, and has not passed.
+    pub doubted_point_ms: Option<u64>,
 }
 
 impl Archive {
@@ -123,6 +135,25 @@ impl Archive {
     /// When it cannot be read.
     pub async fn point(&self, time_ms: u64) -> Result<Point, Error> {
         self.get_json(&point_name(time_ms)).await
+    }
+
+    /// Returns the result of the last check; the default if there is none.
+    ///
+    /// # Errors
+    /// When the place fails.
+    pub async fn checks(&self) -> Result<Checks, Error> {
+        match self.get_json(CHECKS).await {
+            Err(Error::Damaged(_)) => Ok(Checks::default()),
+            read => read,
+        }
+    }
+
+    /// Replaces the result of the last check.
+    ///
+    /// # Errors
+    /// When the place fails.
+    pub async fn set_checks(&self, checks: Checks) -> Result<(), Error> {
+        self.put_json(CHECKS, &checks).await
     }
 
     /// Returns the number of bytes that this value and its clones have stored.

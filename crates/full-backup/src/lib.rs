@@ -11,7 +11,7 @@ mod load;
 mod save;
 mod volume;
 
-pub use archive::{Archive, Point};
+pub use archive::{Archive, Checks, Point};
 pub use load::OpenPoint;
 pub use save::{Activity, Origin};
 

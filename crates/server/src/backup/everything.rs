@@ -8,7 +8,7 @@ use cairn_admin::status::{FullBackup, ServerStatus};
 use cairn_client::Blobs;
 use cairn_config::BackupSection;
 use cairn_crypto::KeyRing;
-use cairn_full_backup::{Activity, Archive, Error, OpenPoint, Origin, Point};
+use cairn_full_backup::{Activity, Archive, Checks, Error, OpenPoint, Origin, Point};
 use cairn_meta::{BackupStore, RestoreTarget};
 use cairn_runtime::{Backoff, SharedClock, millis};
 use tokio::sync::watch;
@@ -80,12 +80,14 @@ impl Schedule {
 
     /// Makes a backup whenever one is due or requested, forever.
     pub(crate) async fn run(self) {
-        // If the newest point is unknown, a backup is due at once, and reports the reason.
+        // If the newest point is unknown or in doubt, a backup is due at once, and reports the reason.
         if let Ok((archive, _)) = self.open()
-            && let Ok(Some(point)) = archive.newest().await
-            && point.unreadable_blobs == 0
+            && let (Ok(Some(point)), Ok(checks)) = (archive.newest().await, archive.checks().await)
         {
-            self.publish(&point);
+            self.update(|backup| backup.verified_ms = checks.passed_ms);
+            if point.unreadable_blobs == 0 && checks.doubted_point_ms != Some(point.time_ms) {
+                self.publish(&point);
+            }
         }
         let (mut backoff, mut not_before) = (BACKOFF, Duration::ZERO);
         loop {
@@ -154,15 +156,30 @@ impl Schedule {
             "backed up everything"
         );
         if checks {
-            self.update(|backup| backup.activity = Some("verify".to_owned()));
-            let checked = OpenPoint::open(&archive, &point).await?.check(&trial).await;
-            checked.context("its check has failed, and the next backup replaces damaged files")?;
-            self.update(|backup| backup.verified_ms = Some(self.clock.now().as_millis()));
+            self.check(&archive, &point, &trial).await?;
         }
         let expired = archive
             .expire(point.time_ms.saturating_sub(millis(self.retention)))
             .await;
         expired.context("delete old backups")
+    }
+
+    async fn check(&self, archive: &Archive, point: &Point, trial: &RestoreTarget) -> Result<()> {
+        self.update(|backup| backup.activity = Some("verify".to_owned()));
+        let begun = Checks {
+            doubted_point_ms: Some(point.time_ms),
+            ..archive.checks().await?
+        };
+        archive.set_checks(begun).await?;
+        let checked = OpenPoint::open(archive, point).await?.check(trial).await;
+        checked.context("its check has failed, and the next backup replaces damaged files")?;
+        let passed = Checks {
+            passed_ms: Some(self.clock.now().as_millis()),
+            doubted_point_ms: None,
+        };
+        archive.set_checks(passed).await?;
+        self.update(|backup| backup.verified_ms = passed.passed_ms);
+        Ok(())
     }
 
     /// Waits until the metadata's backup has all changes from before this call, and returns the time of the call.

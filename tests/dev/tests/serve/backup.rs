@@ -14,7 +14,9 @@ use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{ACCESS_KEY, Options, SECRET_KEY, Server, binary};
 use cairn_dev_tests::{tool, wait};
 
-use super::{assert_refused, has, serve, start_with_objects, wait_until_safe, write};
+use super::{
+    assert_refused, has, serve, start_with_objects, wait_for_status, wait_until_safe, write,
+};
 use crate::census::run;
 use crate::fixture::{BUCKET, KIB, MIB, TestObject, in_batches, one_disk_server, runtime};
 use crate::load::{Load, SMALL_PERCENT};
@@ -51,7 +53,12 @@ fn earlier_point_in_a_bucket_is_restored_with_its_users() {
     let card = run(&server, &format!("grant alice {BUCKET}"), 0);
     let point = run(&server, "backup now --wait", 0)["restorable_ms"].to_string();
     write(&server, "later");
-    run(&server, "backup verify --wait", 0);
+    let verified = run(&server, "backup verify --wait", 0)["verified_ms"].clone();
+    server.kill();
+    let server = Server::start(&options);
+    wait_for_status(&server, |status| {
+        verified.is_u64() && status["server"]["backup"]["verified_ms"] == verified
+    });
 
     assert!(restore(&options, &["--list"], 0).contains(&point));
     assert!(restore(&options, &[], 1).contains("is not empty"));
@@ -98,6 +105,14 @@ fn damage_is_reported_and_healed_and_deleted_objects_expire() {
             .to_string()
             .contains("damaged")
     );
+    // A restart must not make the damaged point count again.
+    server.kill();
+    let server = Server::start(&options);
+    wait_for_status(&server, |status| {
+        status["server"]["backup"]["restorable_ms"].is_u64()
+    });
+    let (_healed, healed) = successor(&options, 1);
+    restore(&healed, &[], 0);
     run(&server, "backup verify --wait", 0);
 
     server
