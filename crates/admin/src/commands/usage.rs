@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::Admin;
 use crate::buckets::{QuotaLimits, bucket_name};
 use crate::model::error::ChangeError;
+use crate::model::status::DiskStatus;
 pub use crate::monitor::history::Capacity;
 use crate::monitor::history::{self, classes_of};
 pub use crate::monitor::trend::{Forecast, Point, Trend};
@@ -53,7 +54,12 @@ pub(crate) async fn capacity(admin: &Admin) -> Result<Vec<Capacity>, ChangeError
     let meta = &admin.manager.meta;
     let (status, samples) = futures::join!(admin.monitor.recent(), history::read(meta));
     let now = meta.clock().now().as_millis();
-    let mut classes = classes_of(&status.disks);
+    let with_own_share = |disk: &DiskStatus| DiskStatus {
+        available_bytes: status.free_share(disk),
+        ..disk.clone()
+    };
+    let disks: Vec<_> = status.disks.iter().map(with_own_share).collect();
+    let mut classes = classes_of(&disks);
     for class in &mut classes {
         let limit = class.used_bytes.saturating_add(class.available_bytes);
         let present = (!class.is_incomplete).then_some(class.used_bytes);

@@ -88,12 +88,8 @@ pub(crate) fn free_bytes(status: &ClusterStatus, leaving: &[DiskId]) -> Vec<u64>
             && !matches!(&*disk.condition, "draining" | "readonly")
     });
     let free = usable.filter_map(|disk| {
-        let id = DiskId::parse(&disk.disk)
-            .ok()
-            .filter(|id| !leaving.contains(id))?;
-        let server = status.server.as_ref();
-        let sharing = server.and_then(|server| Some(server.sharing(server.directory_of(id)?)));
-        Some(disk.available_bytes / sharing.unwrap_or(1) as u64)
+        let id = DiskId::parse(&disk.disk).ok()?;
+        (!leaving.contains(&id)).then(|| status.free_share(disk))
     });
     free.collect()
 }

@@ -257,15 +257,19 @@ fn remarks(one: &BucketDestination) -> Vec<String> {
         status
             .resync
             .as_ref()
-            .map(|resync| format!("resync has checked {}", counted(resync.checked, "key"))),
+            .map(|resync| {
+                let checked = counted(resync.checked, "key");
+                format!("resync has checked {checked}; PENDING leaves out the keys that it has not reached")
+            }),
         status
             .error
             .as_ref()
             .map(|error| format!("fails and is retried: {error}")),
         (status.failed_versions > 0).then(|| {
             format!(
-                "{} failed; last cause: {cause}",
-                counted(status.failed_versions, "version")
+                "{} failed since the last resync; last cause: {cause}. To send again: cairn admin replication resync {} --wait",
+                counted(status.failed_versions, "version"),
+                one.bucket
             )
         }),
         skipped_text(&status.skipped),

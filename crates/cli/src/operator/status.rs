@@ -44,9 +44,12 @@ impl fmt::Display for FullStatus<'_> {
     }
 }
 
-fn space<'a>(disks: impl Iterator<Item = &'a DiskStatus> + Clone) -> String {
+fn space<'a>(
+    status: &ClusterStatus,
+    disks: impl Iterator<Item = &'a DiskStatus> + Clone,
+) -> String {
     let used = Size(disks.clone().map(|disk| disk.live_bytes).sum());
-    let free = Size(disks.map(|disk| disk.available_bytes).sum());
+    let free = Size(disks.map(|disk| status.free_share(disk)).sum());
     format!("{used} used, {free} free")
 }
 
@@ -249,7 +252,12 @@ fn write_summary(status: &ClusterStatus, f: &mut fmt::Formatter<'_>) -> fmt::Res
 /// Writes the use of all disks. If they have several classes, adds a line for each, because free space of
 /// one class is of no use to another.
 fn write_space(status: &ClusterStatus, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    writeln!(f, "{}; {}", disks_line(status,), space(status.disks.iter()))?;
+    writeln!(
+        f,
+        "{}; {}",
+        disks_line(status),
+        space(status, status.disks.iter())
+    )?;
     let classes: BTreeSet<&str> = status
         .disks
         .iter()
@@ -259,7 +267,7 @@ fn write_space(status: &ClusterStatus, f: &mut fmt::Formatter<'_>) -> fmt::Resul
         let disks = status.disks.iter().filter(|disk| disk.class == *class);
         let count = counted(disks.clone().count() as u64, "disk");
         let name = disk_class_name(class);
-        writeln!(f, "  class {name}: {count}; {}", space(disks))?;
+        writeln!(f, "  class {name}: {count}; {}", space(status, disks))?;
     }
     Ok(())
 }

@@ -6,6 +6,8 @@ use std::path::Path;
 use cairn_types::id::DiskId;
 use serde::{Deserialize, Serialize};
 
+use super::{ClusterStatus, DiskStatus};
+
 /// Further losses after which every object is still readable, whichever disks, nodes or zones they hit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Survival {
@@ -61,7 +63,7 @@ pub struct FullBackup {
     pub len_bytes: u64,
     /// Bytes that the running or the last backup has sent.
     pub sent_bytes: u64,
-    /// Time of the last check that has passed since the server's start.
+    /// Time of the last check that has passed.
     pub verified_ms: Option<u64>,
     /// `snapshot` or `verify` while that runs.
     pub activity: Option<String>,
@@ -94,6 +96,17 @@ pub struct DirectoryStatus {
     pub has_master_key: bool,
     /// Device number of the directory's file system.
     pub file_system: Option<u64>,
+}
+
+impl ClusterStatus {
+    /// Returns the free bytes of a disk. Directories of a single server divide the space of a shared file system.
+    pub fn free_share(&self, disk: &DiskStatus) -> u64 {
+        let sharing = self.server.as_ref().and_then(|server| {
+            let directory = server.directory_of(DiskId::parse(&disk.disk).ok()?)?;
+            Some(server.sharing(directory))
+        });
+        disk.available_bytes / sharing.unwrap_or(1) as u64
+    }
 }
 
 impl ServerStatus {
