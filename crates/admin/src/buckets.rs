@@ -19,7 +19,7 @@ use cairn_types::namespace::root::BucketEntry;
 use cairn_types::namespace::{IDENTITY_VERSION, Refusal, SettingsGuard};
 use cairn_types::settings::{BucketSettings, Document, InitialSettings, Quota, SettingChange};
 use futures::future::BoxFuture;
-use futures::{StreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
 use serde::{Deserialize, Serialize};
 
 use crate::model::error::{ChangeError, Conflict, ProvisionError};
@@ -32,9 +32,6 @@ pub use spec::{BucketSpec, CorsRule, LockSpec, PolicySpec, QuotaLimits, Retentio
 
 /// Name by which files and tables refer to the root user, whose canonical id differs between clusters.
 pub const ROOT_NAME: &str = "root";
-
-/// Maximum number of buckets that one query lists.
-const PAGE_LEN: u32 = 1_000;
 
 /// Maximum number of buckets that are read or deleted at the same time.
 const CONCURRENCY: usize = 16;
@@ -289,7 +286,8 @@ impl BucketAdmin {
 
     /// Returns the directory entries of all buckets, sorted by name.
     pub(crate) async fn entries(&self) -> Result<Vec<BucketEntry>, ChangeError> {
-        all_entries(&self.buckets).await.map_err(unavailable)
+        let entries = self.buckets.all(None).try_collect();
+        entries.await.map_err(unavailable)
     }
 
     /// Validates `spec`, and checks that the users that it names exist. Also returns the id of the owner, if
@@ -466,19 +464,6 @@ pub(crate) fn bucket_name(text: &str) -> Result<BucketName, ChangeError> {
 fn not_empty() -> Conflict {
     let reason = "the bucket is not empty: delete its objects and their versions first, or remove this entry";
     Conflict::of("absent", reason)
-}
-
-/// Returns the entries of all buckets, sorted by name.
-pub(crate) async fn all_entries(buckets: &Buckets) -> Result<Vec<BucketEntry>, QueryError> {
-    let mut entries: Vec<BucketEntry> = Vec::new();
-    loop {
-        let after = entries.last().map_or("", |entry| entry.name.as_str());
-        let page = buckets.list(after, "", PAGE_LEN).await?.value;
-        entries.extend(page.entries);
-        if !page.truncated {
-            return Ok(entries);
-        }
-    }
 }
 
 fn done(name: &BucketName, changed: bool, text: String) -> BucketChangeResult {

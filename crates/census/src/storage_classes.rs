@@ -7,14 +7,16 @@ use cairn_client::{
 use cairn_erasure::placement::PlacementError;
 use cairn_types::cluster::{Profile, is_node_name};
 use cairn_types::id::PoolId;
+use cairn_types::namespace::root::BucketEntry;
 use cairn_types::namespace::{LIFECYCLE_VERSION, Refusal, RootMutation};
 use cairn_types::storage_class::{ClassTarget, StorageClass};
+use futures::TryStreamExt;
 use futures::future::try_join_all;
 
 use crate::planning::{self, DEFAULT_CELL_LEN, PlanningError};
 
 /// Number of buckets whose scans are started at the same time.
-const BUCKETS_PER_PAGE: u32 = 100;
+const CONCURRENT_BUCKETS: usize = 100;
 
 /// Reason why the target of a storage class was not changed, or not certainly.
 #[derive(Debug, thiserror::Error)]
@@ -131,20 +133,14 @@ pub async fn map_to_tier(
             result => result,
         }
     };
-    let mut after = String::new();
-    loop {
-        let page = buckets.list(&after, "", BUCKETS_PER_PAGE).await?.value;
-        let mut starts = Vec::new();
-        for entry in &page.entries {
-            entry.name.as_str().clone_into(&mut after);
-            let ranges = entry.ranges.iter();
-            starts.extend(ranges.map(|range| start_scan(range.group, entry.bucket)));
-        }
-        try_join_all(starts).await?;
-        if !page.truncated {
-            return Ok(());
-        }
-    }
+    let start_scans = |entry: BucketEntry| async move {
+        let ranges = entry.ranges.iter();
+        try_join_all(ranges.map(|range| start_scan(range.group, entry.bucket))).await?;
+        Ok(())
+    };
+    let all = buckets.all(None).map_err(MappingError::from);
+    all.try_for_each_concurrent(CONCURRENT_BUCKETS, start_scans)
+        .await
 }
 
 /// Makes a storage class a label. Its versions stay in their pool or tier.

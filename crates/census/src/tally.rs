@@ -8,7 +8,7 @@ use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::BlobHolder;
 use cairn_types::namespace::root::{BucketEntry, BucketState};
 use cairn_types::time::Timestamp;
-use futures::future::try_join_all;
+use futures::{TryStreamExt, future};
 use serde::{Deserialize, Serialize};
 
 use crate::presence::BlobSurvey;
@@ -19,7 +19,7 @@ use crate::scan::Page;
 const MAX_SPLIT_HOLDERS: usize = 2_000_000;
 
 /// Number of buckets whose counters are read at the same time.
-const BUCKETS_PER_ROUND: u32 = 100;
+const CONCURRENT_BUCKETS: usize = 100;
 
 /// Census in progress. Its memory grows with the number of buckets and placement groups, and with the short
 /// versions that have several blobs, up to 2 million of them. Beyond that, the census is approximate.
@@ -264,17 +264,12 @@ impl BucketTotal {
 /// # Errors
 /// When a metadata group does not reply.
 pub async fn bucket_totals(buckets: &Buckets) -> Result<Vec<BucketTotal>, QueryError> {
-    let (mut totals, mut after) = (Vec::new(), String::new());
-    loop {
-        let page = buckets.list(&after, "", BUCKETS_PER_ROUND).await?.value;
-        let entries = page.entries.iter();
-        let read = try_join_all(entries.map(|entry| BucketTotal::read(buckets, entry))).await?;
-        totals.extend(read.into_iter().flatten());
-        match page.entries.last() {
-            Some(last) if page.truncated => last.name.as_str().clone_into(&mut after),
-            _ => return Ok(totals),
-        }
-    }
+    let read = |entry| async move { BucketTotal::read(buckets, &entry).await };
+    let totals = buckets
+        .all(None)
+        .map_ok(read)
+        .try_buffered(CONCURRENT_BUCKETS);
+    totals.try_filter_map(future::ok).try_collect().await
 }
 
 /// Serializes a map as a list of pairs, because the keys of a JSON object must be strings.

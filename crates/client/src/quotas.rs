@@ -19,7 +19,7 @@ use cairn_types::namespace::{
 use cairn_types::settings::Quota;
 use futures::future::BoxFuture;
 use futures::future::try_join_all;
-use futures::{StreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
 
 use self::room::Retries;
 use crate::buckets::{Buckets, groups};
@@ -217,16 +217,7 @@ impl Quotas {
     }
 
     async fn owned_buckets(&self, owner: &CanonicalId) -> Result<Vec<BucketEntry>, QueryError> {
-        let mut entries: Vec<BucketEntry> = Vec::new();
-        loop {
-            let after = entries.last().map_or("", |entry| entry.name.as_str());
-            let listing = (self.buckets).list_owned(owner.as_str(), after, "", PAGE_LEN.into());
-            let page = listing.await?.value;
-            entries.extend(page.entries);
-            if !page.truncated {
-                return Ok(entries);
-            }
-        }
+        self.buckets.all(Some(owner.as_str())).try_collect().await
     }
 }
 

@@ -12,12 +12,13 @@ use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::{ListUploads, ListedUpload, UploadKey};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::time::Timestamp;
+use futures::TryStreamExt;
 use futures::future::BoxFuture;
 
 use crate::IsResponsible;
 use crate::collect::time_before;
 
-/// Maximum number of buckets, uploads or parts per query.
+/// Maximum number of uploads or parts per query.
 const PAGE: u32 = 1000;
 
 /// Shortest and longest interval of searches. Between them, it is a quarter of the allowed idle time.
@@ -74,25 +75,16 @@ impl UploadExpiry {
         }
         let buckets = Buckets::new(self.meta.clone());
         let uploads = Uploads::new(buckets.clone());
-        let (mut after, mut deadlines) = (String::new(), Deadlines::new());
-        loop {
-            let page = buckets.list(&after, "", PAGE).await?.value;
-            for bucket in page.entries.into_iter().map(Arc::new) {
-                bucket.name.as_str().clone_into(&mut after);
-                let is_ours = bucket
-                    .ranges
-                    .iter()
-                    .any(|range| (self.is_responsible)(range.group));
-                if is_ours
-                    && let Err(error) = self.search_bucket(&uploads, &bucket, &mut deadlines).await
-                {
-                    tracing::debug!(%error, bucket = after, "failed to abort forgotten uploads");
-                }
-            }
-            if !page.truncated {
-                return Ok(());
+        let (mut all, mut deadlines) = (buckets.all(None), Deadlines::new());
+        while let Some(bucket) = all.try_next().await?.map(Arc::new) {
+            let mut ranges = bucket.ranges.iter();
+            if ranges.any(|range| (self.is_responsible)(range.group))
+                && let Err(error) = self.search_bucket(&uploads, &bucket, &mut deadlines).await
+            {
+                tracing::debug!(%error, bucket = %bucket.name, "failed to abort forgotten uploads");
             }
         }
+        Ok(())
     }
 
     async fn search_bucket(

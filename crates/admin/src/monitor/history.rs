@@ -10,12 +10,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_client::{Buckets, MetaClient, QueryError, WorkRecords};
-use futures::{StreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use super::trend::Trend;
-use crate::buckets::all_entries;
 use crate::model::error::ChangeError;
 use crate::model::status::DiskStatus;
 
@@ -121,7 +120,8 @@ fn due_records(stored: &BTreeMap<String, Sample>, now_ms: u64) -> Vec<String> {
 }
 
 async fn count_buckets(buckets: &Buckets) -> Result<BTreeMap<u64, (u64, u64)>, ChangeError> {
-    let mut counted = stream::iter(all_entries(buckets).await?)
+    let entries: Vec<_> = buckets.all(None).try_collect().await?;
+    let mut counted = stream::iter(entries)
         .map(|entry| async move { (entry.bucket.get(), buckets.counters(&entry).await) })
         .buffer_unordered(CONCURRENCY);
     let mut usage = BTreeMap::new();

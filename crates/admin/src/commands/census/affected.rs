@@ -12,9 +12,9 @@ use cairn_types::namespace::data::{BlobHolder, ListVersions};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::Content;
 use cairn_types::version::NamedVersion;
+use futures::TryStreamExt;
 use serde::{Deserialize, Serialize};
 
-use crate::buckets::all_entries;
 use crate::manage::outlook::node_name;
 
 /// Number of a key's newest versions that are searched for an upload.
@@ -127,8 +127,9 @@ impl Namer {
     /// Returns the bucket with this id; `None` if it was deleted.
     async fn bucket(&mut self, id: BucketId) -> Result<Option<Arc<BucketEntry>>, QueryError> {
         if self.buckets.is_none() {
-            let all = all_entries(self.objects.buckets()).await?.into_iter();
-            self.buckets = Some(all.map(|entry| (entry.bucket, Arc::new(entry))).collect());
+            let all = self.objects.buckets().all(None);
+            let by_id = all.map_ok(|entry| (entry.bucket, Arc::new(entry)));
+            self.buckets = Some(by_id.try_collect().await?);
         }
         Ok(self.buckets.as_ref().and_then(|all| all.get(&id).cloned()))
     }
