@@ -93,15 +93,20 @@ pub(crate) fn check_key_owners(services: &Services, config: &Config, tasks: &Tas
     let (keys, identities) = (services.keys.clone(), services.identities.clone());
     let entries = config.encryption.owners_by_key();
     tasks.spawn("check the owners of keys", async move {
-for (key, owner) in entries {
-if let Err(error) = keys.check(&key).await {
-tracing::warn!(key, %error, "encryption.key_owners names a key that cannot be used");
-}
-let directory = identities.last_known();
-let is_user = CanonicalId::parse(&owner).is_ok_and(|id| directory.stored_user(&id).is_some());
-if owner != "*" && !is_user && !directory.has_account(&owner) {
-tracing::warn!(key, owner, "encryption.key_owners names neither an account's number nor a standalone user");
-}
-}
-});
+        for (key, owner) in entries {
+            if let Err(error) = keys.check(&key).await {
+                tracing::warn!(key, %error, "encryption.key_owners names a key that cannot be used");
+            }
+            let directory = identities.last_known();
+            let is_user =
+                CanonicalId::parse(&owner).is_ok_and(|id| directory.stored_user(&id).is_some());
+            if owner != "*" && !is_user && !directory.has_account(&owner) {
+                tracing::warn!(
+                    key,
+                    owner,
+                    "encryption.key_owners names neither an account's number nor a standalone user"
+                );
+            }
+        }
+    });
 }

@@ -125,11 +125,14 @@ impl KeyChecks {
             let asking = async {
                 let row = node.row.as_ref()?;
                 let console = console_of(&row.admin_address, &row.address).await?;
-let response = self.root.send(console, peer::get(PING), now, RESPONSE_TIMEOUT).await;
-// Other failures, such as clock skew, prove nothing about the keys.
-let codes = [Code::InvalidAccessKeyId, Code::SignatureDoesNotMatch];
-let is_about_keys = |text: &str| codes.iter().any(|code| text.starts_with(code.name()));
-Some(matches!(response, Err(CommandError::Refused { text, .. }) if is_about_keys(&text)))
+                let ping = peer::get(PING);
+                let response = self.root.send(console, ping, now, RESPONSE_TIMEOUT).await;
+                let Err(CommandError::Refused { text, .. }) = response else {
+                    return Some(false);
+                };
+                // Other failures, such as clock skew, prove nothing about the keys.
+                let codes = [Code::InvalidAccessKeyId, Code::SignatureDoesNotMatch];
+                Some(codes.iter().any(|code| text.starts_with(code.name())))
             };
             let is_rejected = timeout(STATUS_TIMEOUT, asking).await;
             is_rejected.ok()??.then(|| node.name())

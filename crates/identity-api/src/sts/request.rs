@@ -247,12 +247,12 @@ impl<'a> SessionRequest<'a> {
 pub(super) fn session_name(params: &Params) -> Result<&str, QueryError> {
     let name = params.required("RoleSessionName", Rule::new(2, 64, Alphabet::Printable))?;
     SESSION_NAME.check("RoleSessionName", name).map_err(|_| {
-let message = format!(
+        let message = format!(
             "1 validation error detected: Value '{name}' at 'roleSessionName' failed to satisfy constraint: \
              Member must satisfy regular expression pattern: [\\w+=,.@-]*"
-);
-QueryError::new(ErrorCode::ValidationError, message)
-})
+        );
+        QueryError::new(ErrorCode::ValidationError, message)
+    })
 }
 
 fn invalid_value(message: impl Into<String>) -> QueryError {

@@ -25,7 +25,7 @@ impl LoadedKeys {
             let (mut previous, mut logged) = (None, None);
             loop {
                 tokio::time::sleep(CHECK_INTERVAL).await;
-let files = files.lock().clone();
+                let files = files.lock().clone();
                 let rejection = reload(&ring, files, &meta).await.err();
                 let rejection = rejection.map(|error| error_chain(&*error));
                 // A file may be read while it is written, so a rejection is logged only if it is repeated.
