@@ -218,7 +218,11 @@ async fn open_storage(
     context: &ProcessContext,
     tasks: &Tasks,
 ) -> Result<Storage> {
-    let mut storage_config = StorageConfig::new(directories.disk_paths().collect());
+    let mut storage_config =
+        StorageConfig::new(directories.data().map(Directory::disk_path).collect());
+    // Left out of the list, such a disk would count as replaced.
+    let unresponsive = directories.data().filter(|one| !one.responds());
+    storage_config.unresponsive = unresponsive.map(Directory::disk_path).collect();
     let present = directories.data().filter(|one| one.is_present());
     storage_config.label_new = present.map(Directory::disk_path).collect();
     storage_config.subdirectory = DISK;

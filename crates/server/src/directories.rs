@@ -169,12 +169,11 @@ impl Directories {
 
     /// Returns the expected directories, except for those that have not responded since the start.
     pub(crate) fn responsive(&self) -> impl Iterator<Item = &Directory> {
-        self.expected()
-            .filter(|one| one.presence != Presence::Unresponsive)
+        self.expected().filter(|one| one.responds())
     }
 
     /// Returns the paths of the disks in the responsive directories.
-    pub(crate) fn disk_paths(&self) -> impl Iterator<Item = PathBuf> {
+    fn disk_paths(&self) -> impl Iterator<Item = PathBuf> {
         let data = self.responsive().filter(|one| !one.is_for_metadata);
         data.map(Directory::disk_path)
     }

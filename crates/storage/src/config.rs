@@ -26,6 +26,8 @@ pub struct StorageConfig {
     /// A directory that is not listed here and has no label is not used. It is probably the mount point of a
     /// disk that is not mounted, and labelling it would hide that.
     pub label_new: BTreeSet<PathBuf>,
+    /// Directories in `disks` that hang. The start does not access them, and treats them as not mounted.
+    pub unresponsive: BTreeSet<PathBuf>,
     /// Name of a subdirectory that holds the disk in each directory that is added; empty for none.
     pub subdirectory: &'static str,
     /// Disks that were added or removed while the node ran. `disks` may be empty only if this list is not.
@@ -58,6 +60,7 @@ impl StorageConfig {
             node_name: String::new(),
             label_new: disks.iter().cloned().collect(),
             disks,
+            unresponsive: BTreeSet::new(),
             subdirectory: "",
             disk_list: DiskList::default(),
             scrub_period: Duration::from_hours(14 * 24),

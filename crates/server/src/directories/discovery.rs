@@ -81,7 +81,7 @@ impl Contents {
                 Err(RecvTimeoutError::Timeout) => {
                     let gives_up = suffice(&all);
                     for Self { directory, .. } in &all {
-                        if directory.presence == Presence::Unresponsive {
+                        if !directory.responds() {
                             let path = directory.path.display();
                             tracing::warn!(%path, is_waiting = !gives_up, "a directory does not respond");
                         }
@@ -253,7 +253,7 @@ pub(super) fn merge(
         let any = lost
             .iter()
             .position(|listed| has_moved && !listed.is_removed && listed.disk.is_some());
-        let responds = directory.presence != Presence::Unresponsive;
+        let responds = directory.responds();
         if directory.is_present() {
             let mut listed = roster.directories.iter();
             directory.is_removed =

@@ -146,6 +146,11 @@ impl Directory {
         self.presence == Presence::Present
     }
 
+    /// Whether the path can be accessed without blocking, as far as the start has shown.
+    pub(crate) fn responds(&self) -> bool {
+        self.presence != Presence::Unresponsive
+    }
+
     /// Whether the server uses the directory, or waits for it.
     pub(crate) fn is_expected(&self) -> bool {
         self.presence != Presence::Omitted && !self.is_removed

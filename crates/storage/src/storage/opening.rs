@@ -63,7 +63,13 @@ impl DiskOpener {
         let new_slot = |path| DiskSlot::new(path, unread.clone());
         let slots: DiskSlots = paths.iter().cloned().map(new_slot).collect();
         let opener = self.clone();
-        let answers = run_on_each(paths, move |_, path| opener.open_labelled(path));
+        let answers = run_on_each(paths, move |_, path| {
+            if opener.config.unresponsive.contains(path) {
+                let path = path.to_owned();
+                return Err(OpenError::Absent { path });
+            }
+            opener.open_labelled(path)
+        });
         let mut labelled = Vec::new();
         let mut operator_error = None;
         // Continue after an error, so that no disk is still locked when the error is returned.

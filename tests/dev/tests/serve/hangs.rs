@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::server::{Options, Server};
@@ -42,6 +43,9 @@ fn restart_during(hang: impl FnOnce() -> Undo, server: Server, options: &Options
     wait_for_status(&server, |status| {
         status["survives"]["disks"] == 0 && status["problems"][0].is_string()
     });
+    // Gives the coordinator time to take the disk for a replaced one.
+    let is_given_up = || server.admin_status().contains("was replaced");
+    assert!(!wait::until(Duration::from_secs(3), is_given_up));
     drop(hang);
     wait_until_safe(&server, 1);
     server
