@@ -20,7 +20,7 @@ use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use aws_credential_types::Credentials;
 use aws_sdk_s3::Client;
@@ -149,9 +149,12 @@ pub fn sdk_client_at(endpoint: &Endpoint) -> Client {
         None,
         "conformance",
     );
+    // The server closes a connection after 20 idle seconds. A test that computes meanwhile would not notice that,
+    // and send its next request there, without a retry.
+    let http = aws_smithy_http_client::Builder::new().pool_idle_timeout(Duration::from_secs(5));
     let config = aws_sdk_s3::Config::builder()
         .behavior_version(BehaviorVersion::latest())
-        .http_client(aws_smithy_http_client::Builder::new().build_http())
+        .http_client(http.build_http())
         .endpoint_url(format!("http://{}", endpoint.host))
         .region(Region::new(signer.region.clone()))
         .credentials_provider(credentials)

@@ -643,7 +643,7 @@ async fn small_store_has_little_space_overhead() {
 }
 
 #[tokio::test]
-async fn disk_with_100_000_shards_opens_within_a_second() {
+async fn disk_with_100_000_shards_opens_without_reading_their_records() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open_dir(dir.path());
     for round in 0..100 {
@@ -655,10 +655,12 @@ async fn disk_with_100_000_shards_opens_within_a_second() {
         futures::future::join_all(writes).await;
     }
     store.close();
-    let clock = cairn_runtime::SystemClock::shared();
+    let (disk, clock) = (SpaciousDisk::open(dir.path()), SystemClock::shared());
+    let (shards, report) = Shards::open(disk, label(), GRACE, clock, &Metrics::new()).unwrap();
+    assert!(!report.rebuilt && report.records < 1000, "{report:?}");
+    shards.close();
+    drop(shards);
     let store = Store::open_dir(dir.path());
-    let took = clock.monotonic();
-    assert!(took < Duration::from_secs(1), "{took:?}");
     assert_eq!(store.list().await.len(), 100_000);
     store.close();
 }
