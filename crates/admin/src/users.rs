@@ -256,7 +256,7 @@ impl Users {
     ) -> Result<UserChangeResult, ChangeError> {
         let id = &self.subject.find(directory, name)?.id;
         let references = self.references(id).await;
-        let retires = references.is_some() && self.can_retire().await;
+        let retires = references.is_some() && self.can_retire().await?;
         let deleting = self.service.change_without_barrier(|transaction| {
             transaction.change_account(AccountMutation::Delete { id: id.clone() })?;
             if retires {
