@@ -137,13 +137,21 @@ impl Archive {
         self.get_json(&point_name(time_ms)).await
     }
 
-    /// Returns the result of the last check; the default if there is none.
+    /// Returns the result of the last check; the default if there is none. A damaged result may have been a
+    /// failure, so it puts the newest point in doubt.
     ///
     /// # Errors
     /// When the place fails.
     pub async fn checks(&self) -> Result<Checks, Error> {
         match self.get_json(CHECKS).await {
-            Err(Error::Damaged(_)) => Ok(Checks::default()),
+            Err(Error::Damaged(path)) => {
+                let exists = self.store.get(&path).await?.is_some();
+                let newest = self.times().await?.pop_last();
+                Ok(Checks {
+                    passed_ms: None,
+                    doubted_point_ms: newest.filter(|_| exists),
+                })
+            }
             read => read,
         }
     }

@@ -83,7 +83,7 @@ fn damage_is_reported_and_healed_and_deleted_objects_expire() {
     let options = options
         .env("CAIRN_BACKUP_RETENTION", "1ms")
         .env("CAIRN_ENCRYPTION_ENABLED", "false");
-    let server = start_with_objects(&options);
+    let mut server = start_with_objects(&options);
     run(&server, "backup now --wait", 0);
     let large_packs = || {
         let mut packs = files(&scratch.path().join("backup"));
@@ -97,23 +97,38 @@ fn damage_is_reported_and_healed_and_deleted_objects_expire() {
         packs.retain(|pack| pack.metadata().unwrap().len() > 100_000);
         packs
     };
-    flip(&large_packs()[0], 5_000, 1);
     let (_new, new) = successor(&options, 1);
-    assert!(restore(&new, &[], 1).contains("lacks 1 blob"));
-    assert!(
-        run(&server, "backup verify --wait", 2)["request_error"]
-            .to_string()
-            .contains("damaged")
-    );
-    // A restart must not make the damaged point count again.
-    server.kill();
-    let server = Server::start(&options);
-    wait_for_status(&server, |status| {
-        status["server"]["backup"]["restorable_ms"].is_u64()
-    });
-    let (_healed, healed) = successor(&options, 1);
-    restore(&healed, &[], 0);
-    run(&server, "backup verify --wait", 0);
+    for damages_result in [false, true] {
+        let newest = large_packs()
+            .into_iter()
+            .max_by_key(|pack| pack.metadata().unwrap().modified().unwrap());
+        flip(&newest.unwrap(), 5_000, 1);
+        if !damages_result {
+            assert!(restore(&new, &[], 1).contains("lacks 1 blob"));
+        }
+        assert!(
+            run(&server, "backup verify --wait", 2)["request_error"]
+                .to_string()
+                .contains("damaged")
+        );
+        // A restart must not make the damaged point count again.
+        server.kill();
+        if damages_result {
+            let all = files(&scratch.path().join("backup"));
+            flip(
+                all.iter().find(|file| file.ends_with("checks")).unwrap(),
+                20,
+                1,
+            );
+        }
+        server = Server::start(&options);
+        wait_for_status(&server, |status| {
+            status["server"]["backup"]["restorable_ms"].is_u64()
+        });
+        let (_healed, healed) = successor(&options, 1);
+        restore(&healed, &[], 0);
+        run(&server, "backup verify --wait", 0);
+    }
 
     server
         .root()
