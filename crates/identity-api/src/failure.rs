@@ -26,6 +26,7 @@ impl From<IdentityError> for QueryError {
             IdentityError::LimitExceeded { .. } => ErrorCode::LimitExceeded,
             IdentityError::SessionRefused => ErrorCode::AccessDenied,
             IdentityError::Unmodifiable(_) => ErrorCode::UnmodifiableEntity,
+            IdentityError::InvalidTerms(_) => ErrorCode::ValidationError,
             IdentityError::InvalidTrust(_) => ErrorCode::MalformedPolicyDocument,
             IdentityError::TokenTooLarge { .. } => ErrorCode::PackedPolicyTooLarge,
             // SDKs retry this code, unlike `ConcurrentModification`.

@@ -36,6 +36,9 @@ pub enum IdentityError {
     /// A trust policy is malformed, or names a user or role that does not exist.
     #[error("{0}")]
     InvalidTrust(String),
+    /// The name, the expiry or the policy of an access key is invalid.
+    #[error("the access key's {0}")]
+    InvalidTerms(String),
     /// The session does not fit into a token.
     #[error("the session's policies and tags take {percent}% of the allowed space")]
     TokenTooLarge {
@@ -66,7 +69,7 @@ pub enum IdentityError {
 /// Reason why an access key and a session token do not identify a signer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LookupError {
-    /// The key is unknown or inactive, or its user is suspended.
+    /// The key is unknown, inactive or expired, or its user is suspended.
     #[error("the access key does not exist")]
     UnknownKey,
     /// The token is damaged, belongs to another access key, or has been revoked.

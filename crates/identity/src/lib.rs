@@ -21,8 +21,8 @@ pub use error::{IdentityError, LookupError};
 pub use key_pair::KeyPair;
 pub use limits::Limits;
 pub use record::{
-    AccessKey, Entity, Group, IamRecord, Kind, LastUse, ManagedPolicy, OidcProvider, Permissions,
-    PolicyHolder, PolicyVersion, Record, Role, Tag, Trust, User, UserKind,
+    AccessKey, Entity, Group, IamRecord, KeyTerms, Kind, LastUse, ManagedPolicy, OidcProvider,
+    Permissions, PolicyHolder, PolicyVersion, Record, Role, Tag, Trust, User, UserKind,
 };
 pub use service::{
     IdentityConfig, IdentityService, IssuedSession, SessionSource, SessionSubject, Signer,

@@ -3,12 +3,15 @@
 //! Source: AWS, "IAM and AWS STS quotas".
 
 use crate::{
-    Group, IdentityError, Kind, ManagedPolicy, OidcProvider, Permissions, Record, Role, Topic,
-    User, UserKind,
+    AccessKey, Group, IdentityError, Kind, ManagedPolicy, OidcProvider, Permissions, Record, Role,
+    Topic, User, UserKind,
 };
 
 /// Number of access keys that the root group allows a stored account.
 const STORED_ACCOUNT_KEYS: usize = 8;
+
+/// Number of access keys with terms that an IAM user can have, in addition to the others.
+const KEYS_WITH_TERMS: usize = 1_000;
 
 /// Total length of a holder's inline policies that no setting can raise.
 const INLINE_LEN_MAX: usize = 1024 * 1024;
@@ -27,7 +30,7 @@ pub struct Limits {
     pub policies: usize,
     /// OIDC providers per account.
     pub providers: usize,
-    /// Access keys per IAM user.
+    /// Access keys without terms per IAM user.
     pub keys_per_user: usize,
     /// Groups that a user can be in.
     pub groups_per_user: usize,
@@ -130,13 +133,22 @@ pub(crate) trait Limited {
 
 impl Limited for User {
     fn quota_usage(&self, limits: &Limits) -> Vec<QuotaUsage> {
-        let keys = match self.kind() {
-            UserKind::Iam => limits.keys_per_user,
-            UserKind::Standalone | UserKind::AccountRoot => STORED_ACCOUNT_KEYS,
+        let is_plain = |key: &&AccessKey| !self.key_terms.contains_key(&key.id);
+        let (keys, keys_max) = match self.kind() {
+            UserKind::Iam => (
+                self.keys.iter().filter(is_plain).count(),
+                limits.keys_per_user,
+            ),
+            UserKind::Standalone | UserKind::AccountRoot => (self.keys.len(), STORED_ACCOUNT_KEYS),
         };
         let (attached, inline_len) = sizes(&self.permissions);
         vec![
-            ("AccessKeysPerUser", self.keys.len(), keys),
+            ("AccessKeysPerUser", keys, keys_max),
+            (
+                "NamedAccessKeysPerUser",
+                self.key_terms.len(),
+                KEYS_WITH_TERMS,
+            ),
             ("GroupsPerUser", self.groups.len(), limits.groups_per_user),
             ("PoliciesPerUser", attached, limits.attached_policies),
             (

@@ -2,6 +2,7 @@
 //! a tag must never be changed or reused. Times are milliseconds since 1970.
 
 pub(crate) mod id;
+mod key_terms;
 mod permissions;
 mod stored;
 
@@ -9,9 +10,10 @@ use std::collections::BTreeMap;
 
 use prost::Message;
 
+pub use key_terms::KeyTerms;
 pub use permissions::{Permissions, PolicyHolder};
 pub use stored::{IamRecord, Kind, Record};
-pub(crate) use stored::{RecordName, decode};
+pub(crate) use stored::{RecordName, decode, min_format};
 
 /// Fields that all users, groups, roles, policies and providers have.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -68,6 +70,9 @@ pub struct User {
     /// Number of the user's kind, which `kind()` returns.
     #[prost(enumeration = "UserKind", tag = "6")]
     pub(crate) kind: i32,
+    /// Terms by access key id. They are apart from `keys`, because the account of a standalone user stores those.
+    #[prost(btree_map = "string, message", tag = "7")]
+    pub key_terms: BTreeMap<String, KeyTerms>,
 }
 
 /// Origin of a user. Except for `Iam`, the name is the canonical id of a stored account, which has the keys
@@ -108,6 +113,9 @@ pub struct Group {
     /// Policies of the members.
     #[prost(message, required, tag = "2")]
     pub permissions: Permissions,
+    /// Whether all requests of the members are denied, as on MinIO.
+    #[prost(bool, tag = "3")]
+    pub is_disabled: bool,
 }
 
 /// Identity without keys, whose permissions are used through sessions.
@@ -172,6 +180,9 @@ pub struct PolicyVersion {
     /// Creation time.
     #[prost(uint64, tag = "3")]
     pub created_ms: u64,
+    /// Text in MinIO's dialect from which `document` was translated.
+    #[prost(string, optional, tag = "4")]
+    pub original: Option<String>,
 }
 
 /// OIDC provider of an account.
@@ -257,6 +268,7 @@ impl ManagedPolicy {
             number: self.last_version,
             document,
             created_ms,
+            original: None,
         });
         self.last_version
     }

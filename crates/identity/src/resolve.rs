@@ -13,8 +13,8 @@ use cairn_types::time::Timestamp;
 use crate::cache::PolicyCache;
 use crate::token::Token;
 use crate::{
-    DEFAULT_ACCOUNT, Directory, Entity, Group, IdentityError, ManagedPolicy, PolicyHolder, Record,
-    Role, Tag, User, UserKind,
+    DEFAULT_ACCOUNT, Directory, Entity, Group, IdentityError, KeyTerms, ManagedPolicy,
+    PolicyHolder, Record, Role, Tag, User, UserKind,
 };
 
 /// Holder of the permissions of a key or a session.
@@ -49,6 +49,8 @@ pub(crate) struct Resolver<'a> {
     pub(crate) dependencies: Vec<Dependency>,
     /// Memory of all policies of the result. Shared ones count too, since the result keeps them alive.
     pub(crate) policy_bytes: usize,
+    /// Terms of the access key behind the credential. Their policy limits a user, but not an assumed role.
+    pub(crate) key_terms: Option<&'a KeyTerms>,
     policies: &'a PolicyCache,
     root: &'a Identity,
 }
@@ -63,6 +65,7 @@ impl<'a> Resolver<'a> {
             directory,
             dependencies: Vec::new(),
             policy_bytes: 0,
+            key_terms: None,
             policies,
             root,
         }
@@ -161,11 +164,19 @@ impl<'a> Resolver<'a> {
 
     fn user_permissions(&mut self, user: &User) -> cairn_policy::Permissions {
         let mut permissions = self.permissions(user);
+        let of_key = self.key_terms.and_then(|terms| terms.policy.as_ref());
+        permissions.key_policy = of_key.map(|document| self.parse("access key", document));
         if self.directory.is_unreadable(user) {
             permissions.policies.push(self.denial(&user.entity.id));
         }
         for id in &user.groups {
             match self.read::<Group>(id) {
+                Some(group) if group.is_disabled => {
+                    let name = format!("of the disabled group {}", group.entity.name);
+                    permissions
+                        .policies
+                        .push(self.named(&name, Arc::new(Policy::deny_all())));
+                }
                 Some(group) => permissions.policies.extend(self.policies(group)),
                 None => permissions.policies.push(self.denial(id)),
             }
@@ -178,6 +189,7 @@ impl<'a> Resolver<'a> {
         cairn_policy::Permissions {
             policies: self.policies(holder),
             boundary: boundary.map(|id| self.managed(id)),
+            key_policy: None,
             tags: Tag::pairs(&holder.entity().tags),
         }
     }

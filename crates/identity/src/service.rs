@@ -161,6 +161,21 @@ impl IdentityService {
         self.resolver(directory).identity(Holder::User(user), None)
     }
 
+    /// Like `user_identity`, but within the policy of one of the user's access keys.
+    ///
+    /// # Errors
+    /// See `user_identity`.
+    pub fn key_identity(
+        &self,
+        directory: &Directory,
+        user: &User,
+        access_key: &str,
+    ) -> Result<Identity, IdentityError> {
+        let mut resolver = self.resolver(directory);
+        resolver.key_terms = user.key_terms.get(access_key);
+        resolver.identity(Holder::User(user), None)
+    }
+
     /// Returns the identity of a role, without the policies and tags of any session.
     ///
     /// # Errors

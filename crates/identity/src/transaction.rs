@@ -5,6 +5,7 @@
 //! head record of the account. So such changes of one account are serial, and all others are concurrent.
 
 mod accounts;
+mod keys;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,11 +16,11 @@ use cairn_types::time::Timestamp;
 use prost::Message;
 
 use crate::key_pair::SealingKeys;
-use crate::record::{AccountHead, LastUses, RecordName, id};
+use crate::record::{AccountHead, LastUses, RecordName, id, min_format};
 use crate::vacant_name::VacantName;
 use crate::{
-    AccessKey, DEFAULT_ACCOUNT, Directory, Entity, IdentityConfig, IdentityError, KeyPair, Record,
-    User, UserKind, limits,
+    DEFAULT_ACCOUNT, Directory, Entity, IdentityConfig, IdentityError, Limits, Record, UserKind,
+    limits,
 };
 
 /// Change that is being prepared. Its reads and checks do not see its own writes, so it should put each
@@ -27,6 +28,7 @@ use crate::{
 pub struct Transaction<'a> {
     directory: &'a Directory,
     config: &'a IdentityConfig,
+    limits: Limits,
     sealing_keys: &'a SealingKeys,
     now: Timestamp,
     /// Records that must not have changed since the snapshot.
@@ -35,6 +37,8 @@ pub struct Transaction<'a> {
     accounts: Vec<AccountMutation>,
     /// Whether the change depends on a head record or on the stored accounts.
     pub(crate) is_serial: bool,
+    /// Metadata format that the written records need, beyond that of all records.
+    pub(crate) min_format: Option<u32>,
     /// Kind of user for which `SealingKeyMissing` was returned. The error itself cannot carry the kind to
     /// `IdentityService::change`, because callers convert it to their own type.
     pub(crate) missing_key: Option<UserKind>,
@@ -54,12 +58,14 @@ impl<'a> Transaction<'a> {
         Self {
             directory,
             config,
+            limits: config.limits,
             sealing_keys,
             now,
             conditions: BTreeSet::new(),
             writes: BTreeMap::new(),
             accounts: Vec::new(),
             is_serial: false,
+            min_format: None,
             missing_key: None,
             taken_name: None,
             freed_name: None,
@@ -74,6 +80,14 @@ impl<'a> Transaction<'a> {
     /// Returns the time of the change.
     pub const fn now(&self) -> Timestamp {
         self.now
+    }
+
+    /// Raises the limits that identities from MinIO commonly exceed.
+    pub fn widen_limits(&mut self) {
+        let limits = &mut self.limits;
+        limits.attached_policies = limits.attached_policies.max(100);
+        limits.groups_per_user = limits.groups_per_user.max(100);
+        limits.managed_policy_len = limits.managed_policy_len.max(64 * 1024);
     }
 
     /// Returns an empty record with a new id, for `put`.
@@ -93,13 +107,12 @@ impl<'a> Transaction<'a> {
     /// Stores a new or changed record. The groups and policies that it refers to must be in the snapshot.
     ///
     /// # Errors
-    /// `NameTaken`, `LimitExceeded`, `Unmodifiable` or `Unreadable`.
-    #[expect(
-        clippy::needless_pass_by_value,
-        reason = "a later edit of the record would be lost"
-    )]
-    pub fn put<R: Record>(&mut self, record: R) -> Result<(), IdentityError> {
-        let (entity, limits) = (record.entity(), &self.config.limits);
+    /// `NameTaken`, `LimitExceeded`, `InvalidTerms`, `Unmodifiable` or `Unreadable`.
+    pub fn put<R: Record>(&mut self, mut record: R) -> Result<(), IdentityError> {
+        if let Some(user) = <dyn std::any::Any>::downcast_mut(&mut record) {
+            self.prepare_terms(user)?;
+        }
+        let (entity, limits) = (record.entity(), self.limits);
         let old = self.directory.get::<R>(&entity.id);
         if old == Some(&record) {
             return Ok(());
@@ -138,35 +151,6 @@ impl<'a> Transaction<'a> {
         self.freed_name = VacantName::of_record(record);
         self.remove(key);
         self.rewrite_head(&entity.account)
-    }
-
-    /// Adds an active access key to a user, and stores the user.
-    ///
-    /// # Errors
-    /// `KeyTaken`, `SealingKeyMissing`, and those of `put`.
-    pub fn add_key(&mut self, mut user: User, pair: &KeyPair) -> Result<AccessKey, IdentityError> {
-        let id = pair.id.to_string();
-        if id == self.config.root_key || self.directory.key(&id).is_some() {
-            return Err(IdentityError::KeyTaken(id));
-        }
-        let owner = self.directory.record_key(&user)?.owner;
-        let Some(sealed) = self.sealing_keys.seal(&user, &owner, pair) else {
-            self.missing_key = Some(user.kind());
-            return Err(IdentityError::SealingKeyMissing);
-        };
-        let key = AccessKey {
-            id,
-            created_ms: self.now.as_millis(),
-            is_active: true,
-            sealed,
-        };
-        if user.kind() == UserKind::Iam {
-            // Access key ids are unique across accounts.
-            self.rewrite_head(DEFAULT_ACCOUNT)?;
-        }
-        user.keys.push(key.clone());
-        self.put(user)?;
-        Ok(key)
     }
 
     /// Sets or removes the alias of an account.
@@ -258,21 +242,9 @@ impl<'a> Transaction<'a> {
         }) {
             self.rewrite_head(account)?;
         }
+        self.min_format = self.min_format.max(min_format(record));
         self.write(key, record);
         Ok(())
-    }
-
-    /// Removes the last uses of the keys that a user no longer has, because their ids can be used again.
-    fn forget_removed_keys(&mut self, old: &User, user: &User) -> Result<(), IdentityError> {
-        let Some(stored) = self.directory.last_uses.get(&old.entity.id) else {
-            return Ok(());
-        };
-        let mut remaining = stored.clone();
-        remaining.by_id.retain(|id, _| user.key(id).is_some());
-        if remaining == *stored {
-            return Ok(());
-        }
-        self.put_last_uses(old, &remaining)
     }
 
     fn rewrite_head(&mut self, account: &str) -> Result<(), IdentityError> {

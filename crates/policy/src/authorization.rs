@@ -7,7 +7,8 @@
 //!    grant is enough. Across accounts, both the resource and the requester's own account must grant the
 //!    action.
 //! 4. The requester's permissions boundary and session policies must allow the action, unless the resource is
-//!    in the same account and grants it to the requester directly.
+//!    in the same account and grants it to the requester directly. The policy of the access key must always
+//!    allow it.
 //! 5. No grant lets another account read or change the bucket policy.
 //!
 //! Only steps 1 and 4 apply to the cluster's root identity. Standalone users count as separate accounts, but

@@ -167,7 +167,7 @@ impl Identity {
         matches!(self.subject, Subject::ClusterRoot(_))
     }
 
-    /// Whether an identity policy, a boundary or a session policy applies.
+    /// Whether an identity policy, a boundary, a key policy or a session policy applies.
     pub fn has_policies(&self) -> bool {
         !self.permissions.policies.is_empty() || self.is_limited()
     }
@@ -199,9 +199,11 @@ impl Identity {
         }
     }
 
-    /// Whether a boundary or session policies limit the permissions.
+    /// Whether a boundary, a key policy or session policies limit the permissions.
     pub(crate) fn is_limited(&self) -> bool {
-        self.permissions.boundary.is_some() || self.session_policies().is_some()
+        self.permissions.boundary.is_some()
+            || self.permissions.key_policy.is_some()
+            || self.session_policies().is_some()
     }
 
     /// Returns the value of `aws:PrincipalArn`.
@@ -213,15 +215,19 @@ impl Identity {
         federated.unwrap_or(&self.subject_arn)
     }
 
-    /// Returns the identity policies, the boundary and the session policies.
+    /// Returns the identity policies, the boundary, the key policy and the session policies.
     pub fn all_policies(&self) -> impl Iterator<Item = &Policy> {
         let Permissions {
-            policies, boundary, ..
+            policies,
+            boundary,
+            key_policy,
+            ..
         } = &self.permissions;
         let of_session = self.session_policies().unwrap_or_default();
         policies
             .iter()
             .chain(boundary)
+            .chain(key_policy)
             .chain(of_session)
             .map(|named| &*named.policy)
     }

@@ -1,12 +1,15 @@
 //! Actions on access keys. The root of an account has no name, so only the root itself can reach its keys.
 
-use cairn_identity::{AccessKey, KeyPair, Transaction, User, UserKind};
+use cairn_identity::{AccessKey, KeyPair, KeyTerms, Transaction, User, UserKind};
+use cairn_policy::policy::Attachment;
+use cairn_s3::date::parse_iso8601;
 use cairn_s3::xml::writer::XmlWriter;
 
 use super::entities::write_time;
 use super::pager::Pager;
 use super::scope::{Scope, no_such_entity};
 use super::{Result, users};
+use crate::document;
 use crate::query::{Alphabet, ErrorCode, QueryError, Reply, Rule, write_list};
 
 /// Rule for an id. It is less strict than on AWS, because administrators may choose ids.
@@ -17,8 +20,16 @@ const NOT_APPLICABLE: &str = "N/A";
 
 pub(super) fn create(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
     let user = holder(scope)?;
+    let signer = scope.signer;
+    if signer.key_terms().is_some_and(KeyTerms::is_limiting)
+        && signer.access_key().is_some_and(|id| user.key(id).is_some())
+    {
+        let message =
+            "An access key with an expiry or a policy cannot create keys for its own user.";
+        return Err(QueryError::new(ErrorCode::AccessDenied, message));
+    }
     let pair = KeyPair::generate();
-    let key = transaction.add_key(user.clone(), &pair)?;
+    let key = transaction.add_key_with_terms(user.clone(), &pair, requested_terms(scope)?)?;
     Ok(Reply::new(|xml| {
         xml.open("AccessKey");
         write_key(xml, user, &key);
@@ -100,6 +111,23 @@ fn holder<'a>(scope: &Scope<'a>) -> Result<&'a User> {
     })
 }
 
+/// Reads the parameters that Cairn adds to `CreateAccessKey`.
+fn requested_terms(scope: &Scope<'_>) -> Result<KeyTerms> {
+    let mut terms = KeyTerms {
+        name: scope.params.get("KeyName").unwrap_or_default().to_owned(),
+        ..KeyTerms::default()
+    };
+    if let Some(text) = scope.params.get("Expiration") {
+        let message = "Expiration must be a time such as 2030-01-31T12:00:00Z.";
+        let invalid = || QueryError::new(ErrorCode::ValidationError, message);
+        terms.expires_ms = Some(parse_iso8601(text).ok_or_else(invalid)?.as_millis());
+    }
+    if scope.params.get("PolicyDocument").is_some() {
+        terms.policy = Some(scope.document("PolicyDocument", Attachment::Identity)?);
+    }
+    Ok(terms)
+}
+
 fn no_such_key(id: &str) -> QueryError {
     no_such_entity("access key", id)
 }
@@ -109,6 +137,16 @@ fn write_key(xml: &mut XmlWriter, user: &User, key: &AccessKey) {
     xml.text("AccessKeyId", &key.id);
     xml.text("Status", if key.is_active { "Active" } else { "Inactive" });
     write_time(xml, "CreateDate", key.created_ms);
+    let Some(terms) = user.key_terms.get(&key.id) else {
+        return;
+    };
+    xml.text("KeyName", &terms.name);
+    if let Some(end_ms) = terms.expires_ms {
+        write_time(xml, "Expiration", end_ms);
+    }
+    if let Some(policy) = &terms.policy {
+        document::write(xml, "PolicyDocument", policy);
+    }
 }
 
 fn write_user_name(xml: &mut XmlWriter, user: &User) {

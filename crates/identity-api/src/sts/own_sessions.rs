@@ -85,8 +85,11 @@ async fn start(
         match decide_action(&caller, action, &resource, &context) {
             Decision::Allow(_) => {}
             // A session under the caller's own name gains nothing, so it needs no `Allow`.
-            Decision::Deny(DenyReason::NotGrantedByOwnAccount | DenyReason::OutsideBoundary(_))
-                if !is_federated => {}
+            Decision::Deny(
+                DenyReason::NotGrantedByOwnAccount
+                | DenyReason::OutsideBoundary(_)
+                | DenyReason::OutsideKeyPolicy,
+            ) if !is_federated => {}
             Decision::Deny(reason) => {
                 let denied_by = disclose_action(&caller, &context, &reason);
                 return Err(access_denied(&caller, action, &resource).with_denied_by(denied_by));

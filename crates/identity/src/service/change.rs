@@ -62,6 +62,12 @@ impl IdentityService {
                 continue;
             }
             let (result, is_serial) = (result?, transaction.is_serial);
+            if let Some(format) = transaction.min_format {
+                let buckets = self.buckets();
+                Box::pin(buckets.require_format(format))
+                    .await
+                    .map_err(IdentityError::from)?;
+            }
             let (taken, freed) = (transaction.taken_name.take(), transaction.freed_name.take());
             let Some(prepared) = transaction.finish() else {
                 return Ok(result);

@@ -1,7 +1,8 @@
 //! Delegations: stored references to an identity, for work that happens after its request.
 //!
 //! A delegation has no secret, and must be kept where clients cannot write. It survives the rotation of keys and
-//! the expiry of a session, whose limits it keeps. It ends with the user, the roles and the provider behind it.
+//! the expiry of a session, and keeps the policies of both.
+//! It ends with the user, the roles and the provider behind it.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -11,7 +12,7 @@ use prost::Message;
 use super::{IdentityService, Signer};
 use crate::resolve::Holder;
 use crate::token::Token;
-use crate::{Directory, OidcProvider, Role, User};
+use crate::{Directory, KeyTerms, OidcProvider, Role, User};
 
 /// Stored form, which is written in URL-safe base 64.
 #[derive(Message)]
@@ -23,6 +24,9 @@ struct Delegation {
     /// Session without its secret and its access key.
     #[prost(message, optional, tag = "2")]
     session: Option<Token>,
+    /// Policy that the access key had.
+    #[prost(string, optional, tag = "3")]
+    key_policy: Option<String>,
 }
 
 impl Signer {
@@ -34,7 +38,13 @@ impl Signer {
             (session.secret, session.origin.key) = (String::new(), None);
         }
         let user_id = key.and_then(|key| key.user_id.clone());
-        URL_SAFE_NO_PAD.encode(Delegation { user_id, session }.encode_to_vec())
+        let key_policy = self.key_terms().and_then(|terms| terms.policy.clone());
+        let delegation = Delegation {
+            user_id,
+            session,
+            key_policy,
+        };
+        URL_SAFE_NO_PAD.encode(delegation.encode_to_vec())
     }
 }
 
@@ -47,15 +57,27 @@ impl IdentityService {
         };
         session.origin.roles.push(role.entity.id.clone());
         session_name.clone_into(&mut session.details.name);
-        let (user_id, session) = (None, Some(session));
-        URL_SAFE_NO_PAD.encode(Delegation { user_id, session }.encode_to_vec())
+        let delegation = Delegation {
+            session: Some(session),
+            ..Delegation::default()
+        };
+        URL_SAFE_NO_PAD.encode(delegation.encode_to_vec())
     }
 
     /// Returns the identity that a delegation has in `directory`; `None` if the delegation has ended.
     pub fn delegated(&self, directory: &Directory, delegation: &str) -> Option<Identity> {
         let bytes = URL_SAFE_NO_PAD.decode(delegation).ok()?;
-        let Delegation { user_id, session } = Delegation::decode(bytes.as_slice()).ok()?;
+        let Delegation {
+            user_id,
+            session,
+            key_policy,
+        } = Delegation::decode(bytes.as_slice()).ok()?;
+        let terms = KeyTerms {
+            policy: key_policy,
+            ..KeyTerms::default()
+        };
         let (mut resolver, mut holder) = (self.resolver(directory), Holder::ClusterRoot);
+        resolver.key_terms = Some(&terms);
         if let Some(id) = &user_id {
             let user = resolver.read_active::<User>(id);
             holder = Holder::User(user.filter(|user| !user.is_suspended)?);

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use cairn_keys::KeyError;
 use cairn_policy::{Credential, Identity, SecretKey};
 
 use super::signer::{Basis, OpenedToken};
 use super::{IdentityService, Signer, origin};
 use crate::resolve::Resolver;
 use crate::token::{Token, check_key_version};
-use crate::{Directory, IdentityError, LookupError, key_pair};
+use crate::{Directory, IdentityError, KeyPair, LookupError, User, key_pair};
 
 impl IdentityService {
     /// Looks up an access key and its session token. Cancel safe.
@@ -63,6 +64,20 @@ impl IdentityService {
         self.resolve(&mut self.resolver(directory), &signer.basis)
     }
 
+    /// Whether a user has this access key with this secret. Not for authentication, because the time varies.
+    ///
+    /// # Errors
+    /// `Metadata`. A secret that cannot be decrypted counts as another one, so that it can be replaced.
+    pub async fn has_secret(&self, user: &User, pair: &KeyPair) -> Result<bool, IdentityError> {
+        let Some(key) = user.key(pair.id.as_str()) else {
+            return Ok(false);
+        };
+        match key_pair::open(self.cluster_keys(), user, key).await {
+            Err(KeyError::Metadata(error)) => Err(error.into()),
+            opened => Ok(opened.is_ok_and(|secret| secret.expose() == pair.secret.expose())),
+        }
+    }
+
     /// Whether the running leases show that a cached signer is still valid.
     fn is_known_to_be_valid(&self, signer: &Signer) -> bool {
         let is_token_valid = signer.basis.token().is_none_or(|token| {
@@ -81,6 +96,7 @@ impl IdentityService {
             .as_ref()
             .filter(|key| key.user_id.is_none());
         signer.is_current(directory)
+            && !self.is_expired(signer.key_terms())
             && root_key.is_none_or(|key| self.root_secret(directory, &key.access_key).is_some())
     }
 
@@ -147,6 +163,7 @@ impl IdentityService {
         let signer = Signer::new(
             Credential { secret, identity },
             basis,
+            resolver.key_terms,
             resolver.dependencies,
         );
         let bytes = signer.memory_bytes() + resolver.policy_bytes;

@@ -6,7 +6,9 @@ use sha2::{Digest, Sha256};
 use super::IdentityService;
 use crate::resolve::{Holder, Resolver};
 use crate::token::{KeyOrigin, Origin};
-use crate::{AccessKey, Directory, IdentityError, OidcProvider, User, UserKind, key_pair};
+use crate::{
+    AccessKey, Directory, IdentityError, KeyTerms, OidcProvider, User, UserKind, key_pair,
+};
 
 impl IdentityService {
     /// Returns the holder of a credential's permissions; `None` if any part of its origin is revoked.
@@ -36,6 +38,11 @@ impl IdentityService {
             }
         }
         Ok(holder.filter(|_| is_source_valid))
+    }
+
+    /// Whether an access key with these terms has reached its end. Reads the clock only if there are terms.
+    pub fn is_expired(&self, terms: Option<&KeyTerms>) -> bool {
+        terms.is_some_and(|terms| terms.is_expired(self.now()))
     }
 
     /// Describes a stored access key as the origin of credentials.
@@ -93,7 +100,8 @@ impl IdentityService {
             && key.is_active
             && self.key_origin(user, key)? == *origin
         {
-            return Ok(Some(Holder::User(user)));
+            resolver.key_terms = user.key_terms.get(access_key);
+            return Ok((!self.is_expired(resolver.key_terms)).then_some(Holder::User(user)));
         }
         Ok(None)
     }

@@ -60,16 +60,23 @@ impl IdentityService {
     ) -> BoxFuture<'a, Result<IssuedSession, IdentityError>> {
         Box::pin(async move {
             let is_login = matches!(source, SessionSource::Federation(_));
+            let key_end_ms = match source {
+                SessionSource::Signer(signer) => {
+                    signer.key_terms().and_then(|terms| terms.expires_ms)
+                }
+                SessionSource::Federation(_) => None,
+            };
             let origin = origin(source, subject).ok_or(IdentityError::SessionRefused)?;
             let sealing_key = self.cluster_keys().identity_key().await?;
             let directory = self.current().await?;
             let (key, now) = (KeyPair::with_prefix("ASIA"), self.now());
+            let end_ms = now.plus_millis(millis(duration)).as_millis();
             let content = Token {
                 secret: key.secret.expose().to_owned(),
                 origin,
                 details,
                 issued_ms: now.as_millis(),
-                expires_ms: now.plus_millis(millis(duration)).as_secs() * 1000,
+                expires_ms: end_ms.min(key_end_ms.unwrap_or(end_ms)) / 1000 * 1000,
                 is_federated_user: matches!(subject, SessionSubject::FederatedUser),
                 is_login,
             };

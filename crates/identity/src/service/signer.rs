@@ -8,7 +8,7 @@ use cairn_types::time::Timestamp;
 
 use crate::resolve::Dependency;
 use crate::token::{KeyOrigin, Origin, Token};
-use crate::{Directory, FederatedOrigin, SessionDetails};
+use crate::{Directory, FederatedOrigin, KeyTerms, SessionDetails};
 
 /// Holder of a long-term key or a session, with its permissions at one version of the directory. It proves
 /// nothing until the signature of the request has been verified.
@@ -16,6 +16,7 @@ pub struct Signer {
     /// Secret that verifies signatures, and the identity to authorize.
     pub credential: Credential,
     pub(super) basis: Basis,
+    key_terms: Option<Box<KeyTerms>>,
     /// Time before which further uses are not noted.
     pub(super) next_use_ms: AtomicU64,
     dependencies: Vec<Dependency>,
@@ -62,14 +63,16 @@ impl Basis {
 }
 
 impl Signer {
-    pub(super) const fn new(
+    pub(super) fn new(
         credential: Credential,
         basis: Basis,
+        key_terms: Option<&KeyTerms>,
         dependencies: Vec<Dependency>,
     ) -> Self {
         Self {
             credential,
             basis,
+            key_terms: key_terms.cloned().map(Box::new),
             next_use_ms: AtomicU64::new(0),
             dependencies,
             confirmed_generation: AtomicU64::new(u64::MAX),
@@ -78,7 +81,7 @@ impl Signer {
 
     pub(super) fn root(access_key: &str, credential: Credential) -> Self {
         let key = super::origin::of_root_key(access_key, &credential.secret);
-        Self::new(credential, Basis::of_key(key), Vec::new())
+        Self::new(credential, Basis::of_key(key), None, Vec::new())
     }
 
     /// Returns the id of the user, or of the account's root, that the key or session acts for; `None` for the
@@ -91,6 +94,16 @@ impl Signer {
             .filter(|_| origin.roles.is_empty())?
             .user_id
             .as_deref()
+    }
+
+    /// Returns the long-term access key that signs, or that began the session's chain.
+    pub fn access_key(&self) -> Option<&str> {
+        Some(&self.basis.origin().key.as_ref()?.access_key)
+    }
+
+    /// Returns the terms of the long-term access key that signs, or that began the session's chain.
+    pub fn key_terms(&self) -> Option<&KeyTerms> {
+        self.key_terms.as_deref()
     }
 
     /// Returns the login that began the session's chain, if it began at an identity provider.
@@ -132,6 +145,7 @@ impl Signer {
         let token_bytes = self.basis.token().map_or(0, |token| 3 * token.text.len());
         size_of::<(Self, OpenedToken)>()
             + token_bytes
+            + self.key_terms().map_or(0, prost::Message::encoded_len)
             + self.credential.identity.memory_bytes()
             + self.dependencies.len() * Dependency::BYTES
     }

@@ -67,6 +67,10 @@ pub enum DenyReason {
     OutsideBoundary(Arc<str>),
     /// No session policy allows the action.
     OutsideSessionPolicy,
+    /// The policy of the access key denies the action.
+    ByKeyPolicy(PolicyStatement),
+    /// The policy of the access key does not allow the action.
+    OutsideKeyPolicy,
     /// The bucket policy is public, so the public access block denies access to anonymous callers and other
     /// accounts.
     PublicAccessRestricted,
@@ -103,6 +107,7 @@ impl Decision {
             | Self::Deny(
                 DenyReason::ByIdentityPolicy(source)
                 | DenyReason::ByBoundary(source)
+                | DenyReason::ByKeyPolicy(source)
                 | DenyReason::BySessionPolicy(source),
             ) => Some((&source.policy, &source.statement)),
             _ => None,
@@ -131,6 +136,7 @@ impl Decision {
             Self::Allow(Allow::Unrestricted) | Self::Deny(Deny::NotGranted) => "default",
             Self::Deny(Deny::ByBoundary(_) | Deny::OutsideBoundary(_)) => "boundary",
             Self::Deny(Deny::BySessionPolicy(_) | Deny::OutsideSessionPolicy) => "session-policy",
+            Self::Deny(Deny::ByKeyPolicy(_) | Deny::OutsideKeyPolicy) => "key-policy",
             Self::Deny(Deny::PublicAccessRestricted) => "public-access-block",
             Self::Deny(Deny::NotForSession) => "session",
             Self::Deny(Deny::TooCostly) => "limit",
@@ -158,6 +164,7 @@ impl DenyReason {
                 | Self::NotGrantedByOwnAccount
                 | Self::OutsideBoundary(_)
                 | Self::OutsideSessionPolicy
+                | Self::OutsideKeyPolicy
         )
     }
 
@@ -179,6 +186,7 @@ impl DenyReason {
             (Self::NotGrantedByOwnAccount, _) => missing("identity-based policy"),
             (Self::OutsideBoundary(_), _) => missing("permissions boundary"),
             (Self::OutsideSessionPolicy, _) => missing("session policy"),
+            (Self::OutsideKeyPolicy, _) => missing("access key policy"),
             _ => format!(" ({self})"),
         };
         let user = identity.arn();
@@ -195,6 +203,7 @@ impl DenyReason {
             Self::ByIdentityPolicy(_) => Some("an identity-based policy"),
             Self::ByBoundary(_) => Some("a permissions boundary"),
             Self::BySessionPolicy(_) => Some("a session policy"),
+            Self::ByKeyPolicy(_) => Some("an access key policy"),
             _ => None,
         }
     }
@@ -246,6 +255,8 @@ impl fmt::Display for DenyReason {
             Self::BySessionPolicy(name) => write!(f, "session policy {name}"),
             Self::OutsideBoundary(name) => write!(f, "not allowed by permissions boundary {name}"),
             Self::OutsideSessionPolicy => f.write_str("not allowed by a session policy"),
+            Self::ByKeyPolicy(name) => write!(f, "policy of the {name}"),
+            Self::OutsideKeyPolicy => f.write_str("not allowed by the policy of the access key"),
             Self::NotTrusted => f.write_str("not allowed by the trust policy"),
             Self::NotForSession => f.write_str("not possible with these temporary credentials"),
             Self::TooCostly => f.write_str("the policies take too many steps to evaluate"),

@@ -1,4 +1,5 @@
-//! The requester's side of a decision: identity policies, the permissions boundary and session policies.
+//! The requester's side of a decision: identity policies, the permissions boundary, the key policy and session
+//! policies.
 
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ use crate::requester::PrincipalMatch;
 pub(super) struct OwnAccess {
     /// First statement of an identity policy that allows the request.
     granted: Option<PolicyStatement>,
-    /// Boundary or session policy that does not allow the request.
+    /// Key policy, or else boundary or session policy, that does not allow the request.
     limit: Option<DenyReason>,
 }
 
@@ -54,6 +55,12 @@ impl OwnAccess {
         {
             limit.get_or_insert(DenyReason::OutsideSessionPolicy);
         }
+        let of_key = permissions.key_policy.as_slice();
+        if !of_key.is_empty()
+            && first_grant(&keys, budget, of_key, DenyReason::ByKeyPolicy)?.is_none()
+        {
+            limit = Some(DenyReason::OutsideKeyPolicy);
+        }
         Ok(Self { granted, limit })
     }
 
@@ -72,6 +79,14 @@ impl OwnAccess {
         self.limit.map_or(Ok(reason), Err)
     }
 
+    /// Allows the request for a grant that names the requester, unless it is outside the key policy.
+    pub(super) fn directly(self, reason: AllowReason) -> Result<AllowReason, DenyReason> {
+        let limit = self
+            .limit
+            .filter(|limit| *limit == DenyReason::OutsideKeyPolicy);
+        limit.map_or(Ok(reason), Err)
+    }
+
     /// Decides a request for a resource that has no policy. An owner needs no identity policy.
     pub(super) fn alone(mut self, is_owner: bool) -> Result<AllowReason, DenyReason> {
         let reason = self
@@ -88,7 +103,9 @@ impl OwnAccess {
     ) -> Result<AllowReason, DenyReason> {
         match (self.take_reason(is_owner), grant) {
             (Some(reason), _) if self.limit.is_none() => Ok(reason),
-            (_, Some(grant)) if grant.matched == PrincipalMatch::Direct => Ok(grant.reason),
+            (_, Some(grant)) if grant.matched == PrincipalMatch::Direct => {
+                self.directly(grant.reason)
+            }
             (_, Some(grant)) if grant.matched == PrincipalMatch::ThroughSubject => {
                 self.within_limits(grant.reason)
             }

@@ -106,7 +106,7 @@ fn check_trust(trust: &TrustRequest<'_>, request: &Request<'_>) -> Result<AllowR
     // Session policies always apply. Otherwise a session could shed them by choosing a trusted name.
     if is_same_account && matched == PrincipalMatch::Direct && identity.session_policies().is_none()
     {
-        return Ok(reason);
+        return own.directly(reason);
     }
     // In Ceph, a trust policy that names the caller is enough across accounts too.
     let needs_no_policy =

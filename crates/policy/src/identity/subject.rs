@@ -60,6 +60,8 @@ pub struct Permissions {
     pub policies: Vec<NamedPolicy>,
     /// Permissions boundary, which limits the permissions and grants none.
     pub boundary: Option<NamedPolicy>,
+    /// Policy of the access key that signs, or that began the session. No grant exceeds this policy.
+    pub key_policy: Option<NamedPolicy>,
     /// Values of `aws:PrincipalTag/…`. A repeated key has several values.
     pub tags: Vec<(String, String)>,
 }

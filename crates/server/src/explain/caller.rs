@@ -28,13 +28,10 @@ impl Caller {
     ) -> Result<Self, ChangeError> {
         let config = service.config();
         let root = || Self::new(directory, Identity::clone(&config.root.identity), None);
-        let of_user = |user: &User, rejection: Option<&'static str>| {
-            let rejection = rejection.or(user.is_suspended.then_some("the user is suspended"));
-            Ok(Self::new(
-                directory,
-                service.user_identity(directory, user)?,
-                rejection,
-            ))
+        let suspension = |user: &User| user.is_suspended.then_some("the user is suspended");
+        let of_user = |user: &User| {
+            let identity = service.user_identity(directory, user)?;
+            Ok(Self::new(directory, identity, suspension(user)))
         };
         match typed {
             "anonymous" => return Ok(Self::UNSIGNED),
@@ -52,13 +49,16 @@ impl Caller {
             .by_arn(typed)
             .or_else(|| directory.find(DEFAULT_ACCOUNT, typed))
         {
-            return of_user(user, None);
+            return of_user(user);
         }
         if let Some((user, key)) = directory.key(typed).filter(|_| typed != config.root_key) {
-            return of_user(
-                user,
-                (!key.is_active).then_some("the access key is inactive"),
-            );
+            let is_expired = service.is_expired(user.key_terms.get(typed));
+            let rejection = (!key.is_active)
+                .then_some("the access key is inactive")
+                .or(is_expired.then_some("the access key has expired"))
+                .or(suspension(user));
+            let identity = service.key_identity(directory, user, typed)?;
+            return Ok(Self::new(directory, identity, rejection));
         }
         let root_arn = Arn::parse(typed).filter(|arn| arn.kind == ArnKind::Root);
         let account = root_arn.as_ref().map_or(typed, |arn| arn.account.as_str());
@@ -69,7 +69,7 @@ impl Caller {
         }
         let account = Subject::Account.find(directory, account).ok();
         match account.and_then(|account| directory.stored_user(&account.id)) {
-            Some(user) => of_user(user, None),
+            Some(user) => of_user(user),
             None => Err(ChangeError::NoSuch(format!(
                 "there is no user, role, account or access key {typed:?}: name a role or a user of another account by its ARN, \
                  and a session by its role or user"

@@ -88,6 +88,10 @@ pub const MFA_DELETE_VERSION: u32 = 9;
 /// Apply version from which gateways read the identity records of retired ids.
 pub const RETIRED_ID_VERSION: u32 = 9;
 
+/// Apply version from which gateways obey the terms of access keys and disabled groups, and keep the original
+/// texts of translated policies.
+pub const KEY_TERMS_VERSION: u32 = 9;
+
 impl Mutation {
     /// Returns the lowest apply version that supports every feature that the mutation uses.
     ///

@@ -44,6 +44,7 @@ impl Callers {
             (&root, "group-deny", true),
             (&root, "bucket-deny", true),
             (&root, "boundary", true),
+            (&root, "key-policy", true),
             (&foreign_root, "foreign-own-side", false),
             (&foreign_root, "foreign-bucket-side", true),
         ] {
@@ -126,7 +127,10 @@ impl Callers {
 
         let limit = ("Policy", others.as_str());
         let federated = root.sts("GetFederationToken", &[("Name", "guest"), limit]);
-        let sessions = [
+        let terms = [("UserName", "key-policy"), ("PolicyDocument", &others)];
+        let key = root.with_credentials(&root.iam("CreateAccessKey", &terms));
+        let limited = [
+            Withheld::new("key-policy", key),
             Withheld::new(
                 "session-policy",
                 self.named["trusted"].assume_role(&self.full_role, &[limit]),
@@ -144,7 +148,7 @@ impl Callers {
         names
             .into_iter()
             .map(|name| self.withheld(name))
-            .chain(sessions)
+            .chain(limited)
             .collect()
     }
 

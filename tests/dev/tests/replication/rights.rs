@@ -148,6 +148,21 @@ fn copies_respect_session_policies_kms_keys_and_objects_of_other_accounts() {
 }
 
 #[test]
+fn copies_respect_the_policy_of_the_key_even_after_its_removal() {
+    let (site, root, _) = with_author("key-policy");
+    let limit = all_and(statement("Deny", "s3:*", "arn:aws:s3:::bucket/denied"));
+    let terms = [("UserName", "author"), ("PolicyDocument", &limit)];
+    let key = root.with_credentials(&root.iam("CreateAccessKey", &terms));
+    key.send(rule_to("copy")).ok();
+    site.admin(&format!("user key-remove {}", key.signer.access_key));
+
+    site.put("denied", "");
+    site.put("open", "");
+    assert_eq!(site.catch_up()["failed_versions"], 1);
+    assert_eq!(site.listed("copy", "Key"), ["open"]);
+}
+
+#[test]
 fn role_must_be_passed_and_trust_s3_and_then_works_with_the_policies_of_aws() {
     let (site, root, author) = with_author("role");
     let other = site.server().add_account("other", "444455556666");
