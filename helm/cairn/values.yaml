@@ -338,6 +338,8 @@ provisioning:
   #  - {id: "111122223333", name: acme, access_key: acme-root, secret_key: choose-a-long-secret}
   users: []
   #  - {id: app, access_key: app-key, secret_key: choose-a-long-secret}
+  keys: []
+  #  - {user: app, access_key: app-job, secret_key: choose-a-long-secret, name: job, expires: "2030-01-31"}
   buckets: []
   #  - {name: photos, owner: app, versioning: true, quota: 10GiB}
   # Your own Secret with a whole provisioning file, which keeps secret keys out of the values.

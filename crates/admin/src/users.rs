@@ -4,6 +4,7 @@
 
 pub(crate) mod forecast;
 mod iam;
+mod keys;
 mod listing;
 mod retired;
 mod spec;
@@ -14,7 +15,7 @@ use std::sync::Arc;
 
 use cairn_client::Identities;
 use cairn_crypto::{KeyRing, OpenError, Purpose};
-use cairn_identity::{Directory, IdentityService, UserKind};
+use cairn_identity::{Directory, IdentityService};
 use cairn_runtime::{Secret, random};
 use cairn_types::account::{AccessKeyId, Account, CanonicalId, IssuedKey, SealedSecret};
 use cairn_types::namespace::AccountMutation;
@@ -26,6 +27,7 @@ use serde::{Deserialize, Serialize};
 use crate::master_key::{ClusterKeyList, MasterKeys};
 use crate::model::error::{ChangeError, Conflict};
 
+pub use keys::{NewKey, Terms, parse_expiry};
 pub use listing::{Key, User};
 pub use spec::UserSpec;
 use spec::{check_secret, parse_email, parse_key};
@@ -122,7 +124,9 @@ impl Users {
     /// Returns the standalone users, sorted by id, and then the IAM users of each account.
     pub(crate) async fn list(&self) -> Result<Vec<User>, ChangeError> {
         let directory = self.directory().await?;
-        let standalone = Subject::User.entries(&directory).map(User::from);
+        let standalone = Subject::User
+            .entries(&directory)
+            .map(|entry| User::of_standalone(&directory, entry));
         let iam = directory.all().filter(|user| subject::is_iam(user));
         Ok(standalone
             .chain(iam.map(|user| User::of_iam(&directory, user)))
@@ -276,55 +280,6 @@ impl Users {
     /// `ChangeError::Unavailable`.
     pub fn has_key<'a>(&'a self, access_key: &'a str) -> BoxFuture<'a, Result<bool, ChangeError>> {
         Box::pin(async move { Ok(self.directory().await?.key(access_key).is_some()) })
-    }
-
-    /// Adds an access key to a user. Missing values are generated. Nothing is changed if the key is in use.
-    pub(crate) async fn add_key(
-        &self,
-        name: &str,
-        access_key: Option<&str>,
-        secret_key: Option<&str>,
-    ) -> Result<UserChangeResult, ChangeError> {
-        let key_pair = self.key(access_key, secret_key)?;
-        let directory = self.directory().await?;
-        self.checked_master_key(directory.accounts())?;
-        let id = if let Some(user) = self.find_iam(&directory, name) {
-            self.add_iam_key(user, &key_pair).await?
-        } else {
-            let id = &self.subject.find(&directory, name)?.id;
-            check_free(&directory, &key_pair.0)?;
-            let put_key = self.sealed_key(directory.accounts(), id, &key_pair).await?;
-            self.change(put_key).await?;
-            id.to_string()
-        };
-        let text = format!("added an access key to {} {id}", self.subject);
-        Ok(with_secret(&id, key_pair, &text))
-    }
-
-    /// Deletes an access key, whatever the kind of its holder.
-    pub(crate) async fn remove_key(
-        &self,
-        access_key: &str,
-    ) -> Result<UserChangeResult, ChangeError> {
-        let key = parse_key(access_key)?;
-        let removing = self.service.change_without_barrier(|transaction| {
-            let directory = transaction.directory();
-            let no_key = || ChangeError::NoSuch(format!("no user has the access key {key}"));
-            let mut user = directory.key(access_key).ok_or_else(no_key)?.0.clone();
-            let (subject, id) = match user.kind() {
-                UserKind::Iam => (Subject::User, directory.arn(&user)),
-                UserKind::Standalone => (Subject::User, user.entity.name.clone()),
-                UserKind::AccountRoot => (Subject::Account, user.entity.name.clone()),
-            };
-            user.keys.retain(|held| held.id != access_key);
-            transaction.put(user)?;
-            Ok(done(
-                &id,
-                true,
-                format!("deleted access key {key} of {subject} {id}"),
-            ))
-        });
-        removing.await
     }
 
     pub(crate) fn updated(&self, id: &impl Display, changed: bool) -> UserChangeResult {

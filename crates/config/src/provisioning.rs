@@ -13,6 +13,7 @@
 //! ```
 
 mod bucket;
+mod key;
 mod plan;
 mod user;
 

@@ -88,8 +88,8 @@ cairnadmin minioadmin rustfsadmin test minio123 password changeme
   {{- if ne (empty .address) (empty .existingSecret) }}{{ fail "Set both vault.address and vault.existingSecret, or neither." }}{{ end -}}
 {{- end -}}
 {{- with .Values.provisioning -}}
-  {{- if and .existingSecret (or .accounts .users .buckets) -}}
-    {{- fail "provisioning.existingSecret replaces provisioning.accounts, users and buckets: move them into its file." -}}
+  {{- if and .existingSecret (or .accounts .users .keys .buckets) -}}
+    {{- fail "provisioning.existingSecret replaces provisioning.accounts, users, keys and buckets: move them into its file." -}}
   {{- end -}}
 {{- end -}}
 {{- with .Values.s3.tls -}}

@@ -78,7 +78,8 @@ pods are stopped: this allows half the parity. With one parity shard, writes go 
 {{/* Content of the provisioning file. */}}
 {{- define "cairn.provisioning" -}}
 {{- $file := pick .Values.provisioning "users" "buckets" -}}
-{{- /* Gateways of earlier releases refuse the key, and they read the file during an upgrade. */ -}}
+{{- /* Gateways of earlier releases refuse these lists, and they read the file during an upgrade. */ -}}
 {{- with .Values.provisioning.accounts }}{{ $_ := set $file "accounts" . }}{{ end -}}
+{{- with .Values.provisioning.keys }}{{ $_ := set $file "keys" . }}{{ end -}}
 {{ toPrettyJson $file }}
 {{- end }}

@@ -6,8 +6,8 @@
 
 use std::collections::HashSet;
 
-use cairn_types::namespace::IDENTITY_VERSION;
 use cairn_types::namespace::root::BucketEntry;
+use cairn_types::namespace::{IDENTITY_VERSION, KEY_TERMS_VERSION};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
@@ -16,12 +16,12 @@ use crate::buckets::{BucketChangeResult, BucketSpec};
 use crate::model::error::{ChangeError, Conflict, ProvisionError};
 use crate::principals::Principals;
 use crate::users::forecast::UserForecast;
-use crate::users::{self, Subject, UserChangeResult, UserSpec};
+use crate::users::{self, NewKey, Subject, UserChangeResult, UserSpec};
 
 /// Path of the endpoint that responds when all provisioned entries hold on every gateway.
 pub const BARRIER_PATH: &str = "/admin/v1/identity-barrier";
 
-/// Entry of a provisioning file: an account, a user or a bucket that must exist, or must not exist.
+/// Entry of a provisioning file: an account, user, access key or bucket that must exist, or must not exist.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Declaration {
@@ -35,6 +35,10 @@ pub enum Declaration {
     Account(UserSpec),
     /// The user must exist with these attributes and this access key.
     User(UserSpec),
+    /// The access key with this id must not exist.
+    AbsentKey(String),
+    /// The access key must exist with this user, this secret and these terms.
+    Key(NewKey),
     /// The bucket must exist with these settings.
     Bucket(Box<BucketSpec>),
 }
@@ -43,7 +47,7 @@ pub enum Declaration {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Provisioned {
-    /// Result for a user or an account, which has the field `id`.
+    /// Result for a user, an account or an access key, which has the field `id`.
     User(UserChangeResult),
     /// Result for a bucket, which has the field `bucket`.
     Bucket(BucketChangeResult),
@@ -66,9 +70,9 @@ impl Declaration {
     pub fn order(&self) -> u8 {
         match self {
             Self::AbsentBucket(_) => 0,
-            Self::AbsentUser(_) | Self::AbsentAccount(_) => 1,
+            Self::AbsentUser(_) | Self::AbsentAccount(_) | Self::AbsentKey(_) => 1,
             Self::User(_) | Self::Account(_) => 2,
-            Self::Bucket(_) => 3,
+            Self::Key(_) | Self::Bucket(_) => 3,
         }
     }
 
@@ -80,6 +84,8 @@ impl Declaration {
             Self::AbsentAccount(id) => format!("account {id}"),
             Self::Account(spec) => format!("account {}", spec.id.as_deref().unwrap_or_default()),
             Self::User(spec) => format!("user {}", spec.id.as_deref().unwrap_or_default()),
+            Self::AbsentKey(key) => format!("access key {key}"),
+            Self::Key(new) => format!("an access key of user {}", new.id),
             Self::Bucket(spec) => format!("bucket {}", spec.name),
         }
     }
@@ -139,6 +145,11 @@ impl Admin {
                     Declaration::Account(spec) => {
                         self.check_owner(&mut users, Subject::Account, spec).await
                     }
+                    Declaration::AbsentKey(_) => Ok(()),
+                    Declaration::Key(new) => {
+                        self.manager.require_format(KEY_TERMS_VERSION).await?;
+                        users.provision_key(new)
+                    }
                     Declaration::Bucket(spec) => self.buckets.check(spec, users.principals()).await,
                 };
                 let conflict = match checked {
@@ -179,6 +190,8 @@ impl Admin {
                 Declaration::User(spec) => {
                     Provisioned::User(self.provision_owner(Subject::User, spec).await?)
                 }
+                Declaration::AbsentKey(key) => absent(key, self.users.remove_key(key).await)?,
+                Declaration::Key(new) => Provisioned::User(self.users.provision_key(new).await?),
                 Declaration::Bucket(spec) => {
                     let users = Principals::new(&self.users.directory().await?);
                     Provisioned::Bucket(self.buckets.provision(spec, &users).await?)
@@ -232,7 +245,7 @@ pub(crate) async fn barrier(admin: &Admin) -> Result<(), ChangeError> {
     Ok(())
 }
 
-/// Converts the result of a deletion, which also succeeds if the user or account does not exist.
+/// Converts the result of a deletion, which also succeeds if its subject does not exist.
 fn absent(
     id: &str,
     removed: Result<UserChangeResult, ChangeError>,

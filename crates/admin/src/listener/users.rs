@@ -40,20 +40,6 @@ pub struct UserReference {
     pub id: String,
 }
 
-/// Body of a request that adds an access key. Parts that are `None` are generated.
-#[derive(Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct NewKey {
-    /// Id or name of the user or account.
-    pub id: String,
-    /// Id of the key.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub access_key: Option<String>,
-    /// Secret that belongs to `access_key`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub secret_key: Option<String>,
-}
-
 /// Body of a request about one access key.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
@@ -93,11 +79,7 @@ impl Change {
             Self::Provision => admin.provision_owner(Subject::User, &read(body)?).await,
             Self::RemoveUser => users.remove(&read::<UserReference>(body)?.id).await,
             Self::RemoveAccount => accounts::remove(admin, &read::<UserReference>(body)?.id).await,
-            Self::AddKey(subject) => {
-                let new: NewKey = read(body)?;
-                let (key, secret) = (new.access_key.as_deref(), new.secret_key.as_deref());
-                users.of(subject).add_key(&new.id, key, secret).await
-            }
+            Self::AddKey(subject) => users.of(subject).add_key(&read(body)?).await,
             Self::RemoveKey => {
                 let KeyReference { access_key } = read(body)?;
                 users.remove_key(&access_key).await

@@ -8,8 +8,8 @@ use cairn_types::account::{AccessKeyId, CanonicalId, EmailAddress};
 use cairn_types::namespace::root::BucketEntry;
 
 use super::subject::{check_distinct, is_iam, parse_id};
-use super::{Subject, UserSpec, Users, check_owns_none, key_in_use};
-use crate::model::error::{Conflict, ProvisionError};
+use super::{NewKey, Subject, UserSpec, Users, check_owns_none, key_in_use};
+use crate::model::error::{ChangeError, Conflict, ProvisionError};
 use crate::principals::Principals;
 
 /// Users and accounts as they will be after the entries that have been checked so far.
@@ -77,6 +77,25 @@ impl<'a> UserForecast<'a> {
             return Err(Conflict::of("email", reason).into());
         }
         self.principals.stored.insert(id, account);
+        Ok(())
+    }
+
+    /// Checks the values and the user of a further access key, and that nobody else will have the key.
+    pub(crate) fn provision_key(&self, new: &NewKey) -> Result<(), ProvisionError> {
+        let key = self.users.key_pair(new)?.id;
+        new.terms.to_stored().check().map_err(ChangeError::from)?;
+        self.users.checked_master_key(self.directory.accounts())?;
+        let owner = self.key_owners.get(&key);
+        let is_taken = if let Some(user) = self.users.find_iam(self.directory, &new.id) {
+            owner.is_some() || (self.is_of_iam_user(&key) && user.key(key.as_str()).is_none())
+        } else if self.principals.get(&new.id).map(Subject::of) == Some(Subject::User) {
+            owner.is_some_and(|owner| owner.as_str() != new.id) || self.is_of_iam_user(&key)
+        } else {
+            return Err(Conflict::of("user", format!("user {} does not exist", new.id)).into());
+        };
+        if is_taken {
+            return Err(Conflict::of("access_key", key_in_use(&key)).into());
+        }
         Ok(())
     }
 

@@ -1,9 +1,7 @@
 //! Changes of the users that the IAM API has created. Results name such a user by its ARN.
 
-use cairn_identity::{DEFAULT_ACCOUNT, Directory, IdentityError, KeyPair, Transaction, User};
-use cairn_policy::{CanonicalId, SecretKey};
-use cairn_runtime::Secret;
-use cairn_types::account::AccessKeyId;
+use cairn_identity::{DEFAULT_ACCOUNT, Directory, IdentityError, Transaction, User};
+use cairn_policy::CanonicalId;
 use futures::future::BoxFuture;
 
 use super::subject::is_iam;
@@ -12,7 +10,7 @@ use crate::model::error::ChangeError;
 
 impl Users {
     /// Deletes all that the IAM API has stored, in all accounts. Standalone users and the roots of accounts stay,
-    /// with their access keys. Returns whether there was anything to delete.
+    /// with their access keys that have no terms. Returns whether there was anything to delete.
     ///
     /// # Errors
     /// All kinds of `ChangeError`. Some entities may have been deleted.
@@ -30,6 +28,15 @@ impl Users {
                 .filter(|owner| directory.has_records(owner))
                 .collect();
             for owner in &owners {
+                if let Some(user) = directory.stored_user(owner) {
+                    // Otherwise these keys would outlast their limits.
+                    let removing = self.change_user(user, |transaction, mut user| {
+                        user.keys
+                            .retain(|key| !user.key_terms.contains_key(&key.id));
+                        transaction.put(user)
+                    });
+                    removing.await?;
+                }
                 self.service.delete_records(owner).await?;
             }
             Ok(!owners.is_empty())
@@ -57,7 +64,7 @@ impl Users {
             let reason = "an IAM user has no display name or e-mail address: give it tags through the IAM API";
             return Err(ChangeError::refused(reason));
         }
-        let editing = self.change_iam(user, |transaction, mut user| {
+        let editing = self.change_user(user, |transaction, mut user| {
             user.is_suspended = edit.suspended.unwrap_or(user.is_suspended);
             transaction.put(user)
         });
@@ -65,28 +72,12 @@ impl Users {
     }
 
     pub(super) async fn remove_iam(&self, user: &User) -> Result<UserChangeResult, ChangeError> {
-        let removing = self.change_iam(user, |transaction, user| transaction.delete(&user));
+        let removing = self.change_user(user, |transaction, user| transaction.delete(&user));
         Ok(self.deleted(&removing.await?))
     }
 
-    /// Adds an access key, and returns the ARN of the user.
-    pub(super) async fn add_iam_key(
-        &self,
-        user: &User,
-        (id, secret): &(AccessKeyId, Secret<String>),
-    ) -> Result<String, ChangeError> {
-        let pair = KeyPair {
-            id: id.clone(),
-            secret: SecretKey::new(secret.expose()),
-        };
-        self.change_iam(user, |transaction, user| {
-            transaction.add_key(user, &pair).map(drop)
-        })
-        .await
-    }
-
-    /// Applies `change` to the latest state of a user, and returns the user's ARN.
-    async fn change_iam(
+    /// Applies `change` to the latest state of any user. Returns the ARN of an IAM user, or else the id.
+    pub(super) async fn change_user(
         &self,
         user: &User,
         change: impl Fn(&mut Transaction<'_>, User) -> Result<(), IdentityError> + Send + Sync,
@@ -97,7 +88,11 @@ impl Users {
                 || ChangeError::NoSuch(format!("user {} does not exist", user.entity.name));
             let latest: &User = directory.get(&user.entity.id).ok_or_else(deleted)?;
             change(transaction, latest.clone())?;
-            Ok(directory.arn(latest))
+            Ok(if is_iam(latest) {
+                directory.arn(latest)
+            } else {
+                latest.entity.name.clone()
+            })
         });
         changing.await
     }

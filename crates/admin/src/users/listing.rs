@@ -4,6 +4,8 @@ use cairn_identity::{DEFAULT_ACCOUNT, Directory};
 use cairn_types::account::{AccountEntry, EmailAddress};
 use serde::{Deserialize, Serialize};
 
+use super::Terms;
+
 /// User, without secrets.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct User {
@@ -33,8 +35,11 @@ pub struct Key {
     pub access_key: String,
     /// Creation time, in milliseconds since 1970.
     pub created_ms: u64,
-    /// Whether requests signed with the key are accepted.
+    /// Whether requests signed with the key are accepted until its expiry.
     pub active: bool,
+    /// Name and limits.
+    #[serde(flatten)]
+    pub terms: Terms,
 }
 
 impl User {
@@ -44,11 +49,22 @@ impl User {
         self.id == name || (has_short_name && self.display_name.eq_ignore_ascii_case(name))
     }
 
+    pub(super) fn of_standalone(directory: &Directory, entry: &AccountEntry) -> Self {
+        let mut listed = Self::from(entry);
+        if let Some(user) = directory.stored_user(&entry.account.id) {
+            for key in &mut listed.keys {
+                key.terms = Terms::of_key(user, &key.access_key);
+            }
+        }
+        listed
+    }
+
     pub(super) fn of_iam(directory: &Directory, user: &cairn_identity::User) -> Self {
         let keys = user.keys.iter().map(|key| Key {
             access_key: key.id.clone(),
             created_ms: key.created_ms,
             active: key.is_active,
+            terms: Terms::of_key(user, &key.id),
         });
         Self {
             id: directory.arn(user),
@@ -70,6 +86,7 @@ impl From<&AccountEntry> for User {
             access_key: key.id.to_string(),
             created_ms: key.created.as_millis(),
             active: key.is_active,
+            terms: Terms::default(),
         });
         let email = account.email.as_ref().map(EmailAddress::to_string);
         Self {

@@ -5,7 +5,7 @@ use cairn_admin::accounts::{Account, LIST_PATH};
 use cairn_admin::listener::users::{
     ADD_ACCOUNT, ADD_ACCOUNT_KEY, EDIT_ACCOUNT, REMOVE_ACCOUNT, UserReference,
 };
-use cairn_admin::users::{Subject, UserEdit, UserSpec};
+use cairn_admin::users::{Subject, Terms, UserEdit, UserSpec};
 use clap::Subcommand;
 
 use super::quotas::{self, QuotaArguments};
@@ -132,7 +132,9 @@ pub(super) fn run(cli: &Cli, command: &AccountCommand) -> Result<()> {
             };
             change(cli, REMOVE_ACCOUNT, &body)
         }
-        AccountCommand::KeyAdd { account, key } => add_key(cli, ADD_ACCOUNT_KEY, account, key),
+        AccountCommand::KeyAdd { account, key } => {
+            add_key(cli, ADD_ACCOUNT_KEY, account, key, Terms::default())
+        }
         AccountCommand::KeyRemove { access_key } => remove_key(cli, access_key),
     }
 }

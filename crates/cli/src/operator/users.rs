@@ -4,14 +4,13 @@ use std::io::{self, IsTerminal};
 
 use anyhow::{Context, Result, bail};
 use cairn_admin::listener::users::{
-    ADD_KEY, ADD_USER, EDIT_USER, KeyReference, NewKey, REMOVE_KEY, REMOVE_USER, USERS,
-    UserReference,
+    ADD_KEY, ADD_USER, EDIT_USER, KeyReference, REMOVE_KEY, REMOVE_USER, USERS, UserReference,
 };
-use cairn_admin::users::{Key, Subject, User, UserChangeResult, UserEdit, UserSpec};
+use cairn_admin::users::{Key, NewKey, Subject, Terms, User, UserChangeResult, UserEdit, UserSpec};
 use cairn_runtime::text;
 use serde::Serialize;
 
-use super::{Cli, quotas, report_line, request};
+use super::{Cli, key_terms, quotas, report_line, request};
 use crate::arguments::{KeyArguments, UserCommand};
 use crate::text::Table;
 
@@ -26,10 +25,7 @@ pub(super) fn run(cli: &Cli, command: &UserCommand) -> Result<()> {
             cli.print(&users, || users_table(&users))
         }
         UserCommand::Show { id } => {
-            let users: Vec<User> = request(cli.api.query(USERS))?;
-            let Some(user) = users.into_iter().find(|user| user.is_named(id)) else {
-                bail!("user {id} does not exist");
-            };
+            let user = find(cli, id)?;
             cli.print(&user, || users_table(std::slice::from_ref(&user)))
         }
         UserCommand::Quota { id, limits } => quotas::run(cli, Subject::User, id, limits),
@@ -77,9 +73,19 @@ pub(super) fn run(cli: &Cli, command: &UserCommand) -> Result<()> {
             let body = UserReference { id: id.clone() };
             change(cli, REMOVE_USER, &body)
         }
-        UserCommand::KeyAdd { id, key } => add_key(cli, ADD_KEY, id, key),
+        UserCommand::KeyAdd { id, key, terms } => add_key(cli, ADD_KEY, id, key, terms.read()?),
+        UserCommand::KeyList { id } => {
+            let keys = find(cli, id)?.keys;
+            cli.print(&keys, || key_terms::keys_table(&keys))
+        }
         UserCommand::KeyRemove { access_key } => remove_key(cli, access_key),
     }
+}
+
+fn find(cli: &Cli, id: &str) -> Result<User> {
+    let users: Vec<User> = request(cli.api.query(USERS))?;
+    let user = users.into_iter().find(|user| user.is_named(id));
+    user.with_context(|| format!("user {id} does not exist"))
 }
 
 /// Changes a user or an account, and prints the result.
@@ -89,11 +95,18 @@ pub(super) fn change(cli: &Cli, path: &'static str, body: &impl Serialize) -> Re
 }
 
 /// Gives a user or an account another access key.
-pub(super) fn add_key(cli: &Cli, path: &'static str, id: &str, key: &KeyArguments) -> Result<()> {
+pub(super) fn add_key(
+    cli: &Cli,
+    path: &'static str,
+    id: &str,
+    key: &KeyArguments,
+    terms: Terms,
+) -> Result<()> {
     let body = NewKey {
         id: id.to_owned(),
         access_key: key.access_key.clone(),
         secret_key: secret(key)?,
+        terms,
     };
     change(cli, path, &body)
 }

@@ -11,10 +11,10 @@ use cairn_admin::users::Subject;
 use cairn_runtime::text::Position;
 use cairn_s3::dialect::Dialect;
 
-use super::{DefaultBucket, bucket, user};
+use super::{DefaultBucket, bucket, key, user};
 use crate::document::{self, Document, Fields, Mistake, Node, Section};
 
-const SECTIONS: [Section; 3] = [
+const SECTIONS: [Section; 4] = [
     Section {
         singular: "account",
         plural: "accounts",
@@ -26,6 +26,10 @@ const SECTIONS: [Section; 3] = [
     Section {
         singular: "bucket",
         plural: "buckets",
+    },
+    Section {
+        singular: "key",
+        plural: "keys",
     },
 ];
 
@@ -106,9 +110,9 @@ impl PlanBuilder {
         text: &str,
         dialect: Dialect,
     ) -> Result<(), Mistake> {
-        let keys = [user::SCHEMA.keys, bucket::SCHEMA.keys].concat();
+        let keys = [user::SCHEMA.keys, bucket::SCHEMA.keys, key::SCHEMA.keys].concat();
         let document = Document::parse(text, Some(path), &keys)?;
-        let [accounts, users, buckets] = document.sections(&SECTIONS)?;
+        let [accounts, users, buckets, access_keys] = document.sections(&SECTIONS)?;
         let path: Arc<Path> = path.into();
         let mut warnings = Vec::new();
         for (subject, schema, nodes) in [
@@ -124,6 +128,10 @@ impl PlanBuilder {
                     &fields,
                 )?;
             }
+        }
+        for node in access_keys {
+            let fields = key::SCHEMA.read(node)?;
+            self.add(key::read(&fields, &mut warnings)?, &path, node, &fields)?;
         }
         for node in buckets {
             let node = bucket::as_table(node);
@@ -202,6 +210,8 @@ fn unique_values(entry: &Declaration) -> Vec<(&'static str, String)> {
         Declaration::AbsentBucket(name) => vec![("bucket", name.clone())],
         Declaration::Bucket(spec) => vec![("bucket", spec.name.clone())],
         Declaration::AbsentUser(id) | Declaration::AbsentAccount(id) => vec![("id", id.clone())],
+        Declaration::AbsentKey(key) => vec![("access_key", key.clone())],
+        Declaration::Key(new) => vec![("access_key", new.access_key.clone().unwrap_or_default())],
         Declaration::User(spec) | Declaration::Account(spec) => {
             let email = spec.email.as_deref().filter(|email| !email.is_empty());
             let values = [

@@ -41,13 +41,15 @@ pub(super) const ACCOUNT_SCHEMA: Schema = Schema {
 type Attribute = fn(&mut UserSpec) -> &mut Option<String>;
 
 const ID: Attribute = |user| &mut user.id;
+pub(super) const ACCESS_KEY: Attribute = |user| &mut user.access_key;
+pub(super) const SECRET_KEY: Attribute = |user| &mut user.secret_key;
 
 /// Keys of both schemas.
 const ATTRIBUTES: [(&str, Attribute); 7] = [
     ("id", ID),
     ("name", |user| &mut user.display_name),
-    ("access_key", |user| &mut user.access_key),
-    ("secret_key", |user| &mut user.secret_key),
+    ("access_key", ACCESS_KEY),
+    ("secret_key", SECRET_KEY),
     ("display_name", |user| &mut user.display_name),
     ("email", |user| &mut user.email),
     ("tenant", |user| &mut user.tenant),
@@ -81,7 +83,7 @@ pub(super) fn read(
     })
 }
 
-fn read_attribute(
+pub(super) fn read_attribute(
     subject: Subject,
     field: Field<'_>,
     attribute: Attribute,

@@ -23,3 +23,5 @@ common:
     outbound: {allowed_networks: 192.0.2.0/24}
 provisioning:
   accounts: [{id: "111122223333", name: acme, access_key: acme-root, secret_key: a-long-secret}]
+  users: [{id: app, access_key: app-key, secret_key: a-long-secret}]
+  keys: [{user: app, access_key: app-job, secret_key: a-long-secret, name: job, expires: "2099-01-31"}]

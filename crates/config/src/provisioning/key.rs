@@ -1,0 +1,51 @@
+//! Reads an access key of a provisioning file.
+
+use cairn_admin::provision::Declaration;
+use cairn_admin::users::{NewKey, Subject, Terms, parse_expiry};
+
+use super::user::{ACCESS_KEY, SECRET_KEY, read_attribute};
+use crate::document::{Field, Fields, Mistake, Schema, Value};
+
+pub(super) const SCHEMA: Schema = Schema {
+    subject: "a key",
+    keys: &[
+        "user",
+        "access_key",
+        "secret_key",
+        "name",
+        "expires",
+        "policy",
+        "absent",
+    ],
+    aliases: &[],
+};
+
+pub(super) fn read(
+    fields: &Fields<'_>,
+    warnings: &mut Vec<Mistake>,
+) -> Result<Declaration, Mistake> {
+    let mut required =
+        |key, attribute| read_attribute(Subject::User, fields.required(key)?, attribute, warnings);
+    let access_key = required("access_key", ACCESS_KEY)?;
+    if fields.optional("absent", Field::boolean)? == Some(true) {
+        return Ok(Declaration::AbsentKey(access_key));
+    }
+    let name = fields.optional("name", Field::text)?;
+    Ok(Declaration::Key(NewKey {
+        id: fields.required("user")?.word()?.to_owned(),
+        access_key: Some(access_key),
+        secret_key: Some(required("secret_key", SECRET_KEY)?),
+        terms: Terms {
+            name: name.unwrap_or_default().to_owned(),
+            expires_ms: fields.optional("expires", |field| field.parse(parse_expiry))?,
+            policy: fields.optional("policy", policy)?,
+        },
+    }))
+}
+
+fn policy(field: Field<'_>) -> Result<String, Mistake> {
+    match field.node.value {
+        Value::Table(_) => Ok(field.node.to_json()),
+        _ => field.text().map(str::to_owned),
+    }
+}
