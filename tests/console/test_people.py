@@ -138,6 +138,34 @@ def test_secret_is_in_one_response_only(page: Page, server: Any, browsers: Brows
     assert len(iam.list_access_keys(UserName=user.name)["AccessKeyMetadata"]) == 4
 
 
+@pytest.mark.parametrize("is_operator", [True, False])
+def test_key_gets_a_name_an_expiry_and_a_policy(
+    page: Page, browsers: Browsers, server: Server, bucket: str, is_operator: bool
+) -> None:
+    user = server.iam_user([allow(["s3:*", "iam:*AccessKey*"])])
+    if is_operator:
+        page.goto(f"people?search={user.name}")
+        follow(page, user.name)
+    else:
+        page = browsers.open(server, user)
+        page.goto("my-keys")
+    keys = page.get_by_role("region", name="Access keys")
+    keys.get_by_text("Key with a name or limits").click()
+    keys.get_by_label("Name of the key").fill("<b>nightly")
+    keys.get_by_label("Expires on").fill("2020-01-31")
+    keys.get_by_label("Policy of the key").fill(json.dumps({"Statement": [allow("s3:ListBucket")]}))
+    press(page, "Create this key")
+    expect(keys.get_by_role("alert")).to_contain_text("in the past")
+    keys.get_by_label("Expires on").fill("2099-01-31")
+    press(page, "Create key")
+    client = server.client("s3", new_key(page))
+    client.list_objects_v2(Bucket=bucket)
+    with pytest.raises(ClientError, match="access key policy"):
+        client.put_object(Bucket=bucket, Key="a")
+    follow(page, "Done")
+    expect(keys).to_contain_text(re.compile("<b>nightly.*Expires.*s3:ListBucket", re.DOTALL))
+
+
 @pytest.mark.full
 def test_person_replaces_their_own_key(browsers: Browsers, server: Server) -> None:
     old = server.iam_user([allow("iam:*AccessKey*", "arn:aws:iam::*:user/${aws:username}")])

@@ -199,13 +199,14 @@ impl Context {
             .map_or("", |session| &session.key().id)
     }
 
-    /// Returns the end of temporary credentials, which is also that of their presigned URLs.
+    /// Returns the end of temporary credentials or of an expiring key, which is also that of their presigned URLs.
     pub(crate) fn credentials_end(&self) -> Option<Timestamp> {
-        self.session
-            .as_ref()?
-            .key()
-            .end_ms
-            .map(Timestamp::from_millis)
+        let session = self.session.as_ref()?;
+        let of_key = session
+            .signer
+            .key_terms()
+            .and_then(|terms| terms.expires_ms);
+        session.key().end_ms.or(of_key).map(Timestamp::from_millis)
     }
 
     pub(crate) fn now(&self) -> Timestamp {

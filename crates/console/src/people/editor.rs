@@ -263,7 +263,7 @@ impl<'a> Target<'a> {
     }
 }
 
-fn pretty(document: &str) -> String {
+pub(super) fn pretty(document: &str) -> String {
     serde_json::from_str(document).map_or_else(
         |_| document.to_owned(),
         |value| settings::json::pretty(&value),

@@ -2,16 +2,18 @@
 
 use askama::Template;
 use cairn_admin::listener::users::{ADD_KEY, REMOVE_KEY};
-use cairn_admin::users::{User, UserChangeResult};
+use cairn_admin::users::{Terms, User, UserChangeResult, parse_expiry};
+use cairn_s3::date::format_iso8601;
 use cairn_types::time::Timestamp;
 use serde_json::json;
 
 use super::call::Call;
+use super::editor::pretty;
 use super::kind::{Entity, Kind};
 use super::results::{CreatedKey, KeyUsage};
 use super::{identity, may, users};
 use crate::layout::{Layout, Place};
-use crate::{Command, Context, Document, Link, PageError, Response, text};
+use crate::{Command, Context, Document, Link, PageError, Response, link, text};
 
 #[derive(Template)]
 #[template(path = "people/keys.html")]
@@ -29,6 +31,9 @@ struct Key {
     is_active: bool,
     created: Option<Timestamp>,
     last_use: LastUse,
+    name: String,
+    expires: Option<Timestamp>,
+    policy: Option<String>,
 }
 
 enum LastUse {
@@ -52,7 +57,8 @@ pub(super) struct Secret<'a> {
     holder: Entity<'a>,
     access_key: String,
     value: String,
-    command: Command,
+    /// `None` if the person has no command that does the same.
+    command: Option<Command>,
 }
 
 impl<'a> Keys<'a> {
@@ -75,6 +81,13 @@ impl<'a> Keys<'a> {
                 id: key.AccessKeyId,
                 is_active: key.Status == "Active",
                 created: key.CreateDate,
+                name: key.KeyName,
+                expires: key.Expiration,
+                policy: key
+                    .PolicyDocument
+                    .as_deref()
+                    .map(link::decode)
+                    .transpose()?,
             });
         }
         rows.sort_by_key(|key| key.created);
@@ -95,6 +108,9 @@ impl<'a> Keys<'a> {
             is_active: key.active,
             created: Some(Timestamp::from_millis(key.created_ms)),
             last_use: LastUse::Unknown,
+            name: key.terms.name.clone(),
+            expires: key.terms.expires_ms.map(Timestamp::from_millis),
+            policy: key.terms.policy.clone(),
         });
         Self {
             context,
@@ -107,13 +123,19 @@ impl<'a> Keys<'a> {
     }
 }
 
+impl Key {
+    fn is_expired(&self, context: &Context) -> bool {
+        self.expires.is_some_and(|end| end <= context.now())
+    }
+}
+
 impl<'a> Secret<'a> {
     pub(super) fn of_result(name: &'a str, result: UserChangeResult, command: Command) -> Self {
         Self {
             holder: Kind::User.named(name),
             access_key: result.access_key.unwrap_or_default(),
             value: result.secret_key.unwrap_or_default(),
-            command,
+            command: Some(command),
         }
     }
 
@@ -155,21 +177,43 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
 
 pub(super) async fn create(context: &Context) -> Result<Response, PageError> {
     let name = context.query("name");
+    let terms = typed_terms(context)?;
+    let label = Some(terms.name.as_str()).filter(|label| !label.is_empty());
+    let end = terms
+        .expires_ms
+        .map(Timestamp::from_millis)
+        .map(format_iso8601);
+    let policy = terms.policy.as_deref();
     let secret = if context.is_operator() {
-        let result = users::change(context, ADD_KEY, json!({"id": name})).await?;
-        Secret::of_result(
-            name,
-            result,
-            users::with_name(Command::admin("user key-add"), name),
-        )
+        let result = users::change(context, ADD_KEY, json!({"id": name, "terms": terms})).await?;
+        let mut command = Command::admin("user key-add");
+        for (option, value) in [
+            ("--name", label),
+            ("--expires", end.as_deref()),
+            ("--policy-file", policy.and(Some("policy.json"))),
+        ] {
+            if let Some(value) = value {
+                command = command.option(option, value);
+            }
+        }
+        Secret::of_result(name, result, users::with_name(command, name))
     } else {
-        let call = call("iam:CreateAccessKey", name);
+        let mut call = call("iam:CreateAccessKey", name);
+        for (parameter, value) in [
+            ("KeyName", label),
+            ("Expiration", end.as_deref()),
+            ("PolicyDocument", policy),
+        ] {
+            if let Some(value) = value {
+                call = call.with(parameter, value);
+            }
+        }
         let key = CreatedKey::read_xml(&call.send(context).await?).AccessKey;
         Secret {
             holder: Kind::User.named(name),
             access_key: key.AccessKeyId,
             value: key.SecretAccessKey,
-            command: call.command(context),
+            command: terms.is_empty().then(|| call.command(context)),
         }
     };
     secret.show(context).await
@@ -207,6 +251,16 @@ pub(super) async fn delete(context: &Context) -> Result<Response, PageError> {
         .with("AccessKeyId", id)
         .change(context, &page, notice)
         .await
+}
+
+fn typed_terms(context: &Context) -> Result<Terms, PageError> {
+    let filled = |name| Some(context.field(name).trim()).filter(|typed| !typed.is_empty());
+    let end = filled("expires").map(parse_expiry).transpose();
+    Ok(Terms {
+        name: filled("label").unwrap_or_default().to_owned(),
+        expires_ms: end.map_err(|_| PageError::invalid(text::access_keys::invalid_expiry()))?,
+        policy: filled("limit").map(str::to_owned),
+    })
 }
 
 async fn last_use(context: &Context, id: &str, holder_arn: &str) -> LastUse {

@@ -28,7 +28,10 @@ documents! {
     struct StoredVersion { PolicyVersion: PolicyVersion }
     struct PolicyVersion { VersionId: String, IsDefaultVersion: bool, CreateDate: Option<Timestamp>, Document: String }
     struct CreatedKey { AccessKey: AccessKey }
-    struct AccessKey { AccessKeyId: String, SecretAccessKey: String, Status: String, CreateDate: Option<Timestamp> }
+    struct AccessKey {
+        AccessKeyId: String, SecretAccessKey: String, Status: String, CreateDate: Option<Timestamp>,
+        KeyName: String, Expiration: Option<Timestamp>, PolicyDocument: Option<String>,
+    }
     struct KeyUsage { AccessKeyLastUsed: LastUsed }
     struct LastUsed { LastUsedDate: Option<Timestamp> }
     struct Simulation { EvaluationResults: Members<Evaluation> }
