@@ -163,7 +163,9 @@ fn remove_secrets(fields: &mut Map<String, Value>) {
         match value {
             Value::Object(nested) => remove_secrets(nested),
             // Serde also accepts the fields of an entry of a provisioning file as a list, without their names.
-            Value::Array(items) if name == "user" || name == "account" => items.clear(),
+            Value::Array(items) if ["user", "account", "key"].contains(&name.as_str()) => {
+                items.clear()
+            }
             _ => {}
         }
     }
