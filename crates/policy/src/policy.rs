@@ -30,6 +30,7 @@ use crate::resource::Resource;
 
 pub use error::PolicyError;
 pub use json::compact;
+pub use pattern::matches_wildcards;
 pub use principal::NamedPrincipal;
 pub(crate) use usable::check_context_key;
 pub(crate) use vocabulary::{s3_action_applies_to, s3_action_names};

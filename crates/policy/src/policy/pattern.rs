@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::context::{KeySource, Value, fold_case, normalize_key};
+use crate::context::{Context, KeySource, Value, fold_case, normalize_key};
 
 /// Element of a pattern.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -210,6 +210,18 @@ impl Case {
     }
 }
 
+/// Whether a text matches a pattern with `*` and `?`, in the same case and without variables.
+pub fn matches_wildcards(pattern: &str, text: &str) -> bool {
+    if !pattern.contains(['*', '?']) {
+        return pattern == text;
+    }
+    let syntax = PatternSyntax {
+        has_wildcards: true,
+        has_variables: false,
+    };
+    Pattern::parse(pattern, syntax).matches(text, &Context::new(), Case::Sensitive) == Some(true)
+}
+
 /// Splits the pattern of an ARN into its fields. A colon within `${…}` separates no fields.
 pub(super) fn split_arn(text: &str) -> Vec<&str> {
     let (mut in_variable, mut previous) = (false, ' ');
@@ -285,7 +297,6 @@ fn skip_char(text: &str) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::context::Context;
     use proptest::prelude::{prop_assert_eq, proptest};
 
     const FULL: PatternSyntax = PatternSyntax {

@@ -1,0 +1,118 @@
+//! Translation of identity policies from MinIO's dialect to that of AWS, which Cairn evaluates.
+//!
+//! Where no exact translation exists, a grant becomes narrower and a denial wider.
+//!
+//! Source: decisions of MinIO 2025-01-20, which `tests/interop/minio/identities.py` compares with Cairn's.
+
+mod actions;
+mod conditions;
+mod resources;
+mod source;
+mod statement;
+
+use std::collections::BTreeSet;
+
+use cairn_policy::policy::{Attachment, Policy};
+use serde_json::{Value, json};
+
+pub use source::TranslateError;
+use source::{Changes, Statement};
+
+/// Names and texts of the policies that every MinIO has.
+pub const BUILT_IN: [(&str, &str); 5] = [
+    (
+        "consoleAdmin",
+        r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["admin:*"]},{"Effect":"Allow","Action":["kms:*"]},{"Effect":"Allow","Action":["s3:*"],"Resource":["arn:aws:s3:::*"]}]}"#,
+    ),
+    (
+        "diagnostics",
+        r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["admin:BandwidthMonitor","admin:ConsoleLog","admin:OBDInfo","admin:Profiling","admin:Prometheus","admin:ServerInfo","admin:ServerTrace","admin:TopLocksInfo"],"Resource":["arn:aws:s3:::*"]}]}"#,
+    ),
+    (
+        "readonly",
+        r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:GetBucketLocation","s3:GetObject"],"Resource":["arn:aws:s3:::*"]}]}"#,
+    ),
+    (
+        "readwrite",
+        r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:*"],"Resource":["arn:aws:s3:::*"]}]}"#,
+    ),
+    (
+        "writeonly",
+        r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:PutObject"],"Resource":["arn:aws:s3:::*"]}]}"#,
+    ),
+];
+
+/// Policy in Cairn's dialect.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Translation {
+    /// Valid identity policy, without white space between its tokens.
+    pub document: String,
+    /// Sentences for people. Those that begin with `differs:` name requests that get another decision than on
+    /// MinIO; those that begin with `rewritten:` name edits that keep the decisions.
+    pub changes: Vec<String>,
+}
+
+/// Translates the policy of a user, a group or a service account. The result does not depend on the order of
+/// actions, resources or values, which MinIO does not keep.
+///
+/// # Errors
+/// When the text is too long, or is not a policy in MinIO's dialect.
+pub fn translate(text: &str) -> Result<Translation, TranslateError> {
+    let mut changes = Changes::default();
+    let sources = source::parse(text, &mut changes)?;
+    let (mut statements, mut sids) = (Vec::new(), BTreeSet::new());
+    for source in &sources {
+        let mut parts = statement::translate(source, &mut changes)?;
+        if let Some(Value::Object(first)) = parts.first_mut()
+            && !source.sid.is_empty()
+            && sids.insert(&source.sid)
+        {
+            first.insert("Sid".to_owned(), json!(source.sid));
+        }
+        statements.extend(parts);
+    }
+    let grants: Vec<_> = sources.iter().filter(|source| !source.is_denial).collect();
+    let uses_objects =
+        |grant: &&Statement| grant.covers("s3:GetObject") || grant.covers("s3:PutObject");
+    if grants.iter().any(uses_objects) {
+        changes.rewritten("added the use of KMS keys, which needs no permission on MinIO");
+        let actions = ["kms:Decrypt", "kms:GenerateDataKey"];
+        statements.push(json!({"Effect": "Allow", "Action": actions, "Resource": "*"}));
+    }
+    if statements.is_empty() {
+        // A document needs a statement. This one applies to no request.
+        statements.push(json!({"Effect": "Allow", "NotAction": "*", "Resource": "*"}));
+    }
+    report_listings(&grants, &mut changes);
+    let document = json!({"Version": source::VERSION, "Statement": statements}).to_string();
+    Policy::parse(document.as_bytes(), Attachment::Identity)?;
+    let changes = changes.into_sentences();
+    Ok(Translation { document, changes })
+}
+
+/// Reports the responses that MinIO gives without the permission to list.
+fn report_listings(grants: &[&Statement], changes: &mut Changes) {
+    let has = |action| grants.iter().any(|grant| grant.covers(action));
+    let has_everywhere = |action| {
+        let mut unlimited = grants.iter().filter(|grant| grant.conditions.is_empty());
+        unlimited.any(|grant| grant.covers(action) && grant.covers_server())
+    };
+    if (has("s3:ListBucket") || has("s3:GetBucketLocation"))
+        && !has_everywhere("s3:ListAllMyBuckets")
+    {
+        changes.differs(actions::BUCKET_LIST);
+    }
+    let is_partial = |action, needed, includes: fn(&Statement, &Statement) -> bool| {
+        let unlimited = grants
+            .iter()
+            .filter(|grant| grant.conditions.is_empty() && grant.covers(needed));
+        let outer: Vec<_> = unlimited.collect();
+        let mut inner = grants.iter().filter(|grant| grant.covers(action));
+        inner.any(|inner| !outer.iter().any(|outer| includes(outer, inner)))
+    };
+    if is_partial("s3:GetObject", "s3:ListBucket", resources::has_buckets_of)
+        || is_partial("s3:ListBucket", "s3:GetObject", resources::has_objects_of)
+    {
+        changes.differs(actions::MISSING_OBJECT);
+    }
+}

@@ -1,0 +1,269 @@
+//! Decisions of translated policies. The comparison with a real MinIO is in `tests/interop/minio`.
+#![cfg(test)]
+
+use cairn_minio::dialect::{BUILT_IN, Translation, translate};
+use cairn_policy::context::Context;
+use cairn_policy::policy::{Attachment, Evaluation, Policy, PolicyRequest};
+use cairn_policy::requester::Requester;
+use cairn_policy::{Action, Resource};
+use cairn_s3::operations::{Operation, TargetKind};
+use cairn_types::name::{BucketName, ObjectKey};
+use serde_json::{Value, json};
+
+/// Each paragraph has a statement, `EFFECT ACTIONS RESOURCES [OPERATOR KEY VALUE]` with `!` for negation. Below
+/// are requests to which the translation applies (`+`) or does not (`-`), and words of its changes (`>`).
+const CASES: &str = "\
+Allow s3:ListBucket,s3:GetObject data/*
++ s3:ListBucket data
++ s3:ListBucketVersions data
++ s3:GetObjectVersion data/a
++ kms:Decrypt *
++ s3:GetObjectTagging data/a s3:ObjectCreationOperation=true
+- s3:GetObjectTagging data/a s3:ObjectCreationOperation=false
+- s3:ListBucket data2
+> added the bucket data
+> differs: the list of buckets
+
+Deny s3:ListBucket,s3:DeleteObject data/*
++ s3:ListBucketVersions data
++ s3:DeleteObjectVersion data/a
+
+Allow s3:* *-logs/*,*ta
++ s3:ListBucket web-logs
+- s3:GetObject other/web-logs
+- s3:ListBucket data
+
+Allow s3:* !data/*
++ s3:ListBucket other
+- s3:DeleteBucket data
+
+Deny s3:ListBucket !*ta
++ s3:ListBucket data
+
+Allow s3:DeleteObjectVersion,s3:GetObjectVersion *
++ s3:GetObject data/a
+- s3:DeleteObjectVersion data/a
+> removed s3:DeleteObjectVersion
+
+Deny s3:GetObjectVersionTagging *
++ s3:GetObjectVersionTagging data/a
+> no effect on MinIO
+
+Allow * *
++ admin:CreateUser *
++ s3:PutObject data/a
+- iam:CreateUser *
+- sts:AssumeRole *
+- sns:CreateTopic *
+
+Allow * data/*
+- admin:CreateUser *
+- s3:GetObject other/a
+> differs: the action *
+
+Deny * data/*
++ s3:GetObject other/a
++ admin:CreateUser *
+
+Allow !s3:DeleteObject *
++ admin:CreateUser *
+- s3:DeleteObjectVersion data/a
+- s3:ReplicateObject data/a
+- iam:CreateUser *
+
+Allow !admin:CreateUser *
+- admin:CreateUser *
+> differs: NotAction
+
+Deny !admin:ServerInfo *
++ admin:CreateUser *
+
+Deny !s3:GetObject *
+- s3:GetObjectVersion data/a
+- kms:Decrypt *
+
+Allow admin:SetBucketQuota data
++ admin:SetBucketQuota *
+
+Allow sts:* *
+- sts:AssumeRole *
+> removed sts:*
+
+Allow s3:* data/${aws:userid}/*
++ s3:PutObject data/ann/a aws:username=ann
+- s3:PutObjectAcl data/ann/a aws:username=ann s3:x-amz-acl=public-read
+> aws:userid is aws:username
+
+Allow s3:PutObject *
++ s3:PutObjectAcl data/a s3:x-amz-acl=private
++ s3:PutObjectTagging data/a s3:ObjectCreationOperation=true
+- s3:PutObjectTagging data/a s3:ObjectCreationOperation=false
+
+Deny s3:PutBucketPolicy data
++ s3:PutBucketAcl data
++ s3:PutObjectAcl data/a
+- s3:PutObjectAcl data/a s3:x-amz-acl=private
+
+Deny s3:GetObject * StringEquals aws:groups guests
++ s3:GetObject data/a
+> without its condition on aws:groups
+
+Allow s3:GetObject * StringNotEquals aws:groups guests
+- s3:GetObject data/a
+> removed a grant
+
+Deny s3:GetObject * StringLike aws:Referer *
++ s3:GetObject data/a
+
+Deny s3:PutObject * StringLike s3:x-amz-copy-source /data/*
++ s3:PutObject other/a s3:x-amz-copy-source=data/a
+
+Deny s3:* * StringEquals s3:ExistingObjectTag/class secret
++ s3:PutObject data/a s3:RequestObjectTag/class=secret
++ s3:GetObject data/a s3:ExistingObjectTag/class=secret";
+
+fn statement(line: &str) -> Value {
+    let words: Vec<_> = line.split(' ').collect();
+    let mut statement = json!({"Sid": "same", "Effect": words[0]});
+    for (name, list, prefix) in [
+        ("Action", words[1], ""),
+        ("Resource", words[2], "arn:aws:s3:::"),
+    ] {
+        let negation = if list.starts_with('!') { "Not" } else { "" };
+        let list = list.trim_start_matches('!').split(',');
+        statement[format!("{negation}{name}")] =
+            list.map(|item| format!("{prefix}{item}")).collect();
+    }
+    if let [operator, key, value] = words[3..] {
+        statement["Condition"] = json!({operator: {key: value}});
+    }
+    statement
+}
+
+fn document(line: &str) -> String {
+    json!({"Version": "2012-10-17", "Statement": [statement(line), statement(line)]}).to_string()
+}
+
+fn evaluate(translation: &Translation, action: Action, path: &str, keys: &[&str]) -> Evaluation {
+    let (bucket, key) = path.split_once('/').unwrap_or((path, ""));
+    let (bucket, key) = (BucketName::parse(bucket), ObjectKey::parse(key));
+    let mut context = Context::new();
+    for (key, value) in keys.iter().filter_map(|pair| pair.split_once('=')) {
+        context.add_text(key, value);
+    }
+    let policy = Policy::parse(translation.document.as_bytes(), Attachment::Identity).unwrap();
+    policy.evaluate(&PolicyRequest {
+        requester: &Requester::Anonymous,
+        action,
+        resource: match (&bucket, &key) {
+            (Ok(bucket), Ok(key)) => Resource::Object(bucket, key),
+            (Ok(bucket), _) => Resource::Bucket(bucket),
+            _ => Resource::Arn(path),
+        },
+        tenant: "",
+        context: &context,
+    })
+}
+
+#[test]
+fn translations_apply_to_the_expected_requests_and_name_their_changes() {
+    for case in CASES.split("\n\n") {
+        let (source, expectations) = case.split_once('\n').unwrap();
+        let translation = translate(&document(source)).unwrap();
+        for line in expectations.lines() {
+            let words: Vec<_> = line.split(' ').collect();
+            let holds = match line.strip_prefix("> ") {
+                Some(words) => translation.changes.join("\n").contains(words),
+                None => {
+                    match evaluate(&translation, Action::new(words[1]), words[2], &words[3..]) {
+                        Evaluation::Implicit => words[0] == "-",
+                        Evaluation::ExplicitDeny(_) => {
+                            words[0] == "+" && source.starts_with("Deny")
+                        }
+                        _ => words[0] == "+" && source.starts_with("Allow"),
+                    }
+                }
+            };
+            assert!(holds, "{source}: {line}: {translation:#?}");
+        }
+    }
+}
+
+#[test]
+fn denial_with_an_exception_covers_every_other_operation_of_cairn() {
+    let translation = translate(&document("Deny !s3:HeadBucket *")).unwrap();
+    for row in Operation::rows().iter().filter(|row| row.is_implemented) {
+        let path = if row.kind == TargetKind::Object {
+            "data/a"
+        } else {
+            "data"
+        };
+        let evaluation = evaluate(&translation, row.action, path, &[]);
+        assert!(
+            matches!(evaluation, Evaluation::ExplicitDeny(_)),
+            "{}",
+            row.name
+        );
+    }
+}
+
+#[test]
+fn order_of_lists_does_not_matter() {
+    let [one, other] = [
+        "Allow s3:GetObject,s3:ListBucket a/*,b/*",
+        "Allow s3:ListBucket,s3:GetObject b/*,a/*",
+    ];
+    assert_eq!(
+        translate(&document(one)).unwrap(),
+        translate(&document(other)).unwrap()
+    );
+}
+
+#[test]
+fn forms_that_minio_accepts_are_translated() {
+    let lax = r#"{"statement": [{"effect": "Allow", "action": "*", "Principal": "*"}]}"#;
+    let empty = r#"{"Version": "2012-10-17", "Statement": []}"#;
+    for text in BUILT_IN
+        .map(|(_, text)| text)
+        .into_iter()
+        .chain([lax, empty])
+    {
+        translate(text).unwrap();
+    }
+}
+
+#[test]
+fn other_texts_are_refused_with_the_reason() {
+    let with = |elements| format!(r#"{{"Statement": [{{"Effect": "Deny", {elements}}}]}}"#);
+    for (text, reason) in [
+        ("{".to_owned(), "not JSON"),
+        ("[".repeat(1000), "not JSON"),
+        ("{}".to_owned(), "Statement"),
+        (
+            document(&format!("Deny s3:* {}", "a".repeat(20_000))),
+            "more than",
+        ),
+        (document("deny s3:* *"), "Effect"),
+        (document("Allow iam:* *"), "action 'iam:*'"),
+        (document("Deny s3:getobject *"), "action 's3:getobject'"),
+        (document("Deny s3:* /data"), "resource"),
+        (
+            document("Deny s3:* ${aws:groups}/*"),
+            "variable 'aws:groups'",
+        ),
+        (
+            document("Deny s3:* * StringEquals aws:SourceVpc a"),
+            "key 'aws:SourceVpc'",
+        ),
+        (
+            document("Deny s3:* * IpAddress aws:SourceIp a"),
+            "not valid",
+        ),
+        (with(r#""Action": "s3:*""#), "Resource"),
+        (with(r#""Action": "*", "NotAction": "*""#), "Action"),
+        (with(r#""Action": "*", "effect": "Allow""#), "Effect"),
+    ] {
+        let error = translate(&text).unwrap_err().to_string();
+        assert!(error.contains(reason), "{text:.200}: {error}");
+    }
+}
