@@ -12,6 +12,7 @@ pub mod events;
 pub mod explain;
 pub mod feeds;
 pub mod iam;
+pub mod import;
 pub mod keys;
 pub mod move_group;
 pub mod orphan_collector;

@@ -11,6 +11,7 @@ use cairn_runtime::text;
 use cairn_types::id::ClusterId;
 use clap::{ArgGroup, Args, Parser, Subcommand};
 
+use crate::operator::key_terms::TermsArguments;
 use crate::operator::quotas::QuotaArguments;
 use crate::{help, operator};
 
@@ -409,6 +410,9 @@ pub(crate) enum AdminCommand {
         /// TOML or YAML file with the users and buckets.
         file: PathBuf,
     },
+    /// Take over users and their permissions from MinIO.
+    #[command(subcommand)]
+    Import(operator::import::ImportCommand),
     /// Switch the removal of unused data on or off.
     ///
     /// The collector removes data on the disks that belongs to no object. A restore of the metadata switches it
@@ -507,6 +511,13 @@ pub(crate) enum UserCommand {
         id: String,
         #[command(flatten)]
         key: KeyArguments,
+        #[command(flatten)]
+        terms: TermsArguments,
+    },
+    /// List the access keys of a user, with their names, expiries and policies.
+    KeyList {
+        /// Canonical id of the user, or the name or ARN of an IAM user.
+        id: String,
     },
     /// Remove an access key. All gateways reject it when the command ends.
     KeyRemove {

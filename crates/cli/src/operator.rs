@@ -15,6 +15,8 @@ pub(crate) mod events;
 pub(crate) mod explain;
 pub(crate) mod grants;
 pub(crate) mod iam;
+pub(crate) mod import;
+pub(crate) mod key_terms;
 pub(crate) mod keys;
 pub(crate) mod move_group;
 mod progress;
@@ -179,6 +181,7 @@ pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<Exit
         AdminCommand::Events(command) => events::run(&cli()?, command)?,
         AdminCommand::Replication(command) => return replication::run(&cli()?, command),
         AdminCommand::Provision { file } => provision::run(&cli()?, file)?,
+        AdminCommand::Import(command) => return import::run(&cli()?, command),
         AdminCommand::Clock { command } => clock::run(&cli()?, command.as_ref())?,
         AdminCommand::Collector { action } => collector::run(&cli()?, *action)?,
         AdminCommand::Reset => controls::reset(&cli()?)?,

@@ -16,7 +16,7 @@ use crate::commands::census::{self, outlook, strays};
 use crate::commands::feeds::{self, cursor, limits};
 use crate::commands::keys::{self, reseal};
 use crate::commands::{
-    Admin, accounts, activity, backup, clock, convert, disks, drain, events, explain, iam,
+    Admin, accounts, activity, backup, clock, convert, disks, drain, events, explain, iam, import,
     move_group, orphan_collector, placement, provision, quotas, rebalance, removal, repair,
     replication, scrub, storage_classes, usage,
 };
@@ -179,6 +179,7 @@ endpoints! {
         UpgradeWithout = UPGRADE_WITHOUT => change_cluster(admin.monitor.inspector.upgrade_without(&node(body)?)),
         TransferLeader = TRANSFER_LEADER => change_cluster(transfer_leader(admin, read(body)?)),
         EditQuota = EDIT_QUOTA => admin.buckets.edit_quota(&read(body)?),
+        FinishImport = import::FINISH_PATH => import::finish(admin),
         AddUser = users::ADD_USER => change_user(admin, Change::Add(User), path, body),
         EditUser = users::EDIT_USER => change_user(admin, Change::Edit(User), path, body),
         RemoveUser = users::REMOVE_USER => change_user(admin, Change::RemoveUser, path, body),
@@ -228,6 +229,7 @@ endpoints! {
     }
     POST, PROVISIONING_BODY_LIMIT {
         CheckProvisioning = CHECK_PROVISIONING => admin.check(&read::<Vec<_>>(body)?),
+        ImportIdentity = import::IDENTITY_PATH => import::identity(admin, read(body)?),
         Provision = PROVISION => admin.provision(&read(body)?),
     }
 }
