@@ -353,8 +353,16 @@ impl Authenticator {
         let key = self
             .keys
             .get(&claim.access_key, &credential.secret, &claim.scope);
-        let expected = key.sign(text.as_bytes());
-        if !bool::from(expected.ct_eq(&claim.signature)) {
+        let is_signed = |text: &str| bool::from(key.sign(text.as_bytes()).ct_eq(&claim.signature));
+        let is_valid = is_signed(&text)
+            || canonical::of_minio(&canonical, parts, query).is_some_and(|other| {
+                is_signed(&canonical::string_to_sign(
+                    &claim.amz_date(),
+                    &claim.scope.text(),
+                    &other,
+                ))
+            });
+        if !is_valid {
             return Err(mismatch(claim, &canonical, &text));
         }
         self.keys

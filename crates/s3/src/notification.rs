@@ -5,6 +5,8 @@ mod event;
 
 use cairn_types::namespace::feed::ChangeKind;
 
+use crate::error::S3Error;
+use crate::query::Query;
 pub use destination::{Destination, DestinationKind, EventFormat};
 pub use event::EventType;
 
@@ -43,6 +45,44 @@ impl KeyFilter {
 }
 
 impl Rule {
+    /// Parses the parameters of MinIO's stream of events. Unknown events are left out, and so are reads, which a feed
+    /// has only for other rules.
+    ///
+    /// # Errors
+    /// `InvalidArgument` if no event remains.
+    pub fn of_stream(query: &Query) -> Result<Self, S3Error> {
+        let mut events = Vec::new();
+        for (name, value) in query.iter() {
+            if name == "events" && !value.starts_with("s3:ObjectAccessed:") {
+                events.extend(EventType::parse(value).filter(|event| !events.contains(event)));
+            }
+        }
+        if events.is_empty() {
+            let given = query.get("events").unwrap_or_default();
+            return Err(S3Error::invalid_argument(
+                "events",
+                given,
+                "events must name a change of objects, such as s3:ObjectCreated:*",
+            ));
+        }
+        let format = EventFormat::Minio;
+        let filter = |name| query.get(name).map(|text| KeyFilter::new(text, format));
+        Ok(Self {
+            id: "Config".to_owned(),
+            destination: Destination {
+                kind: DestinationKind::Queue,
+                arn: String::new(),
+                name: String::new(),
+                target_type: None,
+                format,
+            },
+            events,
+            prefix: filter("prefix"),
+            suffix: filter("suffix"),
+            is_suffix_first: false,
+        })
+    }
+
     /// Returns the name of the event for a change, such as `s3:ObjectCreated:Put`, if the rule selects it.
     pub fn event_name(&self, kind: ChangeKind, key: &str) -> Option<&'static str> {
         if !self.has_key(key) {

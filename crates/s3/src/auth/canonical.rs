@@ -36,6 +36,19 @@ pub(super) fn request(
     Ok(text)
 }
 
+/// Returns `canonical` with the parameters in the order of the request, if the request is for one of MinIO's own
+/// APIs. MinIO's clients for Go do not sort the values of a repeated parameter.
+pub(super) fn of_minio(canonical: &[u8], parts: &Parts, query: &Query) -> Option<Vec<u8>> {
+    if !query.contains("events") && !parts.uri.path().starts_with("/minio/admin/") {
+        return None;
+    }
+    let encode = |pair| uri::encode_query(std::iter::once(pair));
+    let unsorted = query.iter().map(encode).collect::<Vec<_>>().join("&");
+    let mut lines: Vec<_> = canonical.splitn(4, |byte| *byte == b'\n').collect();
+    *lines.get_mut(2)? = unsorted.as_bytes();
+    Some(lines.join(&b'\n'))
+}
+
 /// Returns the string to sign, which contains the hash of the canonical request.
 pub(super) fn string_to_sign(amz_date: &str, scope: &str, canonical: &[u8]) -> String {
     let hash = hex::encode(Sha256::digest(canonical));

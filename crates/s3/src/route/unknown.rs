@@ -32,6 +32,7 @@ const ARGUMENTS: &[&str] = &[
     "range",
     "read-stats",
     "start-after",
+    "suffix",
     "tagKeys",
     "upload-id-marker",
     "usage",
