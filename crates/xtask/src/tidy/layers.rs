@@ -155,6 +155,13 @@ const LAYERS: &[Crate] = &[
         ],
     },
     Crate {
+        folder: "minio",
+        layer: 7,
+        may_use: &[
+            "identity", "client", "remote", "s3", "policy", "types", "runtime",
+        ],
+    },
+    Crate {
         folder: "gateway",
         layer: 8,
         may_use: &[
@@ -162,6 +169,7 @@ const LAYERS: &[Crate] = &[
             "feed",
             "request-log",
             "replication",
+            "minio",
             "identity-api",
             "identity",
             "s3",
@@ -212,6 +220,7 @@ const LAYERS: &[Crate] = &[
             "events",
             "identity",
             "keys",
+            "minio",
             "policy",
             "remote",
             "replication",
@@ -270,6 +279,7 @@ const LAYERS: &[Crate] = &[
             "census",
             "config",
             "keys",
+            "minio",
             "policy",
             "replication",
             "rpc",
@@ -314,6 +324,7 @@ const LAYERS: &[Crate] = &[
             "keys",
             "lifecycle",
             "meta",
+            "minio",
             "policy",
             "remote",
             "replication",

@@ -1,0 +1,246 @@
+//! Calls about service accounts: the access keys of a user whose ids are not the user's name.
+
+use std::collections::BTreeSet;
+
+use cairn_identity::{
+    AccessKey, DEFAULT_ACCOUNT, KeyPair, KeyTerms, ManagedPolicy, Transaction, User,
+};
+use http::StatusCode;
+use serde_json::{Map, Value, json};
+
+use super::scope::{Scope, is_stand_in};
+use super::{Reply, Result, error, format_time, input, policies, users};
+use crate::mapping;
+
+pub(super) fn add(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
+    let (input, generated) = (scope.input, KeyPair::generate());
+    let parent = named_or_own(scope, input.user.get())?;
+    let mut user = if is_root_name(scope, parent) {
+        mapping::root_stand_in(transaction)?
+    } else {
+        scope.existing::<User>(parent)?.clone()
+    };
+    require_issuing(scope, &user)?;
+    let id = input.access_key.get().unwrap_or(generated.id.as_str());
+    let secret = input.secret_key.get().unwrap_or(generated.secret.expose());
+    let pair = mapping::key_pair(id, secret)?;
+    (scope.call.note)("accessKey", id);
+    let is_taken = scope.directory.key(id).is_some()
+        || scope.is_root_key(id)
+        || id == mapping::ROOT_STAND_IN
+        || mapping::find::<User>(scope.directory, id).is_some();
+    if is_taken {
+        let message = "The service account access key is already taken.";
+        return Err(error::bad_request(
+            "XMinioIAMServiceAccountNotAllowed",
+            message,
+        ));
+    }
+    transaction.set_key(&mut user, &pair)?;
+    let expiration = format_time(edit(scope, &mut user, id)?.expires_ms.unwrap_or(0));
+    transaction.put(user)?;
+    let credentials = json!({"accessKey": id, "secretKey": secret, "expiration": expiration});
+    Ok(Reply::Encrypted(json!({"credentials": credentials})))
+}
+
+pub(super) fn update(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
+    let (user, key) = selected(scope, "iam:UpdateAccessKey")?;
+    // A new secret, or wider terms, are as good as a new key.
+    require_issuing(scope, user)?;
+    let mut user = user.clone();
+    if let Some(secret) = scope.input.secret_key.get() {
+        scope.set_key(transaction, &mut user, &mapping::key_pair(&key.id, secret)?)?;
+    }
+    edit(scope, &mut user, &key.id)?;
+    transaction.put(user)?;
+    Ok(Reply::NoContent)
+}
+
+pub(super) fn delete(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
+    let (user, key) = selected(scope, "iam:DeleteAccessKey")?;
+    let mut user = user.clone();
+    user.keys.retain(|other| other.id != key.id);
+    transaction.put(user)?;
+    Ok(Reply::NoContent)
+}
+
+pub(super) fn info(scope: &Scope<'_>) -> Result {
+    let (user, key) = selected(scope, "iam:ListAccessKeys")?;
+    let terms = user.key_terms.get(&key.id).cloned().unwrap_or_default();
+    let policy = terms.original_policy.or(terms.policy);
+    let policy = policy.unwrap_or_else(|| inherited_policy(scope, user).to_string());
+    let mut document = describe(scope, user, key);
+    if let Some(fields) = document.as_object_mut() {
+        fields.insert("policy".to_owned(), policy.into());
+        fields.insert("userType".to_owned(), "Service Account".into());
+        fields.insert("userProvider".to_owned(), "builtin".into());
+        if terms.expires_ms.is_none() {
+            fields.remove("expiration");
+        }
+    }
+    Ok(Reply::Encrypted(document))
+}
+
+pub(super) fn list(scope: &Scope<'_>) -> Result {
+    let parent = named_or_own(scope, scope.call.query.get_nonempty("user"))?;
+    Ok(Reply::Encrypted(
+        json!({"accounts": accounts_of(scope, parent)?}),
+    ))
+}
+
+/// Lists the service accounts of several users. Sessions are not stored, so none is listed.
+pub(super) fn list_by_user(scope: &Scope<'_>) -> Result {
+    let (query, mut parents) = (scope.call.query, scope.call.all("users")?);
+    if query.get("all") == Some("true") {
+        parents.push(&scope.identities.config().root_key);
+        parents.extend(scope.users().map(|user| user.entity.name.as_str()));
+    } else if parents.is_empty() {
+        parents.push(named_or_own(scope, None)?);
+    }
+    let mut listed = Map::new();
+    for parent in parents {
+        let accounts = match (query.get("listType"), accounts_of(scope, parent)?) {
+            _ if !is_root_name(scope, parent) && scope.existing::<User>(parent).is_err() => {
+                continue;
+            }
+            (Some("sts-only"), _) | (Some("svcacc-only"), None) => continue,
+            (Some("users-only"), _) => None,
+            (_, accounts) => accounts,
+        };
+        listed.insert(
+            parent.to_owned(),
+            json!({"serviceAccounts": accounts, "stsKeys": null}),
+        );
+    }
+    Ok(Reply::Encrypted(listed.into()))
+}
+
+/// Applies the fields that the body has, and returns the new terms.
+fn edit<'u>(scope: &Scope<'_>, user: &'u mut User, id: &str) -> Result<&'u KeyTerms> {
+    let input = scope.input;
+    if let Some(status) = input.status.get() {
+        mapping::set_key_active(user, id, input::is_enabled(status)?);
+    }
+    let terms = user.key_terms.entry(id.to_owned()).or_default();
+    if let Some(name) = input.name.get() {
+        name.clone_into(&mut terms.name);
+    }
+    if let Some(description) = input.description.get() {
+        description.clone_into(&mut terms.description);
+    }
+    if let Some(expiration) = input.expiration.get() {
+        terms.expires_ms = mapping::expiry_ms(expiration)?;
+        if terms.is_expired(scope.call.now) {
+            return Err(error::invalid("The expiration is in the past."));
+        }
+    }
+    if let Some(policy) = &input.policy {
+        // Clients request the rights of the user with a document that has neither version nor statements.
+        let blanks = [Value::Null, json!(""), json!([])];
+        let fields = policy.as_object();
+        let is_blank = fields.is_some_and(|all| all.values().all(|one| blanks.contains(one)));
+        mapping::set_key_policy(terms, (!is_blank).then(|| policy.to_string()).as_deref())?;
+    }
+    Ok(terms)
+}
+
+fn require_issuing(scope: &Scope<'_>, user: &User) -> Result<()> {
+    if is_stand_in(user) && !scope.is_root() && !scope.own_user().is_some_and(is_stand_in) {
+        return Err(error::not_permitted());
+    }
+    scope.require("iam:CreateAccessKey", user)
+}
+
+/// Returns the service account in the parameter `accessKey`, after checking `action` on its user.
+fn selected<'a>(scope: &Scope<'a>, action: &'static str) -> Result<(&'a User, &'a AccessKey)> {
+    let found = scope.directory.key(scope.call.required("accessKey")?);
+    let (user, key) = found
+        .filter(|(user, key)| user.entity.account == DEFAULT_ACCOUNT && key.id != user.entity.name)
+        .ok_or_else(|| {
+            let message = "The specified service account is not found.";
+            error::rejected(
+                StatusCode::NOT_FOUND,
+                "XMinioInvalidIAMCredentials",
+                message,
+            )
+        })?;
+    scope.require(action, user)?;
+    Ok((user, key))
+}
+
+/// Returns the name of the parent that a call addresses. Some clients give their own access key for themselves.
+fn named_or_own<'a>(scope: &Scope<'a>, name: Option<&'a str>) -> Result<&'a str> {
+    let other = name.filter(|name| Some(*name) != scope.call.signer.access_key());
+    let own = scope.own_user().map(|user| parent_name(scope, user));
+    let root = scope
+        .is_root()
+        .then_some(scope.identities.config().root_key.as_str());
+    let parent = other.or(own).or(root);
+    parent.ok_or_else(|| error::invalid("A role has no service accounts. Name a user."))
+}
+
+fn is_root_name(scope: &Scope<'_>, name: &str) -> bool {
+    name == scope.identities.config().root_key
+}
+
+fn parent_name<'a>(scope: &Scope<'a>, user: &'a User) -> &'a str {
+    if is_stand_in(user) {
+        &scope.identities.config().root_key
+    } else {
+        &user.entity.name
+    }
+}
+
+/// Describes the service accounts of a parent; `None` if there are none.
+fn accounts_of(scope: &Scope<'_>, parent: &str) -> Result<Option<Vec<Value>>> {
+    let user = if is_root_name(scope, parent) {
+        scope.stand_in()
+    } else {
+        scope.existing(parent).ok()
+    };
+    let user = match user {
+        Some(user) => user,
+        None if scope.is_self_service => return Err(error::not_permitted()),
+        None => return Ok(None),
+    };
+    scope.require("iam:ListAccessKeys", user)?;
+    let keys = user.keys.iter().filter(|key| key.id != user.entity.name);
+    let accounts: Vec<_> = keys.map(|key| describe(scope, user, key)).collect();
+    Ok((!accounts.is_empty()).then_some(accounts))
+}
+
+fn describe(scope: &Scope<'_>, user: &User, key: &AccessKey) -> Value {
+    let terms = user.key_terms.get(&key.id).cloned().unwrap_or_default();
+    json!({
+        "accessKey": key.id,
+        "parentUser": parent_name(scope, user),
+        "accountStatus": if key.is_active { "on" } else { "off" },
+        "impliedPolicy": terms.policy.is_none(),
+        "name": terms.name,
+        "description": terms.description,
+        "expiration": format_time(terms.expires_ms.unwrap_or(0)),
+    })
+}
+
+/// Joins the attached policies of a user and its groups, as far as the caller may read them.
+fn inherited_policy(scope: &Scope<'_>, user: &User) -> Value {
+    let groups = users::groups(scope, user).filter(|group| !group.is_disabled);
+    let of_groups = groups.flat_map(|group| &group.permissions.attached);
+    let ids: BTreeSet<_> = of_groups.chain(&user.permissions.attached).collect();
+    let mut statements = Vec::new();
+    for policy in ids
+        .into_iter()
+        .filter_map(|id| scope.directory.get::<ManagedPolicy>(id))
+    {
+        if scope.is_self_service || scope.require("iam:GetPolicyVersion", policy).is_ok() {
+            match policies::document(policy)
+                .get_mut("Statement")
+                .map(Value::take)
+            {
+                Some(Value::Array(list)) => statements.extend(list),
+                single => statements.extend(single),
+            }
+        }
+    }
+    json!({"Version": "2012-10-17", "Statement": statements})
+}

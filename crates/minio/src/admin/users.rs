@@ -1,0 +1,100 @@
+//! Calls about users.
+
+use cairn_identity::{Group, IdentityError, Transaction, User};
+use serde_json::{Map, Value, json};
+
+use super::scope::Scope;
+use super::{Reply, Result, attachments, error, format_time, input, status_name};
+use crate::mapping;
+
+/// Creates a user, or sets the secret and the status of one.
+pub(super) fn add(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
+    let name = scope.call.required("accessKey")?;
+    let pair = mapping::key_pair(name, scope.input.secret_key.get().unwrap_or_default())?;
+    let mut user = mapping::user(transaction, name)?;
+    require_control(scope, &user, &["iam:CreateUser", "iam:CreateAccessKey"])?;
+    if user.key(name).is_some() {
+        scope.require("iam:UpdateAccessKey", &user)?;
+    } else if scope.is_root_key(name) && !scope.is_root() {
+        return Err(IdentityError::KeyTaken(name.to_owned()).into());
+    }
+    scope.set_key(transaction, &mut user, &pair)?;
+    user.is_suspended = !input::is_enabled(scope.input.status.get().unwrap_or("enabled"))?;
+    transaction.put(user)?;
+    Ok(Reply::Empty)
+}
+
+pub(super) fn info(scope: &Scope<'_>) -> Result {
+    let user = scope.existing(scope.call.required("accessKey")?)?;
+    scope.require("iam:GetUser", user)?;
+    Ok(Reply::Plain(describe(scope, user)))
+}
+
+#[expect(
+    clippy::unnecessary_wraps,
+    reason = "the table of calls needs one signature"
+)]
+pub(super) fn list(scope: &Scope<'_>) -> Result {
+    let users = scope
+        .users()
+        .filter(|user| scope.require("iam:GetUser", *user).is_ok())
+        .map(|user| (user.entity.name.clone(), describe(scope, user)));
+    Ok(Reply::Encrypted(users.collect::<Map<_, _>>().into()))
+}
+
+/// Deletes a user with its service accounts and memberships.
+pub(super) fn remove(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
+    let user = other_user(scope)?;
+    require_control(scope, user, &["iam:DeleteUser", "iam:DeleteAccessKey"])?;
+    scope.require_on_all_policies(["iam:DetachUserPolicy", "iam:DeleteUserPolicy"], user)?;
+    for group in groups(scope, user) {
+        scope.require("iam:RemoveUserFromGroup", group)?;
+    }
+    transaction.delete(user)?;
+    Ok(Reply::Empty)
+}
+
+pub(super) fn set_status(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
+    let mut user = other_user(scope)?.clone();
+    require_control(scope, &user, &["iam:UpdateAccessKey"])?;
+    user.is_suspended = !input::is_enabled(scope.call.required("status")?)?;
+    transaction.put(user)?;
+    Ok(Reply::Empty)
+}
+
+pub(super) fn groups<'a>(scope: &Scope<'a>, user: &'a User) -> impl Iterator<Item = &'a Group> {
+    user.groups.iter().filter_map(|id| scope.directory.get(id))
+}
+
+fn other_user<'a>(scope: &Scope<'a>) -> Result<&'a User> {
+    let user: &User = scope.existing(scope.call.required("accessKey")?)?;
+    if scope.call.signer.user_id() == Some(&user.entity.id) {
+        return Err(error::invalid("Users cannot disable or remove themselves."));
+    }
+    Ok(user)
+}
+
+/// Checks a change of a whole user. IAM cannot lift a suspension, so only the root reaches Cairn's own users.
+fn require_control(scope: &Scope<'_>, user: &User, actions: &[&'static str]) -> Result<()> {
+    for action in actions {
+        scope.require(action, user)?;
+    }
+    if scope.is_root() || mapping::is_from_minio(user) {
+        return Ok(());
+    }
+    Err(error::denied(
+        "Only the root can change a user that was not created through MinIO's API.",
+    ))
+}
+
+fn describe(scope: &Scope<'_>, user: &User) -> Value {
+    let groups: Vec<_> = groups(scope, user)
+        .map(|group| &group.entity.name)
+        .collect();
+    json!({
+        "status": status_name(user.is_suspended),
+        "policyName": attachments::names(scope, &user.permissions).join(","),
+        "memberOf": groups,
+        "updatedAt": format_time(user.entity.created_ms),
+    })
+}
