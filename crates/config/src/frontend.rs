@@ -47,6 +47,9 @@ pub struct S3Section {
     pub block_public_access: bool,
     /// Whether the root user's list of buckets includes those of other owners. `cairn serve` turns this on.
     pub root_lists_all_buckets: bool,
+    /// Whether MinIO's admin API and its stream of events are served: `on`, `off`, or `auto`, which serves them in
+    /// drop-in mode and after an import of identities.
+    pub minio_api: Switch,
     /// PEM file with the certificate of the server, followed by its intermediate certificates. Together with
     /// `s3.tls_key_file`, it enables HTTPS instead of HTTP. Changed files are reloaded.
     pub tls_certificate_file: PathBuf,
@@ -115,6 +118,7 @@ impl Default for S3Section {
             signature_v2: Switch::Auto,
             block_public_access: false,
             root_lists_all_buckets: false,
+            minio_api: Switch::Auto,
             tls_certificate_file: PathBuf::new(),
             tls_key_file: PathBuf::new(),
             max_connections: 10_000,

@@ -11,6 +11,7 @@ mod headers;
 mod reads;
 mod receiver;
 mod record;
+mod stream;
 mod subscriber;
 
 use std::fmt;
@@ -33,6 +34,7 @@ pub use author::{Author, AuthorCheck, AuthorRights, AuthoredRules};
 pub use configure::{ConfigureError, NewRules, send_test_event};
 use reads::ReadQueue;
 pub use receiver::target_name;
+pub use stream::stream_line;
 
 /// Number of endpoints of topics whose connections are kept.
 const ENDPOINTS_MAX: usize = 256;

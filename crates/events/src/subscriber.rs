@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::Author;
 
 /// Bucket as the sender of events to one receiver. It is stored as JSON, so the names of the fields must stay.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Subscriber {
     pub(crate) bucket: String,
     /// Canonical id of the bucket's owner.

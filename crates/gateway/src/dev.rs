@@ -1,4 +1,5 @@
-//! Features that only `cairn dev` has. In a cluster, `GatewayConfig::dev` is `None` and none of them applies.
+//! Features that only `cairn dev` has. In a cluster, `GatewayConfig::dev` is `None` and only MinIO's health
+//! paths remain.
 //!
 //! `health` and `controls` serve paths that are not part of S3. `DevRequest` adds two steps to ordinary S3
 //! requests: it injects faults, and it creates missing buckets.
@@ -92,8 +93,13 @@ impl DevOptions {
 impl<'a> DevEndpoint<'a> {
     /// Returns the endpoint that a request addresses, or `None` for an S3 request.
     pub(crate) async fn of(gateway: &'a Gateway, parts: &Parts) -> Option<Self> {
-        let options = gateway.config.dev.as_ref().filter(|_| !is_local(parts))?;
-        if controls::is_requested(gateway, parts) {
+        if is_local(parts) {
+            return None;
+        }
+        let options = gateway.config.dev.as_ref();
+        if let Some(options) = options
+            && controls::is_requested(gateway, parts)
+        {
             return Some(Self::Controls(&options.controls));
         }
         health::check(gateway, options, parts)

@@ -6,7 +6,7 @@
 //! request.
 //!
 //! `active_storage` is a second API, which computes on the arrays in objects. `query_api` serves IAM and STS.
-//! `local_call` serves the console, on behalf of a `browser`.
+//! `local_call` serves the console, on behalf of a `browser`. `minio` is the entry to MinIO's own APIs.
 //!
 //! `dev` and `faults` contain the features that only `cairn dev` has.
 
@@ -173,7 +173,11 @@ pub struct Gateway {
     remotes: Remotes,
     notifier: Notifier,
     /// Permits for long polls on change feeds.
-    feed_watches: Semaphore,
+    feed_watches: Arc<Semaphore>,
+    /// Permits for MinIO's streams of events.
+    event_streams: Arc<Semaphore>,
+    /// `None` if a setting turns MinIO's APIs off.
+    minio: Option<cairn_minio::admin::AdminApi>,
     /// Whether the metadata format with feeds was found to be active, which is final.
     has_feeds: AtomicBool,
     logs: Arc<RequestLogs>,
@@ -189,7 +193,7 @@ pub struct Gateway {
     sent_bytes: Counter,
     connections: Gauge,
     /// Start of the drain before a stop; `None` during normal operation.
-    draining_since: ArcSwapOption<Instant>,
+    draining_since: Arc<ArcSwapOption<Instant>>,
 }
 
 impl Gateway {
@@ -230,7 +234,9 @@ impl Gateway {
             keys: services.keys,
             remotes: services.remotes,
             notifier: services.notifier,
-            feed_watches: Semaphore::new(ops::change_feed::WATCHES_MAX),
+            feed_watches: Arc::new(Semaphore::new(ops::change_feed::WATCHES_MAX)),
+            event_streams: Arc::new(Semaphore::new(ops::event_stream::STREAMS_MAX)),
+            minio: None,
             has_feeds: AtomicBool::new(false),
             authenticator: authenticator(&config, &addressing),
             query_authenticators: QueryAuthenticators::new(&config.region),
@@ -240,7 +246,7 @@ impl Gateway {
             received_bytes: metrics.counter("cairn_http_received_bytes_total", &[]),
             sent_bytes: metrics.counter("cairn_http_sent_bytes_total", &[]),
             connections: metrics.gauge("cairn_http_connections", &[]),
-            draining_since: ArcSwapOption::empty(),
+            draining_since: Arc::default(),
             config,
             clock,
             metrics,

@@ -1,16 +1,20 @@
 //! Requests of MinIO's clients for which the answer of S3 would be misleading.
 
+mod admin;
+
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::operations::Operation;
+use cairn_s3::route::Route;
 use http::request::Parts;
-use http::{HeaderMap, Method, StatusCode, header};
+use http::{HeaderMap, StatusCode, header};
 
 use crate::Gateway;
+use crate::api_error::ApiError;
 use crate::local_call::is_local;
 
 /// Starts of the paths of MinIO's own APIs.
-const API_PATHS: [&str; 3] = ["/minio/admin/v3/", "/minio/admin/v4/", "/minio/kms/v1/"];
+const ADMIN_PATHS: [&str; 2] = ["/minio/admin/v3/", "/minio/admin/v4/"];
 const METRICS_PATHS: [&str; 3] = [
     "/minio/v2/metrics/",
     "/minio/metrics/v3",
@@ -30,25 +34,40 @@ const HEADERS: [(Operation, &str); 6] = [
     (Operation::DeleteObject, "x-minio-force-delete"),
 ];
 
-/// Refuses calls of MinIO's own APIs. This precedes authentication, because `mc` signs some of them differently.
-pub(crate) fn refuse_api(gateway: &Gateway, parts: &Parts) -> Result<(), S3Error> {
-    let is_below = |starts: [&str; 3]| {
-        starts
-            .iter()
-            .any(|start| parts.uri.path().starts_with(start))
-            && gateway.addressing.is_path_style(parts)
-            && !is_local(parts)
-    };
-    let mut parameters = parts.uri.query().unwrap_or_default().split('&');
-    let message = if is_below(API_PATHS) {
-        "Cairn does not have MinIO's admin API. Use `cairn admin` or `aws iam`."
-    } else if gateway.config.is_drop_in() && is_below(METRICS_PATHS) {
-        "Cairn does not have MinIO's metrics. Its own are at /metrics on the console's port."
-    } else if parts.method == Method::GET
-        && parameters.any(|pair| pair.starts_with("events=s3"))
+/// Whether a request is for MinIO's admin API, even if that is off.
+pub(crate) fn is_admin_request(gateway: &Gateway, parts: &Parts) -> bool {
+    is_below(gateway, parts, &ADMIN_PATHS)
+}
+
+/// Whether a request that S3 takes for a listing is for MinIO's stream of events.
+pub(crate) fn is_event_stream(gateway: &Gateway, parts: &Parts, route: &Route) -> bool {
+    matches!(
+        route.operation,
+        Operation::ListObjects | Operation::ListBuckets
+    ) && route.query.contains("events")
         && expects_minio(gateway, &parts.headers)
-    {
-        "Cairn does not have MinIO's stream of events. Use `cairn admin watch` or a webhook."
+}
+
+/// Routes a stream of events to the change feed, whose permission it needs.
+pub(crate) async fn route_event_stream(
+    gateway: &Gateway,
+    route: &mut Route,
+) -> Result<(), ApiError> {
+    gateway.minio_api().await?;
+    if route.operation == Operation::ListBuckets {
+        let message = "Cairn has MinIO's stream of events only for single buckets.";
+        return Err(S3Error::with_message(Code::NotImplemented, message).into());
+    }
+    route.operation = Operation::ListBucketChanges;
+    Ok(())
+}
+
+/// Refuses the APIs that Cairn lacks. This precedes authentication, because `mc` signs some of them differently.
+pub(crate) fn refuse_api(gateway: &Gateway, parts: &Parts) -> Result<(), S3Error> {
+    let message = if is_below(gateway, parts, &["/minio/kms/v1/"]) {
+        "Cairn does not have MinIO's API for encryption keys. Use `cairn admin key`."
+    } else if gateway.config.is_drop_in() && is_below(gateway, parts, &METRICS_PATHS) {
+        "Cairn does not have MinIO's metrics. Its own are at /metrics on the console's port."
     } else {
         return Ok(());
     };
@@ -88,4 +107,12 @@ fn expects_minio(gateway: &Gateway, headers: &HeaderMap) -> bool {
     let agent = headers.get(header::USER_AGENT);
     gateway.config.is_drop_in()
         || agent.is_some_and(|agent| agent.as_bytes().starts_with(b"MinIO "))
+}
+
+fn is_below(gateway: &Gateway, parts: &Parts, starts: &[&str]) -> bool {
+    starts
+        .iter()
+        .any(|start| parts.uri.path().starts_with(start))
+        && gateway.addressing.is_path_style(parts)
+        && !is_local(parts)
 }

@@ -26,6 +26,7 @@ mod create_multipart_upload;
 mod delete_bucket;
 mod delete_object;
 mod delete_objects;
+pub(crate) mod event_stream;
 mod get_bucket_location;
 mod get_object;
 mod get_object_attributes;

@@ -7,8 +7,8 @@
 //!
 //! Every result, including errors and panics, becomes a response that is counted and logged.
 //!
-//! Requests of the active storage API leave this path at its start, for the module `active_storage`, and those
-//! of IAM and STS for `query_api`.
+//! Requests of the active storage API leave this path at its start, for the module `active_storage`, those
+//! of IAM and STS for `query_api`, and those of MinIO's admin API for `minio`.
 //!
 //! `cairn dev` adds some paths and steps of its own, which are in the module `dev`.
 
@@ -106,6 +106,9 @@ impl Gateway {
         if is_query_request(&parts, &self.addressing) {
             return Ok(self.serve_query(parts, body, origin).boxed().await);
         }
+        if minio::is_admin_request(self, &parts) {
+            return Ok(self.serve_minio_admin(parts, body, origin).boxed().await);
+        }
         if let Some(endpoint) = DevEndpoint::of(self, &parts).await {
             if let DevEndpoint::Controls(_) = endpoint {
                 note::call("admin", HttpRequestId::new(), origin);
@@ -165,6 +168,9 @@ impl Gateway {
         }
         minio::refuse_api(self, parts)?;
         let mut route = self.route(parts).await?;
+        if minio::is_event_stream(self, parts, &route) {
+            minio::route_event_stream(self, &mut route).boxed().await?;
+        }
         let row = route.operation.row();
         note::route(&route);
         if parts.extensions.get() == Some(&SettingMode::Check) {

@@ -81,7 +81,8 @@ impl GatewayParts<'_> {
         let s3_port = s3_addresses.last().unwrap_or(&config.s3.address).port();
         let gateway_config = gateway_config(config, s3_addresses, dev);
         let (engine, clock) = (self.engine.clone(), Arc::clone(&self.context.clock));
-        let gateway = Gateway::new(engine, services, gateway_config, clock, metrics.clone());
+        let gateway = Gateway::new(engine, services, gateway_config, clock, metrics.clone())
+            .with_minio(crate::minio::api(self, is_drop_in));
         let gateway =
             Arc::new(gateway.with_logs(self.audit.clone(), config.access_log.for_gateway()));
         gateway.watch_limits(tasks);

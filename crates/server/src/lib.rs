@@ -15,6 +15,7 @@ mod gateway;
 mod identity;
 mod machine;
 mod master_key;
+mod minio;
 mod monitoring;
 mod open_files;
 mod provisioning;

@@ -5,6 +5,7 @@ use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use cairn_cluster_tests::cluster::Cluster;
+use cairn_dev_tests::connection::fetch;
 use cairn_dev_tests::server::binary;
 use cairn_dev_tests::wait;
 use rustix::process::{Pid, Signal, kill_process};
@@ -87,12 +88,16 @@ fn gateway_keeps_serving_and_waits_its_drain_delay_once() {
     assert_exit(&stranger.output().unwrap(), 1, "SignatureDoesNotMatch");
     assert_exit(&cluster.admin(&["prepare-stop"]), 1, "concerns one process");
     assert_eq!(readiness(&cluster, "gateway-1"), "ready");
+    let address = cluster.description().process("gateway-1").address;
+    let mc_ready = || fetch(address, "/minio/health/cluster", TIMEOUT).unwrap();
+    assert_eq!(mc_ready().status, 200);
 
     let started = Instant::now();
     let prepared = prepare_stop(&cluster, "gateway-1", &["--json"]).output();
     assert_exit(&prepared.unwrap(), 0, r#""state": "prepared""#);
     assert!(started.elapsed() >= DRAIN_DELAY);
     assert_eq!(readiness(&cluster, "gateway-1"), "stopping");
+    assert_eq!(mc_ready().status, 503);
     let created = runtime.block_on(first_client(&cluster).create_bucket("late"));
     let created = created.unwrap();
     assert_eq!(

@@ -47,6 +47,8 @@ mod master_key_objects;
 mod metadata_damage;
 mod metadata_full;
 mod metrics;
+mod minio_admin;
+mod minio_import;
 mod notifications;
 mod open_files;
 mod overload;

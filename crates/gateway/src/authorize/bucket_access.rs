@@ -250,6 +250,12 @@ impl BucketAccess {
             .is_allowed()
     }
 
+    /// Whether a `Deny` statement covers an action on the bucket.
+    pub(crate) fn denies(&self, action: Action) -> bool {
+        let (decision, _) = self.decide(&PermissionCheck::on_bucket(action));
+        matches!(decision, Decision::Deny(reason) if reason.is_explicit())
+    }
+
     /// Returns the check for `action`, or for its versioned variant if the request has `named` the version.
     pub(crate) fn check_on(
         &self,

@@ -1,7 +1,7 @@
 //! Health checks on the S3 port, at the paths that other S3 servers use.
 //!
 //! All paths report readiness, even those with `live` in their name, because test libraries poll them to find
-//! out when they can start.
+//! out when they can start. The gateways of a cluster serve only MinIO's paths, for `mc ready`.
 
 use bytes::Bytes;
 use cairn_client::QueryError;
@@ -50,18 +50,19 @@ pub fn is_reserved_bucket_name(name: &str) -> bool {
 /// bucket.
 pub(super) async fn check(
     gateway: &Gateway,
-    options: &DevOptions,
+    options: Option<&DevOptions>,
     parts: &Parts,
 ) -> Option<Report> {
     let path = PATHS.into_iter().find(|path| *path == parts.uri.path())?;
     let is_health_check = matches!(parts.method, Method::GET | Method::HEAD)
+        && (options.is_some() || first_segment(path) == "minio")
         && gateway.addressing.is_path_style(parts)
         && is_unsigned(gateway, parts);
     if !is_health_check {
         return None;
     }
-    let mut is_ready = (options.is_ready)();
-    if !options.is_drop_in
+    let mut is_ready = options.map_or_else(|| !gateway.is_draining(), |dev| (dev.is_ready)());
+    if !gateway.config.is_drop_in()
         && let Ok(name) = BucketName::parse(first_segment(path))
     {
         let engine = RequestEngine::new(&gateway.engine, &gateway.clock).get();

@@ -24,16 +24,20 @@ use crate::response_body::ResponseBody;
 pub(crate) const WATCHES_MAX: usize = 128;
 
 /// Time after which a long poll notices a drain of the gateway, or a change of the bucket's settings.
-const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Minimum time between the reads of a long poll whose prefix matches none of the new changes.
-const SKIP_INTERVAL: Duration = Duration::from_millis(50);
+pub(super) const SKIP_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Number of entries that are read at once when a prefix selects among them.
 const SCAN_LEN: u32 = 1000;
 
-/// Returns the next changes. If there are none, waits for the requested time.
+/// Returns the next changes. If there are none, waits for the requested time. A request without the parameter
+/// `changes` is for MinIO's stream of events.
 pub(super) async fn list(context: OperationContext<'_>) -> OperationResult {
+    if !context.route.query.contains("changes") {
+        return Box::pin(super::event_stream::serve(context)).await;
+    }
     let mut input = ListChangesInput::parse(&context.route.query)?;
     let (gateway, access) = (context.gateway, context.bucket_access()?);
     let deadline = gateway.clock.monotonic() + input.wait;
@@ -130,7 +134,11 @@ async fn authorize_limits(access: &BucketAccess, new: FeedLimits) -> Result<(), 
 
 /// Reads entries under the settings guard. Fails with `NoSuchChangeFeed` unless changes are recorded, because
 /// an empty page would claim that nothing has changed.
-async fn read(access: &BucketAccess, after: u64, limit: u32) -> Result<FeedPage, ApiError> {
+pub(super) async fn read(
+    access: &BucketAccess,
+    after: u64,
+    limit: u32,
+) -> Result<FeedPage, ApiError> {
     let read = |engine: Engine, bucket: Arc<BucketEntry>| async move {
         let (buckets, feed, group) = (engine.buckets(), feed_of(&bucket), bucket.group_of(""));
         // A feed can outlive its bucket, so only this query shows that the bucket exists.
@@ -152,7 +160,7 @@ async fn read(access: &BucketAccess, after: u64, limit: u32) -> Result<FeedPage,
     access.retry_on_settings_change(read).await
 }
 
-const fn feed_of(bucket: &BucketEntry) -> FeedId {
+pub(super) const fn feed_of(bucket: &BucketEntry) -> FeedId {
     FeedId {
         bucket: bucket.bucket,
         stream: Stream::Changes,

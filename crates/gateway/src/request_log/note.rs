@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cairn_identity_api::{ApiAction, Params, QueryError};
+use cairn_minio::admin::Rejection;
 use cairn_request_log::{FailureCause, LOGGED_PARAMETERS, ObjectRecord};
 use cairn_s3::auth::Verified;
 use cairn_s3::input::CopySource;
@@ -59,6 +60,16 @@ pub(crate) fn action(action: ApiAction, params: &Params) {
         (facts.record.api, facts.operation) = (action.service().name(), action.name());
         let given = |name: &str| Some((name.to_owned(), shortened(params.get(name)?).into()));
         facts.record.parameters = LOGGED_PARAMETERS.into_iter().filter_map(given).collect();
+    });
+}
+
+/// Notes a parameter of MinIO's admin API.
+pub(crate) fn parameter(name: &str, value: &str) {
+    update(|facts| {
+        facts
+            .record
+            .parameters
+            .insert(name.to_owned(), shortened(value).into());
     });
 }
 
@@ -154,6 +165,12 @@ pub(crate) fn query_error(error: &QueryError) {
     let (code, status) = (error.code().name(), error.code().status());
     let cause = FailureCause::new(status.as_u16(), code, "", error.denied_by());
     failure(code, status.is_server_error(), cause);
+}
+
+/// Notes an error of MinIO's admin API. Its message is left out, because it may repeat a parameter.
+pub(crate) fn rejection(rejection: &Rejection) {
+    let cause = FailureCause::new(rejection.status.as_u16(), rejection.code, "", None);
+    failure(rejection.code, false, cause);
 }
 
 /// Keeps an earlier cause, which has more details than its translation for another API.

@@ -125,8 +125,8 @@ fn extensions_are_refused_by_name_and_never_reach_a_bucket() {
     for request in [
         archive(),
         on_key("GET").header("x-minio-extract", "true"),
-        Request::new("PUT", "/minio/admin/v3/add-user"),
-        Request::new("GET", "/bucket").query("events", "s3:ObjectCreated:*"),
+        Request::new("PUT", "/minio/kms/v1/key/create"),
+        Request::new("GET", "/").query("events", "s3:ObjectCreated:*"),
     ] {
         let refused = send(&server, request.header("user-agent", "MinIO (linux)"));
         refused.assert_error(501, "NotImplemented");

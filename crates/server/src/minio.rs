@@ -1,0 +1,109 @@
+//! MinIO's admin API with the state of Cairn's nodes and disks.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use cairn_admin::ClusterStatus;
+use cairn_admin::status::{DiskStatus, NodeState};
+use cairn_config::Switch;
+use cairn_minio::admin::{AdminApi, DescribeServers};
+use serde_json::{Map, Value, json};
+
+use crate::gateway::GatewayParts;
+
+/// Creates the API; `None` if the setting turns it off.
+pub(crate) fn api(parts: &GatewayParts<'_>, is_drop_in: bool) -> Option<AdminApi> {
+    let is_always_on = match parts.config.s3.minio_api {
+        Switch::Off => return None,
+        Switch::Auto => is_drop_in,
+        Switch::On => true,
+    };
+    let (monitor, clock) = (
+        parts.admin.monitor.clone(),
+        Arc::clone(&parts.context.clock),
+    );
+    let started = clock.monotonic();
+    let describe: DescribeServers = Arc::new(move || {
+        let (monitor, uptime) = (monitor.clone(), clock.monotonic().saturating_sub(started));
+        Box::pin(async move { describe(&monitor.check().await, uptime.as_secs()) })
+    });
+    let (identities, buckets) = (
+        parts.services.identities.clone(),
+        parts.engine.buckets().clone(),
+    );
+    Some(AdminApi::new(identities, buckets, describe, is_always_on))
+}
+
+/// Describes one server, or the metadata and storage nodes of a cluster, whose uptimes are unknown.
+fn describe(status: &ClusterStatus, uptime_seconds: u64) -> Map<String, Value> {
+    let disks = || status.disks.iter().filter(|disk| disk.reason != "replaced");
+    let servers = if let Some(server) = &status.server {
+        let endpoint = server.endpoint.rsplit('/').next().unwrap_or_default();
+        json!([{
+            "endpoint": endpoint,
+            "state": "online",
+            "uptime": uptime_seconds,
+            "version": format!("Cairn {}", status.version),
+            "network": {endpoint: "online"},
+            "poolNumber": 1,
+            "drives": disks().map(drive).collect::<Value>(),
+        }])
+    } else {
+        let nodes = || status.nodes.iter().filter(|node| !node.replaced);
+        let state = |state| {
+            if state == NodeState::Up {
+                "online"
+            } else {
+                "offline"
+            }
+        };
+        let network: BTreeMap<_, _> = nodes()
+            .map(|node| (&node.address, state(node.state)))
+            .collect();
+        let servers = nodes().map(|node| {
+            json!({
+                "endpoint": node.address,
+                "state": state(node.state),
+                "version": node.release.as_ref().map(|release| format!("Cairn {release}")),
+                "network": network,
+                "poolNumber": 1,
+                "drives": disks().filter(|disk| disk.node == node.name).map(drive).collect::<Value>(),
+            })
+        });
+        servers.collect()
+    };
+    let online = disks().filter(|disk| disk.is_in_service()).count();
+    let mut pools = status.pools.iter();
+    let standard = pools.find(|pool| pool.storage_classes.iter().any(|class| class == "STANDARD"));
+    let standard = standard.or(status.pools.first());
+    let parity = standard.and_then(|pool| pool.profile.split_once('+')?.1.parse::<u8>().ok());
+    let backend = json!({
+        "backendType": "Erasure",
+        "onlineDisks": online,
+        "offlineDisks": disks().count() - online,
+        "standardSCParity": parity,
+        "totalSets": [1],
+        "totalDrivesPerSet": [disks().count()],
+    });
+    let fields = [
+        ("deploymentID", json!(status.cluster)),
+        ("backend", backend),
+        ("servers", servers),
+    ];
+    fields
+        .into_iter()
+        .map(|(name, value)| (name.to_owned(), value))
+        .collect()
+}
+
+fn drive(disk: &DiskStatus) -> Value {
+    json!({
+        "uuid": disk.disk,
+        "endpoint": disk.path,
+        "path": disk.path,
+        "state": if disk.is_in_service() { "ok" } else { "offline" },
+        "totalspace": disk.capacity_bytes,
+        "usedspace": disk.capacity_bytes.saturating_sub(disk.available_bytes),
+        "availspace": disk.available_bytes,
+    })
+}
