@@ -66,10 +66,10 @@ def summary(line: str) -> str:
     return json.dumps(document, sort_keys=True)
 
 
-def mc(binary: Path) -> Answers:
+def mc(script: str, binary: Path) -> Answers:
     environment = {"PATH": f"{PROGRAMS}:{os.environ['PATH']}", "HOME": str(Path.cwd()), "MC_JSON": "1", "URL": URL}
     with serve(binary):
-        for line in (HERE / "mc.txt").read_text().splitlines():
+        for line in (HERE / script).read_text().splitlines():
             if line and not line.startswith("#"):
                 command = ["bash", "-o", "pipefail", "-c", line]
                 ran = subprocess.run(

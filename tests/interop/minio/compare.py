@@ -13,15 +13,21 @@ import tomllib
 from collections.abc import Callable
 from pathlib import Path
 
+import admin_calls
 import calls
 import commands
+import identities
 import sdk_examples
 from paths import BINARY
 from servers import PROGRAMS, Answers
 
 GROUPS = {
     "start": commands.start_lines,
-    "mc": commands.mc,
+    "mc": functools.partial(commands.mc, "mc.txt"),
+    "mc-admin": functools.partial(commands.mc, "mc-admin.txt"),
+    "python-admin": admin_calls.python,
+    "watch": admin_calls.watch,
+    "identities": identities.answers,
     "node": commands.node,
     "python": calls.python,
     "browser": calls.browser,
