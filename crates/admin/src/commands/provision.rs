@@ -35,8 +35,8 @@ pub enum Declaration {
     Account(UserSpec),
     /// The user must exist with these attributes and this access key.
     User(UserSpec),
-    /// The access key with this id must not exist.
-    AbsentKey(String),
+    /// The access key with this id must not exist. If a user is named, nobody else may have the key.
+    AbsentKey(String, Option<String>),
     /// The access key must exist with this user, this secret and these terms.
     Key(NewKey),
     /// The bucket must exist with these settings.
@@ -70,7 +70,7 @@ impl Declaration {
     pub fn order(&self) -> u8 {
         match self {
             Self::AbsentBucket(_) => 0,
-            Self::AbsentUser(_) | Self::AbsentAccount(_) | Self::AbsentKey(_) => 1,
+            Self::AbsentUser(_) | Self::AbsentAccount(_) | Self::AbsentKey(..) => 1,
             Self::User(_) | Self::Account(_) => 2,
             Self::Key(_) | Self::Bucket(_) => 3,
         }
@@ -84,7 +84,7 @@ impl Declaration {
             Self::AbsentAccount(id) => format!("account {id}"),
             Self::Account(spec) => format!("account {}", spec.id.as_deref().unwrap_or_default()),
             Self::User(spec) => format!("user {}", spec.id.as_deref().unwrap_or_default()),
-            Self::AbsentKey(key) => format!("access key {key}"),
+            Self::AbsentKey(key, _) => format!("access key {key}"),
             Self::Key(new) => format!("an access key of user {}", new.id),
             Self::Bucket(spec) => format!("bucket {}", spec.name),
         }
@@ -145,7 +145,7 @@ impl Admin {
                     Declaration::Account(spec) => {
                         self.check_owner(&mut users, Subject::Account, spec).await
                     }
-                    Declaration::AbsentKey(_) => Ok(()),
+                    Declaration::AbsentKey(key, user) => users.remove_key(key, user.as_deref()),
                     Declaration::Key(new) => {
                         self.manager.require_format(KEY_TERMS_VERSION).await?;
                         users.provision_key(new)
@@ -190,7 +190,7 @@ impl Admin {
                 Declaration::User(spec) => {
                     Provisioned::User(self.provision_owner(Subject::User, spec).await?)
                 }
-                Declaration::AbsentKey(key) => absent(key, self.users.remove_key(key).await)?,
+                Declaration::AbsentKey(key, _) => absent(key, self.users.remove_key(key).await)?,
                 Declaration::Key(new) => Provisioned::User(self.users.provision_key(new).await?),
                 Declaration::Bucket(spec) => {
                     let users = Principals::new(&self.users.directory().await?);

@@ -164,7 +164,7 @@ fn remove_secrets(fields: &mut Map<String, Value>) {
             Value::Object(nested) => remove_secrets(nested),
             // Serde also accepts the fields of an entry of a provisioning file as a list, without their names.
             Value::Array(items) if ["user", "account", "key"].contains(&name.as_str()) => {
-                items.clear()
+                items.clear();
             }
             _ => {}
         }

@@ -99,6 +99,17 @@ impl<'a> UserForecast<'a> {
         Ok(())
     }
 
+    /// Checks that an access key belongs to the user that its entry names.
+    pub(crate) fn remove_key(&self, key: &str, user: Option<&str>) -> Result<(), ProvisionError> {
+        if let Some(((holder, _), name)) = self.directory.key(key).zip(user)
+            && self.users.find_holder(self.directory, name).ok() != Some(holder)
+        {
+            let reason = format!("the key belongs to {}", holder.entity.name);
+            return Err(Conflict::of("user", reason).into());
+        }
+        Ok(())
+    }
+
     /// Checks that a user or an account owns none of `buckets`, and records its deletion with its access keys.
     pub(crate) fn remove(
         &mut self,

@@ -3,7 +3,7 @@
 use cairn_identity::{Directory, KeyPair, KeyTerms, User, UserKind};
 use cairn_policy::{SecretKey, policy};
 use cairn_runtime::Secret;
-use cairn_s3::date::parse_iso8601;
+use cairn_s3::date::{format_iso8601_seconds, parse_iso8601};
 use cairn_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -73,6 +73,19 @@ impl Terms {
     }
 }
 
+impl std::fmt::Display for Terms {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.expires_ms.map(Timestamp::from_millis) {
+            Some(end) => write!(f, "valid until {}", format_iso8601_seconds(end))?,
+            None => f.write_str("no expiry")?,
+        }
+        f.write_str(match self.policy {
+            Some(_) => ", limited by its policy",
+            None => ", all rights of the user",
+        })
+    }
+}
+
 /// Parses a time with its zone, or a date, which stands for its start in UTC. Returns milliseconds since 1970.
 ///
 /// # Errors
@@ -97,7 +110,10 @@ impl Users {
                 .map(drop)
         });
         let id = adding.await?;
-        let text = format!("added an access key to {} {id}", self.subject);
+        let mut text = format!("added an access key to {} {id}", self.subject);
+        if !new.terms.is_empty() {
+            text = format!("{text} ({})", new.terms);
+        }
         Ok(with_secret(
             &id,
             (pair.id, Secret::new(pair.secret.expose().to_owned())),
@@ -127,11 +143,10 @@ impl Users {
         });
         let id = changing.await?;
         let verb = user.key(key).map_or("created", |_| "updated");
-        Ok(done(
-            &key,
-            true,
-            format!("{verb} access key {key} of user {id}"),
-        ))
+        let text = format!("{verb} access key {key} of user {id} ({})", new.terms);
+        let is_expired = self.service.is_expired(Some(&terms));
+        let warning = is_expired.then(|| "the key has expired".to_owned());
+        Ok(done(&key, true, text).with_warning(warning))
     }
 
     /// Deletes an access key, whatever the kind of its holder.
@@ -166,7 +181,7 @@ impl Users {
         Ok(KeyPair { id, secret })
     }
 
-    fn find_holder<'a>(
+    pub(super) fn find_holder<'a>(
         &self,
         directory: &'a Directory,
         name: &str,

@@ -28,7 +28,8 @@ pub(super) fn read(
         |key, attribute| read_attribute(Subject::User, fields.required(key)?, attribute, warnings);
     let access_key = required("access_key", ACCESS_KEY)?;
     if fields.optional("absent", Field::boolean)? == Some(true) {
-        return Ok(Declaration::AbsentKey(access_key));
+        let user = fields.optional("user", Field::word)?.map(str::to_owned);
+        return Ok(Declaration::AbsentKey(access_key, user));
     }
     let name = fields.optional("name", Field::text)?;
     Ok(Declaration::Key(NewKey {

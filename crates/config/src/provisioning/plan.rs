@@ -210,7 +210,7 @@ fn unique_values(entry: &Declaration) -> Vec<(&'static str, String)> {
         Declaration::AbsentBucket(name) => vec![("bucket", name.clone())],
         Declaration::Bucket(spec) => vec![("bucket", spec.name.clone())],
         Declaration::AbsentUser(id) | Declaration::AbsentAccount(id) => vec![("id", id.clone())],
-        Declaration::AbsentKey(key) => vec![("access_key", key.clone())],
+        Declaration::AbsentKey(key, _) => vec![("access_key", key.clone())],
         Declaration::Key(new) => vec![("access_key", new.access_key.clone().unwrap_or_default())],
         Declaration::User(spec) | Declaration::Account(spec) => {
             let email = spec.email.as_deref().filter(|email| !email.is_empty());

@@ -153,6 +153,10 @@ fn provisioned_key_of_a_standalone_user_follows_its_file_across_a_restart() {
     let key = server.root().with_key("job", "secret-of-job");
     let session = key.with_credentials(&key.sts("GetSessionToken", &[]));
     assert_eq!(run(&server, "user key-list bob", 0)[1]["name"], "reader");
+    let wrong = scratch.path().join("wrong.yaml");
+    fs::write(&wrong, "keys: [{user: eve, access_key: job, absent: true}]").unwrap();
+    let refusal = server.admin(&["provision", wrong.to_str().unwrap()]).stderr;
+    assert!(refusal.contains("the key belongs to bob"), "{refusal}");
     for (terms, of_key, of_session) in [
         (reading.as_str(), [200, 403], [200, 403]),
         ("expires: 2020-01-01", [403, 403], [400, 400]),
