@@ -33,5 +33,8 @@ pub fn stream_line(
         ..Subscriber::default()
     };
     let message = RecordWriter::new(&subscriber, region, "").message(&event, None);
-    Some([&message.body, b"\n".as_slice()].concat())
+    // Unlike its notifications, MinIO's stream has keys without percent-encoding.
+    let mut line: serde_json::Value = serde_json::from_slice(&message.body).ok()?;
+    *line.pointer_mut("/Records/0/s3/object/key")? = key.into();
+    Some(format!("{line}\n").into_bytes())
 }

@@ -92,7 +92,7 @@ def python(binary: Path) -> Answers:
 
 def watch(binary: Path) -> Answers:
     environment = {"HOME": str(Path.cwd()), "MC_HOST_local": f"http://{USER}:{PASSWORD}@{ADDRESS}"}
-    command = [PROGRAMS / "mc", "--json", "watch", "--prefix", "in/", "--suffix", ".txt", "local/one"]
+    command = [PROGRAMS / "mc", "--json", "watch", "--prefix", "in", "--suffix", ".txt", "local/one"]
     output, s3 = Path("events"), client()
 
     def is_reported(key: str) -> bool:
@@ -104,7 +104,7 @@ def watch(binary: Path) -> Answers:
         with subprocess.Popen(command, env=environment, stdout=file) as process:
             try:
                 wait_until(lambda: is_reported("in/probe.txt"), "mc watches", process=process)
-                for key in ("in/é +.txt", "in/other.jpg", "out/other.txt"):
+                for key in ("in/é +.txt", "in a+b.txt", "in/other.jpg", "out/other.txt"):
                     s3.put_object("one", key, BytesIO(b"data"), 4)
                     s3.remove_object("one", key)
                 wait_until(lambda: is_reported("in/last-probe.txt"), "mc has all events", process=process)
