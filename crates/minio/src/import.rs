@@ -12,4 +12,4 @@ mod store;
 pub use export::{ARCHIVE_LEN_MAX, Export, ExportError, download};
 pub use plan::{ImportOptions, Report, ReportItem, run};
 pub use step::{Definition, IdentityKind, Outcome, Step};
-pub use store::{apply, finish};
+pub use store::{active_keys, apply, finish};

@@ -141,6 +141,28 @@ fn keys_keep_their_rights_and_later_runs_change_only_what_is_requested() {
 }
 
 #[test]
+fn revocation_on_one_side_is_reported_and_never_undone() {
+    let (cairn, mut files) = (Destination::start(), export());
+    cairn.import(&files, &[], 0, &[]);
+    files["svcaccts"] = json!({});
+    cairn.import(&files, &[], 2, &["access key of-bob: only on Cairn"]);
+
+    cairn
+        .server
+        .admin(&["user", "set", "ann", "--suspended", "true"]);
+    files["groups"]["guests"]["status"] = json!("disabled");
+    cairn.import(
+        &files,
+        &["--replace"],
+        2,
+        &["user ann: left out: it is disabled"],
+    );
+    for key in ["ann", "bob", "of-bob"] {
+        assert_eq!(cairn.access(key), [403, 403], "{key}");
+    }
+}
+
+#[test]
 fn service_accounts_keep_their_limits_and_only_those_of_the_root_get_its_rights() {
     let (cairn, mut files) = (Destination::start(), export());
     let external = |claim: &str| json!({"sa-policy": "inherited-policy", claim: "x"});

@@ -159,6 +159,7 @@ endpoints! {
         Status = STATUS => async { Ok::<_, ChangeError>(admin.monitor.status().await) },
         Buckets = BUCKETS => admin.buckets.list(),
         Users = users::USERS => admin.users.list(),
+        ImportedKeys = import::KEYS_PATH => import::keys(admin),
         Accounts = accounts::LIST_PATH => accounts::list(admin),
         Activity = activity::PATH => activity::show(admin),
         Backup = backup::STATUS_PATH => backup::show(admin),

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
-use cairn_admin::import::{FINISH_PATH, IDENTITY_PATH};
+use cairn_admin::import::{FINISH_PATH, IDENTITY_PATH, KEYS_PATH};
 use cairn_minio::import::{
     self, ARCHIVE_LEN_MAX, Export, ImportOptions, Outcome, Report, ReportItem,
 };
@@ -67,7 +67,8 @@ pub(super) fn run(cli: &Cli, command: &ImportCommand) -> Result<ExitCode> {
         is_dry_run: arguments.dry_run,
     };
     let mut sent = 0;
-    let report = import::run(&export, &options, |step| {
+    let active_keys = request(cli.api.get(KEYS_PATH))?;
+    let report = import::run(&export, &options, active_keys, |step| {
         sent += 1;
         if sent % PROGRESS_STEP == 0 {
             report_line(&format!("{sent} identities so far"));
@@ -84,7 +85,9 @@ pub(super) fn run(cli: &Cli, command: &ImportCommand) -> Result<ExitCode> {
         request::<()>(cli.api.post(FINISH_PATH, &()))
             .context("cannot turn on MinIO's admin API")?;
     }
-    Ok(exit_code(!report.items.iter().any(is_left_out)))
+    Ok(exit_code(
+        report.keys_only_on_cairn.is_empty() && !report.items.iter().any(is_left_out),
+    ))
 }
 
 /// Returns the export, and the name of the root user if the source proves it.
@@ -94,7 +97,12 @@ fn read_source(arguments: &IdentitiesArguments) -> Result<(Export, Option<String
         let mut archive = Vec::new();
         File::open(source)
             .and_then(|file| file.take(ARCHIVE_LEN_MAX + 1).read_to_end(&mut archive))
-            .with_context(|| format!("cannot read {}", source.display()))?;
+            .with_context(|| {
+                format!(
+                    "cannot read the file {} (a server needs http:// or https://)",
+                    source.display()
+                )
+            })?;
         return Ok((Export::parse(&archive)?, None));
     };
     let access_key = source_key("IMPORT_ACCESS_KEY")?;
@@ -140,9 +148,17 @@ impl Text for Report {
                 Outcome::LeftOut(reason) => &format!("left out: {reason}"),
             };
             line(format!("{} {}: {outcome}", item.kind, item.name))?;
+            if item.outcome == Outcome::Unchanged {
+                continue;
+            }
             for change in &item.changes {
                 line(format!("  {change}"))?;
             }
+        }
+        for key in &self.keys_only_on_cairn {
+            line(format!(
+                "access key {key}: only on Cairn; if it was revoked, run `cairn admin user key-remove {key}`"
+            ))?;
         }
         let [created, replaced, unchanged] =
             [Outcome::Created, Outcome::Replaced, Outcome::Unchanged].map(|outcome| {

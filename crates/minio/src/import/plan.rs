@@ -33,6 +33,8 @@ pub struct Report {
     pub is_dry_run: bool,
     /// One item for each entry of the export.
     pub items: Vec<ReportItem>,
+    /// Active access keys of imported users that the export lacks. They may have been revoked on MinIO.
+    pub keys_only_on_cairn: Vec<String>,
 }
 
 /// Result for one entry of an export.
@@ -52,13 +54,15 @@ pub struct ReportItem {
 /// Definition with its differences from MinIO, or the reason to leave the identity out.
 type Prepared = Result<(Definition, Vec<String>), String>;
 
-/// Passes each identity that can be imported to `send`, and collects the outcomes.
+/// Passes each identity that can be imported to `send`, and collects the outcomes. `active_keys` are those of the
+/// users from earlier imports.
 ///
 /// # Errors
 /// The first error of `send`. Another run continues the import.
 pub fn run<E>(
     export: &Export,
     options: &ImportOptions,
+    mut active_keys: Vec<String>,
     mut send: impl FnMut(&Step) -> Result<Outcome, E>,
 ) -> Result<Report, E> {
     let mut plan = Plan {
@@ -112,9 +116,11 @@ pub fn run<E>(
             plan.import(IdentityKind::Mapping, name, Err(reason))?;
         }
     }
+    active_keys.retain(|key| !export.has_key(key));
     Ok(Report {
         is_dry_run: options.is_dry_run,
         items: plan.items,
+        keys_only_on_cairn: active_keys,
     })
 }
 
@@ -193,7 +199,6 @@ impl<'a, E> Plan<'a, E> {
     }
 
     fn user(&self, name: &str, exported: &ExportedUser) -> Prepared {
-        let mut changes = Vec::new();
         let mut user = UserDefinition {
             secret_key: exported.secret_key.clone(),
             is_enabled: exported.status == Status::Enabled,
@@ -210,12 +215,8 @@ impl<'a, E> Plan<'a, E> {
             }
             user.groups
                 .insert(self.require(IdentityKind::Group, group_name)?);
-            if group.status == Status::Disabled && user.is_enabled {
-                user.is_enabled = false;
-                changes.push(format!("rewritten: disabled, because MinIO denies everything to members of the disabled group {group_name}"));
-            }
         }
-        Ok((Definition::User(user), changes))
+        Ok((Definition::User(user), Vec::new()))
     }
 
     fn key(&self, key: &ExportedKey) -> Prepared {

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use cairn_identity::{
-    DEFAULT_ACCOUNT, Group, IdentityError, IdentityService, KeyTerms, Kind, Limits, ManagedPolicy,
-    Record, Tag, Transaction, User,
+    DEFAULT_ACCOUNT, Directory, Group, IdentityError, IdentityService, KeyTerms, Kind, Limits,
+    ManagedPolicy, Record, Tag, Transaction, User,
 };
 use futures::future::BoxFuture;
 
@@ -23,6 +23,10 @@ enum Abort {
     Namesake(Kind),
     #[error("it has changed on MinIO or on Cairn since it was imported; --replace overwrites it")]
     Differs,
+    #[error(
+        "it is disabled on Cairn, which an import never undoes: enable it there, or disable it on MinIO"
+    )]
+    Disabled,
     #[error("its {0} {1} was removed during the import")]
     Missing(Kind, String),
     #[error(
@@ -90,6 +94,19 @@ pub fn finish(service: &IdentityService) -> BoxFuture<'_, Result<(), MappingErro
     Box::pin(service.change(mapping::mark_imported))
 }
 
+/// Returns the active access keys of the imported users and of the root's stand-in.
+pub fn active_keys(directory: &Directory) -> Vec<String> {
+    directory
+        .list::<User>(DEFAULT_ACCOUNT, None)
+        .filter(|user| {
+            !user.is_suspended && (is_imported(*user) || user.entity.name == mapping::ROOT_STAND_IN)
+        })
+        .flat_map(|user| &user.keys)
+        .filter(|key| key.is_active)
+        .map(|key| key.id.clone())
+        .collect()
+}
+
 /// Whether the step's access key is stored with the step's secret.
 async fn has_secret(service: &IdentityService, step: &Step) -> Result<bool, IdentityError> {
     let secret = match &step.definition {
@@ -129,6 +146,7 @@ impl Store<'_, '_> {
 
     fn group(&mut self, wanted: &GroupDefinition) -> Result<Outcome, Abort> {
         let mut group = mapping::group(self.transaction, &self.step.name)?;
+        keep_disabled(group.is_disabled, wanted.is_enabled)?;
         group.is_disabled = !wanted.is_enabled;
         self.refer::<ManagedPolicy>(&mut group.permissions.attached, &wanted.policies)?;
         self.put(group, self.limits.groups)
@@ -136,6 +154,7 @@ impl Store<'_, '_> {
 
     fn user(&mut self, wanted: &UserDefinition) -> Result<Outcome, Abort> {
         let mut user = mapping::user(self.transaction, &self.step.name)?;
+        keep_disabled(user.is_suspended, wanted.is_enabled)?;
         user.is_suspended = !wanted.is_enabled;
         self.refer::<ManagedPolicy>(&mut user.permissions.attached, &wanted.policies)?;
         self.refer::<Group>(&mut user.groups, &wanted.groups)?;
@@ -169,6 +188,10 @@ impl Store<'_, '_> {
         {
             terms.original_policy.clone_from(&old.original_policy);
         }
+        keep_disabled(
+            user.key(id).is_some_and(|key| !key.is_active),
+            wanted.is_enabled,
+        )?;
         let is_new = user.key(id).is_none();
         self.set_key(&mut user, &wanted.secret_key)?;
         mapping::set_key_active(&mut user, id, wanted.is_enabled);
@@ -242,6 +265,13 @@ impl Store<'_, '_> {
     fn stored<R: Record>(&self, record: &R) -> Option<&R> {
         self.transaction.directory().get(&record.entity().id)
     }
+}
+
+const fn keep_disabled(is_disabled: bool, is_enabled_at_source: bool) -> Result<(), Abort> {
+    if is_disabled && is_enabled_at_source {
+        return Err(Abort::Disabled);
+    }
+    Ok(())
 }
 
 fn is_imported<R: Record>(record: &R) -> bool {
