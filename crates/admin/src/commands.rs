@@ -71,12 +71,14 @@ pub struct Admin {
     pub outbound: Option<Arc<Outbound>>,
 }
 
-/// A gateway's clients of the receivers of events and replicas, its failed requests, and its IAM API.
+/// A gateway's clients of the receivers of events and replicas, its imports, its failed requests, and its IAM API.
 pub struct Outbound {
     /// Targets of events.
     pub targets: Targets,
     /// Access to the destinations of replication.
     pub replication: Replication,
+    /// Commands for the import of buckets.
+    pub imports: cairn_import::control::Control,
     /// Latest failed requests.
     pub failures: RecentFailures,
     /// Runs the actions of IAM.

@@ -411,7 +411,7 @@ pub(crate) enum AdminCommand {
         /// TOML or YAML file with the users and buckets.
         file: PathBuf,
     },
-    /// Take over users and their permissions from MinIO.
+    /// Move in from MinIO or another S3 server: buckets, users and policies.
     #[command(subcommand)]
     Import(operator::import::ImportCommand),
     /// Switch the removal of unused data on or off.

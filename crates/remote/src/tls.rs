@@ -31,7 +31,23 @@ pub fn tls_config(ca_file: &Path) -> io::Result<Arc<ClientConfig>> {
             .and_then(Iterator::collect)
             .map_err(failed)?
     };
+    trusting(certificates)
+}
 
+/// Like [`tls_config`], with the text of the file. An empty text selects the certificates of the system.
+///
+/// # Errors
+/// When no CA certificate can be read.
+pub fn tls_config_from_pem(pem: &str) -> io::Result<Arc<ClientConfig>> {
+    if pem.is_empty() {
+        return tls_config(Path::new(""));
+    }
+    let certificates: Result<_, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
+    let failed = |error| io::Error::other(format!("cannot read the CA certificates: {error}"));
+    trusting(certificates.map_err(failed)?)
+}
+
+fn trusting(certificates: Vec<CertificateDer<'static>>) -> io::Result<Arc<ClientConfig>> {
     let config = ClientConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
         .with_safe_default_protocol_versions()
         .map_err(io::Error::other)?

@@ -19,6 +19,8 @@ use cairn_gateway::{
 };
 use cairn_identity_api::IdentityApi;
 use cairn_identity_api::sts::Sts;
+use cairn_import::control::Control;
+use cairn_import::{Importer, Worker};
 use cairn_replication::{Dependencies, Replication};
 use cairn_request_log::AuditLog;
 use cairn_runtime::Tasks;
@@ -28,6 +30,7 @@ use cairn_types::namespace::feed::ConsumerKind;
 use crate::clients::ProcessContext;
 use crate::remotes::Remotes;
 use crate::root_iam::RootIam;
+use crate::root_s3::RootS3;
 use crate::services::Services;
 use crate::web_pages::WebPages;
 
@@ -81,15 +84,28 @@ impl GatewayParts<'_> {
         let s3_port = s3_addresses.last().unwrap_or(&config.s3.address).port();
         let gateway_config = gateway_config(config, s3_addresses, dev);
         let (engine, clock) = (self.engine.clone(), Arc::clone(&self.context.clock));
+        let importer = Importer::new(engine.clone(), self.services.keys.clone(), tasks.clone());
         let gateway = Gateway::new(engine, services, gateway_config, clock, metrics.clone())
+            .with_imports(importer.clone())
             .with_minio(crate::minio::api(self, is_drop_in));
         let gateway =
             Arc::new(gateway.with_logs(self.audit.clone(), config.access_log.for_gateway()));
         gateway.watch_limits(tasks);
-        let replication = self.start_consumers(&gateway, notifier, tasks);
+        let imports = Control {
+            importer,
+            local: Arc::new(RootS3 {
+                gateway: Arc::clone(&gateway),
+                identities: identities.clone(),
+                region: config.s3.region.clone(),
+                clock: Arc::clone(&self.context.clock),
+            }),
+            root_id: identities.config().root.identity.id.to_string(),
+        };
+        let replication = self.start_consumers(&gateway, notifier, &imports, tasks);
         let outbound = Outbound {
             targets: self.remotes.targets.clone(),
             replication,
+            imports,
             failures: gateway.recent_failures(),
             iam: Box::new(RootIam {
                 identities: with_api(),
@@ -141,6 +157,7 @@ impl GatewayParts<'_> {
         &self,
         gateway: &Arc<Gateway>,
         notifier: Notifier,
+        imports: &Control,
         tasks: &Tasks,
     ) -> Replication {
         let root = &self.services.identities.config().root;
@@ -154,11 +171,13 @@ impl GatewayParts<'_> {
         });
         let events = notifier.start(Arc::<Gateway>::clone(gateway), tasks);
         let logs = gateway.start_access_logs(tasks);
-        let handlers: [(_, Arc<dyn Handler>); 4] = [
+        let passes = Worker::new(imports.importer.clone(), Arc::clone(&imports.local));
+        let handlers: [(_, Arc<dyn Handler>); 5] = [
             (ConsumerKind::Notification, events),
             (ConsumerKind::Replication, Arc::new(replication.clone())),
             (ConsumerKind::Journal, Arc::clone(&logs)),
             (ConsumerKind::AccessLog, logs),
+            (ConsumerKind::Import, Arc::new(passes)),
         ];
         let runner = Runner {
             meta: self.services.clients.meta.clone(),

@@ -24,6 +24,7 @@ mod replicas;
 mod restore;
 mod roles;
 mod root_iam;
+mod root_s3;
 mod salvage;
 mod services;
 mod signals;

@@ -1,10 +1,17 @@
-//! `cairn admin import`. The command line reads the source, and sends one request for each identity.
+//! `cairn admin import`. For identities, the command line reads the source, and sends one request for each. Buckets
+//! are read by the gateways.
 
+use cairn_import::control::{
+    ChangeRequest, Control, Imports, Plan, PlanRequest, StartRequest, StatusRequest, SurveyRequest,
+};
+use cairn_import::{ImportError, Survey};
 use cairn_minio::import::{self, Outcome, Step};
 use cairn_minio::mapping::MappingError;
+use cairn_types::namespace::IMPORT_VERSION;
 
 use super::Admin;
 use crate::model::error::ChangeError;
+use crate::model::units::printable;
 
 /// Path of the endpoint that takes a [`Step`] and returns its [`Outcome`].
 pub const IDENTITY_PATH: &str = "/admin/v1/import-identity";
@@ -14,6 +21,54 @@ pub const FINISH_PATH: &str = "/admin/v1/finish-identity-import";
 
 /// Path of the endpoint that lists the active access keys of imported users.
 pub const KEYS_PATH: &str = "/admin/v1/imported-keys";
+
+/// Path of the endpoint that takes a [`PlanRequest`] and returns a [`Plan`] without counts.
+pub const PLAN_PATH: &str = "/admin/v1/plan-import";
+
+/// Path of the endpoint that takes a [`SurveyRequest`] and returns a [`Survey`].
+pub const SURVEY_PATH: &str = "/admin/v1/survey-import";
+
+/// Path of the endpoint that takes a [`StartRequest`] and returns [`Imports`].
+pub const START_PATH: &str = "/admin/v1/start-import";
+
+/// Path of the endpoint that takes a [`StatusRequest`] and returns [`Imports`].
+pub const STATUS_PATH: &str = "/admin/v1/imports";
+
+/// Path of the endpoint that takes a [`ChangeRequest`] and returns [`Imports`].
+pub const CHANGE_PATH: &str = "/admin/v1/change-import";
+
+impl From<ImportError> for ChangeError {
+    fn from(error: ImportError) -> Self {
+        let text = printable(&error.to_string());
+        match error {
+            ImportError::Refused(_) => Self::Refused(text),
+            ImportError::Unavailable(_) | ImportError::Changed => Self::Unavailable(text),
+        }
+    }
+}
+
+pub(crate) async fn plan(admin: &Admin, request: PlanRequest) -> Result<Plan, ChangeError> {
+    Ok(admin.outbound()?.imports.plan(request).await?)
+}
+
+pub(crate) async fn survey(admin: &Admin, request: SurveyRequest) -> Result<Survey, ChangeError> {
+    // Other roles may have no route to the source.
+    admin.outbound()?;
+    Ok(Control::survey(request).await?)
+}
+
+pub(crate) async fn start(admin: &Admin, request: StartRequest) -> Result<Imports, ChangeError> {
+    admin.manager.require_format(IMPORT_VERSION).await?;
+    Ok(admin.outbound()?.imports.start(request).await?)
+}
+
+pub(crate) async fn status(admin: &Admin, request: StatusRequest) -> Result<Imports, ChangeError> {
+    Ok(admin.outbound()?.imports.status(request).await?)
+}
+
+pub(crate) async fn change(admin: &Admin, request: ChangeRequest) -> Result<Imports, ChangeError> {
+    Ok(admin.outbound()?.imports.change(request).await?)
+}
 
 pub(crate) async fn keys(admin: &Admin) -> Result<Vec<String>, ChangeError> {
     Ok(import::active_keys(&*admin.users.directory().await?))

@@ -158,12 +158,16 @@ pub(super) fn add_body(parts: &Parts, body: &[u8]) {
 }
 
 fn remove_secrets(fields: &mut Map<String, Value>) {
-    fields.retain(|name, _| !name.contains("secret"));
+    // By mistake, a file of certificates may contain a private key, and a URL a password.
+    fields.retain(|name, _| !name.contains("secret") && name != "certificates");
     for (name, value) in fields {
         match value {
             Value::Object(nested) => remove_secrets(nested),
-            // Serde also accepts the fields of an entry of a provisioning file as a list, without their names.
-            Value::Array(items) if ["user", "account", "key"].contains(&name.as_str()) => {
+            Value::String(url) if name == "url" && url.contains(['@', '?']) => url.clear(),
+            // Serde also accepts the fields of a struct as a list, without their names.
+            Value::Array(items)
+                if ["user", "account", "key", "source"].contains(&name.as_str()) =>
+            {
                 items.clear();
             }
             _ => {}

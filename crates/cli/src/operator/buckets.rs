@@ -156,7 +156,7 @@ fn parse_retention(typed: &str) -> Result<u32, String> {
     u32::try_from(seconds).map_err(|_| "must be shorter".to_owned())
 }
 
-fn parse_size(typed: &str) -> Result<u64, String> {
+pub(super) fn parse_size(typed: &str) -> Result<u64, String> {
     let bytes = values::size(text::unquote(typed)).map(i64::unsigned_abs);
     bytes.map_err(|expected| format!("must be {expected}"))
 }

@@ -1,5 +1,8 @@
 //! `cairn admin import`.
 
+mod buckets;
+mod text;
+
 use std::fmt;
 use std::fs::File;
 use std::io::Read;
@@ -12,7 +15,7 @@ use cairn_minio::import::{
     self, ARCHIVE_LEN_MAX, Export, ImportOptions, Outcome, Report, ReportItem,
 };
 use cairn_policy::SecretKey;
-use cairn_runtime::text;
+use cairn_runtime::text::{read_file, trim};
 use clap::{Args, Subcommand};
 
 use super::{Cli, block_on, exit_code, report_line, request};
@@ -36,6 +39,8 @@ pub(crate) enum ImportCommand {
     /// For a URL, set `IMPORT_ACCESS_KEY` and `IMPORT_SECRET_KEY` to keys of MinIO with the permission
     /// `admin:ExportIAM`. With the suffix `_FILE`, the variables name files with the keys.
     Identities(IdentitiesArguments),
+    #[command(flatten)]
+    Buckets(buckets::BucketCommand),
 }
 
 /// Arguments of `cairn admin import identities`.
@@ -59,7 +64,13 @@ pub(crate) struct IdentitiesArguments {
 }
 
 pub(super) fn run(cli: &Cli, command: &ImportCommand) -> Result<ExitCode> {
-    let ImportCommand::Identities(arguments) = command;
+    match command {
+        ImportCommand::Identities(arguments) => identities(cli, arguments),
+        ImportCommand::Buckets(command) => buckets::run(cli, command),
+    }
+}
+
+fn identities(cli: &Cli, arguments: &IdentitiesArguments) -> Result<ExitCode> {
     let (export, root_user) = read_source(arguments)?;
     let options = ImportOptions {
         root_user: arguments.root_user.clone().or(root_user),
@@ -123,10 +134,10 @@ fn source_key(name: &str) -> Result<String> {
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
     match (variable(name), variable(&format!("{name}_FILE"))) {
         (Some(value), None) => Ok(value),
-        (None, Some(file)) => text::read_file(Path::new(&file), KEY_FILE_LEN_MAX)
-            .map(|content| text::trim(&content).to_owned())
+        (None, Some(file)) => read_file(Path::new(&file), KEY_FILE_LEN_MAX)
+            .map(|content| trim(&content).to_owned())
             .with_context(|| format!("cannot read the file in {name}_FILE")),
-        _ => bail!("to read from MinIO, set either {name} or {name}_FILE"),
+        _ => bail!("to read from the source, set either {name} or {name}_FILE"),
     }
 }
 

@@ -167,7 +167,7 @@ pub(super) fn request<T>(mut send: impl AsyncFnMut() -> Result<T, CommandError>)
 }
 
 /// Progress on standard error: one line with a bar on a terminal, otherwise a line every few seconds.
-struct ProgressDisplay<'a> {
+pub(super) struct ProgressDisplay<'a> {
     label: &'a str,
     is_terminal: bool,
     /// Recent times with the amount that was done by then, the oldest first.
@@ -178,7 +178,7 @@ struct ProgressDisplay<'a> {
 }
 
 impl<'a> ProgressDisplay<'a> {
-    fn new(label: &'a str) -> Self {
+    pub(super) fn new(label: &'a str) -> Self {
         Self {
             label,
             is_terminal: io::stderr().is_terminal(),
@@ -188,7 +188,7 @@ impl<'a> ProgressDisplay<'a> {
         }
     }
 
-    fn show(&mut self, progress: &Progress, now: Duration) {
+    pub(super) fn show(&mut self, progress: &Progress, now: Duration) {
         let line = self.describe(progress, now);
         if self.is_terminal {
             // Line wrapping is off meanwhile, so that the next line replaces all of this one.

@@ -162,8 +162,26 @@ const LAYERS: &[Crate] = &[
         ],
     },
     Crate {
-        folder: "gateway",
+        folder: "import",
         layer: 8,
+        may_use: &[
+            "client",
+            "crypto",
+            "engine",
+            "feed",
+            "keys",
+            "lifecycle",
+            "minio",
+            "policy",
+            "remote",
+            "runtime",
+            "s3",
+            "types",
+        ],
+    },
+    Crate {
+        folder: "gateway",
+        layer: 9,
         may_use: &[
             "events",
             "feed",
@@ -172,6 +190,7 @@ const LAYERS: &[Crate] = &[
             "minio",
             "identity-api",
             "identity",
+            "import",
             "s3",
             "engine",
             "client",
@@ -186,7 +205,7 @@ const LAYERS: &[Crate] = &[
     },
     Crate {
         folder: "workers",
-        layer: 8,
+        layer: 9,
         may_use: &[
             "engine",
             "census",
@@ -200,25 +219,26 @@ const LAYERS: &[Crate] = &[
     },
     Crate {
         folder: "meta",
-        layer: 8,
+        layer: 9,
         may_use: &["catalog", "rpc", "schema", "types", "runtime"],
     },
     Crate {
         folder: "storage",
-        layer: 8,
+        layer: 9,
         may_use: &[
             "rpc", "client", "erasure", "compute", "crypto", "types", "runtime",
         ],
     },
     Crate {
         folder: "admin",
-        layer: 8,
+        layer: 9,
         may_use: &[
             "census",
             "client",
             "crypto",
             "events",
             "identity",
+            "import",
             "keys",
             "minio",
             "policy",
@@ -233,7 +253,7 @@ const LAYERS: &[Crate] = &[
     },
     Crate {
         folder: "console",
-        layer: 9,
+        layer: 10,
         may_use: &[
             "admin",
             "client",
@@ -242,6 +262,7 @@ const LAYERS: &[Crate] = &[
             "policy",
             "identity",
             "identity-api",
+            "import",
             "crypto",
             "request-log",
             "runtime",
@@ -251,7 +272,7 @@ const LAYERS: &[Crate] = &[
     },
     Crate {
         folder: "config",
-        layer: 9,
+        layer: 10,
         may_use: &[
             "admin",
             "census",
@@ -273,11 +294,12 @@ const LAYERS: &[Crate] = &[
     },
     Crate {
         folder: "cli",
-        layer: 9,
+        layer: 10,
         may_use: &[
             "admin",
             "census",
             "config",
+            "import",
             "keys",
             "minio",
             "policy",
@@ -290,19 +312,19 @@ const LAYERS: &[Crate] = &[
     },
     Crate {
         folder: "disk-backup",
-        layer: 9,
+        layer: 10,
         may_use: &[
             "client", "crypto", "erasure", "meta", "rpc", "runtime", "storage", "types",
         ],
     },
     Crate {
         folder: "full-backup",
-        layer: 9,
+        layer: 10,
         may_use: &["client", "crypto", "engine", "meta", "runtime", "types"],
     },
     Crate {
         folder: "server",
-        layer: 10,
+        layer: 11,
         may_use: &[
             "admin",
             "census",
@@ -321,6 +343,7 @@ const LAYERS: &[Crate] = &[
             "gateway",
             "identity",
             "identity-api",
+            "import",
             "keys",
             "lifecycle",
             "meta",

@@ -1,0 +1,299 @@
+//! Plans, states and reports of imports as text. Texts from the source must not control the terminal.
+
+use std::fmt;
+
+use cairn_admin::units::{Seconds, Size, Time, counted, printable};
+use cairn_import::control::{ImportStatus, Imports, Plan};
+use cairn_import::{Pass, Phase, Problem, Tally};
+
+use crate::text::{Table, Text};
+
+/// Last comparisons of buckets.
+pub(super) struct Reports<'a>(pub(super) &'a Imports);
+
+impl Text for Plan {
+    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (mut total, mut blocked, mut problems) = (Tally::default(), 0, 0);
+        for one in &self.buckets {
+            writeln!(f, "{}: {}", printable(&one.bucket), amount(one.total))?;
+            write_lines(f, "  obstacle", &one.obstacles)?;
+            write_lines(f, "  problem", one.problems.iter().map(problem))?;
+            write_lines(f, "  note", &one.notes)?;
+            total += one.total;
+            blocked += u64::from(!one.obstacles.is_empty());
+            problems += one.problems.len() as u64;
+        }
+        let (blocked, problems) = (counted(blocked, "bucket"), counted(problems, "problem"));
+        writeln!(
+            f,
+            "\nIn all: {}; {blocked} with obstacles, {problems}. Nothing was changed.",
+            amount(total)
+        )
+    }
+}
+
+impl Text for Imports {
+    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.buckets.is_empty() && self.refused.is_empty() {
+            return writeln!(f, "No bucket is being imported.");
+        }
+        if !self.buckets.is_empty() {
+            let table = Table::of(&self.buckets)
+                .column("BUCKET", |one| &one.bucket)
+                .column("SOURCE", |one| &one.source)
+                .column("PHASE", |one| format!("{:?}", one.phase).to_lowercase())
+                .optional("VERSIONS", |one| Some(one.total?.versions))
+                .optional("SIZE", |one| Some(Size(one.total?.bytes)))
+                .column("LIMIT", limits)
+                .column("PROGRESS", activity);
+            writeln!(f, "{}", table.finish())?;
+        }
+        for one in self
+            .buckets
+            .iter()
+            .filter(|one| one.phase != Phase::Finished)
+        {
+            write_lines(
+                f,
+                &format!("{}: problem", one.bucket),
+                one.pass_with_problems().into_iter().flat_map(problems),
+            )?;
+        }
+        f.write_str(&refusals(self))
+    }
+}
+
+impl Text for Reports<'_> {
+    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.0.buckets.is_empty() {
+            return self.0.write(f);
+        }
+        for one in &self.0.buckets {
+            writeln!(f, "Import of bucket {}", one.bucket)?;
+            match &one.report {
+                Some(pass) => write_report(f, one, pass)?,
+                None if one.phase == Phase::Finished => {
+                    writeln!(
+                        f,
+                        "  NOT COMPARED. The bucket is detached from {}.",
+                        one.source
+                    )?;
+                    write_lines(f, "  note", &one.notes)?;
+                }
+                None if one.is_comparing => {
+                    writeln!(f, "  The comparison is not over: {}", activity(one))?;
+                }
+                None => writeln!(
+                    f,
+                    "  There is no report yet: run `cairn admin import compare`."
+                )?,
+            }
+            writeln!(f)?;
+        }
+        f.write_str(&refusals(self.0))
+    }
+}
+
+/// Returns a line for each note about the settings of a bucket.
+pub(super) fn notes(imports: &Imports) -> String {
+    let write = |f: &mut fmt::Formatter<'_>| {
+        imports
+            .buckets
+            .iter()
+            .try_for_each(|one| write_lines(f, &format!("{}: note", one.bucket), &one.notes))
+    };
+    fmt::from_fn(write).to_string()
+}
+
+/// Returns a line for each refused bucket.
+pub(super) fn refusals(imports: &Imports) -> String {
+    let lines = imports
+        .refused
+        .iter()
+        .map(|one| printable(&format!("{}: refused: {}", one.bucket, one.reason)) + "\n");
+    lines.collect()
+}
+
+/// Describes the current work of an import in one line.
+pub(super) fn activity(status: &ImportStatus) -> String {
+    match (&status.error, status.phase) {
+        (_, Phase::Finished) if status.report.is_none() => return "abandoned".to_owned(),
+        (_, Phase::Finished) => return "done".to_owned(),
+        (_, Phase::Cancelled) => {
+            return "run `cairn admin import cancel` again to delete the bucket".to_owned();
+        }
+        _ if status.is_paused => return "paused; `cairn admin import resume` continues".to_owned(),
+        (Some(error), _) => return format!("trying again: {}", printable(error)),
+        (None, Phase::Detaching) => return "detaching".to_owned(),
+        (None, Phase::Copying | Phase::Switched) => {}
+    }
+    let Some(pass) = &status.current else {
+        return match &status.last {
+            Some(last) if !status.is_comparing => {
+                format!(
+                    "pass {} is complete, with {}",
+                    last.number,
+                    counted(last.changes(), "change")
+                )
+            }
+            _ => "starting".to_owned(),
+        };
+    };
+    let name = if pass.comparison.is_some() {
+        "comparison".to_owned()
+    } else {
+        format!("pass {}", pass.number)
+    };
+    let total = status
+        .total
+        .map(|total| format!(" of {}", amount(total)))
+        .unwrap_or_default();
+    let left = status
+        .seconds_left
+        .map(|seconds| format!(", {} left", Seconds(seconds)))
+        .unwrap_or_default();
+    let Tally { versions, bytes } = status.rate;
+    format!(
+        "{name} at {}{total}, {versions} versions/s, {}/s{left}",
+        amount(pass.listed),
+        Size(bytes)
+    )
+}
+
+fn write_report(f: &mut fmt::Formatter<'_>, status: &ImportStatus, pass: &Pass) -> fmt::Result {
+    let time = |millis: Option<u64>| {
+        millis.map_or("not yet".to_owned(), |millis| Time(millis).to_string())
+    };
+    let bytes = if pass.comparison.is_some_and(|request| request.reads_bytes) {
+        "read again on both sides"
+    } else {
+        "not read again"
+    };
+    let exact = |tally: Tally| {
+        format!(
+            "{}, {}",
+            counted(tally.versions, "version"),
+            counted(tally.bytes, "byte")
+        )
+    };
+    let scope = "keys, version ids, order, times, sizes, ETags, headers, checksums, tags, locks";
+    for (label, value) in [
+        ("Source", status.source.clone()),
+        ("Started", Time(status.started_ms).to_string()),
+        ("Switched", time(status.switched_ms)),
+        (
+            "Compared",
+            format!("{} to {}", Time(pass.started_ms), time(pass.ended_ms)),
+        ),
+        ("Scope", scope.to_owned()),
+        ("Bytes", bytes.to_owned()),
+        (
+            "At the source",
+            format!("{}, counting delete markers", exact(pass.listed)),
+        ),
+        ("Equal", exact(pass.equal)),
+        (
+            "Adopted",
+            format!(
+                "{}, of keys that clients changed in Cairn after their copy",
+                exact(pass.adopted)
+            ),
+        ),
+        ("Copied now", exact(pass.copied)),
+        (
+            "Updated now",
+            format!(
+                "{} with other tags or locks",
+                counted(pass.updated, "version")
+            ),
+        ),
+        (
+            "Removed now",
+            format!(
+                "{} that the source no longer has",
+                counted(pass.removed, "version")
+            ),
+        ),
+        ("Problems", pass.problem_count.to_string()),
+        ("Result", verdict(status.phase, pass).to_owned()),
+    ] {
+        writeln!(f, "  {label:15}{value}")?;
+    }
+    write_lines(f, "  problem", problems(pass))?;
+    write_lines(f, "  note", &status.notes)
+}
+
+fn verdict(phase: Phase, pass: &Pass) -> &'static str {
+    let should_detach = pass.comparison.is_some_and(|request| request.detaches);
+    match (phase, pass.problem_count, pass.changes()) {
+        (Phase::Finished, 0, _) => "Complete. The bucket is detached from the source.",
+        (Phase::Finished, ..) => {
+            "INCOMPLETE. The operator has accepted the problems, and the bucket is detached."
+        }
+        (Phase::Detaching, ..) => "The bucket is being detached, and still needs the source.",
+        (_, 0, 0) => {
+            "No differences. The bucket needs the source until `cairn admin import finish`."
+        }
+        (_, 0, _) if should_detach => {
+            "NOT DETACHED. The source keeps changing: stop its writers, and finish again."
+        }
+        (_, 0, _) => "Differences were found and corrected. Compare again.",
+        _ if should_detach => "NOT DETACHED. Solve the problems, or add --accept-problems.",
+        _ => "Some versions cannot be carried over.",
+    }
+}
+
+fn limits(status: &ImportStatus) -> String {
+    let bytes = status
+        .throttle
+        .bytes_per_second
+        .map(|rate| format!("{}/s", Size(rate.get())));
+    let requests = status
+        .throttle
+        .requests_per_second
+        .map(|rate| format!("{rate} requests/s"));
+    bytes
+        .into_iter()
+        .chain(requests)
+        .collect::<Vec<_>>()
+        .join(", ")
+}
+
+fn amount(tally: Tally) -> String {
+    format!(
+        "{} ({})",
+        counted(tally.versions, "version"),
+        Size(tally.bytes)
+    )
+}
+
+fn problems(pass: &Pass) -> impl Iterator<Item = String> {
+    let unlisted = pass
+        .problem_count
+        .saturating_sub(pass.problems.len() as u64);
+    let rest = (unlisted > 0).then(|| format!("{unlisted} more, which the server's log names"));
+    pass.problems.iter().map(problem).chain(rest)
+}
+
+fn problem(
+    Problem {
+        key,
+        version,
+        reason,
+    }: &Problem,
+) -> String {
+    match version {
+        Some(version) => format!("{key:?}, version {version}: {reason}"),
+        None => format!("{key:?}: {reason}"),
+    }
+}
+
+fn write_lines(
+    f: &mut fmt::Formatter<'_>,
+    label: &str,
+    texts: impl IntoIterator<Item = impl AsRef<str>>,
+) -> fmt::Result {
+    texts
+        .into_iter()
+        .try_for_each(|text| writeln!(f, "{label}: {}", printable(text.as_ref())))
+}

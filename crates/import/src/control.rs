@@ -1,0 +1,368 @@
+//! Commands of operators. They change only the stored job; the passes follow it.
+//!
+//! A bucket for which a command fails is named in the result, and does not stop the others.
+
+mod messages;
+mod stored;
+mod transition;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use cairn_remote::Rejection;
+use cairn_s3::xml::Reply;
+use cairn_types::name::BucketName;
+use futures::future::BoxFuture;
+use futures::{StreamExt, TryStreamExt, stream};
+use http::Request;
+
+pub use crate::secret::Source;
+use crate::settings::{self, LocalS3, Stage};
+use crate::{ImportError, Importer, Job, Phase, Server, StoredSource, Survey, plan, secret};
+pub use messages::{
+    Action, ChangeRequest, ImportStatus, Imports, Plan, PlanRequest, PlannedBucket, RefusedBucket,
+    StartRequest, StatusRequest, SurveyRequest,
+};
+pub(crate) use stored::update;
+use transition::refuse;
+
+/// Maximum number of buckets that a command handles at the same time.
+const CONCURRENCY: usize = 8;
+
+/// Services for the commands of operators.
+pub struct Control {
+    /// Access to the metadata and the keys.
+    pub importer: Importer,
+    /// S3 API of this process.
+    pub local: Arc<dyn LocalS3>,
+    /// Canonical id of the root user, which is derived from the id of the cluster.
+    pub root_id: String,
+}
+
+impl Control {
+    /// Checks the rights and settings of buckets. Changes nothing.
+    ///
+    /// # Errors
+    /// The source is malformed, unreachable or this cluster, or its buckets cannot be listed.
+    pub fn plan(&self, request: PlanRequest) -> BoxFuture<'_, Result<Plan, ImportError>> {
+        Box::pin(async move {
+            let (server, names) = self.open(&request.source, &request.buckets).await?;
+            let plans = stream::iter(names).map(|bucket| self.plan_bucket(&server, bucket));
+            Ok(Plan {
+                buckets: plans.buffered(CONCURRENCY).collect().await,
+            })
+        })
+    }
+
+    /// Counts and checks one page of a bucket's versions. Changes nothing.
+    ///
+    /// # Errors
+    /// The source is malformed or unreachable, or rejects the listing.
+    pub fn survey(request: SurveyRequest) -> BoxFuture<'static, Result<Survey, ImportError>> {
+        Box::pin(async move {
+            let (server, bucket) = (request.source.connect().await?, parse(&request.bucket)?);
+            server
+                .survey(bucket.as_str(), &request.after, request.is_thorough)
+                .await
+        })
+    }
+
+    /// Starts imports, and replaces the keys and limits of running ones.
+    ///
+    /// # Errors
+    /// As for [`Self::plan`], or the secret cannot be encrypted.
+    pub fn start(&self, request: StartRequest) -> BoxFuture<'_, Result<Imports, ImportError>> {
+        Box::pin(async move {
+            let (server, names) = self.open(&request.source, &request.buckets).await?;
+            let source = request.source.seal(&self.importer.keys).await?;
+            let start = |bucket| self.start_bucket(bucket, &server, &source, &request);
+            Ok(for_each(names, start).await)
+        })
+    }
+
+    /// Returns the state of imports. Sends no request to a source.
+    ///
+    /// # Errors
+    /// The metadata is unavailable.
+    pub fn status(&self, request: StatusRequest) -> BoxFuture<'_, Result<Imports, ImportError>> {
+        Box::pin(async move {
+            let names = self.select(request.buckets, |_| true).await?;
+            let reads = stream::iter(names).map(|name| async move {
+                let read =
+                    async { stored::status(&self.importer.engine, &parse(&name)?).await }.await;
+                (name, read)
+            });
+            let (mut reads, mut imports) = (reads.buffered(CONCURRENCY), Imports::default());
+            while let Some((bucket, read)) = reads.next().await {
+                match read {
+                    Err(ImportError::Refused(reason)) => {
+                        imports.refused.push(RefusedBucket { bucket, reason });
+                    }
+                    read => imports.buckets.push(read?),
+                }
+            }
+            Ok(imports)
+        })
+    }
+
+    /// Applies an action to imports.
+    ///
+    /// # Errors
+    /// The request selects no bucket, or the buckets cannot be listed.
+    pub fn change(&self, request: ChangeRequest) -> BoxFuture<'_, Result<Imports, ImportError>> {
+        Box::pin(async move {
+            let ChangeRequest { buckets, action } = request;
+            if matches!(action, Action::Cancel | Action::Abandon) && buckets.is_empty() {
+                return refuse("name each bucket whose import is to be given up");
+            }
+            let applies = |phase| match phase {
+                Phase::Copying | Phase::Switched => true,
+                Phase::Detaching | Phase::Finished => {
+                    matches!(action, Action::Switch { .. } | Action::Finish { .. })
+                }
+                Phase::Cancelled => false,
+            };
+            let names = self.select(buckets, applies).await?;
+            if names.is_empty() {
+                return refuse("no bucket is being imported");
+            }
+            Ok(for_each(names, |bucket| self.change_bucket(bucket, action)).await)
+        })
+    }
+
+    /// Connects to a source, and returns the named buckets, or all that it has.
+    async fn open(
+        &self,
+        source: &Source,
+        given: &[String],
+    ) -> Result<(Server, BTreeSet<String>), ImportError> {
+        let server = source.connect().await?;
+        self.require_foreign(&server, "/").await?;
+        let names = if given.is_empty() {
+            plan::buckets(&server).await?
+        } else {
+            given.to_vec()
+        };
+        if names.is_empty() {
+            return refuse("the source lists no bucket for this access key");
+        }
+        Ok((server, names.into_iter().collect()))
+    }
+
+    /// Fails if the source is down, or if its document at `target` names this cluster's root user as the owner.
+    /// Addresses cannot show that, because of proxies and load balancers.
+    async fn require_foreign(&self, server: &Server, target: &str) -> Result<(), ImportError> {
+        match server
+            .bucket("")
+            .call(Request::get(target), Bytes::new())
+            .await
+        {
+            Ok(response)
+                if Reply::parse(response.body()).document.find("ID") == Some(&self.root_id) =>
+            {
+                refuse("the source is this cluster itself: give the URL of the other server")
+            }
+            Err(error) if Rejection::of(&error).is_none() => {
+                // The client's remedy for an untrusted certificate names a setting, which an import does not have.
+                refuse(&format!("cannot reach the source: {error}").replace("ca_file", "--ca-file"))
+            }
+            // An import needs no permission to read these documents.
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the named buckets, or all whose phase passes the filter.
+    async fn select(
+        &self,
+        given: Vec<String>,
+        is_wanted: impl Fn(Phase) -> bool,
+    ) -> Result<BTreeSet<String>, ImportError> {
+        let mut names = BTreeSet::from_iter(given);
+        if names.is_empty() {
+            let mut all = self.importer.engine.buckets().all_settings(None);
+            while let Some(one) = all.try_next().await? {
+                if Job::of(&one.settings)?.is_some_and(|job| is_wanted(job.phase)) {
+                    names.insert(one.bucket.name.to_string());
+                }
+            }
+        }
+        Ok(names)
+    }
+
+    async fn plan_bucket(&self, server: &Server, bucket: String) -> PlannedBucket {
+        let (obstacles, notes) = match plan::inspect(&self.importer.engine, server, &bucket).await {
+            Ok(found) => (found.obstacles, found.notes),
+            Err(error) => (vec![error.to_string()], Vec::new()),
+        };
+        PlannedBucket {
+            bucket,
+            obstacles,
+            notes,
+            ..PlannedBucket::default()
+        }
+    }
+
+    async fn start_bucket(
+        &self,
+        bucket: BucketName,
+        server: &Server,
+        source: &StoredSource,
+        request: &StartRequest,
+    ) -> Result<Option<ImportStatus>, ImportError> {
+        let engine = &self.importer.engine;
+        let renew = |job: &mut Job| transition::renew(job, source, request);
+        let job = match stored::find(engine, &bucket).await? {
+            Some(current) => {
+                self.require_foreign(server, &format!("/{bucket}?acl"))
+                    .await?;
+                Job::of(&current.settings)?
+            }
+            None => None,
+        };
+        match job {
+            Some(job)
+                if job.phase == Phase::Finished
+                    && job.source.url == source.url
+                    && request.buckets.is_empty() => {}
+            Some(mut job) => {
+                renew(&mut job)?;
+                // Keys that do not work must not replace those that do.
+                server.check_rights(bucket.as_str()).await?;
+                update(engine, &bucket, renew).await?;
+                tracing::info!(%bucket, source = source.url, "renewed an import");
+            }
+            None => {
+                let found = plan::inspect(engine, server, bucket.as_str()).await?;
+                if !found.obstacles.is_empty() {
+                    return refuse(&found.obstacles.join("; "));
+                }
+                let first = Job {
+                    source: source.clone(),
+                    phase: Phase::Copying,
+                    is_paused: false,
+                    throttle: request.throttle,
+                    comparison: None,
+                    started_ms: self.now_ms(),
+                    switched_ms: None,
+                    notes: settings::apply(engine, &*self.local, server, &bucket, Stage::Start)
+                        .await?,
+                    report: None,
+                };
+                stored::store(engine, &bucket, Some(&first), &renew).await?;
+                tracing::info!(%bucket, source = source.url, "started an import");
+            }
+        }
+        stored::status(engine, &bucket).await.map(Some)
+    }
+
+    /// Returns `None` if the bucket of a cancelled import is gone already.
+    async fn change_bucket(
+        &self,
+        bucket: BucketName,
+        action: Action,
+    ) -> Result<Option<ImportStatus>, ImportError> {
+        let engine = &self.importer.engine;
+        let job = match stored::find(engine, &bucket).await? {
+            Some(current) => Job::of(&current.settings)?,
+            None if action == Action::Cancel => return Ok(None),
+            None => None,
+        };
+        let job = job.ok_or_else(stored::no_import)?;
+        let before = stored::status(engine, &bucket).await?;
+        let apply =
+            |job: &mut Job| transition::apply(job, action, before.is_comparing, self.now_ms());
+        // A refusal comes before any effect.
+        apply(&mut job.clone())?;
+        let notes = self.prepare(&bucket, &job, &before, action).await?;
+        let edit = |job: &mut Job| {
+            if let Some(notes) = &notes {
+                job.notes.clone_from(notes);
+            }
+            apply(job)
+        };
+        update(engine, &bucket, edit).await?;
+        tracing::info!(%bucket, ?action, "changed an import");
+        let after = stored::status(engine, &bucket).await?;
+        if action == Action::Cancel {
+            stored::delete_cancelled(engine, &bucket).await?;
+        }
+        Ok(Some(after))
+    }
+
+    /// Does the part of an action that needs the source. Returns the notes if it has copied the settings.
+    async fn prepare(
+        &self,
+        bucket: &BucketName,
+        job: &Job,
+        status: &ImportStatus,
+        action: Action,
+    ) -> Result<Option<Vec<String>>, ImportError> {
+        let Importer { engine, keys, .. } = &self.importer;
+        match (action, job.phase) {
+            (Action::Switch { is_forced }, Phase::Copying) => {
+                if !is_forced && status.pass_with_problems().is_some() {
+                    return refuse(
+                        "some versions cannot be copied: solve the problems that `cairn admin import status` lists, or add --force",
+                    );
+                }
+                let server = secret::connect(keys, &job.source).await?;
+                settings::apply(engine, &*self.local, &server, bucket, Stage::Switch)
+                    .await
+                    .map(Some)
+            }
+            (Action::Compare { .. } | Action::Finish { .. }, Phase::Copying | Phase::Switched) => {
+                let server = secret::connect(keys, &job.source).await?;
+                self.require_foreign(&server, "/").await?;
+                server.check_rights(bucket.as_str()).await?;
+                Ok(None)
+            }
+            (Action::Abandon, _) if !transition::is_abandoned(job) => {
+                let server = secret::connect(keys, &job.source).await?;
+                if server.check_rights(bucket.as_str()).await.is_ok() {
+                    return refuse(
+                        "the source still works: `cairn admin import finish` ends the import without a loss",
+                    );
+                }
+                Ok(None)
+            }
+            _ => Ok(None),
+        }
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.importer
+            .engine
+            .buckets()
+            .meta()
+            .clock()
+            .now()
+            .as_millis()
+    }
+}
+
+/// Runs `command` for each bucket, and collects the results in the order of the names.
+async fn for_each<F>(names: BTreeSet<String>, command: impl Fn(BucketName) -> F) -> Imports
+where
+    F: Future<Output = Result<Option<ImportStatus>, ImportError>>,
+{
+    let runs = stream::iter(names).map(|name| {
+        let run = parse(&name).map(&command).map(Box::pin);
+        async move { (name, async { run?.await }.await) }
+    });
+    let (mut runs, mut imports) = (runs.buffered(CONCURRENCY), Imports::default());
+    while let Some((bucket, result)) = runs.next().await {
+        match result {
+            Ok(status) => imports.buckets.extend(status),
+            Err(error) => imports.refused.push(RefusedBucket {
+                bucket,
+                reason: error.to_string(),
+            }),
+        }
+    }
+    imports
+}
+
+fn parse(name: &str) -> Result<BucketName, ImportError> {
+    BucketName::parse(name).map_err(|error| ImportError::Refused(error.to_string()))
+}

@@ -1,0 +1,224 @@
+//! Requests of operators and their results, as the admin API sends them in JSON.
+
+use serde::{Deserialize, Serialize};
+
+use crate::secret::Source;
+use crate::{Job, Pass, Phase, Problem, Progress, Tally, Throttle};
+
+/// Request to check the rights and settings of buckets.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PlanRequest {
+    /// Server that has the buckets.
+    pub source: Source,
+    /// Names of the buckets; empty for all of the source.
+    pub buckets: Vec<String>,
+}
+
+/// Result of a dry run.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Plan {
+    /// Findings, sorted by bucket.
+    pub buckets: Vec<PlannedBucket>,
+}
+
+/// Findings of a dry run about one bucket. The caller adds the results of its [`SurveyRequest`]s.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct PlannedBucket {
+    /// Name at the source.
+    pub bucket: String,
+    /// Versions at the source.
+    pub total: Tally,
+    /// Reasons why the import cannot start.
+    pub obstacles: Vec<String>,
+    /// Settings and properties that would be changed or left out.
+    pub notes: Vec<String>,
+    /// Versions that cannot be carried over.
+    pub problems: Vec<Problem>,
+}
+
+/// Request to count and check one page of a bucket's versions.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SurveyRequest {
+    /// Server that has the bucket.
+    pub source: Source,
+    /// Name at the source.
+    pub bucket: String,
+    /// Field `next` of the previous page; empty for the first one.
+    pub after: String,
+    /// Whether the headers of each version are read.
+    pub is_thorough: bool,
+}
+
+/// Request to start imports, or to replace the keys and limits of running ones.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct StartRequest {
+    /// Server that has the buckets.
+    pub source: Source,
+    /// Names of the buckets; empty for all of the source.
+    pub buckets: Vec<String>,
+    /// Limits for the passes.
+    #[serde(default)]
+    pub throttle: Throttle,
+    /// Whether a running import may get another URL.
+    #[serde(default)]
+    pub changes_url: bool,
+}
+
+/// Request for the state of imports.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct StatusRequest {
+    /// Names of the buckets; empty for all that have or had an import.
+    pub buckets: Vec<String>,
+}
+
+/// Request to change imports.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ChangeRequest {
+    /// Names of the buckets; empty for all with an import, except for `Cancel` and `Abandon`.
+    pub buckets: Vec<String>,
+    /// Change for each bucket.
+    pub action: Action,
+}
+
+/// Change of an import. Each can be repeated.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Action {
+    /// Suspends the passes.
+    Pause,
+    /// Continues the passes.
+    Resume,
+    /// Copies the bucket's settings once more, and then accepts writes.
+    Switch {
+        /// Whether known problems are accepted.
+        is_forced: bool,
+    },
+    /// Requests a comparison, without waiting for it.
+    Compare {
+        /// Whether the bytes of both sides are read again.
+        reads_bytes: bool,
+    },
+    /// Requests the comparison that ends the import, without waiting for it.
+    Finish {
+        /// Whether the bytes of both sides are read again.
+        reads_bytes: bool,
+        /// Whether the import ends despite problems.
+        accepts_problems: bool,
+    },
+    /// Deletes the bucket here, with its copies. Refused after the switch.
+    Cancel,
+    /// Detaches from a lost source without a comparison, and keeps the copies. Refused while the source works.
+    Abandon,
+}
+
+/// Result of a request about several buckets.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Imports {
+    /// State after the request, sorted by bucket.
+    pub buckets: Vec<ImportStatus>,
+    /// Buckets for which the request has failed.
+    pub refused: Vec<RefusedBucket>,
+}
+
+/// Bucket for which a request has failed.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct RefusedBucket {
+    /// Name as it was given.
+    pub bucket: String,
+    /// Explanation for the operator.
+    pub reason: String,
+}
+
+/// State of the import of one bucket.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ImportStatus {
+    /// Name on both sides.
+    pub bucket: String,
+    /// URL of the source.
+    pub source: String,
+    /// Stage of the move.
+    pub phase: Phase,
+    /// Whether passes are suspended.
+    pub is_paused: bool,
+    /// Whether a requested comparison, or the detaching after it, is not over yet.
+    pub is_comparing: bool,
+    /// Limits for the passes.
+    pub throttle: Throttle,
+    /// Start, in milliseconds since 1970.
+    pub started_ms: u64,
+    /// Time of the switch, in milliseconds since 1970.
+    pub switched_ms: Option<u64>,
+    /// Settings of the bucket that were changed or left out.
+    pub notes: Vec<String>,
+    /// Reason why the passes do not advance. They are retried.
+    pub error: Option<String>,
+    /// Running pass.
+    pub current: Option<Pass>,
+    /// Last complete pass.
+    pub last: Option<Pass>,
+    /// Last complete comparison.
+    pub report: Option<Pass>,
+    /// Contents of the source; `None` until they are counted.
+    pub total: Option<Tally>,
+    /// Versions that all passes have copied; 0 after the end.
+    pub copied: Tally,
+    /// Versions and bytes per second; 0 while no pass advances.
+    pub rate: Tally,
+    /// Estimated rest of the running pass.
+    pub seconds_left: Option<u64>,
+}
+
+impl ImportStatus {
+    pub(super) fn new(bucket: String, job: Job, progress: Progress, error: Option<String>) -> Self {
+        let served = progress.compared.as_ref().and_then(|pass| pass.comparison);
+        let is_comparing = match job.phase {
+            Phase::Copying | Phase::Switched => {
+                job.comparison.map(|one| one.number) > served.map(|one| one.number)
+            }
+            Phase::Detaching => true,
+            Phase::Finished | Phase::Cancelled => false,
+        };
+        let advances = progress.current.is_some() && !job.is_paused && error.is_none();
+        Self {
+            bucket,
+            source: job.source.url,
+            phase: job.phase,
+            is_paused: job.is_paused,
+            is_comparing,
+            throttle: job.throttle,
+            started_ms: job.started_ms,
+            switched_ms: job.switched_ms,
+            notes: job.notes,
+            error,
+            seconds_left: progress.seconds_left().filter(|_| advances),
+            rate: if advances {
+                progress.rate
+            } else {
+                Tally::default()
+            },
+            total: job
+                .report
+                .as_ref()
+                .map(|pass| pass.listed)
+                .or(progress.total),
+            copied: progress.copied,
+            current: progress.current,
+            last: job.report.clone().or(progress.last),
+            report: job.report.or(progress.compared),
+        }
+    }
+
+    /// Returns the running or the last pass, whichever has more problems; `None` if neither has any.
+    #[must_use]
+    pub fn pass_with_problems(&self) -> Option<&Pass> {
+        let passes = self.current.iter().chain(&self.last);
+        passes
+            .filter(|pass| pass.problem_count > 0)
+            .max_by_key(|pass| pass.problem_count)
+    }
+}

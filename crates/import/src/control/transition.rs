@@ -1,0 +1,158 @@
+//! Rules for the changes of a job. Does no I/O.
+
+use super::messages::{Action, StartRequest};
+use crate::{Comparison, ImportError, Job, Phase, StoredSource};
+
+/// Note in the job of an abandoned import.
+const ABANDONED: &str = "the import was abandoned without a comparison: versions may be missing, and lifecycle rules \
+                         and the quota were not carried over";
+
+/// Applies an operator's action. `is_comparing` is whether the job's last request for a comparison is still open.
+pub(super) fn apply(
+    job: &mut Job,
+    action: Action,
+    is_comparing: bool,
+    now_ms: u64,
+) -> Result<(), ImportError> {
+    let number = job.comparison.map_or(0, |last| last.number);
+    match (action, job.phase) {
+        (Action::Cancel, Phase::Copying | Phase::Cancelled) => job.phase = Phase::Cancelled,
+        (Action::Cancel, _) => {
+            return refuse(
+                "the import cannot be cancelled after the switch, because clients may have written to the bucket",
+            );
+        }
+        (Action::Abandon, _) if is_abandoned(job) => {}
+        (Action::Abandon, Phase::Copying | Phase::Switched | Phase::Detaching) => {
+            (job.phase, job.report, job.is_paused) = (Phase::Detaching, None, false);
+            job.switched_ms.get_or_insert(now_ms);
+            job.notes.push(ABANDONED.to_owned());
+        }
+        (Action::Switch { .. }, Phase::Switched)
+        | (Action::Switch { .. } | Action::Finish { .. }, Phase::Detaching | Phase::Finished) => {}
+        (_, Phase::Detaching | Phase::Finished | Phase::Cancelled) => return refuse_ended(job),
+        (Action::Pause | Action::Resume, _) => job.is_paused = action == Action::Pause,
+        (Action::Switch { .. }, _) => {
+            (job.phase, job.switched_ms) = (Phase::Switched, Some(now_ms));
+        }
+        (Action::Finish { .. }, Phase::Copying) => {
+            return refuse("the bucket is not switched yet: run `cairn admin import switch` first");
+        }
+        _ if job.is_paused => {
+            return refuse("the import is paused: run `cairn admin import resume` first");
+        }
+        (Action::Compare { reads_bytes }, _) => {
+            job.comparison = Some(Comparison {
+                number: number + 1,
+                reads_bytes,
+                detaches: false,
+                accepts_problems: false,
+            });
+        }
+        (
+            Action::Finish {
+                reads_bytes,
+                accepts_problems,
+            },
+            _,
+        ) => {
+            let same = Comparison {
+                number,
+                reads_bytes,
+                detaches: true,
+                accepts_problems,
+            };
+            // A repeated command joins the running comparison, which may have taken hours.
+            if !is_comparing || job.comparison != Some(same) {
+                job.comparison = Some(Comparison {
+                    number: number + 1,
+                    ..same
+                });
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Whether an import ends, or has ended, without a comparison.
+pub(super) const fn is_abandoned(job: &Job) -> bool {
+    matches!(job.phase, Phase::Detaching | Phase::Finished) && job.report.is_none()
+}
+
+/// Replaces the source and the limits of a running import.
+pub(super) fn renew(
+    job: &mut Job,
+    source: &StoredSource,
+    request: &StartRequest,
+) -> Result<(), ImportError> {
+    // Detaching still reads the held-back settings from the source.
+    if matches!(job.phase, Phase::Finished | Phase::Cancelled) {
+        return refuse_ended(job);
+    }
+    // Passes remove the copies that their source lacks, so another server would empty the bucket.
+    if job.source.url != source.url && !request.changes_url {
+        return refuse(&format!(
+            "the bucket is being imported from {}: if the same server has a new address, add --change-url",
+            job.source.url
+        ));
+    }
+    (job.source, job.throttle) = (source.clone(), request.throttle);
+    Ok(())
+}
+
+fn refuse_ended(job: &Job) -> Result<(), ImportError> {
+    refuse(if job.phase == Phase::Cancelled {
+        "the import is cancelled: run `cairn admin import cancel` again to delete the bucket"
+    } else {
+        "the import is finished: `cairn admin import report` prints its report"
+    })
+}
+
+pub(super) fn refuse<T>(reason: &str) -> Result<T, ImportError> {
+    Err(ImportError::Refused(reason.to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SWITCH: Action = Action::Switch { is_forced: false };
+    const FINISH: Action = Action::Finish {
+        reads_bytes: false,
+        accepts_problems: false,
+    };
+
+    fn after(actions: &[Action]) -> Result<Job, ImportError> {
+        let stored = r#"{
+            "source": {"url": "", "region": "", "access_key": "", "sealed_secret": "", "certificates": ""},
+            "phase": "copying", "is_paused": false, "throttle": {}, "started_ms": 0, "notes": []
+        }"#;
+        let mut job = serde_json::from_str(stored).unwrap();
+        for (now_ms, action) in (0..).zip(actions) {
+            apply(&mut job, *action, true, now_ms)?;
+        }
+        Ok(job)
+    }
+
+    #[test]
+    fn writable_bucket_is_never_cancelled_and_repetitions_change_nothing() {
+        for (one, other) in [
+            (Action::Abandon, Action::Cancel),
+            (SWITCH, Action::Cancel),
+            (Action::Cancel, SWITCH),
+        ] {
+            assert!(after(&[one, other]).is_err());
+            assert_eq!(after(&[one, one]).unwrap(), after(&[one]).unwrap());
+        }
+    }
+
+    #[test]
+    fn finish_needs_a_switched_running_import_and_joins_an_open_comparison() {
+        assert!(after(&[FINISH]).is_err());
+        assert!(after(&[SWITCH, Action::Pause, FINISH]).is_err());
+        let mut job = after(&[SWITCH, FINISH, FINISH]).unwrap();
+        assert_eq!(job.comparison.unwrap().number, 1);
+        apply(&mut job, FINISH, false, 0).unwrap();
+        assert_eq!(job.comparison.unwrap().number, 2);
+    }
+}
