@@ -1,10 +1,11 @@
-//! Translation of identity policies from MinIO's dialect to that of AWS, which Cairn evaluates.
+//! Translation of policies from MinIO's dialect to that of AWS, which Cairn evaluates.
 //!
 //! Where no exact translation exists, a grant becomes narrower and a denial wider.
 //!
 //! Source: decisions of MinIO 2025-01-20, which `tests/interop/minio/identities.py` compares with Cairn's.
 
 mod actions;
+mod bucket;
 mod conditions;
 mod resources;
 mod source;
@@ -15,6 +16,7 @@ use std::collections::BTreeSet;
 use cairn_policy::policy::{Attachment, Policy};
 use serde_json::{Value, json};
 
+pub use bucket::translate_bucket_policy;
 pub use source::TranslateError;
 use source::{Changes, Statement};
 
@@ -45,7 +47,7 @@ pub const BUILT_IN: [(&str, &str); 5] = [
 /// Policy in Cairn's dialect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Translation {
-    /// Valid identity policy, without white space between its tokens.
+    /// Text of the policy, without white space between its tokens.
     pub document: String,
     /// Sentences for people. Those that begin with `differs:` name requests that get another decision than on
     /// MinIO; those that begin with `rewritten:` name edits that keep the decisions.
@@ -59,7 +61,7 @@ pub struct Translation {
 /// When the text is too long, or is not a policy in MinIO's dialect.
 pub fn translate(text: &str) -> Result<Translation, TranslateError> {
     let mut changes = Changes::default();
-    let sources = source::parse(text, &mut changes)?;
+    let sources = source::parse(text, false, &mut changes)?;
     let (mut statements, mut sids) = (Vec::new(), BTreeSet::new());
     for source in &sources {
         let mut parts = statement::translate(source, &mut changes)?;
@@ -84,13 +86,14 @@ pub fn translate(text: &str) -> Result<Translation, TranslateError> {
         statements.push(json!({"Effect": "Allow", "NotAction": "*", "Resource": "*"}));
     }
     report_listings(&grants, &mut changes);
+    report_missing_objects(&grants, &mut changes);
     let document = json!({"Version": source::VERSION, "Statement": statements}).to_string();
     Policy::parse(document.as_bytes(), Attachment::Identity)?;
     let changes = changes.into_sentences();
     Ok(Translation { document, changes })
 }
 
-/// Reports the responses that MinIO gives without the permission to list.
+/// Reports the list of buckets that MinIO returns without the permission for it.
 fn report_listings(grants: &[&Statement], changes: &mut Changes) {
     let has = |action| grants.iter().any(|grant| grant.covers(action));
     let has_everywhere = |action| {
@@ -102,6 +105,10 @@ fn report_listings(grants: &[&Statement], changes: &mut Changes) {
     {
         changes.differs(actions::BUCKET_LIST);
     }
+}
+
+/// Reports that another permission than on MinIO reveals whether an object exists.
+fn report_missing_objects(grants: &[&Statement], changes: &mut Changes) {
     let is_partial = |action, needed, includes: fn(&Statement, &Statement) -> bool| {
         let unlimited = grants
             .iter()

@@ -1,7 +1,7 @@
 //! Decisions of translated policies. The comparison with a real MinIO is in `tests/interop/minio`.
 #![cfg(test)]
 
-use cairn_minio::dialect::{BUILT_IN, Translation, translate};
+use cairn_minio::dialect::{BUILT_IN, Translation, translate, translate_bucket_policy};
 use cairn_policy::context::Context;
 use cairn_policy::policy::{Attachment, Evaluation, Policy, PolicyRequest};
 use cairn_policy::requester::Requester;
@@ -122,6 +122,35 @@ Deny s3:* * StringEquals s3:ExistingObjectTag/class secret
 + s3:PutObject data/a s3:RequestObjectTag/class=secret
 + s3:GetObject data/a s3:ExistingObjectTag/class=secret";
 
+/// Like `CASES`, for unsigned requests and the policy of the bucket `data`. A statement starts with its principal.
+const BUCKET_CASES: &str = "\
+* Allow s3:* data/*
++ s3:GetObject data/a
+- s3:ListBucket data
+- s3:PutObjectAcl data/a
+
+* Allow s3:GetObject,s3:ListBucket data,data/*
++ s3:GetObjectVersion data/a
++ s3:ListBucket data
+- s3:PutObject data/a
+
+* Deny * data/secret/*
++ s3:GetObject data/secret/a
+- s3:GetObject data/a
+
+* Deny s3:Delete* *
++ s3:DeleteObjectVersion data/a
+
+* Deny s3:GetObject data/* StringLike aws:username *
++ s3:GetObject data/a
+
+* Deny s3:GetObject data/* StringNotLike aws:Referer a*
++ s3:GetObject data/a
+- s3:GetObject data/a aws:Referer=ab
+
+alice Allow s3:GetObject data/*
+- s3:GetObject data/a";
+
 fn statement(line: &str) -> Value {
     let words: Vec<_> = line.split(' ').collect();
     let mut statement = json!({"Sid": "same", "Effect": words[0]});
@@ -151,7 +180,13 @@ fn evaluate(translation: &Translation, action: Action, path: &str, keys: &[&str]
     for (key, value) in keys.iter().filter_map(|pair| pair.split_once('=')) {
         context.add_text(key, value);
     }
-    let policy = Policy::parse(translation.document.as_bytes(), Attachment::Identity).unwrap();
+    let attachment = match &bucket {
+        Ok(name) if translation.document.contains("\"Principal\"") => {
+            Attachment::Bucket { name, is_lax: true }
+        }
+        _ => Attachment::Identity,
+    };
+    let policy = Policy::parse(translation.document.as_bytes(), attachment).unwrap();
     policy.evaluate(&PolicyRequest {
         requester: &Requester::Anonymous,
         action,
@@ -185,6 +220,32 @@ fn translations_apply_to_the_expected_requests_and_name_their_changes() {
                 }
             };
             assert!(holds, "{source}: {line}: {translation:#?}");
+        }
+    }
+}
+
+#[test]
+fn bucket_policies_apply_only_to_the_expected_unsigned_requests() {
+    for case in BUCKET_CASES.split("\n\n") {
+        let (source, expectations) = case.split_once('\n').unwrap();
+        let (principal, source) = source.split_once(' ').unwrap();
+        let mut statement = statement(source);
+        statement["Principal"] = json!({"AWS": [principal]});
+        let text = json!({"Statement": [statement]}).to_string();
+        let translation =
+            translate_bucket_policy(&text, &BucketName::parse("data").unwrap()).unwrap();
+        for line in expectations.lines() {
+            let words: Vec<_> = line.split(' ').collect();
+            let applies = ["aws:PrincipalType=Anonymous", "aws:PrincipalType=User"].map(|caller| {
+                let keys = [&[caller], &words[3..]].concat();
+                evaluate(&translation, Action::new(words[1]), words[2], &keys)
+                    != Evaluation::Implicit
+            });
+            assert_eq!(
+                applies,
+                [words[0] == "+", false],
+                "{source}: {line}: {translation:#?}"
+            );
         }
     }
 }

@@ -92,6 +92,7 @@ BUILT_IN = ["consoleAdmin", "diagnostics", "readonly", "readwrite", "writeonly"]
 USERS = {f"u-{name}": [name] for name in [*POLICIES, *BUILT_IN]} | {
     "several": ["readonly", "drop-box", "log-store"],
     "member": [],
+    "ann+test@example.com": ["readonly"],
     "frozen": ["readwrite"],
     "former": ["readwrite"],
     "disabled": ["readwrite"],

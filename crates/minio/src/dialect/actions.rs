@@ -167,7 +167,8 @@ pub(super) fn report_denial(
             "s3:GetObjectTagging" | "s3:ListBucket" => !source.covers("s3:GetObject"),
             "s3:ListBucketVersions" => !(source.covers(action) && source.covers("s3:ListBucket")),
             "s3:PutObjectTagging" => !source.covers("s3:PutObject"),
-            _ => true,
+            // These effects concern whoever configures a bucket, not unsigned requests.
+            _ => source.principals.is_none(),
         };
         if is_new && is_denied(action) {
             changes.differs(effect);

@@ -29,7 +29,13 @@ pub(super) fn translate(
                 .iter()
                 .map(|value| translate_value(key, value, changes));
             let values = values.collect::<Result<BTreeSet<_>, _>>()?;
-            if let Some((operator, key)) = translate_test(operator, key, &values, changes)? {
+            // In an unsigned request, these keys are empty on MinIO, and missing or `anonymous` on Cairn.
+            let is_of_user = ["aws:user", "jwt:", "ldap:"]
+                .iter()
+                .any(|start| key.starts_with(start));
+            if !(is_of_user && source.principals.is_some())
+                && let Some((operator, key)) = translate_test(operator, key, &values, changes)?
+            {
                 insert(&mut conditions, operator, key.to_owned(), values)?;
             } else if source.is_denial {
                 changes.differs(format!(

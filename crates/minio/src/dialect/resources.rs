@@ -1,4 +1,5 @@
 //! Resources of S3. MinIO matches an action on the bucket `b` against the path `b/`, and Cairn against `b`.
+//! In a bucket policy, both use `b`.
 
 use std::collections::BTreeSet;
 
@@ -36,7 +37,10 @@ impl Resources {
         }
         let buckets = objects
             .iter()
-            .filter_map(|path| bucket_pattern(path))
+            .filter_map(|path| match source.principals {
+                Some(_) => (!path.contains('/')).then(|| path.clone()),
+                None => bucket_pattern(path),
+            })
             .collect();
         Ok(Self { buckets, objects })
     }

@@ -68,6 +68,8 @@ pub(super) struct Selection {
 pub(super) struct Statement {
     pub(super) sid: String,
     pub(super) is_denial: bool,
+    /// Patterns of the principals; `None` in an identity policy.
+    pub(super) principals: Option<BTreeSet<String>>,
     pub(super) actions: Selection,
     pub(super) resources: Selection,
     pub(super) conditions: Conditions,
@@ -112,7 +114,14 @@ impl Statement {
         !self.actions.is_negated && self.actions.patterns.contains("*")
     }
 
-    fn parse(value: Value, changes: &mut Changes) -> Result<Self, TranslateError> {
+    fn parse(
+        mut value: Value,
+        is_of_bucket: bool,
+        changes: &mut Changes,
+    ) -> Result<Self, TranslateError> {
+        let principals = is_of_bucket
+            .then(|| take_principals(&mut value))
+            .transpose()?;
         let names = [
             "Sid",
             "Effect",
@@ -138,6 +147,7 @@ impl Statement {
                 Some("Deny") => true,
                 _ => return Err(TranslateError::Malformed("Effect")),
             },
+            principals,
             actions: Selection::parse("Action", &action, &not_action)?,
             resources: Selection::parse("Resource", &resource, &not_resource)?,
             conditions: parse_conditions(condition)?,
@@ -153,7 +163,11 @@ impl Statement {
 }
 
 /// Returns the statements of a policy, which may be none.
-pub(super) fn parse(text: &str, changes: &mut Changes) -> Result<Vec<Statement>, TranslateError> {
+pub(super) fn parse(
+    text: &str,
+    is_of_bucket: bool,
+    changes: &mut Changes,
+) -> Result<Vec<Statement>, TranslateError> {
     if compact(text).len() > POLICY_LEN_MAX {
         return Err(TranslateError::TooLong);
     }
@@ -169,8 +183,20 @@ pub(super) fn parse(text: &str, changes: &mut Changes) -> Result<Vec<Statement>,
     };
     statements
         .into_iter()
-        .map(|statement| Statement::parse(statement, changes))
+        .map(|statement| Statement::parse(statement, is_of_bucket, changes))
         .collect()
+}
+
+/// Removes `Principal` from a statement, and returns its patterns.
+fn take_principals(statement: &mut Value) -> Result<BTreeSet<String>, TranslateError> {
+    let element = statement
+        .as_object_mut()
+        .and_then(|elements| elements.remove("Principal"))
+        .unwrap_or_default();
+    let names = texts(element.get("AWS").unwrap_or(&element), "Principal")?;
+    (!names.is_empty())
+        .then_some(names)
+        .ok_or(TranslateError::Malformed("Principal"))
 }
 
 /// Returns the elements with these names; `Null` for a missing one.

@@ -57,6 +57,23 @@ pub(super) fn translate(
     Ok(writer.statements)
 }
 
+/// Returns the statements for the actions of S3 in `source`, with conditions that are translated already.
+pub(super) fn translate_s3(
+    source: &Statement,
+    conditions: &Conditions,
+    changes: &mut Changes,
+) -> Result<Vec<Value>, TranslateError> {
+    // Only the check for unknown actions is needed.
+    actions::outside_s3(source, changes)?;
+    let mut writer = StatementWriter {
+        source,
+        changes,
+        statements: Vec::new(),
+    };
+    writer.add_s3(conditions)?;
+    Ok(writer.statements)
+}
+
 /// Collector of the statements for one statement of MinIO.
 struct StatementWriter<'a> {
     source: &'a Statement,
@@ -88,7 +105,8 @@ impl StatementWriter<'_> {
         // Cairn's further actions, such as those on ACLs, give nothing new to whoever may set the bucket's policy.
         let keeps_wildcard = actions::covers_s3(source)
             && !is_upload_apart
-            && (source.is_denial || has_buckets_of(source, source));
+            && (source.is_denial
+                || (has_buckets_of(source, source) && !resources.buckets.is_empty()));
         if !listed.iter().all(|action| actions::is_on_objects(action)) {
             for bucket in resources.buckets.difference(&resources.objects) {
                 self.changes.rewritten(format!(
@@ -108,6 +126,14 @@ impl StatementWriter<'_> {
             return Ok(());
         }
         self.add_list(&listed, &resources, conditions);
+        if !source.is_denial && source.principals.is_some() {
+            // A bucket policy cannot have the conditions that limit these further grants to uploads.
+            if source.covers("s3:PutObject") {
+                self.changes
+                    .differs("uploads and copies with tags or an ACL need permissions for those");
+            }
+            return Ok(());
+        }
         if !source.is_denial
             && source.covers("s3:GetObject")
             && !source.covers("s3:GetObjectTagging")

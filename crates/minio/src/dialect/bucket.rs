@@ -1,0 +1,128 @@
+//! Bucket policies, which MinIO consults only for unsigned requests.
+
+use cairn_policy::policy::{Attachment, Policy, PolicyError};
+use cairn_types::name::BucketName;
+use serde_json::{Value, json};
+
+use super::source::{self, Changes, Statement, TranslateError};
+use super::{Translation, conditions, statement};
+
+const LISTEN: &str = "s3:ListenBucketNotification";
+
+/// Translates the policy of a bucket. The caller must validate the result, which may have no statement.
+///
+/// # Errors
+/// When the text is not a policy in MinIO's dialect, or has a denial that cannot be translated.
+pub fn translate_bucket_policy(
+    text: &str,
+    bucket: &BucketName,
+) -> Result<Translation, TranslateError> {
+    let mut changes = Changes::default();
+    let mut sources = source::parse(text, true, &mut changes)?;
+    let mut statements = Vec::new();
+    for source in &mut sources {
+        // Unlike in an identity policy, `*` does not make MinIO ignore the resources.
+        if source.actions.patterns.remove("*") {
+            source.actions.patterns.insert("s3:*".to_owned());
+        }
+        match translate_statement(source, bucket, &mut changes) {
+            Ok(parts) => statements.extend(parts),
+            Err(error) if source.is_denial => return Err(error),
+            Err(error) => changes.differs(format!("removed a grant, because {error}")),
+        }
+    }
+    if !statements.is_empty() {
+        changes.rewritten("a condition limits each statement to unsigned requests, as on MinIO");
+        changes.differs("`mc anonymous set` cannot withdraw these statements; use `mc anonymous set-json` or the console");
+    }
+    let grants: Vec<_> = sources.iter().filter(|source| !source.is_denial).collect();
+    let on_policy = [
+        "s3:GetBucketPolicy",
+        "s3:PutBucketPolicy",
+        "s3:DeleteBucketPolicy",
+    ];
+    if grants
+        .iter()
+        .any(|grant| on_policy.iter().any(|action| grant.covers(action)))
+    {
+        changes.differs("unsigned requests can never read or change the policy itself");
+    }
+    super::report_missing_objects(&grants, &mut changes);
+    Ok(Translation {
+        document: json!({"Version": source::VERSION, "Statement": statements}).to_string(),
+        changes: changes.into_sentences(),
+    })
+}
+
+fn translate_statement(
+    source: &Statement,
+    bucket: &BucketName,
+    changes: &mut Changes,
+) -> Result<Vec<Value>, TranslateError> {
+    // Here, the permission to list includes the stream of events.
+    if source.is_denial
+        && !source.actions.is_negated
+        && source.covers(LISTEN)
+        && !source.covers("s3:ListBucket")
+    {
+        return Err(TranslateError::Unsupported("denial of", LISTEN.to_owned()));
+    }
+    let Some(conditions) = conditions::translate(source, changes)? else {
+        return Ok(Vec::new());
+    };
+    let mut conditions = conditions::with(
+        &conditions,
+        "StringEquals",
+        "aws:PrincipalType",
+        &["Anonymous"],
+    );
+    let names: Vec<_> = source
+        .principals
+        .iter()
+        .flatten()
+        .map(String::as_str)
+        .collect();
+    if !names.iter().any(|name| name.trim_matches('*').is_empty()) {
+        changes.rewritten(format!(
+            "a statement for {} applies to no request, as on MinIO",
+            names.join(", ")
+        ));
+        conditions = conditions::with(&conditions, "StringLike", "aws:PrincipalArn", &names);
+    }
+    let mut parts = Vec::new();
+    for part in statement::translate_s3(source, &conditions, changes)? {
+        let Value::Object(mut part) = part else {
+            continue;
+        };
+        part.insert("Principal".to_owned(), json!({"AWS": ["*"]}));
+        let mut actions: Vec<String> =
+            serde_json::from_value(part.remove("Action").unwrap_or_default())?;
+        actions.retain(|action| {
+            part.insert("Action".to_owned(), json!(action));
+            let alone = json!({"Version": source::VERSION, "Statement": part}).to_string();
+            match Policy::parse(
+                alone.as_bytes(),
+                Attachment::Bucket {
+                    name: bucket,
+                    is_lax: false,
+                },
+            ) {
+                Err(PolicyError::Action) => {
+                    changes.differs(format!(
+                        "removed {action}, which a bucket policy cannot name on Cairn"
+                    ));
+                    false
+                }
+                result => !matches!(result, Err(PolicyError::ActionWithoutResource)),
+            }
+        });
+        if !actions.is_empty() {
+            part.insert("Action".to_owned(), json!(actions));
+            if parts.is_empty() && !source.sid.is_empty() {
+                part.insert("Sid".to_owned(), json!(source.sid));
+            }
+            parts.push(part.into());
+        }
+    }
+    Ok(parts)
+}
