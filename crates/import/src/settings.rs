@@ -1,0 +1,167 @@
+//! Settings of an imported bucket: read from the source, translated, and stored here.
+//!
+//! Most settings go directly into the metadata. So a plan predicts them exactly, and an imported policy cannot deny
+//! the import its own work. Those that need a gateway's keys, targets or defaults go through [`LocalS3`].
+
+mod lifecycle;
+mod notifications;
+mod policy;
+mod read;
+#[cfg(test)]
+mod tests;
+mod translation;
+mod xml;
+
+use std::io;
+
+use bytes::Bytes;
+use cairn_client::settings::BucketWithSettings;
+use cairn_client::{QueryError, SealedKeys};
+use cairn_engine::Engine;
+use cairn_keys::{DEFAULT_KEY, key_name};
+use cairn_s3::xml::Reply;
+use cairn_s3::xml::encryption::write_encryption;
+use cairn_types::encryption::EncryptionMode;
+use cairn_types::name::BucketName;
+use cairn_types::namespace::Refusal;
+use cairn_types::settings::{BucketSettings, DocumentKind};
+use futures::future::BoxFuture;
+use http::{Request, Response, header};
+
+use crate::plan::BucketPlan;
+use crate::{ImportError, Server};
+use read::SourceSettings;
+use translation::Translation;
+
+/// S3 API of this cluster.
+pub trait LocalS3: Send + Sync {
+    /// Serves an unsigned path-style request as the root user. An error status is a response.
+    fn call(&self, request: Request<Bytes>) -> BoxFuture<'_, io::Result<Response<Bytes>>>;
+}
+
+/// Point of an import at which settings are carried over.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stage {
+    /// Creation of the bucket, with all settings but those of `End`.
+    Start,
+    /// Start of a pass before the switch: only versioning and Object Lock.
+    Pass,
+    /// Switch of the clients: the settings of `Start` again.
+    Switch,
+    /// End of the import: lifecycle rules and the quota, which would have acted on an incomplete history.
+    End,
+}
+
+/// Stores the source's present settings for a stage, and returns the notes. Can be repeated.
+pub(crate) async fn apply(
+    engine: &Engine,
+    local: &dyn LocalS3,
+    server: &Server,
+    bucket: &BucketName,
+    stage: Stage,
+) -> Result<Vec<String>, ImportError> {
+    let source = SourceSettings::read(server, bucket, stage).await?;
+    let here = match stored(engine, bucket).await {
+        Err(QueryError::Refused(Refusal::NoSuchBucket)) if stage == Stage::Start => {
+            put(local, format!("/{bucket}"), String::new()).await?;
+            stored(engine, bucket).await?
+        }
+        here => here?,
+    };
+    let mut translation = Translation::new(&source, bucket, &here.settings);
+    if !translation.plan.obstacles.is_empty() {
+        return Err(ImportError::Refused(translation.plan.obstacles.join("; ")));
+    }
+    check_key(engine, &mut translation).await?;
+    if let Some(document) = translation.encryption.as_ref().map(write_encryption)
+        && !translation.is_stored(DocumentKind::Encryption, &document)
+    {
+        put(local, format!("/{bucket}?encryption"), document).await?;
+    }
+    notifications::store(local, &mut translation).await?;
+    let changes = if stage == Stage::End {
+        translation.held_back
+    } else {
+        translation.changes
+    };
+    for change in &changes {
+        engine
+            .buckets()
+            .change_settings(&here.bucket, change)
+            .await?;
+    }
+    Ok(translation.plan.notes)
+}
+
+/// Returns the notes and obstacles of all stages for a bucket that has the settings `here`.
+pub(crate) async fn preview(
+    engine: &Engine,
+    server: &Server,
+    bucket: &BucketName,
+    here: &BucketSettings,
+) -> Result<BucketPlan, ImportError> {
+    let source = SourceSettings::read(server, bucket, Stage::Start).await?;
+    let mut translation = Translation::new(&source, bucket, here);
+    check_key(engine, &mut translation).await?;
+    for rule in std::mem::take(&mut translation.notifications) {
+        let arn = rule.destination.arn;
+        translation.note(format!(
+            "notifications: those to {arn} are kept only if this cluster has that target"
+        ));
+    }
+    Ok(translation.plan)
+}
+
+/// Reads the current settings of a bucket of this cluster.
+pub(crate) async fn stored(
+    engine: &Engine,
+    bucket: &BucketName,
+) -> Result<BucketWithSettings, QueryError> {
+    let entry = engine.buckets().fetch(bucket).await?.value;
+    Ok(engine.buckets().settings(&entry).await?.value)
+}
+
+/// Adds a note if the default encryption names a key that the cluster does not store.
+async fn check_key(engine: &Engine, translation: &mut Translation<'_>) -> Result<(), ImportError> {
+    let mode = translation
+        .encryption
+        .as_ref()
+        .and_then(|encryption| encryption.default.as_ref());
+    if let Some(EncryptionMode::Kms(kms)) = mode
+        && let Some(name) = key_name(&kms.key_id).filter(|name| *name != DEFAULT_KEY)
+    {
+        let keys = SealedKeys::new(engine.buckets().meta().clone());
+        if !keys
+            .cluster_keys(name, 1)
+            .await?
+            .iter()
+            .any(|key| key.name == name)
+        {
+            translation.note(format!(
+                "encryption: nothing can be copied without the key {name}; unless Vault has it, run \
+                 `cairn admin key create {name}`"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Sends a PUT to this cluster.
+async fn put(local: &dyn LocalS3, target: String, document: String) -> Result<(), ImportError> {
+    let request = Request::put(&target).header(header::CONTENT_LENGTH, document.len());
+    let response = local
+        .call(request.body(document.into()).map_err(io::Error::other)?)
+        .await?;
+    if response.status().is_success() {
+        return Ok(());
+    }
+    let error = Reply::parse(response.body()).document;
+    let cause = xml::hint(&response)
+        .or(error.find("Message"))
+        .unwrap_or_default();
+    let reason = format!("this cluster rejects PUT {target}: {cause}");
+    Err(match response.status().as_u16() {
+        400..=405 | 501 => ImportError::Refused(reason),
+        _ => ImportError::Unavailable(reason),
+    })
+}

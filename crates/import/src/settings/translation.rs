@@ -1,0 +1,323 @@
+//! Changes that give a bucket here the settings of its source. Does no I/O.
+
+use bytes::Bytes;
+use cairn_s3::dialect::Dialect;
+use cairn_s3::encryption::BucketEncryption;
+use cairn_s3::error::S3Error;
+use cairn_s3::input::{default_retention, tags_of_bucket};
+use cairn_s3::notification::Rule;
+use cairn_s3::xml::Element;
+use cairn_s3::xml::cors::{parse_cors, write_cors};
+use cairn_s3::xml::encryption::parse_encryption;
+use cairn_s3::xml::lock::parse_object_lock;
+use cairn_s3::xml::ownership_controls::{parse_ownership_controls, write_ownership_controls};
+use cairn_s3::xml::public_access_block::{parse_public_access_block, write_public_access_block};
+use cairn_s3::xml::tagging::{parse_tagging, write_tagging};
+use cairn_types::lock::BucketLock;
+use cairn_types::name::BucketName;
+use cairn_types::settings::{BucketSettings, Document, DocumentKind, Quota, SettingChange};
+use cairn_types::version::Versioning;
+use http::Response;
+use serde::Deserialize;
+
+use super::read::{Reading, Setting, SourceSettings};
+use super::{lifecycle, notifications, policy, xml};
+use crate::plan::BucketPlan;
+
+/// Settings of a source in the terms of this cluster.
+pub(super) struct Translation<'a> {
+    pub(super) source: &'a SourceSettings,
+    pub(super) bucket: &'a BucketName,
+    /// Settings that the bucket has in this cluster.
+    pub(super) here: &'a BucketSettings,
+    /// Changes in the order of storing; none for a setting that is equal already.
+    pub(super) changes: Vec<SettingChange>,
+    /// Changes for the end of the import.
+    pub(super) held_back: Vec<SettingChange>,
+    pub(super) encryption: Option<BucketEncryption>,
+    /// Rules whose targets may or may not exist here.
+    pub(super) notifications: Vec<Rule>,
+    pub(super) plan: BucketPlan,
+}
+
+/// Reason why a setting cannot be carried over.
+pub(super) struct Untranslatable(pub(super) String);
+
+impl<E: std::error::Error + 'static> From<E> for Untranslatable {
+    fn from(error: E) -> Self {
+        let error: &dyn std::error::Error = &error;
+        Self(
+            error
+                .downcast_ref::<S3Error>()
+                .map_or_else(|| error.to_string(), xml::explain),
+        )
+    }
+}
+
+/// Limit in bytes under its old and its new name; 0 for none.
+#[derive(Deserialize)]
+struct MinioQuota {
+    #[serde(default)]
+    quota: u64,
+    #[serde(default)]
+    size: u64,
+}
+
+impl<'a> Translation<'a> {
+    pub(super) fn new(
+        source: &'a SourceSettings,
+        bucket: &'a BucketName,
+        here: &'a BucketSettings,
+    ) -> Self {
+        let mut translation = Self {
+            source,
+            bucket,
+            here,
+            changes: Vec::new(),
+            held_back: Vec::new(),
+            encryption: None,
+            notifications: Vec::new(),
+            plan: BucketPlan::default(),
+        };
+        for (setting, reading) in &source.readings {
+            translation.add(*setting, reading);
+        }
+        translation
+    }
+
+    /// Adds a note, unless it is a repetition.
+    pub(super) fn note(&mut self, text: impl AsRef<str>) {
+        let text = text.as_ref().replace(char::is_control, " ");
+        if !self.plan.notes.contains(&text) {
+            self.plan.notes.push(text);
+        }
+    }
+
+    /// Whether the bucket here has exactly this document.
+    pub(super) fn is_stored(&self, kind: DocumentKind, text: &str) -> bool {
+        self.here
+            .documents
+            .get(&kind)
+            .is_some_and(|stored| stored.text() == text)
+    }
+
+    fn add(&mut self, setting: Setting, reading: &Reading) {
+        use Setting::{
+            Acl, Encryption, Lock, Logging, Payment, Policy, PublicAccess, Replication, Uploads,
+            Website,
+        };
+        let name = setting.name();
+        let (text, is_obstacle) = match reading {
+            Reading::Absent | Reading::Unsupported
+                if setting == Setting::Cors && self.source.is_minio =>
+            {
+                let text = "MinIO allows origins for the whole server; here, web applications need rules on the bucket";
+                (text.to_owned(), false)
+            }
+            Reading::Absent => return self.remove(setting),
+            Reading::Unsupported => return,
+            Reading::Unreadable(reason) => match setting {
+                // A quota needs an administrator's key, and the others are never carried over.
+                Setting::Quota | Replication | Logging | Website | Payment | Acl | Uploads => (
+                    format!("cannot be read at the source, so check by hand: {reason}"),
+                    false,
+                ),
+                _ => (format!("cannot be read at the source: {reason}"), true),
+            },
+            Reading::Present(response, root) => match self.carry(setting, response, root) {
+                Ok(()) => return,
+                // Without one of these settings, objects would have less protection than at the source.
+                Err(Untranslatable(reason)) => (
+                    format!("cannot be carried over: {reason}"),
+                    matches!(
+                        setting,
+                        Setting::Versioning | Lock | PublicAccess | Policy | Encryption
+                    ),
+                ),
+            },
+        };
+        if is_obstacle {
+            self.plan.obstacles.push(format!("{name}: {text}"));
+        } else {
+            self.note(format!("{name}: {text}"));
+        }
+    }
+
+    fn carry(
+        &mut self,
+        setting: Setting,
+        response: &Response<Bytes>,
+        root: &Element,
+    ) -> Result<(), Untranslatable> {
+        let body = response.body();
+        let has = |name| !root.find_all(&[name]).is_empty();
+        match setting {
+            Setting::Versioning => self.versioning(root)?,
+            Setting::Lock if root.find("ObjectLockEnabled").is_some() => self.lock(body)?,
+            Setting::Ownership => {
+                let text = write_ownership_controls(parse_ownership_controls(body)?);
+                self.document(DocumentKind::OwnershipControls, text)?;
+            }
+            Setting::PublicAccess => {
+                let text = write_public_access_block(parse_public_access_block(body)?);
+                self.document(DocumentKind::PublicAccessBlock, text)?;
+            }
+            Setting::Tags if has("Tag") => {
+                let (reserved, pairs): (Vec<_>, _) =
+                    parse_tagging(body)?.into_iter().partition(|(key, _)| key.starts_with("aws:"));
+                for (key, _) in reserved {
+                    self.note(format!("tags: {key} is left out, because its prefix is reserved"));
+                }
+                self.document(DocumentKind::Tagging, write_tagging(&tags_of_bucket(pairs)?))?;
+            }
+            Setting::Policy => policy::translate(self, std::str::from_utf8(body)?)?,
+            Setting::Encryption if has("Rule") => self.encryption = Some(parse_encryption(body)?),
+            Setting::Cors if has("CORSRule") => self.document(DocumentKind::Cors, write_cors(&parse_cors(body)?))?,
+            Setting::Notifications if !root.elements().is_empty() => notifications::translate(self, root),
+            Setting::Lifecycle => lifecycle::translate(self, root, response.headers())?,
+            Setting::Quota => self.quota(&serde_json::from_slice(body)?),
+            Setting::Replication if has("Rule") => self.note(
+                "replication: left out, because the source does not reveal the keys of its destinations; set it up \
+                 after the import",
+            ),
+            Setting::Logging if has("LoggingEnabled") => {
+                self.note("logging: left out, because its target bucket must accept logs here; set it up after the switch");
+            }
+            Setting::Website if !root.elements().is_empty() => self.note("website: left out, because Cairn hosts no websites"),
+            Setting::Payment if root.find("Payer") == Some("Requester") => {
+                self.note("request payment: left out, because Cairn does not charge for requests");
+            }
+            Setting::Acl if is_shared(root) => self.note(
+                "ACL: grants to others are left out, because they name accounts of the source; give access by a policy",
+            ),
+            Setting::Uploads if has("Upload") => self.note(
+                "open uploads: left out, because their parts cannot be read; let clients complete them before the switch",
+            ),
+            _ => self.remove(setting),
+        }
+        Ok(())
+    }
+
+    /// Removes a setting that the source lacks. Protections stay, because they may be defaults of this cluster.
+    pub(super) fn remove(&mut self, setting: Setting) {
+        let has = |kind| self.here.documents.contains_key(&kind);
+        let removal = |kind| {
+            (
+                has(kind),
+                Some(SettingChange::Document {
+                    kind,
+                    document: None,
+                }),
+            )
+        };
+        let (is_here, change) = match setting {
+            Setting::Policy => (
+                self.here.policy.is_some(),
+                Some(SettingChange::Policy(None)),
+            ),
+            Setting::Tags => removal(DocumentKind::Tagging),
+            Setting::Cors => removal(DocumentKind::Cors),
+            Setting::Notifications => {
+                let kind = DocumentKind::Notification;
+                (
+                    has(kind),
+                    Some(SettingChange::Subscribed {
+                        kind,
+                        document: None,
+                        subscriptions: Vec::new(),
+                    }),
+                )
+            }
+            Setting::Versioning => (self.here.versioning.is_some(), None),
+            Setting::Lock => (self.here.lock.is_some(), None),
+            Setting::Encryption => (has(DocumentKind::Encryption), None),
+            Setting::PublicAccess => (has(DocumentKind::PublicAccessBlock), None),
+            _ => return,
+        };
+        if is_here {
+            let fate = if change.is_some() {
+                "removed here, because"
+            } else {
+                "kept here as a protection, although"
+            };
+            self.note(format!("{}: {fate} the source has none", setting.name()));
+            self.changes.extend(change);
+        }
+    }
+
+    fn document(&mut self, kind: DocumentKind, text: String) -> Result<(), Untranslatable> {
+        if !self.is_stored(kind, &text) {
+            let document = Some(Document::new(text.into())?);
+            self.changes
+                .push(SettingChange::Document { kind, document });
+        }
+        Ok(())
+    }
+
+    fn versioning(&mut self, root: &Element) -> Result<(), Untranslatable> {
+        let versioning = match root.find("Status") {
+            None => {
+                self.remove(Setting::Versioning);
+                return Ok(());
+            }
+            Some("Enabled") => Versioning::Enabled,
+            Some("Suspended") if self.here.lock.is_none() => Versioning::Suspended,
+            Some("Suspended") => {
+                return Err(Untranslatable(
+                    "it is suspended, but the bucket here has Object Lock".to_owned(),
+                ));
+            }
+            Some(other) => return Err(Untranslatable(format!("the status {other:?} is unknown"))),
+        };
+        for prefix in root.find_all(&["Prefix"]).into_iter().map(Element::text) {
+            self.note(format!("versioning: keys below {prefix} get versions too, because Cairn has no ExcludedPrefixes"));
+        }
+        if root.find("ExcludeFolders") == Some("true") {
+            self.note("versioning: folders get versions too, because Cairn has no ExcludeFolders");
+        }
+        if root.find("MfaDelete") == Some("Enabled") {
+            self.note(
+                "versioning: deletions need no second factor, because Cairn has no MfaDelete",
+            );
+        }
+        if self.here.versioning != Some(versioning) {
+            self.changes.push(SettingChange::Versioning(versioning));
+        }
+        Ok(())
+    }
+
+    fn lock(&mut self, document: &[u8]) -> Result<(), S3Error> {
+        let default =
+            parse_object_lock(document)?.map(|line| default_retention(line, Dialect::Aws));
+        let lock = BucketLock {
+            default: default.transpose()?,
+        };
+        if self.here.lock != Some(lock) {
+            self.changes.push(SettingChange::Lock(lock));
+        }
+        Ok(())
+    }
+
+    fn quota(&mut self, limit: &MinioQuota) {
+        if let Some(bytes) = [limit.size, limit.quota]
+            .into_iter()
+            .find(|bytes| *bytes > 0)
+        {
+            self.note(format!("quota: {bytes} bytes, held back until the import is finished, so that every version fits"));
+            self.held_back.push(SettingChange::Quota(Quota {
+                bytes: Some(bytes),
+                ..self.here.quota
+            }));
+        }
+    }
+}
+
+/// Whether an ACL has a grant to anybody but the owner.
+fn is_shared(acl: &Element) -> bool {
+    let owner = acl
+        .find_all(&["Owner"])
+        .into_iter()
+        .find_map(|owner| owner.find("ID"));
+    let mut grantees = acl.find_all(&["Grantee"]).into_iter();
+    grantees.any(|grantee| grantee.find("URI").is_some() || grantee.find("ID") != owner)
+}
