@@ -68,7 +68,7 @@ def test_no_route_shows_or_changes_anything_for_a_stranger(server: DevServer, s3
 def test_no_policy_makes_an_operator(server: DevServer) -> None:
     visitor = Visitor(server, server.iam_user([{"Effect": "Allow", "Action": "*", "Resource": "*"}]))
     statuses = {one.name: visitor.send(one.method, one.name).status for one in ROUTES if one.audience == "Operator"}
-    assert statuses.keys() >= {"cluster", "nodes", "disk", "activity", "change-cluster"}
+    assert statuses.keys() >= {"cluster", "nodes", "disk", "activity", "change-cluster", "import", "start-import"}
     assert set(statuses.values()) == {403}
 
 

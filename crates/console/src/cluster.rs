@@ -5,7 +5,7 @@ mod activity;
 mod change;
 mod guide;
 mod health;
-mod labels;
+pub(crate) mod labels;
 mod nodes;
 mod placement;
 mod problems;

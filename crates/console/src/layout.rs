@@ -25,6 +25,7 @@ pub(crate) enum Place {
     Health,
     Nodes,
     Activity,
+    Imports,
     /// No entry: signing in, and errors.
     Elsewhere,
 }
@@ -50,6 +51,7 @@ const PLACES: Menu<Place> = &[
     (Place::Health, "cluster", "health", text::layout::health()),
     (Place::Nodes, "nodes", "server", text::layout::nodes()),
     (Place::Activity, "activity", "activity", text::layout::activity()),
+    (Place::Imports, "imports", "download", text::imports::title()),
 ];
 
 #[rustfmt::skip]
@@ -173,7 +175,7 @@ impl Place {
             Self::Buckets | Self::Elsewhere => true,
             Self::People => people::is_offered(context).await,
             Self::MyKeys => people::offers_own_keys(context).await,
-            Self::Health | Self::Nodes | Self::Activity => context.is_operator(),
+            Self::Health | Self::Nodes | Self::Activity | Self::Imports => context.is_operator(),
         }
     }
 }

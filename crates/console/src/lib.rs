@@ -19,6 +19,7 @@ mod cookie;
 mod document;
 mod error;
 mod format;
+mod imports;
 mod layout;
 mod link;
 mod notice;

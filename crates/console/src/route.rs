@@ -8,6 +8,7 @@ const AREAS: &[&[Route]] = &[
     crate::access::ROUTES,
     crate::buckets::ROUTES,
     crate::cluster::ROUTES,
+    crate::imports::ROUTES,
     crate::objects::ROUTES,
     crate::people::ROUTES,
     crate::preview::ROUTES,

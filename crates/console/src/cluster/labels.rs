@@ -8,7 +8,7 @@ use cairn_types::time::Timestamp;
 
 use crate::{Link, text};
 
-pub(super) fn time(millis: impl Borrow<u64>) -> Timestamp {
+pub(crate) fn time(millis: impl Borrow<u64>) -> Timestamp {
     Timestamp::from_millis(*millis.borrow())
 }
 
@@ -79,7 +79,7 @@ pub(super) fn node_target(status: &ClusterStatus, node: &NodeStatus) -> String {
 }
 
 /// Turns a line of the admin API into a sentence. A first word that may be the name of a node stays as it is.
-pub(super) fn sentence(line: &str) -> String {
+pub(crate) fn sentence(line: &str) -> String {
     let mut sentence = format!("{}.", crate::format::name(line.trim_end_matches('.')));
     let word = line.split(' ').next().unwrap_or_default();
     if word.bytes().all(|byte| byte.is_ascii_lowercase())
