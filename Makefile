@@ -29,7 +29,7 @@ TEST_AS_ROOT := . .ci/environment; $(if $(AS_ROOT),sudo --preserve-env env "PATH
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-test build install uninstall run test bench races endurance fuzz conformance model clients fmt lint deny
 .PHONY: check cluster-test topologies docs testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test manual-test
-.PHONY: active-storage faults profile vault-test targets-test services-test minio-test console-test suites
+.PHONY: active-storage faults profile vault-test targets-test services-test minio-test import-test console-test suites
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1\t\2/p' Makefile | expand -t 26
@@ -112,7 +112,7 @@ else
 	$(CARGO) test --release $$LOCKED --workspace --test conformance -- $(ARGS)
 endif
 
-model: setup $(BUILD_UNLESS_GIVEN) ## compare random calls through two gateways of a cluster with a model of S3 (STEPS=100000 SEED=)
+model: setup $(BUILD_UNLESS_GIVEN) ## compare random calls through two gateways of a cluster with a model of S3 (STEPS=100000 SEED= ARGS=--help)
 	$(call RUN,cairn-model-tests) --steps $(STEPS) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
 clients: setup $(BUILD_UNLESS_GIVEN) ## test common S3 clients, installed from their registries (ARGS=client names)
@@ -177,6 +177,10 @@ targets-test: $(BUILD_UNLESS_GIVEN) ## test notifications against real brokers a
 minio-test: $(BUILD_UNLESS_GIVEN) ## compare drop-in mode with a real MinIO (SUITE=checkout of minio/minio-py, for its examples; ARGS=--help)
 	@.ci/setup minio-test
 	tests/interop/minio/run $(if $(SUITE),--examples $(SUITE)) $(ARGS)
+
+import-test: $(BUILD_UNLESS_GIVEN) ## import buckets from MinIO, SeaweedFS, Cairn and faulty sources (ARGS=scenario names, or --help)
+	@.ci/setup import-test
+	tests/import/run $(ARGS)
 
 services-test: $(BUILD_UNLESS_GIVEN) ## as root, test against Samba's Active Directory, MinIO and a proxy (ARGS='-k test name')
 	@.ci/setup services-test

@@ -380,12 +380,21 @@ impl Server {
     /// # Panics
     /// If the command does not exit within 20 seconds.
     pub fn admin(&self, arguments: &[&str]) -> tool::ToolOutput {
+        self.admin_with(arguments, &[])
+    }
+
+    /// Like [`Server::admin`], with further environment variables.
+    ///
+    /// # Panics
+    /// If the command does not exit within 20 seconds.
+    pub fn admin_with(&self, arguments: &[&str], variables: &[(&str, &str)]) -> tool::ToolOutput {
         let console = self.options.console.to_string();
         let configure = |command: &mut Command| {
             command
                 .arg("admin")
                 .args(arguments)
                 .args(["--console-address", &console])
+                .envs(variables.iter().copied())
                 .env("CAIRN_ROOT_ACCESS_KEY", ACCESS_KEY)
                 .env("CAIRN_ROOT_SECRET_KEY", SECRET_KEY);
         };

@@ -3,6 +3,7 @@
 mod commands;
 mod expiration;
 mod foreign;
+mod import;
 mod outages;
 mod repair;
 mod rights;

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use cairn_cluster_tests::description::{Description, Role};
 use cairn_dev_tests::connection::{Connection, Response};
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::sign::Signer;
@@ -34,6 +35,12 @@ impl Gateways {
             signer,
             threads: Vec::new(),
         }
+    }
+
+    pub(crate) fn of(cluster: &Description) -> Self {
+        let gateways = cluster.of_role(Role::Gateway);
+        let hosts = gateways.map(|gateway| gateway.address).collect();
+        Self::new(hosts, cluster.signer())
     }
 
     pub(crate) fn count(&self) -> usize {

@@ -20,12 +20,14 @@ mod calls;
 mod document;
 mod draw;
 mod gateways;
+mod import;
 mod model;
 mod observed_time;
 mod plan;
 mod run;
 mod text;
 
+pub use import::run_with_imports;
 pub use run::{Disagreement, Settings, Summary, run};
 
 /// Arguments of the test cluster: a small one with several nodes of every role.

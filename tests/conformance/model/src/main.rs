@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use cairn_cluster_tests::cluster::Cluster;
 use cairn_dev_tests::rng::random_seed;
-use cairn_model_tests::{CLUSTER, Settings, run};
+use cairn_model_tests::{CLUSTER, Settings, run, run_with_imports};
 use clap::Parser;
 
 /// Makes random S3 calls through all gateways of a cluster and compares each response with an exact model
@@ -20,6 +20,9 @@ struct Args {
     /// Directory of a running cluster; by default the run starts its own
     #[arg(long)]
     cluster: Option<PathBuf>,
+    /// Fill the buckets on another server, and go on in the cluster during and after their import
+    #[arg(long)]
+    import: bool,
     /// Print every call
     #[arg(long)]
     trace: bool,
@@ -37,7 +40,11 @@ fn main() -> ExitCode {
         Some(directory) => Cluster::at(directory),
         None => Cluster::start("model", &CLUSTER),
     };
-    let outcome = run(&cluster.description(), settings);
+    let outcome = if args.import {
+        run_with_imports(&cluster, settings)
+    } else {
+        run(&cluster.description(), settings)
+    };
     match outcome {
         Ok(summary) => {
             println!(

@@ -30,7 +30,19 @@ pub(crate) struct Model {
     /// Common prefix of the bucket names; other runs on the same cluster use other prefixes.
     pub(crate) bucket_prefix: String,
     pub(crate) buckets: BTreeMap<String, Bucket>,
+    pub(crate) stage: Stage,
     commits: u64,
+}
+
+/// Stage of an import of the buckets, which limits the choice of calls.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Stage {
+    /// No import is planned or running.
+    Ordinary,
+    /// The buckets will be imported, which keeps neither SSE-KMS nor SSE-C.
+    Source,
+    /// The buckets are being imported, so they cannot be deleted.
+    Switched,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,7 +113,19 @@ impl Model {
         Self {
             bucket_prefix: bucket_prefix.to_owned(),
             buckets: BTreeMap::new(),
+            stage: Stage::Ordinary,
             commits: 0,
+        }
+    }
+
+    /// Forgets all that an import does not carry over.
+    pub(crate) fn switch(&mut self) {
+        self.stage = Stage::Switched;
+        for bucket in self.buckets.values_mut() {
+            bucket.uploads.clear();
+            bucket.closed_uploads.clear();
+            bucket.removed_versions.clear();
+            bucket.created = ObservedTime::default();
         }
     }
 

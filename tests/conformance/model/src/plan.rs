@@ -20,7 +20,7 @@ use crate::calls::tagging::Tagging;
 use crate::calls::upload::{AbortUpload, CreateUpload};
 use crate::calls::versioning::{GetVersioning, PutVersioning};
 use crate::draw::Draw;
-use crate::model::{Bucket, Model};
+use crate::model::{Bucket, Model, Stage};
 
 type DrawCall = fn(&mut Draw<'_>) -> Box<dyn Call>;
 
@@ -45,7 +45,10 @@ const CALLS: &[(u64, DrawCall)] = &[
     (2, |draw| Box::new(PutVersioning::draw(draw))),
     (1, |draw| Box::new(GetVersioning::draw(draw))),
     (2, |draw| Box::new(CreateBucket::draw(draw))),
-    (1, |draw| Box::new(DeleteBucket::draw(draw))),
+    (1, |draw| match draw.model.stage {
+        Stage::Ordinary => Box::new(DeleteBucket::draw(draw)),
+        Stage::Source | Stage::Switched => Box::new(HeadBucket::draw(draw)),
+    }),
     (1, |draw| Box::new(HeadBucket::draw(draw))),
     (2, |draw| Box::new(ListBuckets::draw(draw))),
 ];

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use std::io;
 use std::time::{Duration, Instant};
 
-use cairn_cluster_tests::description::{Description, Role};
+use cairn_cluster_tests::description::Description;
 use cairn_dev_tests::connection::Response;
 use cairn_dev_tests::rng::{Rng, random_seed};
 use cairn_dev_tests::xml;
@@ -16,7 +16,7 @@ use crate::calls::list_objects::ListObjects;
 use crate::calls::list_versions::ListVersions;
 use crate::calls::read_object::ReadObject;
 use crate::gateways::Gateways;
-use crate::model::Model;
+use crate::model::{Model, Stage};
 use crate::plan;
 
 /// Maximum number of concurrent calls.
@@ -94,10 +94,10 @@ enum Reaction {
 
 /// State of a run.
 #[derive(Debug)]
-struct Run {
+pub(crate) struct Run {
     settings: Settings,
     rng: Rng,
-    model: Model,
+    pub(crate) model: Model,
     gateways: Gateways,
     /// Listings with further pages.
     pending_listings: VecDeque<Box<dyn Call>>,
@@ -114,39 +114,58 @@ struct Run {
 /// # Errors
 /// Returns the first difference, with the calls that led to it.
 pub fn run(description: &Description, settings: Settings) -> Result<Summary, Disagreement> {
-    let hosts = description
-        .of_role(Role::Gateway)
-        .map(|gateway| gateway.address);
-    let now = Instant::now();
-    let mut run = Run {
-        settings,
-        rng: Rng::from_seed(settings.seed),
-        model: Model::new(&random_bucket_prefix()),
-        gateways: Gateways::new(hosts.collect(), description.signer()),
-        pending_listings: VecDeque::new(),
-        recent_calls: VecDeque::new(),
-        step: 0,
-        retries: 0,
-        restarts: 0,
-        started: now,
-        last_progress: now,
-    };
-    while run.step < settings.steps {
-        let calls = run.draw();
-        run.perform(calls)?;
-        run.print_progress();
-    }
-    let versions = run.read_all()?;
-    Ok(Summary {
-        steps: run.step,
-        elapsed: run.started.elapsed(),
-        retries: run.retries,
-        restarts: run.restarts,
-        versions,
-    })
+    let mut run = Run::new(Gateways::of(description), settings);
+    run.advance(settings.steps)?;
+    run.finish()
 }
 
 impl Run {
+    pub(crate) fn new(gateways: Gateways, settings: Settings) -> Self {
+        let now = Instant::now();
+        Self {
+            settings,
+            rng: Rng::from_seed(settings.seed),
+            model: Model::new(&random_bucket_prefix()),
+            gateways,
+            pending_listings: VecDeque::new(),
+            recent_calls: VecDeque::new(),
+            step: 0,
+            retries: 0,
+            restarts: 0,
+            started: now,
+            last_progress: now,
+        }
+    }
+
+    /// Makes at least `steps` further random calls.
+    pub(crate) fn advance(&mut self, steps: u64) -> Result<(), Disagreement> {
+        let end = self.step + steps;
+        while self.step < end {
+            let calls = self.draw();
+            self.perform(calls)?;
+            self.print_progress();
+        }
+        Ok(())
+    }
+
+    /// Sends further calls to another server, which cannot continue the listings of the first.
+    pub(crate) fn connect(&mut self, gateways: Gateways) {
+        self.gateways = gateways;
+        self.pending_listings.clear();
+    }
+
+    /// Reads every version that must exist, and returns the figures so far.
+    pub(crate) fn finish(&mut self) -> Result<Summary, Disagreement> {
+        let versions = self.read_all()?;
+        Ok(Summary {
+            steps: self.step,
+            elapsed: self.started.elapsed(),
+            retries: self.retries,
+            restarts: self.restarts,
+            versions,
+        })
+    }
+
     /// Chooses the next calls: the next page of a pending listing, one call, or several independent ones.
     fn draw(&mut self) -> Vec<Box<dyn Call>> {
         if !self.pending_listings.is_empty() && self.rng.below(4) == 0 {
@@ -249,12 +268,17 @@ impl Run {
     /// Continues with new buckets, because the contents of the old ones are unknown.
     fn start_over(&mut self) {
         self.restarts += 1;
-        self.model = Model::new(&random_bucket_prefix());
-        self.pending_listings.clear();
+        self.use_new_buckets(self.model.stage);
         self.log_call(
             "--- the cluster was too slow to report an outcome: new buckets",
             1,
         );
+    }
+
+    pub(crate) fn use_new_buckets(&mut self, stage: Stage) {
+        self.model = Model::new(&random_bucket_prefix());
+        self.model.stage = stage;
+        self.pending_listings.clear();
     }
 
     /// Queues the next page of a listing; drops the oldest listing when there are too many.
@@ -290,7 +314,7 @@ impl Run {
     }
 
     /// Lists and reads all versions that the model contains.
-    fn read_all(&mut self) -> Result<usize, Disagreement> {
+    pub(crate) fn read_all(&mut self) -> Result<usize, Disagreement> {
         let buckets: Vec<String> = self.model.buckets.keys().cloned().collect();
         let mut count = 0;
         for bucket in buckets {

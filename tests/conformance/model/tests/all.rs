@@ -2,7 +2,7 @@
 
 use cairn_cluster_tests::cluster::Cluster;
 use cairn_dev_tests::rng::random_seed;
-use cairn_model_tests::{CLUSTER, Settings, run};
+use cairn_model_tests::{CLUSTER, Settings, run, run_with_imports};
 
 /// Seed of the run that always makes the same calls.
 const SEED: u64 = 1;
@@ -23,6 +23,20 @@ fn random_calls_through_two_gateways_match_model() {
         if let Err(disagreement) = run(&description, settings) {
             panic!("{disagreement}");
         }
+    }
+    cluster.finish(&[]);
+}
+
+#[test]
+fn random_calls_during_an_import_match_model() {
+    let cluster = Cluster::start("model-import", &CLUSTER);
+    let settings = Settings {
+        steps: 2 * STEPS,
+        seed: SEED,
+        traces: false,
+    };
+    if let Err(disagreement) = run_with_imports(&cluster, settings) {
+        panic!("{disagreement}");
     }
     cluster.finish(&[]);
 }

@@ -10,7 +10,7 @@ use crate::call::{
     Difference, INVALID_REQUEST, Refusal, Refusals, expect_equal, expect_header, quoted,
 };
 use crate::draw::Draw;
-use crate::model::{Body, Encryption, Lookup};
+use crate::model::{Body, Encryption, Lookup, Stage};
 
 const SSE: &str = "x-amz-server-side-encryption";
 
@@ -73,6 +73,7 @@ impl Encryption {
     pub(crate) fn draw(draw: &mut Draw<'_>) -> Self {
         match draw.below(10) {
             0 => Self::S3,
+            _ if draw.model.stage == Stage::Source => Self::Unspecified,
             1 => Self::Kms,
             2 => Self::Customer(1),
             3 => Self::Customer(2),

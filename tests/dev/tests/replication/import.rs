@@ -1,0 +1,175 @@
+//! Import of a bucket from another Cairn. `make import-test` has other sources, kills and faults.
+
+use std::process::Command;
+
+use cairn_dev_tests::body::Pattern;
+use cairn_dev_tests::server::{ACCESS_KEY, SECRET_KEY};
+use cairn_dev_tests::webhook::{self, Webhook};
+use serde_json::Value;
+
+use super::{
+    EXISTING, PEER, Site, configuration, legal_hold, object, retention, rule, subresource, tagging,
+    version,
+};
+use crate::fixture::{BUCKET, MIB};
+
+impl Site {
+    /// Imports the bucket of `source`, and returns the output.
+    fn start_import(&self, source: &Self, [access_key, secret_key]: [&str; 2]) -> String {
+        let url = format!("http://{}", source.options.s3);
+        let keys = [
+            ("IMPORT_ACCESS_KEY", access_key),
+            ("IMPORT_SECRET_KEY", secret_key),
+        ];
+        let output = self
+            .server()
+            .admin_with(&["import", "start", &url, "--json"], &keys);
+        assert!(output.status.success(), "{output:?}");
+        output.stdout
+    }
+
+    /// Runs a command that must succeed, and returns the state of the bucket's import.
+    #[track_caller]
+    fn import(&self, command: &str) -> Value {
+        let line = format!("import {command} {BUCKET} --json");
+        let output = self.server().admin(&line.split(' ').collect::<Vec<_>>());
+        assert!(
+            output.status.success(),
+            "{output:?}\n{}",
+            self.server().log_tail()
+        );
+        serde_json::from_str::<Value>(&output.stdout).unwrap()["buckets"][0].take()
+    }
+}
+
+#[test]
+fn imported_history_stays_the_same_in_onward_replication() {
+    let (source, (site, peer)) = (Site::alone("history-source"), Site::pair("history"));
+    source.put("key", "old");
+    source.write(object("DELETE", "key"));
+    source.put("key", "new");
+    source.ok(tagging(object("PUT", "key"), "kept"));
+    source.ok(legal_hold("key", "ON"));
+    source.ok(retention("key", 2099));
+    source.put_parts("parts", Pattern::of("parts", 1, 6 * MIB).parts(5 * MIB));
+
+    site.start_import(&source, [ACCESS_KEY, SECRET_KEY]);
+    assert_eq!(
+        site.send(configuration(BUCKET, &[rule(1, "", PEER, "")]))
+            .status,
+        409
+    );
+    site.import("switch");
+    assert_eq!(site.import("finish --bytes")["phase"], "finished");
+    site.replicate(EXISTING);
+    site.assert_in_sync();
+
+    for copy in [&site, &peer] {
+        assert_eq!(copy.listing(), source.listing());
+        let attributes =
+            ["tagging", "legal-hold", "retention"].map(|name| object("GET", "key").query(name, ""));
+        for read in attributes.into_iter().chain([object("GET", "parts")]) {
+            assert!(
+                copy.ok(read.clone()).body == source.ok(read.clone()).body,
+                "{read:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn copies_cause_no_events_and_later_events_have_the_imported_ids() {
+    let (source, mut site, hook) = (
+        Site::alone("events-source"),
+        Site::new("events"),
+        Webhook::start(),
+    );
+    site.options = site
+        .options
+        .env("CAIRN_EVENTS_TARGETS_HOOK_TYPE", "webhook")
+        .env("CAIRN_EVENTS_TARGETS_HOOK_URL", &hook.url);
+    site.restart();
+    site.start_import(&source, [ACCESS_KEY, SECRET_KEY]);
+    site.import("switch");
+    let rule = webhook::rule(
+        "arn:cairn:sqs::hook:webhook",
+        "ObjectCreated:* ObjectRemoved:* ObjectTagging:*",
+        "",
+    );
+    site.ok(webhook::put_rules(BUCKET, &[rule]));
+    let id = source.put("key", "content");
+
+    site.ok(tagging(object("PUT", "key"), "seen"));
+    site.ok(version("DELETE", "key", &id));
+
+    assert_eq!(
+        hook.events(2),
+        ["ObjectTagging:Put key", "ObjectRemoved:Delete key"]
+    );
+    for record in hook.records(2) {
+        assert_eq!(record["s3"]["object"]["versionId"], id);
+    }
+}
+
+#[test]
+fn source_decides_about_a_key_until_its_first_change() {
+    let (mut source, mut site) = Site::pair("switch");
+    site.start_import(&source, [ACCESS_KEY, SECRET_KEY]);
+    site.import("pause");
+    let [_, deleted] = ["kept", "deleted"].map(|key| source.put(key, "content"));
+    assert_eq!(site.listing(), source.listing());
+    assert_eq!(site.ok(object("GET", "kept")).text(), "content");
+    assert_eq!(site.send(object("PUT", "kept")).status, 409);
+
+    site.import("switch");
+    assert_eq!(
+        site.send(object("PUT", "kept").header("if-none-match", "*"))
+            .status,
+        412
+    );
+    site.ok(version("DELETE", "deleted", &deleted));
+    site.restart();
+    assert_eq!(site.listed(BUCKET, "Key"), ["kept"]);
+    assert_eq!(source.listed(BUCKET, "Key"), ["deleted", "kept"]);
+
+    source.kill();
+    assert_eq!(site.send(object("GET", "deleted")).status, 404);
+    assert_eq!(site.send(object("GET", "unknown")).status, 503);
+    assert_eq!(
+        site.send(subresource("GET", BUCKET, "versions")).status,
+        503
+    );
+}
+
+#[test]
+fn secret_of_the_source_is_in_no_file_and_no_output() {
+    let keys = ["reader-of-the-source", "hush-7f3a9c1e5b2d"];
+    let (mut source, mut site) = (Site::new("secret-source"), Site::new("secret"));
+    source.options = source
+        .options
+        .without_root_keys()
+        .env("CAIRN_ROOT_ACCESS_KEY", keys[0])
+        .env("CAIRN_ROOT_SECRET_KEY", keys[1]);
+    source.restart();
+    super::create_locked(&source.server().root().with_key(keys[0], keys[1]), BUCKET);
+    site.options = site.options.env(
+        "CAIRN_AUDIT_FILE",
+        site.scratch.path().join("audit").to_str().unwrap(),
+    );
+    site.restart();
+
+    let output = site.start_import(&source, keys) + &site.import("status --wait").to_string();
+    site.kill();
+
+    assert!(!output.contains(keys[1]), "{output}");
+    // The access key shows that the search can find what the server has stored.
+    let exit_codes = keys.map(|text| {
+        Command::new("grep")
+            .args(["-rqF", text])
+            .arg(site.scratch.path())
+            .status()
+            .unwrap()
+            .code()
+    });
+    assert_eq!(exit_codes, [Some(0), Some(1)]);
+}

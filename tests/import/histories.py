@@ -1,0 +1,116 @@
+"""Scenarios that import whole histories from each kind of source."""
+
+import contextlib
+import random
+import time
+from argparse import Namespace
+from pathlib import Path
+
+import sources
+from client import MIB, Client
+from comparison import assert_same
+from contents import BUCKETS, ODD_KEYS, fill
+from destination import Cairn
+from waiting import wait_until
+
+KILLS = 10
+
+
+def kills(options: Namespace) -> None:
+    """from MinIO, while both servers are killed at random"""
+    directory, rng = options.minio_directory or Path("source"), random.Random(options.seed)
+    filled = directory / "versions"
+    assert filled.exists() or not (directory / "minio").exists(), f"{directory} is half filled: remove it"
+    with contextlib.ExitStack() as running, Cairn() as cairn:
+        source = running.enter_context(sources.minio(directory / "minio"))
+        if not filled.exists():
+            fill(source, options.versions)
+            filled.write_text(str(options.versions))
+        versions, started = int(filled.read_text()), time.monotonic()
+        # The limit makes even a small copy last long enough for the kills.
+        cairn.run(f"start --requests-per-second {max(versions // 30, 10)}", source)
+
+        def progress() -> int:
+            passes = (job["last"] or job["current"] for job in cairn.status())
+            return sum(one["listed"]["versions"] for one in passes if one)
+
+        victims = rng.sample([["MinIO"], ["Cairn"], ["MinIO", "Cairn"]], KILLS, counts=[4, 4, 2])
+        for point, names in zip(sorted(rng.sample(range(versions * 9 // 10), KILLS)), victims, strict=True):
+            wait_until(
+                lambda point=point: progress() >= point,
+                f"{point} versions have arrived",
+                timeout_seconds=900,
+                interval_seconds=0.5,
+                details=lambda: str(cairn.status()),
+            )
+            time.sleep(rng.uniform(0, 2))
+            print(f"  killing {' and '.join(names)} at {progress()} versions, {time.monotonic() - started:.0f} s")
+            if "MinIO" in names:
+                running.close()
+            if "Cairn" in names:
+                cairn.kill()
+                cairn.start()
+            if "MinIO" in names:
+                running.enter_context(sources.minio(directory / "minio"))
+        cairn.run("start --requests-per-second 1000000", source)
+        cairn.run("status --wait")
+        cairn.finish()
+        print(f"  finished after {time.monotonic() - started:.0f} s")
+        cairn.kill()
+        cairn.start()
+        assert assert_same(source, cairn.s3, BUCKETS) >= versions
+
+
+def move(source: Client, options: Namespace, **contents) -> None:
+    fill(source, options.versions // 25, **contents)
+    source.ok("PUT", "plain/large", random.Random(0).randbytes(17 * MIB))
+    with Cairn() as cairn:
+        planned = sum(bucket["total"]["versions"] for bucket in cairn.run("plan", source)["buckets"])
+        assert not cairn.s3.ok("GET", "").field("Name"), "the plan has created a bucket"
+        cairn.run("start", source)
+        cairn.run("status --wait")
+        # The first pass must leave nothing for a comparison to repair.
+        cairn.run("compare")
+        reports = cairn.finish("--bytes")
+        reported = sum(report["equal"]["versions"] for report in reports)
+        assert assert_same(source, cairn.s3, BUCKETS) == planned == reported, (planned, reported)
+        assert [job["report"] for job in cairn.run("report")["buckets"]] == reports
+
+
+def from_minio(options: Namespace) -> None:
+    """from MinIO, with the counts of plan and report"""
+    with sources.minio() as source:
+        move(source, options)
+
+
+def from_seaweedfs(options: Namespace) -> None:
+    """the same from SeaweedFS"""
+    # SeaweedFS lists these keys under other names, and concurrent writes to a new bucket can fail.
+    keys = [key for key in ODD_KEYS if key not in ("control\x01", "back\\slash")]
+    with sources.seaweedfs() as source:
+        move(source, options, has_kms=False, odd_keys=keys, threads=1)
+
+
+def seaweedfs_pages(options: Namespace) -> None:
+    """nested folders, of which SeaweedFS leaves out keys at the ends of pages"""
+    rng = random.Random(options.seed)
+    endings = ("", "-a", ".a", "/a", "/b/c", "/b-c", "0")
+    keys = [f"{number % 7}/{number}{ending}" for number in range(250) for ending in endings]
+    with sources.seaweedfs() as source, Cairn() as cairn:
+        source.ok("PUT", "data")
+        source.set_versioning("data")
+        # The source's own listing cannot serve as the expected result.
+        written = {(key, source.ok("PUT", f"data/{key}").version) for key in rng.choices(keys, k=3500)}
+        cairn.run("start", source)
+        cairn.finish()
+        copied = {(key, entry.id) for key, entries in cairn.s3.history("data").items() for entry in entries}
+        assert copied == written, f"lost {written - copied}, added {copied - written}"
+
+
+def from_cairn(options: Namespace) -> None:
+    """the same from another Cairn, also with keys that MinIO does not allow"""
+    with Cairn("source") as source:
+        move(source.s3, options, odd_keys=[*ODD_KEYS, "order", "a//b", "/rooted", "a/../b", "k" * 1024])
+
+
+SCENARIOS = [from_minio, from_seaweedfs, seaweedfs_pages, from_cairn, kills]
