@@ -12,6 +12,7 @@ mod data_keys;
 mod directory;
 mod feed;
 mod identity;
+mod import;
 mod key_versions;
 mod lifecycle;
 mod limits;
@@ -411,6 +412,7 @@ fn mutate_data<S: Store>(
         DataMutation::ResealDataKeys(keys) => data_keys::reseal(context, keys),
         DataMutation::SetAllowance(change) => owner_quota::set_allowance(context, change),
         DataMutation::Replication(mutation) => replication::change(context, mutation),
+        DataMutation::Import(bucket, mutation) => import::change(context, *bucket, mutation),
         DataMutation::Feed(mutation) => feed::change(context, mutation),
         DataMutation::Lifecycle(mutation) => lifecycle::change(context, mutation),
     }

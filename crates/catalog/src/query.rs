@@ -9,6 +9,7 @@ mod data_keys;
 pub(crate) mod directory;
 pub(crate) mod feed;
 pub(crate) mod identity;
+mod import;
 pub(crate) mod lifecycle;
 mod listing;
 pub(crate) mod object;
@@ -147,6 +148,7 @@ fn query_data<S: Store>(store: &S, query: &DataQuery) -> Result<DataView, Error>
         DataQuery::DegradedBlobs { after, limit } => blob_entries::degraded(store, *after, *limit),
         DataQuery::DataKeys { bucket, from } => data_keys::page(store, *bucket, from),
         DataQuery::Feed(query) => feed::view(store, query).map(DataView::Feed),
+        DataQuery::Adoptions(query) => import::adoptions(store, query).map(DataView::Adoptions),
         DataQuery::Share(owner) => Ok(DataView::Share(quota::share(store, owner)?)),
         DataQuery::Lifecycle(query) => lifecycle::view(store, query).map(DataView::Lifecycle),
     }

@@ -12,6 +12,7 @@ pub(crate) mod directory;
 pub(crate) mod feed;
 pub(crate) mod group;
 pub(crate) mod identity;
+pub(crate) mod import;
 pub(crate) mod lifecycle;
 pub(crate) mod maintenance;
 pub(crate) mod object;

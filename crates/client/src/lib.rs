@@ -9,6 +9,7 @@ pub mod buckets;
 mod decoder;
 mod feeds;
 pub mod identity_follower;
+mod import;
 mod maintenance;
 pub mod meta;
 pub mod objects;

@@ -92,6 +92,8 @@ impl Objects {
         };
         let mut page = self.list_versions(bucket, &query).await?.value;
         let listed = page.versions.pop();
-        Ok(listed.filter(|listed| listed.key == *key && listed.version == version))
+        Ok(listed.filter(|listed| {
+            listed.key == *key && listed.version.with_foreign(version.foreign()) == version
+        }))
     }
 }

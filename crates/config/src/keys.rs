@@ -287,11 +287,11 @@ fn read_pair<'a>(
     };
     // Spaces or quotes may be a real part of a secret key. They are removed only if the access key is invalid
     // as typed, which suggests that a `.env` file added them to both values.
-    let (access_key, secret_key) = match AccessKey::parse_configured(&access_key) {
+    let (access_key, secret_key) = match AccessKey::parse(&access_key) {
         Ok(_) => (access_key.as_str(), secret_key.as_str()),
         Err(_) => (text::unquote(&access_key), text::unquote(&secret_key)),
     };
-    if let Err(error) = AccessKey::parse_configured(access_key) {
+    if let Err(error) = AccessKey::parse(access_key) {
         return Err(ConfigError::named(names.access_key, error.to_string()));
     }
     if !(secret_len_min..=SECRET_LEN_MAX).contains(&secret_key.len()) {

@@ -314,6 +314,12 @@ impl Engine {
 }
 
 impl StagedBody {
+    /// Returns the MD5 of the bytes, whatever the ETag shows.
+    #[must_use]
+    pub const fn md5(&self) -> [u8; 16] {
+        self.md5
+    }
+
     /// Sets the checksums of the clear text, for a body that has arrived encrypted. See `DeclaredChecksums`.
     pub fn set_checksums(&mut self, checksum: Option<ObjectChecksum>, default: Option<Checksum>) {
         (self.checksum, self.default_checksum) = (checksum, default);

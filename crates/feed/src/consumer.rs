@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cairn_runtime::{Backoff, error_chain};
 use cairn_types::id::GroupId;
-use cairn_types::namespace::feed::{Consumer, ConsumerId, ConsumerKind, Progress};
+use cairn_types::namespace::feed::{Consumer, ConsumerId, Progress};
 use tokio::sync::watch;
 
 use crate::{Handler, POLL_INTERVAL, Shared, Work};
@@ -105,7 +105,7 @@ impl ConsumerTask {
         let work = Work::new(self.group, batch);
         let step = tokio::select! {
             step = self.handler.handle(&work) => step,
-            () = self.changed_by_others(), if self.has_only_newest_rules() => return Ok(None),
+            () = self.changed_by_others(), if self.id.kind.has_only_newest_rules() => return Ok(None),
         };
         let pause = step.pause.unwrap_or_default();
         let after = step.applied_to(&work.consumer.progress, shared.clock.now());
@@ -124,11 +124,6 @@ impl ConsumerTask {
         Ok(has_work.then_some(pause))
     }
 
-    /// Whether new rules also hold for earlier entries, and so outdate a running step.
-    fn has_only_newest_rules(&self) -> bool {
-        self.id.kind == ConsumerKind::Replication
-    }
-
     /// Saves the progress, unless somebody else has changed it. New rules alone do not prevent that, or each
     /// change of a configuration would repeat events.
     async fn save(&mut self, before: &Progress, after: &Progress) -> Result<bool, MetadataError> {
@@ -141,7 +136,8 @@ impl ConsumerTask {
             }
             match feeds.batch(self.group, &self.id, 0).await? {
                 Some(batch)
-                    if !self.has_only_newest_rules() && batch.consumer.progress == *before =>
+                    if !self.id.kind.has_only_newest_rules()
+                        && batch.consumer.progress == *before =>
                 {
                     self.revision = batch.consumer.revision;
                 }

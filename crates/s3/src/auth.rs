@@ -492,7 +492,7 @@ fn known_credential(
         S3Error::new(Code::InvalidAccessKeyId).detail("AWSAccessKeyId", shortened)
     };
     let credential = credential.ok_or_else(unknown)?;
-    let access_key = AccessKey::parse_configured(access_key).map_err(|_| unknown())?;
+    let access_key = AccessKey::parse(access_key).map_err(|_| unknown())?;
     Ok((access_key, credential))
 }
 

@@ -54,6 +54,7 @@ pub use lock::{
 pub(crate) use multipart::kind_name;
 pub use multipart::{CreateUploadInput, ListPartsInput, UploadInput, UploadPartInput};
 pub(crate) use number::page_len;
+pub use object_headers::object_headers;
 pub use object_settings::{ObjectInput, ObjectSettingsInput};
 pub use policy::PutBucketPolicyInput;
 pub use put_object::{DeleteObjectInput, PutObjectInput};

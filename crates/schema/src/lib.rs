@@ -23,6 +23,7 @@ mod cluster;
 mod encryption;
 mod feed;
 mod identity;
+mod import;
 mod maintenance;
 mod namespace;
 mod object;

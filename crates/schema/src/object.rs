@@ -6,6 +6,7 @@ mod storage_class;
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use cairn_types::etag::ETag;
 use cairn_types::id::{Order, VersionId};
+use cairn_types::import::ForeignId;
 use cairn_types::namespace::data::WriteCondition;
 use cairn_types::object::{NewObject, NewPart, NewUpload, ObjectHeaders, ObjectVersion};
 use cairn_types::time::Timestamp;
@@ -294,14 +295,21 @@ pub(crate) fn upload_condition(
 }
 
 /// Encodes a version id as 16 bytes in big-endian order: the commit order, then the random bits.
+/// The text of a foreign id follows.
 pub(crate) fn version_id_bytes(version: VersionId) -> Bytes {
-    bits_128(u128::from(version.order().get()) << 64 | u128::from(version.random()))
+    let bits = bits_128(u128::from(version.order().get()) << 64 | u128::from(version.random()));
+    match version.foreign() {
+        Some(foreign) => [&bits, foreign.as_str().as_bytes()].concat().into(),
+        None => bits,
+    }
 }
 
 pub(crate) fn version_id(at: Field, bytes: &[u8]) -> Result<VersionId, DecodeError> {
-    let bits = at.bits_128(bytes)?;
+    let (own, rest) = bytes.split_at(bytes.len().min(16));
+    let foreign = str::from_utf8(rest).ok().and_then(ForeignId::parse);
+    let bits = at.bits_128(if foreign.is_some() { own } else { bytes })?;
     let half = |bits: u128| u64::try_from(bits & u128::from(u64::MAX)).expect("masked to 64 bits");
-    Ok(VersionId::new(Order::new(half(bits >> 64)), half(bits)))
+    Ok(VersionId::new(Order::new(half(bits >> 64)), half(bits)).with_foreign(foreign))
 }
 
 /// Encodes a version named by a client: its id, or no bytes for the null version.

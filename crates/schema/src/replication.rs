@@ -62,6 +62,7 @@ impl From<&ReplicationState> for proto::ReplicationState {
     fn from(state: &ReplicationState) -> Self {
         Self {
             replica: state.replica.as_ref().map(Into::into),
+            imported: state.imported.as_ref().map(Into::into),
             change: state.change,
             settings_changed_ms: state.settings_changed.as_millis(),
             copies: encode_all(&state.copies),
@@ -75,6 +76,7 @@ impl TryFrom<proto::ReplicationState> for ReplicationState {
     fn try_from(message: proto::ReplicationState) -> Result<Self, DecodeError> {
         Ok(Self {
             replica: message.replica.map(TryInto::try_into).transpose()?,
+            imported: message.imported.map(TryInto::try_into).transpose()?,
             change: message.change,
             settings_changed: Timestamp::from_millis(message.settings_changed_ms),
             copies: message.copies.into_iter().map(Into::into).collect(),

@@ -465,6 +465,7 @@ pub fn document_kind_number(kind: DocumentKind) -> i32 {
         DocumentKind::Notification => proto::DocumentKind::Notification,
         DocumentKind::Replication => proto::DocumentKind::Replication,
         DocumentKind::MfaDelete => proto::DocumentKind::MfaDelete,
+        DocumentKind::Import => proto::DocumentKind::Import,
     }
     .into()
 }

@@ -33,6 +33,7 @@ use cairn_types::id::{
     BlobId, BucketId, ClusterId, DiskId, Epoch, GroupId, NodeId, Order, PlacementGroupId, PoolId,
     RequestId, UploadId, VersionId,
 };
+use cairn_types::import::{ForeignId, ImportMutation};
 use cairn_types::lock::{
     BucketLock, DefaultRetention, LegalHold, ObjectLock, Retention, RetentionMode, RetentionPeriod,
 };
@@ -46,6 +47,7 @@ use cairn_types::namespace::{
     RootMutation, Uptime,
 };
 use cairn_types::object::{Content, Extent, NewObject, NewPart, NewUpload, ObjectHeaders};
+use cairn_types::replication::ReplicatedChange;
 use cairn_types::settings::{
     BucketPolicy, Document, DocumentKind, InitialSettings, ObjectSettings, Quota, SettingChange,
 };
@@ -665,7 +667,19 @@ fn blob_fixtures() -> Vec<(&'static str, DataMutation)> {
         ),
         ("replace_blob", DataMutation::ReplaceBlob { old, new }),
         ("probe_commit", DataMutation::ProbeCommit(extent("2+1", 2))),
+        ("import", DataMutation::Import(BUCKET, imported_deletion())),
     ]
+}
+
+fn imported_deletion() -> ImportMutation {
+    let foreign = ForeignId::parse("0b9c3f6e-55d1-4c0a-9d3e-7a1f2b8c4d5e");
+    ImportMutation::Mirror {
+        key: key(),
+        version: VersionId::new(Order::new(5), 7).with_foreign(foreign),
+        change: ReplicatedChange::Delete {
+            bypass_governance: true,
+        },
+    }
 }
 
 fn key() -> ObjectKey {

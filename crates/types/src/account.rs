@@ -64,30 +64,18 @@ pub struct AccessKeyId(Arc<str>);
 
 /// Error for text that is not an access key id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("access key must have 3 to 128 characters of A-Z, a-z, 0-9, '_', '-' and '.'")]
+#[error("access key must have 3 to 128 characters of A-Z, a-z, 0-9, '_', '-', '.', '@' and '+'")]
 pub struct AccessKeyIdError;
 
 impl AccessKeyId {
-    /// Parses an access key id: 3 to 128 ASCII letters, digits, `_`, `-` and `.`.
+    /// Parses an access key id: 3 to 128 ASCII letters, digits, `_`, `-`, `.`, `@` and `+`.
     ///
     /// `/`, `,`, `=` and spaces are not allowed: they separate the id from other fields of a request.
     ///
     /// # Errors
     /// `text` has fewer than 3 or more than 128 bytes, or a character that is not allowed.
     pub fn parse(text: &str) -> Result<Self, AccessKeyIdError> {
-        Self::with_punctuation(text, b"_-.")
-    }
-
-    /// Parses the id of a root key, which is never stored. As in MinIO, it may also contain `@` and `+`.
-    ///
-    /// # Errors
-    /// See `parse`.
-    pub fn parse_configured(text: &str) -> Result<Self, AccessKeyIdError> {
-        Self::with_punctuation(text, b"_-.@+")
-    }
-
-    fn with_punctuation(text: &str, punctuation: &[u8]) -> Result<Self, AccessKeyIdError> {
-        let allowed = |byte: u8| byte.is_ascii_alphanumeric() || punctuation.contains(&byte);
+        let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.@+".contains(&byte);
         if (3..=128).contains(&text.len()) && text.bytes().all(allowed) {
             Ok(Self(text.into()))
         } else {

@@ -2,6 +2,9 @@
 
 use std::fmt;
 
+use crate::import::ForeignId;
+use crate::time::Timestamp;
+
 /// Error for text that is not an id of the expected kind.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text:?} is not a valid {kind} id")]
@@ -162,6 +165,15 @@ number_id!(
     "order"
 );
 
+impl Order {
+    /// Returns the lowest order with this time: the milliseconds are the highest 43 bits. Times count up to the year
+    /// 2213, so that there is room to go on from there.
+    #[must_use]
+    pub fn first_at(time: Timestamp) -> Self {
+        Self(time.as_millis().min(7 << 40) << 21)
+    }
+}
+
 impl GroupId {
     /// Root group: stores the topology, the bucket directory and the accounts.
     pub const ROOT: Self = Self(0);
@@ -264,16 +276,36 @@ impl fmt::Debug for BlobId {
 
 /// Version id, as shown to clients. It contains the version's place among the versions of its key ([`Order`]), so a
 /// look-up reads only one row. It also contains 64 random bits, so nobody can guess it.
+///
+/// An imported version also has a [`ForeignId`], which clients see instead. A foreign id in a request has the
+/// order 0 until the catalog has looked it up.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct VersionId {
     order: Order,
     random: u64,
+    foreign: Option<ForeignId>,
 }
 
 impl VersionId {
     /// Creates the id of the version at `order`.
     pub const fn new(order: Order, random: u64) -> Self {
-        Self { order, random }
+        Self {
+            order,
+            random,
+            foreign: None,
+        }
+    }
+
+    /// Returns the id with another foreign id, or without one.
+    #[must_use]
+    pub const fn with_foreign(self, foreign: Option<ForeignId>) -> Self {
+        Self { foreign, ..self }
+    }
+
+    /// Returns the id that the version had on the server from which it was imported.
+    #[must_use]
+    pub const fn foreign(self) -> Option<ForeignId> {
+        self.foreign
     }
 
     /// Returns the version's place among the versions of its key.
@@ -297,9 +329,18 @@ impl VersionId {
     }
 }
 
+impl From<ForeignId> for VersionId {
+    fn from(foreign: ForeignId) -> Self {
+        Self::new(Order(0), 0).with_foreign(Some(foreign))
+    }
+}
+
 impl fmt::Display for VersionId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016x}{:016x}", self.order.0, self.random)
+        match &self.foreign {
+            Some(foreign) => f.write_str(foreign.as_str()),
+            None => write!(f, "{:016x}{:016x}", self.order.0, self.random),
+        }
     }
 }
 

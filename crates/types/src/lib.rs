@@ -11,6 +11,7 @@ pub mod cluster;
 pub mod encryption;
 pub mod etag;
 pub mod id;
+pub mod import;
 pub mod lock;
 pub mod name;
 pub mod namespace;

@@ -25,11 +25,14 @@ pub struct Replica {
 
 /// Replication state of a version or delete marker.
 ///
-/// A new object or upload has one only if it is a replica: see [`Self::of_replica`].
+/// A new object or upload has one only if it is imported or a replica: see [`Self::of_replica`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReplicationState {
     /// Identity from the source; `None` if the version was created in this bucket.
     pub replica: Option<Replica>,
+    /// Identity on the server from which the version was imported. Without a foreign id, it is the null version.
+    /// For replication, an imported version is an original.
+    pub imported: Option<Replica>,
     /// Sequence number in the change feed of the last change that may need a copy: the creation, or a change
     /// of tags, lock or ACL. Changes count only if the bucket had a replication configuration, and if neither
     /// replication nor a lifecycle rule made them. 0 without such a change.
@@ -128,6 +131,12 @@ impl ReplicationState {
             settings_changed,
             ..Self::default()
         }
+    }
+
+    /// Returns the identity of a replica or an imported version.
+    #[must_use]
+    pub fn identity(&self) -> Option<&Replica> {
+        self.replica.as_ref().or(self.imported.as_ref())
     }
 
     /// Returns the state of the copy at a destination, which may be that of an earlier change.

@@ -55,6 +55,8 @@ pub enum DocumentKind {
     Replication,
     /// `MfaDelete` of the versioning configuration, once a client has sent it.
     MfaDelete,
+    /// Import of the bucket from another server.
+    Import,
 }
 
 /// Bucket policy text, and whether the owner may still change the policy.
@@ -192,7 +194,7 @@ impl Document {
 
 impl DocumentKind {
     /// All kinds.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::OwnershipControls,
         Self::PublicAccessBlock,
         Self::Cors,
@@ -206,6 +208,7 @@ impl DocumentKind {
         Self::Notification,
         Self::Replication,
         Self::MfaDelete,
+        Self::Import,
     ];
 }
 

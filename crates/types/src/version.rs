@@ -3,6 +3,7 @@
 use std::fmt;
 
 use crate::id::{ParseIdError, VersionId};
+use crate::import::ForeignId;
 
 /// Versioning state of a bucket: whether old versions are kept when an object is overwritten or deleted. A
 /// bucket whose state was never set keeps no old versions. Once set, the state can be changed but not unset.
@@ -41,7 +42,9 @@ impl NamedVersion {
     pub fn parse(text: &str) -> Result<Self, ParseIdError> {
         match text {
             "null" => Ok(Self::Null),
-            text => VersionId::parse(text).map(Self::Id),
+            text => VersionId::parse(text)
+                .or_else(|error| ForeignId::parse(text).map(Into::into).ok_or(error))
+                .map(Self::Id),
         }
     }
 }

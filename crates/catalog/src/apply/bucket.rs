@@ -19,7 +19,7 @@ use super::context::CommandContext;
 use super::feed::consumers;
 use super::lifecycle::scan;
 use super::lifecycle::schedule::{self, KeyChange};
-use super::{bucket_settings, key_versions, limits, upload};
+use super::{bucket_settings, import, key_versions, limits, upload};
 use crate::error::Error;
 use crate::record::bucket::{BucketHorizonRow, BucketRow, RangeRow, Scheduling};
 use crate::record::upload::UploadRow;
@@ -63,6 +63,7 @@ pub(super) fn open<S: Store>(
         scheduling: Scheduling::Unused,
         feed_limits: None,
         has_feed: false,
+        is_importing: false,
     };
     let range = RangeRow {
         order: Order::new(0),
@@ -78,18 +79,20 @@ pub(super) fn open<S: Store>(
 }
 
 /// Blocks further writes of objects. Refused if the bucket has versions; open uploads do not count.
+/// The bucket of a cancelled import is purged instead.
 pub(super) fn fence<S: Store>(
     context: &mut CommandContext<'_, S>,
     bucket: BucketId,
     epoch: Epoch,
 ) -> Result<DataReply, Error> {
     if let Some(row) = row_before_step(context, bucket, epoch, true)? {
-        if context.range(bucket)?.counters.versions > 0 {
+        let is_purging = import::is_cancelled(context, bucket, &row)?;
+        if !is_purging && context.range(bucket)?.counters.versions > 0 {
             return Err(Refusal::BucketNotEmpty.into());
         }
         let row = BucketRow {
             is_fenced: true,
-            is_purging: false,
+            is_purging,
             epoch,
             ..row
         };
@@ -180,6 +183,9 @@ pub(super) fn drain<S: Store>(
         upload::remove_open_upload(context, &upload, &info)?;
         schedule::record_change(context, bucket, &row, &upload.key, KeyChange::Compatible)?;
         left -= 1;
+    }
+    if import::forget_adoptions(context, bucket)? {
+        return Ok(DataReply::Drained { more: true });
     }
     context.delete(key::data::range(bucket, ""));
     context.delete(key::data::bucket(bucket));

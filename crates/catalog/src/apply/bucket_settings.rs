@@ -15,6 +15,7 @@ use cairn_types::version::Versioning;
 use super::bucket::stale_step;
 use super::context::CommandContext;
 use super::feed::consumers;
+use super::import;
 use super::lifecycle::scan;
 use crate::error::Error;
 use crate::key::RowKey;
@@ -54,6 +55,12 @@ pub(super) fn change<S: Store>(
         | SettingChange::Subscribed { kind, document, .. } => {
             let document = document.clone().map(BucketDocumentRow);
             let row_key = key::data::bucket_document(bucket, *kind);
+            if *kind == DocumentKind::Import
+                && document.is_some()
+                && context.get(&row_key)?.is_none()
+            {
+                import::begin(context, bucket, &mut row)?;
+            }
             let is_rescheduled = *kind == DocumentKind::Lifecycle
                 && set_scheduling(context, bucket, &mut row, document.is_some())?;
             set_row(context, row_key, document.as_ref())? || is_rescheduled

@@ -16,7 +16,7 @@ use super::lifecycle::schedule;
 use super::quota::QuotaCheck;
 use super::replication::replica;
 use super::upload::{self, StoredPart};
-use super::{key_versions, limits, object_checksum, object_settings};
+use super::{import, key_versions, limits, object_checksum, object_settings};
 use crate::error::Error;
 use crate::key;
 use crate::record::object::ObjectRow;
@@ -47,6 +47,7 @@ pub(super) fn complete<S: Store>(
     };
     check_part_list(completion.parts)?;
     let recorder = Recorder::new(upload.bucket, &bucket, replica::cause_of(&info.settings));
+    import::check_writer(context, upload.bucket, &bucket, &upload.key, recorder.cause)?;
     let versions = KeyVersions::read(context, recorder, bucket.versioning, &upload.key)?;
     check_conditions(&versions, &info, completion.condition)?;
     let stored = upload::stored_parts(context, upload, usize::from(limits::MAX_PARTS))?;
@@ -69,7 +70,7 @@ pub(super) fn complete<S: Store>(
         checksum,
         headers: info.headers.clone(),
         settings: ObjectSettings {
-            lock: object_settings::initial_lock(bucket.lock, info.settings.lock, context.date()),
+            lock: object_settings::initial_lock(bucket.lock, &info.settings, context.date()),
             ..info.settings.clone()
         },
         content: Content::Parts {
@@ -121,7 +122,7 @@ fn repeated_reply<S: Store>(
     };
     let numbers = parts.iter().map(|part| part.number);
     let state = completed.settings.replication.as_ref();
-    let source_etag = state.and_then(|state| state.replica.as_ref()?.etag.as_ref());
+    let source_etag = state.and_then(|state| state.identity()?.etag.as_ref());
     let is_same = !completion.parts.is_empty()
         && numbers.eq(completion.parts.iter().map(|part| part.number))
         && (source_etag.is_some() || completed.etag == multipart_etag(completion.parts));

@@ -14,6 +14,7 @@ use cairn_types::namespace::data::{
 };
 use cairn_types::namespace::feed::ChangeKind;
 use cairn_types::object::Content;
+use cairn_types::replication::ReplicationState;
 use cairn_types::time::Timestamp;
 use cairn_types::version::{NamedVersion, Versioning};
 use sha2::{Digest, Sha256};
@@ -24,8 +25,10 @@ use super::lifecycle::copies;
 use super::lifecycle::schedule::{self, KeyChange};
 use super::{blob, order, upload};
 use crate::key;
+use crate::query;
 use crate::record;
 use crate::record::bucket::BucketRow;
+use crate::record::import::ForeignIdRow;
 use crate::record::object::{
     CurrentObjectRow, DeleteMarkerRow, ObjectKeyRow, ObjectRow, VersionRow,
 };
@@ -141,7 +144,9 @@ impl<'a> KeyVersions<'a> {
     /// and a replica may land between two versions.
     pub(super) fn change_by_new_version(&self) -> KeyChange {
         let has_null = self.row.as_ref().is_some_and(|row| row.null.is_some());
-        if has_null && self.creates_null_version() || self.recorder.cause == Cause::Replication {
+        if has_null && self.creates_null_version()
+            || matches!(self.recorder.cause, Cause::Replication | Cause::Import)
+        {
             KeyChange::Invalidating
         } else {
             KeyChange::Compatible
@@ -253,10 +258,7 @@ impl<'a> KeyVersions<'a> {
     ) -> Result<Order, StoreError> {
         let (bucket, key) = (self.bucket, self.key);
         let mut range = context.range(bucket)?;
-        let order = match version
-            .replication()
-            .and_then(|state| state.replica.as_ref())
-        {
+        let order = match version.replication().and_then(ReplicationState::identity) {
             Some(replica) => replica.version.order(),
             None => order::next(context, &mut range),
         };
@@ -278,6 +280,12 @@ impl<'a> KeyVersions<'a> {
         };
         self.recorder.record(context, kind, key, order, version)?;
         context.put(key::data::version(bucket, key, order), version);
+        if let Some(id) = version.id(order).foreign() {
+            context.put(
+                key::data::foreign_id(bucket, key, id.as_str()),
+                &ForeignIdRow(order),
+            );
+        }
         if order > self.newest_order() {
             subtract_current(counters, self.current.as_ref())?;
             let row = ObjectKeyRow {
@@ -285,6 +293,12 @@ impl<'a> KeyVersions<'a> {
                 null,
             };
             self.set_newest(context, counters, &row, version);
+        } else if version.is_null() {
+            let newest = self.newest_order();
+            context.put(
+                key::data::object_key(bucket, key),
+                &ObjectKeyRow { newest, null },
+            );
         }
         context.put_range(bucket, &range);
         Ok(order)
@@ -334,8 +348,8 @@ impl<'a> KeyVersions<'a> {
         match version {
             NamedVersion::Null => Ok(self.row.as_ref().and_then(|row| row.null)),
             NamedVersion::Id(id) => {
-                let row = context.version(self.bucket, self.key, id)?;
-                Ok(row.map(|_| id.order()))
+                let found = query::object::by_id(context.rows(), self.bucket, self.key, id)?;
+                Ok(found.map(|(order, _)| order))
             }
         }
     }
@@ -443,7 +457,7 @@ fn matches_condition(condition: &DeleteCondition, version: &VersionRow) -> bool 
 /// Returns the reply for a committed version.
 pub(super) fn committed_object(order: Order, version: &ObjectRow) -> Committed {
     Committed {
-        version: VersionId::new(order, version.random),
+        version: version.id(order),
         is_null: version.is_null,
         etag: version.etag.clone(),
         len: version.len,
@@ -499,6 +513,9 @@ fn delete_version<S: Store>(
         reason: "a key refers to a missing version",
     })?;
     context.delete(row_key);
+    if let Some(id) = version.id(order).foreign() {
+        context.delete(key::data::foreign_id(bucket, key, id.as_str()));
+    }
     subtract(&mut counters.versions, 1, "the version count is too low")?;
     let len = version.len();
     subtract(

@@ -13,7 +13,7 @@ use super::key_versions::{self, KeyVersions};
 use super::lifecycle::schedule::{self, KeyChange};
 use super::quota::QuotaCheck;
 use super::replication::replica;
-use super::{blob, limits, object_settings};
+use super::{blob, import, limits, object_settings};
 use crate::error::Error;
 use crate::record::blob::BlobReferrer;
 use crate::record::object::ObjectRow;
@@ -31,6 +31,7 @@ pub(super) fn put<S: Store>(
     limits::check_object(object, context.apply_version())?;
     object_settings::check_initial_lock(&row, &object.settings.lock)?;
     let recorder = Recorder::new(bucket, &row, replica::cause_of(&object.settings));
+    import::check_writer(context, bucket, &row, key, recorder.cause)?;
     let versions = KeyVersions::read(context, recorder, row.versioning, key)?;
     versions.check_condition(condition)?;
     blob::check_new(context, extents(&object.content))?;
@@ -44,7 +45,7 @@ pub(super) fn put<S: Store>(
         checksum: object.checksum.clone(),
         headers: object.headers.clone(),
         settings: ObjectSettings {
-            lock: object_settings::initial_lock(row.lock, object.settings.lock, context.date()),
+            lock: object_settings::initial_lock(row.lock, &object.settings, context.date()),
             ..object.settings.clone()
         },
         content: object.content.clone(),
@@ -89,8 +90,10 @@ pub(super) fn delete<S: Store>(
     let recorder = Recorder::new(bucket, &row, cause);
     let mut deleted = Vec::with_capacity(targets.len());
     for (index, target) in (0..).zip(targets) {
+        import::check_writer(context, bucket, &row, &target.key, cause)?;
         let versions = KeyVersions::read(context, recorder, row.versioning, &target.key)?;
-        let result = versions.check_deletion(context, target, row.lock.is_some())?;
+        let obeys_locks = row.lock.is_some() && cause != Cause::Import;
+        let result = versions.check_deletion(context, target, obeys_locks)?;
         let by_marker = versions.change_by_new_version();
         let result = match (result, target.version) {
             (Some(result), _) => result,

@@ -4,18 +4,19 @@
 //! not affected.
 
 use cairn_types::acl::Acl;
-use cairn_types::id::VersionId;
 use cairn_types::lock::{BucketLock, LegalHold, ObjectLock, Retention};
 use cairn_types::namespace::data::VersionTarget;
 use cairn_types::namespace::feed::ChangeKind;
 use cairn_types::namespace::{DataMutation, DataReply, Refusal};
+use cairn_types::settings::ObjectSettings;
 use cairn_types::tag::Tags;
 use cairn_types::time::Timestamp;
 
 use super::context::CommandContext;
 use super::feed::changes::{Cause, Recorder};
 use super::lifecycle::schedule::{self, KeyChange};
-use super::limits;
+use super::replication::replica;
+use super::{import, limits};
 use crate::error::Error;
 use crate::key;
 use crate::query::object;
@@ -120,13 +121,16 @@ pub(super) fn replace_retention(
 }
 
 /// Returns the lock of a new version: the requested lock, with the bucket's default retention if the request
-/// contains no retention.
+/// contains no retention. An imported version keeps the lock that it had.
 pub(super) fn initial_lock(
     bucket: Option<BucketLock>,
-    requested: ObjectLock,
+    settings: &ObjectSettings,
     now: Timestamp,
 ) -> ObjectLock {
-    let default = bucket.and_then(|lock| lock.default);
+    let requested = settings.lock;
+    let default = bucket
+        .and_then(|lock| lock.default)
+        .filter(|_| replica::cause_of(settings) != Cause::Import);
     let default = default.map(|default| Retention {
         mode: default.mode,
         until: default.period.after(now),
@@ -168,6 +172,7 @@ fn edit<S: Store>(
     edit: impl FnOnce(&mut ObjectRow) -> Result<(), Refusal>,
 ) -> Result<DataReply, Error> {
     let bucket = context.writable_bucket(target.bucket)?;
+    import::check_writer(context, target.bucket, &bucket, &target.key, Cause::Request)?;
     let (order, mut row) =
         object::find(context.rows(), target.bucket, &target.key, target.version)?;
     let (tags, lock) = (row.settings.tags.clone(), row.settings.lock);
@@ -176,7 +181,7 @@ fn edit<S: Store>(
         let change = KeyChange::Invalidating;
         schedule::record_change(context, target.bucket, &bucket, &target.key, change)?;
     }
-    let (version, is_null) = (VersionId::new(order, row.random), row.is_null);
+    let (version, is_null) = (row.id(order), row.is_null);
     let mut row = VersionRow::Object(row);
     let recorder = Recorder::new(target.bucket, &bucket, Cause::Request);
     recorder.record(context, kind, &target.key, order, &mut row)?;

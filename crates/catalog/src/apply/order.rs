@@ -11,17 +11,12 @@
 
 use cairn_types::id::Order;
 use cairn_types::namespace::FEED_VERSION;
-use cairn_types::time::Timestamp;
 
 use super::context::CommandContext;
 use crate::record::bucket::RangeRow;
 use crate::store::Store;
 
-const COUNTER_BITS: u32 = 7;
 const TAG_BITS: u32 = 14;
-
-/// Latest time that an order takes from the clock, in the year 2213. The counter has room to go on from there.
-const MAX_MILLIS: u64 = 7 << 40;
 
 /// Returns an order above all that the range has ever had, and records it in the range.
 pub(super) fn next<S: Store>(context: &CommandContext<'_, S>, range: &mut RangeRow) -> Order {
@@ -34,13 +29,8 @@ pub(super) fn next<S: Store>(context: &CommandContext<'_, S>, range: &mut RangeR
         None => last + 1,
         Some(tag) => {
             let by_counter = ((last >> TAG_BITS) + 1) << TAG_BITS;
-            by_counter.max(first_at(context.clock()).get()) | u64::from(tag)
+            by_counter.max(Order::first_at(context.clock()).get()) | u64::from(tag)
         }
     });
     range.order
-}
-
-/// Returns the lowest order with this time.
-pub(super) fn first_at(time: Timestamp) -> Order {
-    Order::new(time.as_millis().min(MAX_MILLIS) << (COUNTER_BITS + TAG_BITS))
 }

@@ -11,12 +11,13 @@ use cairn_types::namespace::{DataReply, Refusal};
 use cairn_types::replication::{
     CopyState, RecordedCopy, Replica, ReplicatedChange, ReplicationMutation, ReplicationState,
 };
+use cairn_types::time::Timestamp;
 use cairn_types::version::NamedVersion;
 
 use self::settings::ReplicatedSettings;
 use super::context::CommandContext;
 use super::feed::changes::{Cause, Recorder};
-use super::{limits, object};
+use super::{import, limits, object};
 use crate::error::Error;
 use crate::key;
 use crate::store::Store;
@@ -53,6 +54,13 @@ fn receive<S: Store>(
     version: VersionId,
     change: &ReplicatedChange,
 ) -> Result<(), Error> {
+    import::check_writer(
+        context,
+        bucket,
+        &context.bucket(bucket)?,
+        key,
+        Cause::Replication,
+    )?;
     match *change {
         ReplicatedChange::Marker {
             last_modified,
@@ -63,7 +71,8 @@ fn receive<S: Store>(
                 last_modified,
                 etag: None,
             };
-            replica::insert_marker(context, bucket, key, replica, owner.clone())
+            let state = ReplicationState::of_replica(replica, Timestamp::default());
+            replica::insert_marker(context, bucket, key, state, owner.clone())
         }
         ReplicatedChange::Delete { bypass_governance } => {
             let target = DeleteTarget {

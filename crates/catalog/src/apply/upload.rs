@@ -14,7 +14,7 @@ use super::lifecycle::schedule::{self, KeyChange};
 use super::limits::BodyForm;
 use super::quota::QuotaCheck;
 use super::replication::replica;
-use super::{blob, limits, object_settings};
+use super::{blob, import, limits, object_settings};
 use crate::error::Error;
 use crate::key;
 use crate::record;
@@ -36,6 +36,7 @@ pub(super) fn create<S: Store>(
         replica::check(&row, state, context.date())?;
     }
     let recorder = Recorder::new(bucket, &row, replica::cause_of(&upload.settings));
+    import::check_writer(context, bucket, &row, key, recorder.cause)?;
     let versions = KeyVersions::read(context, recorder, row.versioning, key)?;
     versions.check_condition(&upload.condition)?;
     let initiated = context.date();

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_types::archive::RestoreState;
 use cairn_types::encryption::{AES_256_GCM, encrypted_len};
-use cairn_types::id::{BlobId, BucketId, Order, VersionId};
+use cairn_types::id::{BlobId, BucketId, Order};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{Counters, UploadKey, extents};
 use cairn_types::object::{Content, Extent, ObjectHeaders};
@@ -17,6 +17,7 @@ use crate::key::data::DataKey;
 use crate::record;
 use crate::record::blob::{BlobReferrer, BlobRow, CollectionRow, DegradedRow};
 use crate::record::bucket::{BucketHorizonRow, BucketRow, RangeRow};
+use crate::record::import::{AdoptionRow, ForeignIdRow};
 use crate::record::object::{CurrentObjectRow, ObjectKeyRow, ObjectRow, VersionRow};
 use crate::record::settings::{BucketAclRow, BucketDocumentRow, BucketPolicyRow};
 use crate::record::upload::{PartRow, UploadEntryRow, UploadRow};
@@ -80,12 +81,14 @@ pub(super) fn check<S: Store>(
     match key {
         DataKey::Bucket(_)
         | DataKey::Range(..)
+        | DataKey::Adoption(..)
         | DataKey::BucketAcl(_)
         | DataKey::BucketPolicy(_)
         | DataKey::BucketDocument(..) => check_bucket(row, tally, key)?,
         DataKey::CurrentObject(bucket, key) => check_current(row, tally, *bucket, key)?,
         DataKey::ObjectKey(bucket, key) => check_key(row, *bucket, key)?,
         DataKey::Version(bucket, key, order) => check_version(row, tally, *bucket, key, *order)?,
+        DataKey::ForeignId(bucket, key, id) => check_foreign_id(row, *bucket, key, id)?,
         DataKey::Upload(upload) => check_upload(row, tally, upload)?,
         DataKey::UploadEntry(upload, initiated) => {
             let entry: UploadEntryRow = row.decode()?;
@@ -163,6 +166,13 @@ fn check_bucket<S: Store>(
             let is_empty = range.is_none_or(|range| range.counters.versions == 0);
             let problem = "a fenced bucket has versions, but is not being purged";
             row.require(is_empty || !stored.is_fenced || stored.is_purging, problem);
+        }
+        DataKey::Adoption(bucket, _) => {
+            row.decode::<AdoptionRow>()?;
+            row.require_row(
+                &key::data::bucket(*bucket),
+                "an adoption belongs to a missing bucket",
+            )?;
         }
         DataKey::BucketAcl(bucket) => {
             row.decode::<BucketAclRow>()?;
@@ -271,7 +281,7 @@ fn check_version<S: Store>(
         .replication()
         .and_then(|state| state.replica.as_ref())
     {
-        let is_same = replica.version == VersionId::new(order, version.random())
+        let is_same = replica.version == version.id(order)
             && replica.last_modified == version.last_modified()
             && !version.is_null();
         row.require(is_same, "a replica differs from its source in id or time");
@@ -535,4 +545,19 @@ fn referrer_content<S: Store>(
             part.map(|part| part.content)
         }
     })
+}
+
+fn check_foreign_id<S: Store>(
+    row: &mut Row<'_, '_, S>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    id: &str,
+) -> Result<(), StoreError> {
+    let ForeignIdRow(order) = row.decode()?;
+    let version = row.get(&key::data::version(bucket, key, order))?;
+    row.require(
+        version.is_some_and(|version| version.id(order).to_string() == id),
+        "a foreign id refers to a missing version",
+    );
+    Ok(())
 }

@@ -11,6 +11,7 @@ use cairn_types::time::Timestamp;
 use super::{IndexRow, KeyReader, RowKey, text};
 use crate::record::blob::{BlobRow, CollectionRow, DegradedRow};
 use crate::record::bucket::{BucketHorizonRow, BucketRow, RangeRow};
+use crate::record::import::{AdoptionRow, ForeignIdRow};
 use crate::record::object::{CurrentObjectRow, ObjectKeyRow, VersionRow};
 use crate::record::settings::{BucketAclRow, BucketDocumentRow, BucketPolicyRow};
 use crate::record::upload::{PartRow, UploadEntryRow, UploadRow};
@@ -30,6 +31,8 @@ const DRAINED_BUCKETS: u8 = 0x1a;
 const BUCKET_ACLS: u8 = 0x1b;
 const BUCKET_POLICIES: u8 = 0x1c;
 const BUCKET_DOCUMENTS: u8 = 0x1d;
+const FOREIGN_IDS: u8 = 0x1e;
+const ADOPTIONS: u8 = 0x1f;
 const COLLECTION: u8 = 0x20;
 const BLOBS: u8 = 0x21;
 const FREED: u8 = 0x22;
@@ -195,6 +198,28 @@ pub(crate) fn parse_version(key: &[u8]) -> Result<(ObjectKey, Order), StoreError
     let order = Order::new(!u64::from_be_bytes(reader.read()?));
     reader.finish()?;
     Ok((key, order))
+}
+
+pub(crate) fn foreign_id(bucket: BucketId, key: &ObjectKey, id: &str) -> RowKey<ForeignIdRow> {
+    let mut bytes = object_prefix(FOREIGN_IDS, bucket, key.as_str());
+    bytes.extend(id.as_bytes());
+    RowKey::new(bytes)
+}
+
+pub(crate) fn adoption(bucket: BucketId, key: &str) -> RowKey<AdoptionRow> {
+    RowKey::new(object_prefix(ADOPTIONS, bucket, key))
+}
+
+/// Prefix of the keys of all adoptions whose object key starts with `prefix`.
+pub(crate) fn adoption_prefix(bucket: BucketId, prefix: &str) -> Vec<u8> {
+    let mut bytes = bucket_prefix(ADOPTIONS, bucket);
+    text::push_prefix(&mut bytes, prefix);
+    bytes
+}
+
+/// Key of an adoption, from the bytes that follow the bucket.
+pub(crate) fn scanned_adoption(bucket: BucketId, suffix: &[u8]) -> RowKey<AdoptionRow> {
+    RowKey::new([&bucket_prefix(ADOPTIONS, bucket), suffix].concat())
 }
 
 pub(crate) fn upload(upload: &UploadKey) -> RowKey<UploadRow> {
@@ -364,6 +389,8 @@ pub(crate) enum DataKey {
     CurrentObject(BucketId, ObjectKey),
     ObjectKey(BucketId, ObjectKey),
     Version(BucketId, ObjectKey, Order),
+    ForeignId(BucketId, ObjectKey, String),
+    Adoption(BucketId, ObjectKey),
     Upload(UploadKey),
     UploadEntry(UploadKey, Timestamp),
     Part(UploadKey, u16),
@@ -401,6 +428,11 @@ impl DataKey {
                 let order = Order::new(!u64::from_be_bytes(reader.read()?));
                 Self::Version(bucket, key, order)
             }
+            FOREIGN_IDS => {
+                let (bucket, key) = (read_bucket(&mut reader)?, read_object_key(&mut reader)?);
+                return Ok(Some(Self::ForeignId(bucket, key, reader.read_rest()?)));
+            }
+            ADOPTIONS => Self::Adoption(read_bucket(&mut reader)?, read_object_key(&mut reader)?),
             UPLOADS => Self::Upload(read_upload(&mut reader)?),
             UPLOAD_ENTRIES => {
                 let (upload, initiated) = parse_upload_entry(key)?;

@@ -99,6 +99,7 @@ pub(crate) fn parse_consumer(feed: FeedId, suffix: &[u8]) -> Result<ConsumerId, 
             [2] => ConsumerKind::Replication,
             [3] => ConsumerKind::Journal,
             [4] => ConsumerKind::AccessLog,
+            [5] => ConsumerKind::Import,
             _ => return Err(reader.error()),
         },
         name: reader.read_text()?,
@@ -114,6 +115,7 @@ fn consumer_in(table: u8, id: &ConsumerId) -> Vec<u8> {
         ConsumerKind::Replication => 2,
         ConsumerKind::Journal => 3,
         ConsumerKind::AccessLog => 4,
+        ConsumerKind::Import => 5,
     });
     text::push(&mut bytes, &id.name);
     bytes

@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use cairn_types::id::{BlobId, BucketId, Order, VersionId};
+use cairn_types::id::{BlobId, BucketId, Order};
 use cairn_types::namespace::DataView;
 use cairn_types::namespace::data::{BlobEntry, BlobHolder, UploadKey, extents};
 use cairn_types::object::Content;
@@ -177,7 +177,7 @@ impl<'a, S: Store> EntryPage<'a, S> {
                 let object = row.and_then(VersionRow::into_object);
                 let object = object.ok_or_else(BlobReferrer::dangling)?;
                 let holder = BlobHolder::Version {
-                    version: VersionId::new(*order, object.random),
+                    version: object.id(*order),
                     is_null: object.is_null,
                 };
                 Ok((holder, object.content, object.headers.storage_class))

@@ -1,7 +1,7 @@
 //! Lists the sealed data keys of a bucket. The position between two pages is the key of the next row.
 
 use bytes::Bytes;
-use cairn_types::id::{BucketId, VersionId};
+use cairn_types::id::BucketId;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::DataView;
 use cairn_types::namespace::data::{DataKeyHolder, HolderId, ListedDataKey};
@@ -102,7 +102,7 @@ impl<S: Store> DataKeyPage<'_, S> {
     fn visit_version(&mut self, row_key: &[u8], value: &[u8]) -> Result<(), StoreError> {
         if let VersionRow::Object(object) = record::decode(Bytes::copy_from_slice(value))? {
             let (key, order) = key::data::parse_version(row_key)?;
-            let id = HolderId::Version(VersionId::new(order, object.random));
+            let id = HolderId::Version(object.id(order));
             self.add(key, id, object.headers);
         }
         Ok(())

@@ -248,7 +248,7 @@ impl HistoryPage {
         self.read_len += ITEM_OVERHEAD + value.len();
         let row: VersionRow = record::decode(value)?;
         self.history.versions.push(VersionSummary {
-            version: VersionId::new(order, row.random()),
+            version: row.id(order),
             is_null: row.is_null(),
             last_modified: row.last_modified(),
             replication: row.replication().cloned().map(Box::new),

@@ -8,6 +8,7 @@ use cairn_types::version::NamedVersion;
 
 use super::bucket;
 use crate::error::Error;
+use crate::record::import::ForeignIdRow;
 use crate::record::object::{ObjectRow, VersionRow};
 use crate::store::{Store, StoreError};
 use crate::{key, record};
@@ -55,9 +56,7 @@ pub(crate) fn find<S: Store>(
         None => newest(store, bucket, key)?,
         Some(NamedVersion::Null) => null(store, bucket, key)?,
         Some(NamedVersion::Id(id)) => {
-            let row = record::get(store, &key::data::version(bucket, key, id.order()))?;
-            let row = row.filter(|row: &VersionRow| row.random() == id.random());
-            (id.order(), row.ok_or(Refusal::NoSuchVersion)?)
+            by_id(store, bucket, key, id)?.ok_or(Refusal::NoSuchVersion)?
         }
     };
     match row {
@@ -66,13 +65,35 @@ pub(crate) fn find<S: Store>(
             *lock = crate::clock::true_lock(store, object.last_modified, *lock)?;
             Ok((order, object))
         }
-        VersionRow::DeleteMarker(marker) => Err(Refusal::DeleteMarker {
-            version: VersionId::new(order, marker.random),
+        VersionRow::DeleteMarker(ref marker) => Err(Refusal::DeleteMarker {
+            version: row.id(order),
             is_null: marker.is_null,
             last_modified: marker.last_modified,
         }
         .into()),
     }
+}
+
+/// Finds a version or delete marker by its own id or by its foreign id, which may look like an own one.
+pub(crate) fn by_id<S: Store>(
+    store: &S,
+    bucket: BucketId,
+    key: &ObjectKey,
+    id: VersionId,
+) -> Result<Option<(Order, VersionRow)>, StoreError> {
+    let row = record::get(store, &key::data::version(bucket, key, id.order()))?;
+    if let Some(row) = row.filter(|row| row.random() == id.random()) {
+        return Ok(Some((id.order(), row)));
+    }
+    let Some(ForeignIdRow(order)) =
+        record::get(store, &key::data::foreign_id(bucket, key, &id.to_string()))?
+    else {
+        return Ok(None);
+    };
+    Ok(Some((
+        order,
+        referenced_version(store, bucket, key, order)?,
+    )))
 }
 
 fn newest<S: Store>(

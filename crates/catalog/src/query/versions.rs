@@ -3,7 +3,7 @@
 //! A listing needs one seek to find its first row, and one more to skip past each common prefix.
 
 use bytes::Bytes;
-use cairn_types::id::{Order, VersionId};
+use cairn_types::id::Order;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::DataView;
 use cairn_types::namespace::data::{ListVersions, ListedContent, ListedVersion};
@@ -110,14 +110,18 @@ fn start_after_version<S: Store>(
     };
     let order = match version {
         NamedVersion::Null => row.null,
-        NamedVersion::Id(id) => Some(id.order()),
+        NamedVersion::Id(id) => match super::object::by_id(store, query.bucket, &key, id)? {
+            Some((order, _)) => Some(order),
+            None if id.foreign().is_some() => None,
+            None => Some(id.order()),
+        },
     };
     let start = match order {
         Some(order) => {
             let row_key = key::data::version(query.bucket, &key, order);
             key::after_prefix(row_key.into_bytes())
         }
-        // The key has no null version any more, so its position is unknown. Listing the key's versions again
+        // The position of a removed null or imported version is unknown. Listing the key's versions again
         // is better than omitting some.
         None => of_key,
     };
@@ -137,7 +141,7 @@ fn listed(key: ObjectKey, order: Order, row: &VersionRow, is_latest: bool) -> Li
     });
     ListedVersion {
         key,
-        version: VersionId::new(order, row.random()),
+        version: row.id(order),
         is_null: row.is_null(),
         is_latest,
         last_modified: row.last_modified(),

@@ -17,6 +17,10 @@ use super::Record;
 
 /// Bucket that stores keys in this data group.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "independent flags of a stored row"
+)]
 pub(crate) struct BucketRow {
     /// Name with which the bucket was created.
     pub(crate) name: BucketName,
@@ -41,6 +45,8 @@ pub(crate) struct BucketRow {
     pub(crate) feed_limits: Option<FeedLimits>,
     /// Whether the change feed is on. Otherwise, writes need not read its row.
     pub(crate) has_feed: bool,
+    /// Whether clients can change only adopted keys.
+    pub(crate) is_importing: bool,
 }
 
 /// Keys of a bucket that become due when they change.
@@ -70,6 +76,7 @@ impl Record for BucketRow {
             is_purging: self.is_purging,
             feed_limits: self.feed_limits.as_ref().map(Into::into),
             has_feed: self.has_feed,
+            is_importing: self.is_importing,
             scheduling: i32::from(match self.scheduling {
                 Scheduling::Unused => bucket_record::Scheduling::Unused,
                 Scheduling::ScheduledKeys => bucket_record::Scheduling::ScheduledKeys,
@@ -85,6 +92,7 @@ impl Record for BucketRow {
             is_purging: message.is_purging,
             feed_limits: message.feed_limits.map(Into::into),
             has_feed: message.has_feed,
+            is_importing: message.is_importing,
             epoch: Epoch::new(message.epoch),
             versioning: cairn_schema::versioning(
                 Field::new(Self::KIND, "versioning"),

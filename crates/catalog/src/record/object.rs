@@ -167,6 +167,11 @@ impl VersionRow {
         }
     }
 
+    /// Returns the id of the version, which is stored at `order`.
+    pub(crate) fn id(&self, order: Order) -> VersionId {
+        version_id(order, self.random(), self.replication())
+    }
+
     pub(crate) fn is_null(&self) -> bool {
         match self {
             Self::Object(object) => object.is_null,
@@ -226,6 +231,11 @@ impl VersionRow {
 }
 
 impl ObjectRow {
+    /// Returns the id of the version, which is stored at `order`.
+    pub(crate) fn id(&self, order: Order) -> VersionId {
+        version_id(order, self.random, self.settings.replication.as_deref())
+    }
+
     /// Returns the state of the temporary copy; `None` unless the version is archived.
     pub(crate) fn restore_state(&self) -> Option<RestoreState> {
         self.archive.as_ref().map(|archive| archive.restore)
@@ -234,7 +244,7 @@ impl ObjectRow {
     pub(crate) fn into_version(self, key: ObjectKey, order: Order) -> ObjectVersion {
         ObjectVersion {
             key,
-            version: VersionId::new(order, self.random),
+            version: self.id(order),
             is_null: self.is_null,
             last_modified: self.last_modified,
             len: self.len,
@@ -315,4 +325,9 @@ impl Record for VersionRow {
             restore_attempt: message.restore_attempt,
         }))
     }
+}
+
+fn version_id(order: Order, random: u64, state: Option<&ReplicationState>) -> VersionId {
+    let foreign = state.and_then(|state| state.identity()?.version.foreign());
+    VersionId::new(order, random).with_foreign(foreign)
 }

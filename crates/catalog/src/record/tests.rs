@@ -211,6 +211,7 @@ fn bucket_rows(golden: &mut Golden) {
         scheduling: Scheduling::Unused,
         feed_limits: None,
         has_feed: false,
+        is_importing: false,
     };
     golden.row("bucket", &key::data::bucket(BUCKET), &bucket);
     let purging = BucketRow {

@@ -48,6 +48,7 @@ pub(crate) fn subscribed(kind: ConsumerKind, consumers: &[(&str, &str)]) -> Sett
     SettingChange::Subscribed {
         kind: match kind {
             ConsumerKind::Notification => DocumentKind::Notification,
+            ConsumerKind::Import => DocumentKind::Import,
             ConsumerKind::Replication => DocumentKind::Replication,
             ConsumerKind::Journal | ConsumerKind::AccessLog => DocumentKind::Logging,
         },

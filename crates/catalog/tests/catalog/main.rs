@@ -23,6 +23,7 @@ mod feed_steps;
 mod golden_log;
 mod group;
 mod identity;
+mod imports;
 mod lifecycle_steps;
 mod limits;
 mod listing;

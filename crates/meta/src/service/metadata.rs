@@ -460,6 +460,7 @@ fn is_long(query: &Query) -> bool {
             | DataQuery::Versioning { .. }
             | DataQuery::Share(_)
             | DataQuery::Status => false,
+            DataQuery::Adoptions(query) => query.are_prefixes || query.names.len() > 1,
         },
     }
 }

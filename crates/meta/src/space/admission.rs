@@ -122,6 +122,7 @@ fn growth(mutation: &Mutation) -> Growth {
         | DataMutation::SetObjectAcl { .. }
         | DataMutation::SetRetention { .. }
         | DataMutation::SetLegalHold { .. }
+        | DataMutation::Import(..)
         | DataMutation::Replication(_) => Growth::Little,
         DataMutation::DeleteObjects { bucket, targets }
             if targets.iter().all(|target| target.version.is_none()) =>

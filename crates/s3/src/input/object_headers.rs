@@ -24,7 +24,7 @@ const SYSTEM_LIMIT: usize = 8192;
 /// # Errors
 /// `MetadataTooLarge`, `RequestHeaderSectionTooLarge`, `InvalidRedirectLocation`, `InvalidStorageClass`,
 /// `InvalidArgument` for a value that is not UTF-8.
-pub(super) fn object_headers(headers: &HeaderMap) -> Result<ObjectHeaders, S3Error> {
+pub fn object_headers(headers: &HeaderMap) -> Result<ObjectHeaders, S3Error> {
     let parsed = ObjectHeaders {
         content_type: header_text(headers, "content-type")?.filter(|text| !text.is_empty()),
         content_encoding: header_text(headers, "content-encoding")?.and_then(stored_encoding),

@@ -9,7 +9,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Response};
 use super::list_objects::{write_list_parameters, write_prefixes};
 use super::restore::{RestoreStatus, write_restore};
 use super::{Owners, document, set};
-use crate::date::format_iso8601_seconds;
+use crate::date::{format_iso8601, format_iso8601_seconds};
 use crate::input::{KeyEncoding, ListVersionsInput, kind_name};
 use crate::xml::writer::XmlWriter;
 
@@ -160,10 +160,16 @@ fn write_version(
         &NamedVersion::of(listed.version, listed.is_null),
     );
     xml.value("IsLatest", &listed.is_latest);
-    xml.text(
-        "LastModified",
-        &format_iso8601_seconds(listed.last_modified),
-    );
+    // An imported history keeps the precision of its source. A version that has not arrived yet has no order.
+    let state = listed.replication.as_ref();
+    let is_imported =
+        listed.version.order().get() == 0 || state.is_some_and(|state| state.imported.is_some());
+    let format = if is_imported {
+        format_iso8601
+    } else {
+        format_iso8601_seconds
+    };
+    xml.text("LastModified", &format(listed.last_modified));
     if let Some(object) = &listed.object {
         xml.text("ETag", &format!("\"{}\"", object.etag));
         if let Some((algorithm, kind)) = object.checksum {

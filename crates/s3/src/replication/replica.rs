@@ -12,6 +12,7 @@
 
 use cairn_types::etag::ETag;
 use cairn_types::id::VersionId;
+use cairn_types::import::ForeignId;
 use cairn_types::replication::Replica;
 use cairn_types::time::Timestamp;
 use http::{HeaderMap, HeaderName, HeaderValue};
@@ -21,6 +22,7 @@ use crate::input::header_text;
 use crate::output::set;
 
 const VERSION: &str = "x-amz-cairn-replica-version";
+const FOREIGN_ID: &str = "x-amz-cairn-replica-foreign-id";
 const MODIFIED: &str = "x-amz-cairn-replica-modified";
 const ETAG: &str = "x-amz-cairn-replica-etag";
 const SETTINGS_CHANGED: &str = "x-amz-cairn-replica-settings-changed";
@@ -51,6 +53,7 @@ impl ReplicaHeaders {
         let Some(version) = field(headers, VERSION, |text| VersionId::parse(text).ok())? else {
             return Ok(None);
         };
+        let version = version.with_foreign(field(headers, FOREIGN_ID, ForeignId::parse)?);
         let time = |text: &str| text.parse().ok().map(Timestamp::from_millis);
         Ok(Some(Self {
             replica: Replica {
@@ -67,7 +70,11 @@ impl ReplicaHeaders {
     /// Adds the headers to a request.
     pub fn write(&self, headers: &mut HeaderMap) {
         let mut add = |name, text: &str| set(headers, HeaderName::from_static(name), text);
-        add(VERSION, &self.replica.version.to_string());
+        let version = self.replica.version;
+        add(VERSION, &version.with_foreign(None).to_string());
+        if let Some(foreign) = version.foreign() {
+            add(FOREIGN_ID, foreign.as_str());
+        }
         add(
             MODIFIED,
             &self.replica.last_modified.as_millis().to_string(),

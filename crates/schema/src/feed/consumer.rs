@@ -139,6 +139,7 @@ impl TryFrom<proto::Consumer> for Consumer {
 fn kind_number(kind: ConsumerKind) -> i32 {
     match kind {
         ConsumerKind::Notification => proto::ConsumerKind::Notification,
+        ConsumerKind::Import => proto::ConsumerKind::Import,
         ConsumerKind::Replication => proto::ConsumerKind::Replication,
         ConsumerKind::Journal => proto::ConsumerKind::Journal,
         ConsumerKind::AccessLog => proto::ConsumerKind::AccessLog,
@@ -150,6 +151,7 @@ fn kind(at: Field, number: i32) -> Result<ConsumerKind, DecodeError> {
     match at.value(number)? {
         proto::ConsumerKind::Unspecified => Err(at.unknown_value(number)),
         proto::ConsumerKind::Notification => Ok(ConsumerKind::Notification),
+        proto::ConsumerKind::Import => Ok(ConsumerKind::Import),
         proto::ConsumerKind::Replication => Ok(ConsumerKind::Replication),
         proto::ConsumerKind::Journal => Ok(ConsumerKind::Journal),
         proto::ConsumerKind::AccessLog => Ok(ConsumerKind::AccessLog),

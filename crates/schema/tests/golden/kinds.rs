@@ -2,7 +2,7 @@
 
 use cairn_types::namespace::{AccountMutation, DataMutation, Mutation, RootMutation};
 
-pub(super) const KINDS: [&str; 55] = [
+pub(super) const KINDS: [&str; 56] = [
     "genesis",
     "register_storage",
     "retire_storage",
@@ -58,6 +58,7 @@ pub(super) const KINDS: [&str; 55] = [
     "set_allowance",
     "feed",
     "replication",
+    "import",
 ];
 
 /// Returns the mutation's name as listed in `KINDS`. The match is exhaustive, so adding a kind of mutation
@@ -124,6 +125,7 @@ pub(super) fn kind(mutation: &Mutation) -> &'static str {
             DataMutation::SetAllowance(_) => "set_allowance",
             DataMutation::Feed(_) => "feed",
             DataMutation::Replication(_) => "replication",
+            DataMutation::Import(..) => "import",
         },
     }
 }

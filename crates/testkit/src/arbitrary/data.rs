@@ -58,6 +58,8 @@ pub fn data_mutation() -> impl Strategy<Value = DataMutation> {
         1 => allowance_change().prop_map(DataMutation::SetAllowance),
         2 => feed_mutation().prop_map(DataMutation::Feed),
         2 => replication_mutation().prop_map(DataMutation::Replication),
+        1 => (bucket_id(), super::replication::import_mutation())
+            .prop_map(|(bucket, step)| DataMutation::Import(bucket, step)),
     ]
 }
 

@@ -1,12 +1,13 @@
 //! Strategies for replication states and mutations.
 
+use cairn_types::import::ImportMutation;
 use cairn_types::lock::ObjectLock;
 use cairn_types::replication::{
     CopyState, RecordedCopy, Replica, ReplicatedChange, ReplicationMutation, ReplicationState,
 };
 use proptest::collection::vec;
 use proptest::option;
-use proptest::prelude::{BoxedStrategy, Strategy, any, prop_compose, prop_oneof};
+use proptest::prelude::{BoxedStrategy, Just, Strategy, any, prop_compose, prop_oneof};
 
 use super::{
     bucket_id, canonical_id, etag, legal_hold, object_key, retention, tags, text, timestamp,
@@ -34,6 +35,23 @@ pub fn replication_mutation() -> BoxedStrategy<ReplicationMutation> {
     prop_oneof![3 => apply, 1 => record].boxed()
 }
 
+pub(super) fn import_mutation() -> BoxedStrategy<ImportMutation> {
+    let mirror =
+        (object_key(), version_id(), replicated_change()).prop_map(|(key, version, change)| {
+            ImportMutation::Mirror {
+                key,
+                version,
+                change,
+            }
+        });
+    let adopt = (object_key(), version_id()).prop_map(|(key, id)| ImportMutation::Adopt {
+        key,
+        newest: id.order(),
+        fingerprint: id.random(),
+    });
+    prop_oneof![mirror, adopt, Just(ImportMutation::End)].boxed()
+}
+
 pub(super) fn replication_state() -> BoxedStrategy<Option<Box<ReplicationState>>> {
     let replica = (version_id(), timestamp(), option::of(etag())).prop_map(
         |(version, last_modified, etag)| Replica {
@@ -43,14 +61,23 @@ pub(super) fn replication_state() -> BoxedStrategy<Option<Box<ReplicationState>>
         },
     );
     let copies = vec(copy_state(), 0..3);
-    let state = (option::of(replica), any::<u64>(), timestamp(), copies).prop_map(
-        |(replica, change, settings_changed, copies)| ReplicationState {
-            replica,
-            change,
-            settings_changed,
-            copies,
-        },
-    );
+    let identity = option::of(replica).boxed();
+    let state = (
+        identity.clone(),
+        identity,
+        any::<u64>(),
+        timestamp(),
+        copies,
+    )
+        .prop_map(
+            |(replica, imported, change, settings_changed, copies)| ReplicationState {
+                replica,
+                imported,
+                change,
+                settings_changed,
+                copies,
+            },
+        );
     option::weighted(0.2, state.prop_map(Box::new)).boxed()
 }
 

@@ -3,10 +3,12 @@
 use super::data::WriteCondition;
 use super::feed::FeedMutation;
 use super::{AccountMutation, DataMutation, MaintenanceMutation, Mutation, RootMutation};
-use crate::account::Account;
+use crate::account::{Account, IssuedKey};
 use crate::checksum::{Checksum, ChecksumAlgorithm, ObjectChecksum};
-use crate::settings::{DocumentKind, SettingChange};
+use crate::replication::ReplicationMutation;
+use crate::settings::{DocumentKind, ObjectSettings, SettingChange};
 use crate::storage_class::StorageClass;
+use crate::version::NamedVersion;
 
 /// Newest version of the apply rules that this release implements.
 ///
@@ -39,6 +41,7 @@ use crate::storage_class::StorageClass;
 /// - the commit of the write probe
 /// - changes of ACLs as changes that replication copies
 /// - the document `MfaDelete`
+/// - imports, foreign version ids, and access keys with `@` or `+`
 /// - the count of replaced bytes, by which old copies are kept for a backup
 ///
 /// A command of an older version can follow one of a newer version, because leaders of data groups learn of
@@ -92,12 +95,18 @@ pub const RETIRED_ID_VERSION: u32 = 9;
 /// texts of translated policies.
 pub const KEY_TERMS_VERSION: u32 = 9;
 
+/// Apply version that introduced imports, with the version ids and access keys of other servers.
+pub const IMPORT_VERSION: u32 = 9;
+
 impl Mutation {
     /// Returns the lowest apply version that supports every feature that the mutation uses.
     ///
     /// `OpenBucket` needs no check, because its settings come from a `ReserveBucket` that the cluster has
     /// already accepted.
     pub fn min_apply_version(&self) -> u32 {
+        if has_foreign_parts(self) {
+            return IMPORT_VERSION;
+        }
         if let Self::Data(DataMutation::Feed(FeedMutation::Shorten { .. })) = self {
             return FEED_TOTAL_VERSION;
         }
@@ -154,6 +163,55 @@ impl Mutation {
             Self::Data(mutation) => needs_version_2(mutation),
         };
         if needs_version_2 { 2 } else { 1 }
+    }
+}
+
+/// Whether a mutation belongs to an import, or has an id that older releases cannot decode.
+fn has_foreign_parts(mutation: &Mutation) -> bool {
+    let is_foreign = |named| matches!(named, Some(NamedVersion::Id(id)) if id.foreign().is_some());
+    let is_imported = |settings: &ObjectSettings| {
+        settings.replication.as_ref().is_some_and(|state| {
+            state.imported.is_some()
+                || state
+                    .identity()
+                    .is_some_and(|one| one.version.foreign().is_some())
+        })
+    };
+    let has_foreign_key = |change: &AccountMutation| match change {
+        AccountMutation::PutKey {
+            key: IssuedKey { id, .. },
+            ..
+        }
+        | AccountMutation::DeleteKey { id } => id.as_str().contains(['@', '+']),
+        _ => false,
+    };
+    match mutation {
+        Mutation::Root(RootMutation::Account(change)) => has_foreign_key(change),
+        Mutation::Root(RootMutation::Identity(transaction)) => {
+            transaction.accounts.iter().any(has_foreign_key)
+        }
+        Mutation::Root(_) => false,
+        Mutation::Data(mutation) => match mutation {
+            DataMutation::Import(..) => true,
+            DataMutation::ChangeSettings {
+                change:
+                    SettingChange::Document { kind, .. } | SettingChange::Subscribed { kind, .. },
+                ..
+            } => *kind == DocumentKind::Import,
+            DataMutation::PutObject { object, .. } => is_imported(&object.settings),
+            DataMutation::CreateUpload { upload, .. } => is_imported(&upload.settings),
+            DataMutation::DeleteObjects { targets, .. } => {
+                targets.iter().any(|target| is_foreign(target.version))
+            }
+            DataMutation::SetObjectTags { target, .. }
+            | DataMutation::SetObjectAcl { target, .. }
+            | DataMutation::SetRetention { target, .. }
+            | DataMutation::SetLegalHold { target, .. } => is_foreign(target.version),
+            DataMutation::Replication(ReplicationMutation::Apply { version, .. }) => {
+                version.foreign().is_some()
+            }
+            _ => false,
+        },
     }
 }
 

@@ -186,6 +186,16 @@ pub enum ConsumerKind {
     Journal,
     /// Writes requests to log objects.
     AccessLog,
+    /// Copies the bucket from another server, and ignores the entries.
+    Import,
+}
+
+impl ConsumerKind {
+    /// Whether new rules also hold for earlier entries, and so outdate a running step.
+    #[must_use]
+    pub const fn has_only_newest_rules(self) -> bool {
+        matches!(self, Self::Replication | Self::Import)
+    }
 }
 
 /// Identifies a consumer.

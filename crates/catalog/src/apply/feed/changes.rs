@@ -1,6 +1,6 @@
 //! Records the changes of versions in the change feed of their bucket.
 
-use cairn_types::id::{BucketId, Order, VersionId};
+use cairn_types::id::{BucketId, Order};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::REPLICATED_ACL_VERSION;
 use cairn_types::namespace::feed::{Change, ChangeKind, FeedId, Payload, Stream};
@@ -18,6 +18,8 @@ pub(in crate::apply) enum Cause {
     Lifecycle,
     /// The change arrives from another bucket.
     Replication,
+    /// The change has happened on the server from which the bucket is imported, and gets no entry.
+    Import,
 }
 
 /// Writer of the entries for one command's changes in a bucket.
@@ -33,7 +35,7 @@ impl Recorder {
         Self {
             bucket,
             cause,
-            has_feed: row.has_feed,
+            has_feed: row.has_feed && cause != Cause::Import,
         }
     }
 
@@ -62,7 +64,7 @@ impl Recorder {
         let change = Change {
             kind,
             key: key.clone(),
-            version: VersionId::new(order, version.random()),
+            version: version.id(order),
             is_null: version.is_null(),
             len: version.len(),
             etag: version.object().map(|object| object.etag.clone()),

@@ -190,7 +190,7 @@ fn configure<S: Store>(
     } else if list.last().and_then(|last| last.rules.as_ref()) == Some(rules) {
         return Ok(());
     }
-    if id.kind == ConsumerKind::Replication {
+    if id.kind.has_only_newest_rules() {
         list.clear();
         row.progress.is_busy = true;
     }
@@ -206,7 +206,7 @@ fn start_draining<S: Store>(
     id: &ConsumerId,
     mut row: ConsumerRow,
 ) -> Result<(), StoreError> {
-    if id.kind == ConsumerKind::Replication {
+    if id.kind.has_only_newest_rules() {
         remove(context, id);
     } else if row.drain.is_none() {
         row.drain = Some(Drain {
@@ -263,6 +263,7 @@ fn check_subscription(subscription: &Subscription, document: DocumentKind) -> Re
 fn document_of(kind: ConsumerKind) -> DocumentKind {
     match kind {
         ConsumerKind::Notification => DocumentKind::Notification,
+        ConsumerKind::Import => DocumentKind::Import,
         ConsumerKind::Replication => DocumentKind::Replication,
         ConsumerKind::Journal | ConsumerKind::AccessLog => DocumentKind::Logging,
     }

@@ -1,7 +1,7 @@
 //! Rules for versions that keep the id from their source.
 
 use cairn_types::account::CanonicalId;
-use cairn_types::id::BucketId;
+use cairn_types::id::{BucketId, Order};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::Committed;
@@ -14,7 +14,7 @@ use crate::apply::context::CommandContext;
 use crate::apply::feed::changes::{Cause, Recorder};
 use crate::apply::key_versions::{KeyVersions, committed_object};
 use crate::apply::lifecycle::schedule::{self, KeyChange};
-use crate::apply::{limits, order};
+use crate::apply::{import, limits};
 use crate::error::Error;
 use crate::key;
 use crate::record::bucket::BucketRow;
@@ -27,7 +27,8 @@ const MAX_LEAD_MS: u64 = 2 * 3600 * 1000;
 
 /// Returns the cause of a new object or upload with these settings.
 pub(in crate::apply) fn cause_of(settings: &ObjectSettings) -> Cause {
-    match settings.replication {
+    match &settings.replication {
+        Some(state) if state.imported.is_some() => Cause::Import,
         Some(_) => Cause::Replication,
         None => Cause::Request,
     }
@@ -40,12 +41,17 @@ pub(in crate::apply) fn check<'a>(
     now: Timestamp,
 ) -> Result<&'a Replica, Refusal> {
     let is_new = state.change == 0 && state.copies.is_empty();
-    let Some(replica) = state.replica.as_ref().filter(|_| is_new) else {
+    let Some(replica) = state.identity().filter(|_| is_new) else {
         return Err(limits::malformed(
             "a new version cannot have the replication state of another one",
         ));
     };
-    if bucket.versioning != Some(Versioning::Enabled) {
+    let fits_versioning = if state.imported.is_some() {
+        bucket.versioning.is_some() || replica.version.foreign().is_none()
+    } else {
+        bucket.versioning == Some(Versioning::Enabled)
+    };
+    if !fits_versioning {
         return Err(Refusal::InvalidBucketState);
     }
     let order = replica.version.order();
@@ -54,7 +60,7 @@ pub(in crate::apply) fn check<'a>(
         "the id of a replica must not start with 16 zeros",
     )?;
     check_time(replica.last_modified.max(state.settings_changed), now)?;
-    if order > order::first_at(now.plus_millis(MAX_LEAD_MS)) {
+    if order > Order::first_at(now.plus_millis(MAX_LEAD_MS)) {
         return Err(Refusal::ReplicaFromFuture);
     }
     Ok(replica)
@@ -81,13 +87,14 @@ pub(in crate::apply) fn adopt_identity<S: Store>(
     };
     let replica = check(row, state, context.date())?;
     object.random = replica.version.random();
+    object.is_null = import::is_null(state);
     object.last_modified = replica.last_modified;
     if let Some(etag) = &replica.etag {
         object.etag = etag.clone();
     }
     let order = replica.version.order();
     match context.get(&key::data::version(bucket, key, order))? {
-        None => Ok(None),
+        None => check_name(context, bucket, key, state).map(|()| None),
         Some(VersionRow::Object(stored))
             if (stored.random, stored.len) == (object.random, object.len)
                 && (replica.etag.is_none() || stored.etag == object.etag) =>
@@ -99,31 +106,59 @@ pub(in crate::apply) fn adopt_identity<S: Store>(
 }
 
 /// Inserts a delete marker, unless the key has it already.
-pub(super) fn insert_marker<S: Store>(
+pub(in crate::apply) fn insert_marker<S: Store>(
     context: &mut CommandContext<'_, S>,
     bucket: BucketId,
     key: &ObjectKey,
-    replica: Replica,
+    state: ReplicationState,
     owner: Option<CanonicalId>,
 ) -> Result<(), Error> {
     let row = context.writable_bucket(bucket)?;
+    let replica = check(&row, &state, context.date())?;
     let (id, last_modified) = (replica.version, replica.last_modified);
-    let state = ReplicationState::of_replica(replica, Timestamp::default());
-    check(&row, &state, context.date())?;
+    let cause = if state.imported.is_some() {
+        Cause::Import
+    } else {
+        Cause::Replication
+    };
     match context.get(&key::data::version(bucket, key, id.order()))? {
-        None => {}
+        None => check_name(context, bucket, key, &state)?,
         Some(VersionRow::DeleteMarker(stored)) if stored.random == id.random() => return Ok(()),
         Some(_) => return Err(Refusal::ReplicaConflict.into()),
     }
     let mut marker = VersionRow::DeleteMarker(DeleteMarkerRow {
         random: id.random(),
-        is_null: false,
+        is_null: import::is_null(&state),
         last_modified,
         owner,
         replication: Some(Box::new(state)),
     });
-    let recorder = Recorder::new(bucket, &row, Cause::Replication);
+    let recorder = Recorder::new(bucket, &row, cause);
     KeyVersions::read(context, recorder, row.versioning, key)?.add(context, &mut marker)?;
     schedule::record_change(context, bucket, &row, key, KeyChange::Invalidating)?;
+    Ok(())
+}
+
+/// Refuses a new version if the key has one with the same foreign id, or if both are null versions.
+fn check_name<S: Store>(
+    context: &CommandContext<'_, S>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    state: &ReplicationState,
+) -> Result<(), Error> {
+    let is_taken = match state.identity().and_then(|one| one.version.foreign()) {
+        Some(id) => context
+            .get(&key::data::foreign_id(bucket, key, id.as_str()))?
+            .is_some(),
+        None => {
+            import::is_null(state)
+                && context
+                    .get(&key::data::object_key(bucket, key))?
+                    .is_some_and(|row| row.null.is_some())
+        }
+    };
+    if is_taken {
+        return Err(Refusal::ReplicaConflict.into());
+    }
     Ok(())
 }

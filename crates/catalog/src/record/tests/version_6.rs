@@ -49,6 +49,7 @@ fn schedule_rows(golden: &mut Golden) {
             scheduling,
             feed_limits: None,
             has_feed: false,
+            is_importing: false,
         };
         golden.row(name, &key::data::bucket(BUCKET), &bucket);
     }

@@ -165,6 +165,7 @@ impl From<&DataQuery> for proto::DataQuery {
                 bucket: bucket.get(),
                 from: from.clone(),
             }),
+            DataQuery::Adoptions(query) => Kind::Adoptions(query.into()),
             DataQuery::Share(owner) => Kind::ShareOwner(owner.as_str().to_owned()),
             DataQuery::Lifecycle(query) => Kind::Lifecycle(query.into()),
             DataQuery::Feed(query) => Kind::Feed(query.into()),
@@ -254,6 +255,7 @@ impl TryFrom<proto::DataQuery> for DataQuery {
                     bucket: BucketId::new(bucket),
                     from,
                 },
+                Kind::Adoptions(query) => Self::Adoptions(query.into()),
                 Kind::ShareOwner(owner) => {
                     Self::Share(Field::new("DataQuery", "share_owner").canonical_id(&owner)?)
                 }

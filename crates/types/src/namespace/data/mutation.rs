@@ -7,6 +7,7 @@ use crate::archive::RestoreState;
 use crate::checksum::{Checksum, ObjectChecksum};
 use crate::etag::ETag;
 use crate::id::{BlobId, BucketId, Epoch, UploadId, VersionId};
+use crate::import::ImportMutation;
 use crate::lock::{LegalHold, Retention};
 use crate::name::{BucketName, ObjectKey};
 use crate::namespace::feed::FeedMutation;
@@ -371,6 +372,8 @@ pub enum DataMutation {
     Feed(FeedMutation),
     /// Applies a change from another bucket, or records copies.
     Replication(ReplicationMutation),
+    /// Applies a step of a bucket's import.
+    Import(BucketId, ImportMutation),
 }
 
 /// Committed version, as reported to the client that wrote it.

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::{FreedBlob, LifecycleQuery, UploadKey};
 use crate::account::CanonicalId;
 use crate::id::{BlobId, BucketId, UploadId};
+use crate::import::AdoptionQuery;
 use crate::name::ObjectKey;
 use crate::namespace::feed::FeedQuery;
 use crate::version::NamedVersion;
@@ -136,6 +137,8 @@ pub enum DataQuery {
     Share(CanonicalId),
     /// Reads feeds or their consumers.
     Feed(FeedQuery),
+    /// Looks up which keys of an import are adopted.
+    Adoptions(AdoptionQuery),
 }
 
 /// Query for a page of objects.

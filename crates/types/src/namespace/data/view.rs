@@ -348,4 +348,6 @@ pub enum DataView {
     Share(Share),
     /// Entries or consumers of feeds.
     Feed(FeedView),
+    /// Fingerprint for each name of the query that is adopted. Outside an import, all are adopted with 0.
+    Adoptions(Vec<Option<u64>>),
 }

@@ -1,0 +1,89 @@
+//! Import of a bucket from another server.
+//!
+//! While a bucket is being imported, only the import can change a key, until the key is *adopted*. From then on only
+//! clients can. An import's change of an adopted key is refused with `ReplicaConflict`, and a client's change of
+//! another key with `SettingsChanged`.
+
+use std::fmt;
+use std::num::NonZeroU8;
+
+use crate::id::{BucketId, Order, VersionId};
+use crate::name::ObjectKey;
+use crate::replication::ReplicatedChange;
+
+/// Length of a ULID. Shorter texts stay malformed ids.
+const ID_LEN_MIN: usize = 26;
+/// Length of a UUID.
+const ID_LEN_MAX: usize = 36;
+
+/// Version id that another server has assigned: 26 to 36 ASCII letters, digits, `.`, `_` and `-`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ForeignId {
+    bytes: [u8; ID_LEN_MAX],
+    len: NonZeroU8,
+}
+
+impl ForeignId {
+    /// Parses an id; `None` if it has another format.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let mut bytes = [0; ID_LEN_MAX];
+        bytes
+            .get_mut(..text.len())?
+            .copy_from_slice(text.as_bytes());
+        let len = NonZeroU8::new(text.len().try_into().ok()?)?;
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+        (text.len() >= ID_LEN_MIN && text.bytes().all(is_allowed)).then_some(Self { bytes, len })
+    }
+
+    /// Returns the id as the other server has written it.
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        let (text, _) = self.bytes.split_at(self.len.get().into());
+        str::from_utf8(text).unwrap_or_default()
+    }
+}
+
+impl fmt::Debug for ForeignId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+/// Step of an import. Objects arrive by `PutObject` and `CreateUpload`, with `ReplicationState::imported`.
+///
+/// The import begins when an empty bucket gets a document of the kind `Import`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ImportMutation {
+    /// Repeats a change of the source. Locks do not apply, because the source has enforced them.
+    Mirror {
+        /// Key of the version.
+        key: ObjectKey,
+        /// Id of the version here. A new delete marker without a foreign id is the null version.
+        version: VersionId,
+        /// Change to apply. Of two settings, those with the later time win.
+        change: ReplicatedChange,
+    },
+    /// Hands a key over to clients. No effect if it is adopted already.
+    Adopt {
+        /// Key to adopt, which need not have versions.
+        key: ObjectKey,
+        /// Order that the newest version must have, or 0. Otherwise the refusal is `ReplicaConflict`.
+        newest: Order,
+        /// Hash of the key's versions at the source, which reveals later changes there.
+        fingerprint: u64,
+    },
+    /// Hands all keys over, and removes some records of adoptions. The reply is `Drained`.
+    End,
+}
+
+/// Query for the adoptions of keys.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AdoptionQuery {
+    /// Bucket of the keys.
+    pub bucket: BucketId,
+    /// Up to 1,000 keys.
+    pub names: Vec<String>,
+    /// Whether each name stands for the first adopted key that begins with it.
+    pub are_prefixes: bool,
+}
