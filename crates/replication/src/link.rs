@@ -152,7 +152,8 @@ impl Link {
     /// Returns the id that a version has at the destination, if it is known.
     pub(crate) fn remote_id(&self, version: VersionId, copy: Option<&CopyState>) -> Option<String> {
         if self.capabilities.is_native {
-            return Some(version.to_string());
+            // A destination of an older release keeps no foreign id.
+            return Some(version.with_foreign(None).to_string());
         }
         copy?.foreign_version.clone()
     }
@@ -197,15 +198,20 @@ impl Link {
         key: &ObjectKey,
         id: &str,
     ) -> Result<Option<ListedVersion>, CopyError> {
-        if self.capabilities.is_native {
-            return match VersionId::parse(id) {
-                Ok(id) => self.source.listed(key, id).await,
-                Err(_) => Ok(None),
-            };
+        if self.capabilities.is_native
+            && let Ok(id) = VersionId::parse(id)
+            && let Some(found) = self.source.listed(key, id).await?
+        {
+            return Ok(Some(found));
         }
         let has_id = |version: &ListedVersion| {
-            self.copy_of(version)
-                .is_some_and(|copy| copy.foreign_version.as_deref() == Some(id))
+            version
+                .version
+                .foreign()
+                .is_some_and(|own| own.as_str() == id)
+                || self
+                    .copy_of(version)
+                    .is_some_and(|copy| copy.foreign_version.as_deref() == Some(id))
         };
         let mut after = None;
         loop {

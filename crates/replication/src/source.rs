@@ -97,7 +97,7 @@ impl Source {
         let objects = self.services.engine.objects();
         let name = Some(NamedVersion::of(id, is_null));
         let (last_modified, state, object) = match objects.get(&self.bucket, key, name).await {
-            Ok(read) if read.value.version == id => {
+            Ok(read) if read.value.version.with_foreign(id.foreign()) == id => {
                 let mut object = Box::new(read.value);
                 (
                     object.last_modified,

@@ -33,7 +33,9 @@ impl Pass {
         }
         if let Some(newest) = self.newest(&version.key).await? {
             match self.original_id(version, &newest).await? {
-                Some(id) if id == version.id => return usable(version, Some(&newest.id)),
+                Some(id) if id.with_foreign(version.id.foreign()) == version.id => {
+                    return usable(version, Some(&newest.id));
+                }
                 Some(id) if id.order() > version.id.order() => {
                     if self.link.has_copy_without_id(version) {
                         return Ok(None);

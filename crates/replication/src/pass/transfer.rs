@@ -51,16 +51,22 @@ impl Pass {
         };
         let reader = link.source.open(object).await?;
         let request = self.described(version, object, rule);
-        if let Content::Parts { upload, .. } = &object.content {
+        if let Content::Parts { upload, parts } = &object.content {
             return self
-                .upload(request, version, &reader, *upload)
+                .upload(request, version, &reader, (*upload, parts.len()))
                 .boxed()
                 .await;
         }
+        // The ETag from the source of an import need not be an MD5.
+        let is_imported = version.state.imported.is_some() || version.id.foreign().is_some();
         let body = Body {
             range: 0..reader.total_len(),
             default_checksum: None,
-            etag: object.etag.clone(),
+            etag: if is_imported {
+                ETag::from_md5(reader.md5(0..reader.total_len()).await?)
+            } else {
+                object.etag.clone()
+            },
             checksum: object.checksum.clone(),
         };
         self.put(request.method("PUT").uri(path), &reader, &body)
@@ -87,7 +93,10 @@ impl Pass {
             class = class.or(Some(object.headers.storage_class));
             request = native::creation(request, version);
         } else {
-            request = request.header(headers::SOURCE_VERSION, version.id.to_string());
+            request = request.header(
+                headers::SOURCE_VERSION,
+                version.id.with_foreign(None).to_string(),
+            );
         }
         headers::with_optional(
             request,

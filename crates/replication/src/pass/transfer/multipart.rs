@@ -34,12 +34,13 @@ type StoredParts = BTreeMap<u16, String>;
 
 impl Pass {
     /// Starts or continues the upload of a version. `creation` has the version's headers.
+    /// `source_upload` includes the number of parts, which an imported ETag may not show.
     pub(super) async fn upload(
         &self,
         creation: Builder,
         version: &Version,
         reader: &ObjectReader<'_>,
-        source_upload: UploadId,
+        source_upload: (UploadId, usize),
     ) -> Result<HeaderMap, CopyError> {
         let parts = self.source_parts(reader, source_upload).await?;
         let (target, mut stored) = match self.resume(version).await? {
@@ -90,7 +91,10 @@ impl Pass {
             .client
             .call_completion(request, list.into())
             .await?;
-        self.results().state.uploads.remove(&version.id.to_string());
+        self.results()
+            .state
+            .uploads
+            .remove(&version.id.with_foreign(None).to_string());
         Ok(response.into_parts().0.headers)
     }
 
@@ -132,12 +136,12 @@ impl Pass {
     async fn source_parts(
         &self,
         reader: &ObjectReader<'_>,
-        upload: UploadId,
+        (upload, count): (UploadId, usize),
     ) -> Result<BTreeMap<u16, Body>, CopyError> {
         let (source, object) = (&self.link.source, reader.object);
         let uploads = source.services.engine.uploads();
         let (mut parts, mut from, mut offset) = (BTreeMap::new(), 1, 0);
-        while parts.len() < usize::from(object.etag.part_count()) {
+        while parts.len() < count {
             let page = uploads
                 .part_contents(&source.bucket, &object.key, upload, from, PART_PAGE_LEN)
                 .await?;
@@ -200,7 +204,7 @@ impl Pass {
         self.results()
             .state
             .uploads
-            .insert(object.version.to_string(), upload);
+            .insert(object.version.with_foreign(None).to_string(), upload);
         Ok(target)
     }
 
@@ -210,7 +214,7 @@ impl Pass {
             .results()
             .state
             .uploads
-            .get(&version.id.to_string())
+            .get(&version.id.with_foreign(None).to_string())
             .cloned();
         let Some(upload) = upload.filter(|upload| upload.key == version.key.as_str()) else {
             return Ok(None);
