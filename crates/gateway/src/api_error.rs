@@ -103,6 +103,8 @@ pub enum UnavailableReason {
     MasterKey,
     /// The directory that must confirm the user of a session is unreachable.
     IdentityProvider,
+    /// The source of a bucket's import is unreachable, or does not hand out the key.
+    ImportSource,
 }
 
 impl UnavailableReason {
@@ -125,6 +127,7 @@ impl UnavailableReason {
             Self::KeyProvider => "key-provider",
             Self::MasterKey => "master-key",
             Self::IdentityProvider => "identity-provider",
+            Self::ImportSource => "import-source",
         }
     }
 }
@@ -502,6 +505,13 @@ impl From<DeleteRefusal> for ApiError {
             .into(),
             DeleteRefusal::PreconditionFailed => Code::PreconditionFailed.into(),
         }
+    }
+}
+
+impl From<cairn_import::ImportError> for ApiError {
+    fn from(error: cairn_import::ImportError) -> Self {
+        let message = "The bucket is being imported, and the request needs data that its source does not provide now.";
+        Self::unavailable(UnavailableReason::ImportSource, &error).replace_message(message)
     }
 }
 

@@ -136,6 +136,7 @@ pub(crate) struct Authorizer {
     rules: RulesCache,
     limits: RateLimiter,
     keys: Keys,
+    pub(crate) importer: Option<cairn_import::Importer>,
 }
 
 impl Authorizer {
@@ -152,6 +153,7 @@ impl Authorizer {
             rules: RulesCache::default(),
             limits,
             keys,
+            importer: None,
         }
     }
 

@@ -253,6 +253,13 @@ impl Gateway {
         }
     }
 
+    /// Lets the gateway serve buckets that are being imported.
+    #[must_use]
+    pub fn with_imports(mut self, importer: cairn_import::Importer) -> Self {
+        self.authorizer.importer = Some(importer);
+        self
+    }
+
     /// Makes clients leave their connections, because the process will stop. Each connection ends after its
     /// next response, which announces that (`Connection: close`, or GOAWAY in HTTP/2). New connections are
     /// still served, and idle ones stay open. Repeating the call has no effect.

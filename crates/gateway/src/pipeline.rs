@@ -33,8 +33,8 @@ use tracing::{Instrument, Span};
 use crate::Gateway;
 use crate::active_storage::{self, ActiveStorageRoute};
 use crate::api_error::{ApiError, UnavailableReason, catch_panic};
-use crate::authorize::RequestCaller;
 use crate::authorize::context::RequestEnvironment;
+use crate::authorize::{AuthorizedRequest, RequestCaller};
 use crate::bucket_headers;
 use crate::dev::{DevEndpoint, DevRequest};
 use crate::faults::Disconnect;
@@ -216,10 +216,7 @@ impl Gateway {
         let authorized = authorized
             .await
             .map_err(|error| error.with_resource(&route))?;
-        // Rejects headers and parameters that need unimplemented features.
-        unsupported::refuse(parts, &route.query)?;
-        minio::refuse_headers(self, row.operation, &parts.headers)?;
-        self.check_key_transport(&parts.headers, origin)?;
+        self.admit(parts, &route, origin, &authorized).await?;
 
         let context = OperationContext {
             gateway: self,
@@ -239,6 +236,24 @@ impl Gateway {
         bucket_headers::add_charge(&mut response, &authorized);
         minio::adjust_status(self, row.operation, &parts.headers, response.status_mut());
         Ok(response)
+    }
+
+    /// Runs the checks whose results only an authorized caller may see.
+    async fn admit(
+        &self,
+        parts: &Parts,
+        route: &Route,
+        origin: Origin,
+        authorized: &AuthorizedRequest,
+    ) -> Result<(), ApiError> {
+        // Rejects headers and parameters that need unimplemented features.
+        unsupported::refuse(parts, &route.query)?;
+        minio::refuse_headers(self, route.operation, &parts.headers)?;
+        self.check_key_transport(&parts.headers, origin)?;
+        if let Some(access) = &authorized.bucket {
+            access.prepare_for_import(route, &parts.headers).await?;
+        }
+        Ok(())
     }
 
     /// Returns the inputs of policy conditions that are not in the request's head.

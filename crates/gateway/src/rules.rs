@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, MutexGuard};
 
+use cairn_import::{Job, Phase};
 use cairn_lifecycle::Configuration;
 use cairn_policy::acl::Acl;
 use cairn_policy::authorization::BucketFacts;
@@ -60,6 +61,8 @@ pub(crate) struct BucketRules {
     pub(crate) notifications: Vec<notification::Rule>,
     pub(crate) replication: cairn_replication::Rules,
     pub(crate) log: Option<Arc<BucketLog>>,
+    /// Import whose source still decides about some keys.
+    pub(crate) import: Option<Box<Job>>,
     policy: Option<Policy>,
 }
 
@@ -115,6 +118,9 @@ impl BucketRules {
                 .unwrap_or_default(),
             log: BucketLog::of(bucket, &settings)
                 .map_err(|error| ApiError::internal(error.to_string()))?,
+            import: Job::of(&settings)?
+                .filter(|job| job.phase != Phase::Finished)
+                .map(Box::new),
             lifecycle: lifecycle(&settings)?,
             tags: parsed(&settings, DocumentKind::Tagging, parse_tagging)?.unwrap_or_default(),
             notifications: parsed(&settings, DocumentKind::Notification, parse_notification)?

@@ -62,6 +62,7 @@ pub struct Bucket {
     config: Arc<BucketConfig>,
     has_checked_expiration: Arc<AtomicBool>,
     clock: SharedClock,
+    user_agent: Option<&'static str>,
 }
 
 /// Error response of a server, as the inner error of an [`io::Error`].
@@ -92,7 +93,17 @@ impl Bucket {
             http,
             config: Arc::new(config),
             has_checked_expiration: Arc::default(),
+            user_agent: None,
             clock,
+        }
+    }
+
+    /// Returns the client with a `User-Agent`, which must be printable ASCII.
+    #[must_use]
+    pub fn with_user_agent(self, name: &'static str) -> Self {
+        Self {
+            user_agent: Some(name),
+            ..self
         }
     }
 
@@ -290,6 +301,11 @@ impl Bucket {
             region: &config.region,
         };
         sign_request(&mut parts, &keys.access_key, &keys.secret_key, purpose, now);
+        if let Some(name) = self.user_agent {
+            parts
+                .headers
+                .insert(header::USER_AGENT, header::HeaderValue::from_static(name));
+        }
         Ok(Request::from_parts(parts, body))
     }
 }
@@ -301,7 +317,8 @@ impl std::fmt::Debug for Bucket {
 }
 
 fn is_transient(status: StatusCode) -> bool {
-    status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS
+    (status.is_server_error() && status != StatusCode::NOT_IMPLEMENTED)
+        || status == StatusCode::TOO_MANY_REQUESTS
 }
 
 fn is_delete_marker(response: &Response<Bytes>) -> bool {

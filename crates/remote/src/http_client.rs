@@ -1,4 +1,4 @@
-//! HTTP/1.1 client for one server, with responses in memory.
+//! HTTP/1.1 client for one server.
 
 use std::io;
 use std::path::Path;
@@ -31,7 +31,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Maximum number of idle connections.
-const IDLE_CONNECTIONS_MAX: usize = 32;
+const IDLE_CONNECTIONS_MAX: usize = 64;
 
 /// Capacity in bytes of each direction of a connection within the process.
 const PIPE_LEN: usize = 128 * 1024;
@@ -201,6 +201,34 @@ impl HttpClient {
             self.put_idle(connection);
         }
         Ok(response)
+    }
+
+    /// Like [`Self::send`], with a response body of any length. The body fails if it stalls for `timeout`.
+    pub(crate) async fn open(
+        &self,
+        request: Request<Bytes>,
+        timeout: Duration,
+    ) -> io::Result<Response<ByteStream>> {
+        let (connection, response) = tokio::time::timeout(timeout, self.begin(request)).await??;
+        let next = move |(client, mut connection, mut body): (Self, Connection, Incoming)| async move {
+            let reading = async { body.frame().await.transpose().map_err(io::Error::other) };
+            let Some(frame) =
+                tokio::time::timeout(timeout, drive(&mut connection.driver, reading)).await??
+            else {
+                client.put_idle(connection);
+                return Ok(None);
+            };
+            Ok(Some((
+                frame.into_data().unwrap_or_default(),
+                (client, connection, body),
+            )))
+        };
+        Ok(response.map(|body| {
+            Box::pin(futures::stream::try_unfold(
+                (self.clone(), connection, body),
+                next,
+            )) as ByteStream
+        }))
     }
 
     /// Returns the value of the `Host` header.

@@ -18,5 +18,5 @@ pub use credentials::{Credentials, WebIdentity};
 pub use guard::AddressGuard;
 pub use http_client::{ByteStream, HttpClient, InProcessServer};
 pub use tcp::{Proxy, connect};
-pub use tls::tls_config;
+pub use tls::{tls_config, tls_config_from_pem};
 pub use volumes::{VolumeReader, VolumeWriter, Volumes};

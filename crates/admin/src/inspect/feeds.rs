@@ -89,7 +89,8 @@ fn loss(consumer: &Consumer, status: &ConsumerStatus) -> Option<(FindingKind, St
         "has missed {} that the feed no longer has: inform the receiver, then run `cairn admin events acknowledge {bucket}`",
         counted(status.missed, "change")
     );
-    (status.missed > 0).then_some((FindingKind::ConsumerMissed, text))
+    (status.missed > 0 && consumer.id.kind != ConsumerKind::Import)
+        .then_some((FindingKind::ConsumerMissed, text))
 }
 
 /// Consumer, in the format of `cairn admin events status --json`.
@@ -97,7 +98,7 @@ fn loss(consumer: &Consumer, status: &ConsumerStatus) -> Option<(FindingKind, St
 pub struct ConsumerStatus {
     /// Name that the bucket has or had.
     pub bucket: String,
-    /// `notification`, `replication`, `journal` or `access-log`.
+    /// `notification`, `replication`, `journal`, `access-log` or `import`.
     pub kind: String,
     /// Target, topic or destination.
     pub name: String,
@@ -133,6 +134,7 @@ impl ConsumerStatus {
         let failure = progress.failure.as_ref();
         let kind = match consumer.id.kind {
             ConsumerKind::Notification => "notification",
+            ConsumerKind::Import => "import",
             ConsumerKind::Replication => "replication",
             ConsumerKind::Journal => "journal",
             ConsumerKind::AccessLog => "access-log",

@@ -85,10 +85,7 @@ async fn authorized_version(
     key: &ObjectKey,
 ) -> Result<ObjectVersion, ApiError> {
     let action = url.route.operation.row().action;
-    match access
-        .authorized_version(key, url.version, action, true)
-        .await
-    {
+    match access.stored_version(key, url.version, action, true).await {
         Ok(version) => Ok(version.value),
         Err(error) => Err(error.with_resource(&url.route)),
     }

@@ -2,6 +2,7 @@
 //! far, and provides the settings guard.
 
 mod effective;
+mod import;
 mod prefix;
 mod replication;
 mod stored;

@@ -63,7 +63,7 @@ pub(super) async fn open_source(
     check_expected_source_owner(&context.parts.headers, &access.owner_ids(&access.entry()))?;
     access.check_payer().await.map_err(with_source)?;
     for _ in context.request_engine.read_attempts() {
-        let found = access.authorized_version(&source.key, source.version, GET_OBJECT, true);
+        let found = access.stored_version(&source.key, source.version, GET_OBJECT, true);
         let version = found.await.map_err(with_source)?.value;
         note::copy_source(&access, source, Some(version.len));
         if copies_tags && !version.settings.tags.is_empty() {

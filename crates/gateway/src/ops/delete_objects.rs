@@ -38,6 +38,8 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
     });
     let targets = &targets.collect::<Vec<_>>();
     note::deleting(targets);
+    let keys: Vec<_> = targets.iter().map(|target| &target.key).collect();
+    access.adopt(&keys).await?;
     let (index, outcomes) = if targets.is_empty() {
         (0, Vec::new())
     } else {

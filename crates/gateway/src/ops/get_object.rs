@@ -1,9 +1,11 @@
 //! `GetObject` and `HeadObject`.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_client::Indexed;
+use cairn_crypto::DataKey;
 use cairn_engine::{Download, Engine, ReadError};
 use cairn_runtime::error_chain;
 use cairn_s3::encryption::CustomerKeyUse;
@@ -18,6 +20,7 @@ use cairn_types::checksum::ObjectChecksum;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::{Content, ObjectVersion};
 use cairn_types::version::NamedVersion;
+use futures::TryStreamExt;
 use http::{HeaderMap, HeaderValue, Method, Response};
 
 use super::{OperationContext, OperationResult, bucket_notification};
@@ -63,9 +66,19 @@ async fn read(
 ) -> Result<Response<ResponseBody>, ReadFailure> {
     let access = context.bucket_access()?;
     let with_content = context.parts.method != Method::HEAD;
-    let object =
-        access.authorized_version(&input.key, input.version, context.action(), with_content);
-    let mut object = object.await?;
+    let (key, action) = (&input.key, context.action());
+    let mut object = match input.part_number {
+        Some(_) => {
+            access
+                .stored_version(key, input.version, action, with_content)
+                .await?
+        }
+        None => {
+            access
+                .authorized_version(key, input.version, action, with_content)
+                .await?
+        }
+    };
     note::object_len(object.value.len);
     if with_content {
         check_readable(&object.value)?;
@@ -107,15 +120,41 @@ async fn read(
     let Some(ByteRange { start, len }) = range else {
         return Ok(respond(ResponseBody::empty()));
     };
-    if let Some(bytes) = inline_bytes(&object.value, start, len) {
-        return Ok(respond(ResponseBody::full(bytes)));
+    Ok(respond(
+        body(context, &object.value, start..start + len, key.as_ref()).await?,
+    ))
+}
+
+/// Starts to read a range from the record, from the disks, or from the source of an import.
+async fn body(
+    context: OperationContext<'_>,
+    object: &ObjectVersion,
+    range: Range<u64>,
+    key: Option<&DataKey>,
+) -> Result<ResponseBody, ReadFailure> {
+    let (access, len) = (context.bucket_access()?, range.end - range.start);
+    if let Some(bytes) = inline_bytes(object, range.start, len) {
+        return Ok(ResponseBody::full(bytes));
     }
-    let (engine, bucket) = (context.engine(), access.entry());
-    match Box::pin(engine.get(&bucket, &object.value, start..start + len, key.as_ref())).await {
-        Ok(download) => {
-            let stream = futures::stream::unfold(Some(download), next_chunk);
-            Ok(respond(ResponseBody::sized(stream, len)))
-        }
+    if cairn_import::is_at_source(object) {
+        let link = access.import().await?.ok_or(ReadFailure::Replaced)?;
+        let stream = BucketAccess::await_source(link.read(object, range))
+            .await?
+            .value;
+        return Ok(ResponseBody::sized(
+            stream.map_err(|error| StreamError(Box::new(error))),
+            len,
+        ));
+    }
+    match context
+        .engine()
+        .get(&access.entry(), object, range, key)
+        .await
+    {
+        Ok(download) => Ok(ResponseBody::sized(
+            futures::stream::unfold(Some(download), next_chunk),
+            len,
+        )),
         Err(ReadError::Superseded) => Err(ReadFailure::Replaced),
         Err(error) => Err(error.into()),
     }

@@ -19,7 +19,7 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let input = ObjectAttributesInput::parse(&context.request())?;
     let access = context.bucket_access()?;
     for _ in context.request_engine.read_attempts() {
-        let object = access.authorized_version(&input.key, input.version, context.action(), false);
+        let object = access.stored_version(&input.key, input.version, context.action(), false);
         let object = object.await?;
         let read = Operation::GetObject.row().action;
         access

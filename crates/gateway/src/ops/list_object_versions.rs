@@ -10,6 +10,7 @@ use cairn_types::namespace::root::BucketEntry;
 use cairn_types::version::NamedVersion;
 
 use super::{OperationContext, OperationResult, with_index};
+use crate::authorize::BucketAccess;
 use crate::cold_tier::listed_restores;
 
 /// Returns a page of versions and delete markers.
@@ -24,6 +25,9 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
             after_version: input.version_marker,
             limit: input.limit,
         };
+        if let Some(link) = context.bucket_access()?.import().await? {
+            return BucketAccess::await_source(link.list_versions(&query)).await;
+        }
         let objects = engine.objects();
         Ok(match context.late_listing() {
             Some(late) => Box::pin(late.list_versions(objects, &bucket, &query)).await?,

@@ -12,6 +12,7 @@ use cairn_types::namespace::root::BucketEntry;
 
 use super::{OperationContext, OperationResult, with_index};
 use crate::api_error::ApiError;
+use crate::authorize::BucketAccess;
 use crate::cold_tier::listed_restores;
 
 /// Returns a page of objects in the format of `ListObjects`.
@@ -71,6 +72,9 @@ async fn list(
 ) -> Result<(Indexed<ObjectPage>, Owners), ApiError> {
     // `Objects::list` replaces the bucket id in the query if the bucket was recreated.
     let list = |engine: Engine, bucket: Arc<BucketEntry>| async move {
+        if let Some(link) = context.bucket_access()?.import().await? {
+            return BucketAccess::await_source(link.list_objects(query)).await;
+        }
         let objects = engine.objects();
         Ok(match context.late_listing() {
             Some(late) => Box::pin(late.list(objects, &bucket, query)).await?,

@@ -47,6 +47,7 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     let object = &object.await.map_err(reject_delete_marker)?.value;
     // Only after the authorization, because the result shows which users exist.
     let requested = &RequestedAcl::resolve(context.gateway, input.acl).await?;
+    access.adopt(&[key]).await?;
     let set = |engine: Engine, bucket: Arc<BucketEntry>| async move {
         let rules = access.rules();
         bucket_acl::check_change(&rules, requested)?;

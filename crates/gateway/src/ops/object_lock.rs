@@ -46,6 +46,7 @@ pub(super) async fn put_retention(
     if input.bypass_governance {
         access.authorize(check(BYPASS_GOVERNANCE)).await?;
     }
+    access.adopt(&[&input.key]).await?;
     let put = |engine: Engine, bucket: Arc<BucketEntry>| async move {
         let requested = (input.retention, input.bypass_governance);
         let objects = engine.objects();
@@ -75,6 +76,7 @@ pub(super) async fn put_legal_hold(
     let check = PermissionCheck::on_object(context.action(), &input.key);
     let check = check.with_conditions(&legal_hold_conditions(hold));
     access.authorize(check).await?;
+    access.adopt(&[&input.key]).await?;
     let put = |engine: Engine, bucket: Arc<BucketEntry>| async move {
         let objects = engine.objects();
         let changed = objects.set_legal_hold(&bucket, &input.key, input.version, hold);

@@ -63,6 +63,7 @@ async fn set(
     let object = access.authorized_version_with(key, target.version, action, false, &conditions);
     let object = object.await?.value;
     let version = NamedVersion::of(object.version, object.is_null);
+    access.adopt(&[key]).await?;
     if let Some(sent) = replica::headers(context).await? {
         let index = replica::put_settings(context, key, tags, &sent)
             .await?

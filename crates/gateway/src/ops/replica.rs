@@ -39,7 +39,7 @@ pub(super) async fn headers(
     };
     // Permissions are decided for the version in the query.
     let named = context.route.query.get("versionId");
-    let is_same = named.map(|id| id == sent.replica.version.to_string());
+    let is_same = named.map(|id| id == sent.replica.version.with_foreign(None).to_string());
     let is_valid = match context.route.operation {
         Operation::PutObject | Operation::CreateMultipartUpload => true,
         Operation::DeleteObject => is_same != Some(false),

@@ -19,7 +19,7 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
     let input = ObjectInput::parse(&context.request())?;
     let days = context.read_document(body, parse_restore).await?;
     let (gateway, access, key) = (context.gateway, context.bucket_access()?, &input.key);
-    let object = access.authorized_version(key, input.version, context.action(), false);
+    let object = access.stored_version(key, input.version, context.action(), false);
     let object = object.await?;
     let class = object.value.headers.storage_class;
     let (index, response) = if object.value.archive.is_some() {

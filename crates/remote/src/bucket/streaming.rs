@@ -16,6 +16,33 @@ use crate::ByteStream;
 const RESPONSE_LIMIT: usize = 64 * 1024;
 
 impl Bucket {
+    /// Sends a GET or HEAD request once, and returns its successful response as it arrives.
+    ///
+    /// # Errors
+    /// When the server does not reply within a minute, or rejects the request.
+    pub async fn download(&self, request: Builder) -> io::Result<Response<ByteStream>> {
+        let request = request
+            .header(header::HOST, self.http.host())
+            .header("x-amz-content-sha256", "UNSIGNED-PAYLOAD")
+            .body(Bytes::new())
+            .map_err(io::Error::other)?;
+        let method = request.method().clone();
+        let mut response = self
+            .http
+            .open(self.signed(request).await?, REQUEST_TIMEOUT)
+            .await?;
+        if response.status().is_success() {
+            return Ok(response);
+        }
+        let mut text = Vec::new();
+        while text.len() < RESPONSE_LIMIT
+            && let Some(piece) = response.body_mut().next().await
+        {
+            text.extend(piece?);
+        }
+        Err(super::rejection(&method, &response.map(|_| text.into())))
+    }
+
     /// Sends a request once, with a body of `len` bytes, and returns its successful response. The signature does
     /// not cover the body, so the request should have a `Content-MD5`.
     ///

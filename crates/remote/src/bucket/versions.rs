@@ -21,6 +21,14 @@ pub struct RemoteVersion {
     pub is_latest: bool,
     /// Length in bytes; `None` for a delete marker.
     pub len: Option<u64>,
+    /// Time of the creation, as the server has written it.
+    pub last_modified: String,
+    /// ETag without quotes; empty for a delete marker.
+    pub etag: String,
+    /// Storage class; may be empty.
+    pub storage_class: String,
+    /// Algorithm and type of the checksum; may be empty.
+    pub checksum: (String, String),
 }
 
 /// Page of a listing of versions.
@@ -28,6 +36,11 @@ pub struct RemoteVersion {
 pub struct RemoteVersionPage {
     /// Versions by key. Some servers list the delete markers of a key apart from its other versions.
     pub versions: Vec<RemoteVersion>,
+    /// Common prefixes.
+    pub prefixes: Vec<String>,
+    /// Whether the server is `SeaweedFS`. It cuts pages before it sorts them, so that keys near the end of a page can
+    /// be missing, and it lists wrong ETags for null versions.
+    pub is_seaweedfs: bool,
     /// Key and version id after which the next page starts; `None` on the last page.
     pub next: Option<(String, String)>,
 }
@@ -44,22 +57,46 @@ impl Bucket {
         after: (&str, &str),
         limit: u32,
     ) -> io::Result<RemoteVersionPage> {
-        let mut target = format!(
-            "{}?versions&encoding-type=url&max-keys={limit}",
-            self.root()
-        );
-        for (name, value) in [
-            ("&prefix=", prefix),
-            ("&key-marker=", after.0),
-            ("&version-id-marker=", after.1),
-        ] {
-            if !value.is_empty() {
-                target.extend([name, &encode(value)]);
-            }
+        self.list_page(
+            &[
+                ("versions", ""),
+                ("prefix", prefix),
+                ("key-marker", after.0),
+                ("version-id-marker", after.1),
+            ],
+            limit,
+        )
+        .await
+    }
+
+    /// Requests a page of `ListObjectVersions`, or without the parameter `versions` one of `ListObjects`, whose
+    /// objects count as null versions. Other parameters without a value are left out.
+    ///
+    /// # Errors
+    /// See [`Self::list_versions`].
+    pub async fn list_page(
+        &self,
+        parameters: &[(&str, &str)],
+        limit: u32,
+    ) -> io::Result<RemoteVersionPage> {
+        let kind = if parameters.contains(&("versions", "")) {
+            "versions&"
+        } else {
+            ""
+        };
+        let mut target = format!("{}?{kind}encoding-type=url&max-keys={limit}", self.root());
+        for (name, value) in parameters.iter().filter(|(_, value)| !value.is_empty()) {
+            target.extend(["&", name, "=", &encode(value)]);
         }
         let page = self.call(Request::get(target), Bytes::new()).await?;
+        let server = page.headers().get("server");
+        let is_seaweedfs = server.is_some_and(|name| name.as_bytes().starts_with(b"SeaweedFS"));
         let page = Reply::parse(page.body());
         parse(&page.document, is_truncated(&page)?)
+            .map(|page| RemoteVersionPage {
+                is_seaweedfs,
+                ..page
+            })
             .ok_or_else(|| io::Error::other("the listing of versions is incomplete"))
     }
 }
@@ -75,19 +112,48 @@ fn parse(page: &Element, is_truncated: bool) -> Option<RemoteVersionPage> {
             .into_owned()
     };
     let mut versions = Vec::new();
-    for row in page.find_all(&["Version", "DeleteMarker"]) {
+    for row in page.find_all(&["Version", "DeleteMarker", "Contents"]) {
+        let is_plain = row.name() == "Contents";
+        let text = |name| {
+            row.find(name)
+                .unwrap_or_default()
+                .trim_matches('"')
+                .to_owned()
+        };
         versions.push(RemoteVersion {
-            key: decode(row.find("Key")?),
-            id: row.find_all(&["VersionId"]).first()?.text().to_owned(),
-            is_latest: row.find("IsLatest")? == "true",
+            key: decode(row.find_all(&["Key"]).first()?.text()),
+            id: if is_plain {
+                "null"
+            } else {
+                row.find_all(&["VersionId"]).first()?.text()
+            }
+            .to_owned(),
+            is_latest: is_plain || row.find("IsLatest")? == "true",
             len: match row.name() {
-                "Version" => Some(row.find("Size")?.parse().ok()?),
-                _ => None,
+                "DeleteMarker" => None,
+                _ => Some(row.find("Size")?.parse().ok()?),
             },
+            last_modified: text("LastModified"),
+            etag: text("ETag"),
+            storage_class: text("StorageClass"),
+            checksum: (text("ChecksumAlgorithm"), text("ChecksumType")),
         });
     }
+    let prefixes: Vec<_> = page
+        .find_all(&["CommonPrefixes"])
+        .into_iter()
+        .flat_map(Element::elements)
+        .map(|prefix| decode(prefix.text()))
+        .collect();
+    let last = versions
+        .last()
+        .map(|last| &last.key)
+        .max(prefixes.last())
+        .cloned();
     versions.sort_by(|left, right| left.key.cmp(&right.key));
-    let next = if is_truncated {
+    let next = if is_truncated && !page.find_all(&["ListBucketResult"]).is_empty() {
+        Some((last?, String::new()))
+    } else if is_truncated {
         let id = page.find("NextVersionIdMarker").unwrap_or_default();
         let marker = page.find("NextKeyMarker")?;
         // Older releases of Ceph encode the keys, but not this marker.
@@ -97,7 +163,12 @@ fn parse(page: &Element, is_truncated: bool) -> Option<RemoteVersionPage> {
     } else {
         None
     };
-    Some(RemoteVersionPage { versions, next })
+    Some(RemoteVersionPage {
+        versions,
+        prefixes,
+        next,
+        is_seaweedfs: false,
+    })
 }
 
 #[cfg(test)]

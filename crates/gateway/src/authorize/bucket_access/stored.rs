@@ -47,10 +47,7 @@ impl BucketAccess {
         // Policies may depend on the object's tags, and ACLs belong to the object.
         let has_policies = self.rules().settings.policy.is_some() || self.caller.has_policies();
         if has_policies || !self.decide(&check).0.is_allowed() {
-            let look_up = |engine: Engine, bucket: Arc<BucketEntry>| async move {
-                Ok(engine.objects().head(&bucket, key, version).await?)
-            };
-            check.object = Some(match self.retry_on_settings_change(look_up).await {
+            check.object = Some(match self.look_up(key, version, false).await {
                 Ok(object) => ObjectAttributes::of_version(&object.value, &self.rules().owner),
                 Err(error) if matches!(error.code(), Code::NoSuchKey | Code::NoSuchVersion) => {
                     ObjectAttributes::private(&self.new_object_owner())
@@ -92,15 +89,7 @@ impl BucketAccess {
         let check = PermissionCheck::on_object(action, key)
             .with_version(version)
             .with_conditions(conditions);
-        let look_up = |engine: Engine, bucket: Arc<BucketEntry>| async move {
-            let objects = engine.objects();
-            Ok(if with_content {
-                objects.get(&bucket, key, version).await?
-            } else {
-                objects.head(&bucket, key, version).await?
-            })
-        };
-        match self.retry_on_settings_change(look_up).await {
+        match self.look_up(key, version, with_content).await {
             Ok(object) => {
                 let check = check.with_object(&object.value, &self.rules().owner);
                 self.authorize(check).await?;

@@ -201,7 +201,7 @@ impl SealedRequest<'_> {
         let input = ReadObjectInput::parse(&context.request())?;
         let with_content = context.route.operation == Operation::GetObject;
         let object = access
-            .authorized_version(&input.key, input.version, context.action(), with_content)
+            .stored_version(&input.key, input.version, context.action(), with_content)
             .await?
             .value;
         self.check_key(&object.headers)?;

@@ -1,0 +1,106 @@
+//! Errors of an import, by what has to happen next.
+
+use std::io;
+
+use cairn_client::{MutateError, QueryError};
+use cairn_engine::StageError;
+use cairn_remote::Rejection;
+use cairn_runtime::error_chain;
+use cairn_types::namespace::Refusal;
+
+/// Failure of a part of an import. Every part can be repeated.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ImportError {
+    /// A repetition would fail in the same way.
+    #[error("{0}")]
+    Refused(String),
+    /// The source or this cluster fails for now.
+    #[error("{0}")]
+    Unavailable(String),
+    /// One side has changed since it was listed.
+    #[error("the key keeps changing, or the source's listing disagrees with its objects")]
+    Changed,
+}
+
+impl ImportError {
+    /// Creates a temporary error with the text of `error` and its causes.
+    #[must_use]
+    pub fn unavailable(error: &(dyn std::error::Error + 'static)) -> Self {
+        Self::Unavailable(error_chain(error))
+    }
+
+    /// Converts the error of a request for a version that the source has listed.
+    pub(crate) fn of_version(error: io::Error) -> Self {
+        match status_of(&error) {
+            Some(404 | 405 | 412 | 416) => Self::Changed,
+            Some(400) => Self::Refused(format!(
+                "unreadable, as objects with a customer's key (SSE-C) are: {error}"
+            )),
+            _ => error.into(),
+        }
+    }
+}
+
+/// Returns the status with which the source has rejected a request.
+pub(crate) fn status_of(error: &io::Error) -> Option<u16> {
+    Rejection::of(error).map(|rejection| rejection.status.as_u16())
+}
+
+pub(crate) fn is_temporary(error: &io::Error) -> bool {
+    matches!(status_of(error), None | Some(408 | 429 | 500 | 502..))
+}
+
+impl From<io::Error> for ImportError {
+    fn from(error: io::Error) -> Self {
+        let text = error_chain(&error);
+        if is_temporary(&error) {
+            Self::Unavailable(format!("the source is unavailable: {text}"))
+        } else {
+            Self::Refused(format!("the source refuses: {text}"))
+        }
+    }
+}
+
+impl From<Refusal> for ImportError {
+    fn from(refusal: Refusal) -> Self {
+        match refusal {
+            Refusal::ReplicaConflict
+            | Refusal::NoSuchKey
+            | Refusal::NoSuchVersion
+            | Refusal::NoSuchUpload
+            | Refusal::DeleteMarker { .. } => Self::Changed,
+            Refusal::MetadataDiskFull | Refusal::SettingsChanged => Self::unavailable(&refusal),
+            _ => Self::Refused(refusal.to_string()),
+        }
+    }
+}
+
+impl From<QueryError> for ImportError {
+    fn from(error: QueryError) -> Self {
+        match error {
+            QueryError::Refused(refusal) => refusal.into(),
+            error => Self::unavailable(&error),
+        }
+    }
+}
+
+impl From<MutateError> for ImportError {
+    fn from(error: MutateError) -> Self {
+        match error {
+            MutateError::Refused(refusal) => refusal.into(),
+            error => Self::unavailable(&error),
+        }
+    }
+}
+
+impl From<StageError<io::Error>> for ImportError {
+    fn from(error: StageError<io::Error>) -> Self {
+        match error {
+            StageError::Source(error) => error.into(),
+            StageError::Length { expected, got } => Self::Refused(format!(
+                "the source has sent {got} bytes instead of the listed {expected}"
+            )),
+            error => Self::unavailable(&error),
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! Order for the import of one bucket, stored as JSON in the bucket's settings.
+
+use std::num::NonZeroU64;
+
+use cairn_types::settings::{BucketSettings, DocumentKind};
+use serde::{Deserialize, Serialize};
+
+use crate::{ImportError, Pass};
+
+/// Import of the bucket with the same name on another server. Only operators and the end of the import change it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Job {
+    /// Server that has the bucket.
+    pub source: StoredSource,
+    /// Stage of the move.
+    pub phase: Phase,
+    /// Whether passes are suspended. Requests of clients are served all the same.
+    pub is_paused: bool,
+    /// Limits for the passes.
+    pub throttle: Throttle,
+    /// Latest comparison that an operator has requested.
+    pub comparison: Option<Comparison>,
+    /// Start, in milliseconds since 1970.
+    pub started_ms: u64,
+    /// Time of the switch, in milliseconds since 1970.
+    pub switched_ms: Option<u64>,
+    /// Settings of the bucket that were changed or left out, with the reasons.
+    pub notes: Vec<String>,
+    /// Comparison that has ended the import; set from [`Phase::Detaching`] on, unless the source was lost.
+    pub report: Option<Pass>,
+}
+
+/// Address and keys of a source.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct StoredSource {
+    /// Scheme, host and port.
+    pub url: String,
+    /// Region in signatures.
+    pub region: String,
+    /// Id of the access key.
+    pub access_key: String,
+    /// Encrypted secret key; empty once the import has ended.
+    pub sealed_secret: String,
+    /// Trusted certificates in PEM format; empty for those of the system.
+    pub certificates: String,
+}
+
+/// Stage of an import. Until it is detached, the source decides about each key that no client has changed here.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Phase {
+    /// Clients write to the source. This cluster serves reads, and refuses writes.
+    Copying,
+    /// Clients write to this cluster.
+    Switched,
+    /// The last comparison was accepted, and the records of the import are being removed.
+    Detaching,
+    /// The bucket is an ordinary one.
+    Finished,
+    /// The import was given up before the switch, and the bucket is being deleted.
+    Cancelled,
+}
+
+/// Limits for each gateway, which all buckets with the same source and limits share.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Throttle {
+    /// Rate of the bytes of objects.
+    pub bytes_per_second: Option<NonZeroU64>,
+    /// Rate of requests to the source.
+    pub requests_per_second: Option<NonZeroU64>,
+}
+
+/// Request for a pass that also compares headers, checksums, tags and locks, and copies what differs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Comparison {
+    /// Number that grows with each request.
+    pub number: u64,
+    /// Whether the bytes of both sides are read again.
+    pub reads_bytes: bool,
+    /// Whether a pass without changes and problems ends the import. After a pass with changes, up to two more
+    /// follow. Has an effect only in [`Phase::Switched`].
+    pub detaches: bool,
+    /// Whether the import ends despite problems.
+    pub accepts_problems: bool,
+}
+
+impl Job {
+    /// Returns the job of a bucket, also a finished one.
+    ///
+    /// # Errors
+    /// The stored document is malformed.
+    pub fn of(settings: &BucketSettings) -> Result<Option<Self>, ImportError> {
+        let document = settings.documents.get(&DocumentKind::Import);
+        let job = document.map(|document| serde_json::from_slice(document.text()));
+        job.transpose()
+            .map_err(|error| ImportError::unavailable(&error))
+    }
+}

@@ -1,0 +1,149 @@
+//! Progress of an import, which its consumer saves as JSON after each step.
+
+use cairn_types::namespace::feed::Consumer;
+use serde::{Deserialize, Serialize};
+
+use crate::Comparison;
+use crate::walk::Cursor;
+
+/// Maximum length in bytes of the problems that a pass lists. Three passes fit into the state of a consumer.
+const PROBLEMS_LEN_MAX: usize = 14 * 1024;
+
+/// State of the passes over one bucket.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Progress {
+    /// Running pass; `None` between two passes.
+    pub current: Option<Pass>,
+    /// Last complete pass of any kind.
+    pub last: Option<Pass>,
+    /// Result of the last requested comparison that did not end the import.
+    pub compared: Option<Pass>,
+    /// Contents of the source at the last count or pass; `None` until the first count is complete.
+    pub total: Option<Tally>,
+    /// Versions that all passes have copied.
+    pub copied: Tally,
+    /// Versions and bytes that were handled per second in the last steps.
+    pub rate: Tally,
+    pub(crate) cursor: Cursor,
+    /// Result so far of the count, which runs beside the first pass, and its last key.
+    pub(crate) count: (Tally, String),
+}
+
+/// Number and length of versions, including delete markers.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tally {
+    /// Number of versions.
+    pub versions: u64,
+    /// Total length in bytes.
+    pub bytes: u64,
+}
+
+/// One walk over all keys of both sides.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Pass {
+    /// Number of the pass, from 1.
+    pub number: u64,
+    /// Request that the pass serves; `None` if it compares only the listings.
+    pub comparison: Option<Comparison>,
+    /// Number of earlier passes for the same request.
+    pub repetition: u8,
+    /// Start, in milliseconds since 1970.
+    pub started_ms: u64,
+    /// End, in milliseconds since 1970.
+    pub ended_ms: Option<u64>,
+    /// Versions that the source has listed.
+    pub listed: Tally,
+    /// Versions that were the same on both sides already.
+    pub equal: Tally,
+    /// Versions that were missing or different, and were copied.
+    pub copied: Tally,
+    /// Versions of keys that clients have changed since the switch. They were equal before the first change.
+    pub adopted: Tally,
+    /// Number of versions whose tags or lock were brought up to date.
+    pub updated: u64,
+    /// Number of copies that were removed, because the source no longer has them.
+    pub removed: u64,
+    /// Number of problems. The log names all of the first pass and of comparisons.
+    pub problem_count: u64,
+    /// First problems.
+    pub problems: Vec<Problem>,
+}
+
+/// Key or version that cannot be carried over.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Problem {
+    /// Key at the source.
+    pub key: String,
+    /// Version id at the source; `None` if the problem concerns the whole key.
+    pub version: Option<String>,
+    /// Explanation for the operator.
+    pub reason: String,
+}
+
+impl Progress {
+    /// Returns the progress that a consumer has saved; the default for a new one.
+    #[must_use]
+    pub fn of(consumer: &Consumer) -> Self {
+        serde_json::from_slice(&consumer.progress.state).unwrap_or_default()
+    }
+
+    /// Estimates the rest of the running pass, in seconds.
+    #[must_use]
+    pub fn seconds_left(&self) -> Option<u64> {
+        let (total, done) = (self.total?, self.current.as_ref()?.listed);
+        let by_versions = total
+            .versions
+            .saturating_sub(done.versions)
+            .checked_div(self.rate.versions);
+        let by_bytes = total
+            .bytes
+            .saturating_sub(done.bytes)
+            .checked_div(self.rate.bytes);
+        by_versions.max(by_bytes)
+    }
+}
+
+impl Tally {
+    /// Returns the tally of one version, or of a delete marker without `len`.
+    #[must_use]
+    pub fn one(len: Option<u64>) -> Self {
+        Self {
+            versions: 1,
+            bytes: len.unwrap_or(0),
+        }
+    }
+}
+
+impl std::ops::AddAssign for Tally {
+    fn add_assign(&mut self, other: Self) {
+        self.versions += other.versions;
+        self.bytes = self.bytes.saturating_add(other.bytes);
+    }
+}
+
+impl Pass {
+    /// Returns the number of changes that the pass has made here.
+    #[must_use]
+    pub const fn changes(&self) -> u64 {
+        self.copied.versions + self.updated + self.removed
+    }
+
+    /// Adds the results of a part of the pass.
+    pub(crate) fn absorb(&mut self, part: Self) {
+        self.listed += part.listed;
+        self.equal += part.equal;
+        self.copied += part.copied;
+        self.adopted += part.adopted;
+        self.updated += part.updated;
+        self.removed += part.removed;
+        for problem in part.problems {
+            self.problem_count += 1;
+            self.problems.push(problem);
+            if serde_json::to_vec(&self.problems).is_ok_and(|text| text.len() > PROBLEMS_LEN_MAX) {
+                self.problems.pop();
+            }
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! Dry run over the versions of a bucket at the source.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use cairn_types::etag::ETag;
+use cairn_types::name::ObjectKey;
+use futures::{FutureExt, StreamExt, stream};
+use http::Request;
+use serde::{Deserialize, Serialize};
+
+use crate::error::{is_temporary, status_of};
+use crate::page::Window;
+use crate::source::{Source, SourceVersion};
+use crate::walk::PARALLEL_KEYS;
+use crate::{ImportError, Problem, Server, Tally};
+
+/// Findings for one page of a bucket.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Survey {
+    /// Versions on the page.
+    pub total: Tally,
+    /// Versions that cannot be carried over.
+    pub problems: Vec<Problem>,
+    /// Kinds of change that versions will undergo.
+    pub notes: BTreeSet<String>,
+    /// Key after which the next page starts; `None` on the last page.
+    pub next: Option<String>,
+}
+
+impl Server {
+    /// Examines the versions after a key. If `is_thorough`, that costs a request for each.
+    ///
+    /// # Errors
+    /// The source is unavailable, or refuses the listing.
+    pub async fn survey(
+        &self,
+        bucket: &str,
+        after: &str,
+        is_thorough: bool,
+    ) -> Result<Survey, ImportError> {
+        let source = &self.source(bucket);
+        let page = source.versions(Window::after(after)).await?;
+        let mut survey = Survey {
+            next: page.next,
+            ..Survey::default()
+        };
+        let versions: Vec<_> = page.keys.into_values().flatten().collect();
+        let checks = versions.into_iter().map(|version| {
+            async move { (examine(source, &version, is_thorough).await, version) }.boxed()
+        });
+        let mut checks = stream::iter(checks).buffered(PARALLEL_KEYS);
+        while let Some((result, version)) = checks.next().await {
+            survey.total += Tally::one(version.len);
+            match result {
+                Ok(notes) => survey.notes.extend(notes.into_iter().map(str::to_owned)),
+                Err(ImportError::Changed) => {}
+                Err(ImportError::Refused(reason)) => survey.problems.push(Problem {
+                    key: version.key,
+                    version: Some(version.id),
+                    reason,
+                }),
+                Err(error) => {
+                    return Err(ImportError::Unavailable(format!(
+                        "read {:?}: {error}",
+                        version.key
+                    )));
+                }
+            }
+        }
+        Ok(survey)
+    }
+
+    /// Checks the rights on the first object of a bucket. Without them, servers omit tags and locks in silence.
+    ///
+    /// # Errors
+    /// `Refused` names the missing permissions.
+    pub async fn check_rights(&self, bucket: &str) -> Result<(), ImportError> {
+        let source = self.source(bucket);
+        let page = source
+            .versions(Window {
+                limit: 100,
+                ..Window::after("")
+            })
+            .await
+            .map_err(|error| match error {
+                ImportError::Refused(reason) => ImportError::Refused(format!(
+                    "cannot list versions (s3:ListBucket, s3:ListBucketVersions): {reason}"
+                )),
+                error => error,
+            })?;
+        let sample = page
+            .keys
+            .values()
+            .flatten()
+            .find(|version| version.len.is_some());
+        let target = |query| {
+            sample.map_or_else(
+                || format!("{}?{query}", source.bucket.path("key")),
+                |version| source.target(version, query),
+            )
+        };
+        let mut checks = vec![
+            ("s3:GetObject", Request::head(target(""))),
+            ("s3:GetObjectTagging", Request::get(target("tagging"))),
+        ];
+        let lock = Request::get(format!("{}?object-lock", source.bucket.root()));
+        if !matches!(rejection(&source, lock).await?, Some(404 | 501)) {
+            checks.push(("s3:GetObjectRetention", Request::get(target("retention"))));
+            checks.push(("s3:GetObjectLegalHold", Request::get(target("legal-hold"))));
+        }
+        let mut missing = Vec::new();
+        for (action, request) in checks {
+            if rejection(&source, request).await? == Some(403) {
+                missing.push(action);
+            }
+        }
+        if missing.is_empty() {
+            return Ok(());
+        }
+        Err(ImportError::Refused(format!(
+            "the key for the source lacks {} on {bucket}/*",
+            missing.join(", ")
+        )))
+    }
+}
+
+/// Returns the status with which the source refuses a request.
+async fn rejection(
+    source: &Source,
+    request: http::request::Builder,
+) -> Result<Option<u16>, ImportError> {
+    match source.bucket.call(request, Bytes::new()).await {
+        Err(error) if is_temporary(&error) => Err(error.into()),
+        result => Ok(result.err().as_ref().and_then(status_of)),
+    }
+}
+
+async fn examine(
+    source: &Source,
+    version: &SourceVersion,
+    is_thorough: bool,
+) -> Result<Vec<&'static str>, ImportError> {
+    ObjectKey::parse(&version.key).map_err(|error| ImportError::Refused(error.to_string()))?;
+    let mut notes = Vec::new();
+    if version
+        .name()
+        .is_some_and(|name| name.as_str() != version.id)
+    {
+        notes.push(
+            "version ids that do not have 26 to 36 letters, digits, '.', '_' and '-' are replaced",
+        );
+    }
+    if version.len.is_some() && ETag::parse(&version.etag).is_err() {
+        notes.push("ETags that do not have the form of an MD5 are replaced");
+    }
+    if is_thorough
+        && version.len.is_some()
+        && source
+            .describe(version)
+            .await?
+            .encryption
+            .is_some_and(|mode| mode != "AES256")
+    {
+        notes.push("objects with SSE-KMS get the bucket's default encryption, or else SSE-S3");
+    }
+    Ok(notes)
+}

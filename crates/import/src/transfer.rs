@@ -1,0 +1,288 @@
+//! Copies one version, and verifies its bytes before it becomes visible.
+//!
+//! The bytes must have the source's ETag and checksum. If neither can be computed, they are read a second time.
+
+mod multipart;
+
+use std::io;
+use std::ops::Range;
+
+use bytes::Bytes;
+use cairn_crypto::DataKey;
+use cairn_engine::{DeclaredChecksums, ObjectMetadata, StageOptions, StagedBody, Target};
+use cairn_remote::ByteStream;
+use cairn_s3::checksum::Hasher;
+use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind};
+use cairn_types::encryption::{Encryption, EncryptionMode};
+use cairn_types::etag::ETag;
+use cairn_types::id::VersionId;
+use cairn_types::name::ObjectKey;
+use cairn_types::namespace::data::WriteCondition;
+use cairn_types::object::ObjectVersion;
+use cairn_types::replication::{Replica, ReplicatedChange, ReplicationState};
+use futures::{StreamExt, TryStreamExt, stream};
+use http::Method;
+use tokio::sync::SemaphorePermit;
+
+use crate::attributes::{Attributes, check_identity, text};
+use crate::source::{Source, SourceVersion};
+use crate::{ImportError, Link};
+
+/// Maximum length of an object without parts, and of a part.
+const BODY_LEN_MAX: u64 = 5 << 30;
+/// Length from which a body counts as long.
+const LONG_BODY_LEN: u64 = 1 << 20;
+
+/// Body from the source, hashed while the engine reads it.
+struct HashedBody<'a> {
+    body: ByteStream,
+    hasher: &'a mut Hasher,
+}
+
+impl Link {
+    pub(crate) async fn copy(
+        &self,
+        key: &ObjectKey,
+        version: &SourceVersion,
+        id: VersionId,
+    ) -> Result<(), ImportError> {
+        let Some(len) = version.len else {
+            return self
+                .mirror(
+                    key,
+                    id,
+                    ReplicatedChange::Marker {
+                        last_modified: version.time,
+                        owner: None,
+                    },
+                )
+                .await;
+        };
+        let target = Target {
+            bucket: self.bucket.clone(),
+            key: key.clone(),
+        };
+        let identity = Replica {
+            version: id,
+            last_modified: version.time,
+            etag: Some(version.stored_etag()),
+        };
+        if version.stored_etag().part_count() > 0 || len > BODY_LEN_MAX {
+            return Box::pin(self.copy_parts(&target, version, identity)).await;
+        }
+
+        let _place = self.place_for(len).await;
+        let response = self
+            .source
+            .request(Method::GET, &self.source.target(version, ""), None)
+            .await;
+        let (head, body) = response.map_err(ImportError::of_version)?.into_parts();
+        let attributes = self.source.attributes(version, head.headers).await?;
+        let (metadata, options) = self.prepare(&attributes, identity).await?;
+        let (mut staged, computed) = self
+            .stage(&target, (body, len), &attributes, &options)
+            .await?;
+
+        let is_md5 = attributes
+            .encryption
+            .as_deref()
+            .is_none_or(|mode| mode == "AES256");
+        let etag = ETag::parse(&version.etag).ok().filter(|_| is_md5);
+        match (&attributes.checksum, etag) {
+            (Some(sent), _) if sent.kind == ChecksumKind::FullObject => {
+                require(sent.checksum == computed, "checksum")?;
+            }
+            (_, Some(etag)) => require(etag.md5() == staged.md5(), "ETag")?,
+            _ => self.source.confirm(version, 0..len, &computed).await?,
+        }
+        staged.set_checksums(attributes.checksum, None);
+        self.importer
+            .engine
+            .commit(&target, &mut staged, &metadata, &WriteCondition::Always)
+            .await?;
+        Ok(())
+    }
+
+    /// Reads a version on both sides. A difference is only reported, because the copy may be the intact one.
+    pub(crate) async fn compare_bytes(
+        &self,
+        version: &SourceVersion,
+        copy: &ObjectVersion,
+    ) -> Result<(), ImportError> {
+        if copy.len == 0 {
+            return Ok(());
+        }
+        let _place = self.place_for(copy.len).await;
+        let key = match &copy.headers.encryption {
+            Some(sealed) => Some(
+                self.importer
+                    .keys
+                    .open(sealed, None)
+                    .await
+                    .map_err(|error| ImportError::unavailable(&error))?,
+            ),
+            None => None,
+        };
+        let unreadable = |error: cairn_engine::ReadError| ImportError::unavailable(&error);
+        let mut download = self
+            .importer
+            .engine
+            .get(&self.bucket, copy, 0..copy.len, key.as_ref())
+            .await
+            .map_err(unreadable)?;
+        let mut hasher = Hasher::new(ChecksumAlgorithm::Sha256);
+        while let Some(bytes) = download.next().await.map_err(unreadable)? {
+            hasher.update(&bytes);
+        }
+        self.source
+            .confirm(version, 0..copy.len, &hasher.finish())
+            .await
+    }
+
+    async fn place_for(&self, len: u64) -> Option<SemaphorePermit<'_>> {
+        if len < LONG_BODY_LEN {
+            return None;
+        }
+        self.long_bodies.acquire().await.ok()
+    }
+
+    /// Returns what is stored with a new copy, and generates its data key.
+    async fn prepare(
+        &self,
+        attributes: &Attributes,
+        identity: Replica,
+    ) -> Result<(ObjectMetadata, StageOptions), ImportError> {
+        let encryption = self.data_key(attributes.encryption.is_some()).await?;
+        let (mut headers, mut settings) = (attributes.headers.clone(), attributes.settings.clone());
+        headers.encryption = encryption
+            .as_ref()
+            .map(|(_, sealed)| Box::new(sealed.clone()));
+        settings.replication = Some(Box::new(ReplicationState {
+            imported: Some(identity),
+            ..ReplicationState::default()
+        }));
+        let options = StageOptions {
+            storage_class: headers.storage_class,
+            encryption,
+            part: 0,
+        };
+        Ok((ObjectMetadata { headers, settings }, options))
+    }
+
+    /// Generates the key of a copy, unless the copy is not to be encrypted.
+    pub(crate) async fn data_key(
+        &self,
+        was_encrypted: bool,
+    ) -> Result<Option<(DataKey, Encryption)>, ImportError> {
+        let (keys, failed) = (&self.importer.keys, |error: cairn_keys::KeyError| {
+            ImportError::unavailable(&error)
+        });
+        let mut mode = self
+            .encryption
+            .clone()
+            .or(was_encrypted.then_some(EncryptionMode::S3));
+        if mode.is_none() && keys.encrypts_by_default().await.map_err(failed)? {
+            mode = Some(EncryptionMode::ClusterDefault);
+        }
+        Ok(match mode {
+            Some(mode) => Some(keys.generate(mode, None).await.map_err(failed)?),
+            None => None,
+        })
+    }
+
+    /// Stores a body, and returns its checksum in the algorithm of the source, if that has one.
+    async fn stage(
+        &self,
+        target: &Target,
+        (body, len): (ByteStream, u64),
+        attributes: &Attributes,
+        options: &StageOptions,
+    ) -> Result<(StagedBody, Checksum), ImportError> {
+        let mut hasher = Hasher::new(
+            attributes
+                .checksum
+                .as_ref()
+                .map_or(ChecksumAlgorithm::DEFAULT, |sent| sent.checksum.algorithm()),
+        );
+        let body = HashedBody {
+            body,
+            hasher: &mut hasher,
+        };
+        let staged = Box::pin(self.importer.engine.stage(target, len, body, options)).await?;
+        Ok((staged, hasher.finish()))
+    }
+}
+
+impl Source {
+    /// Starts to read a range of a version.
+    pub(crate) async fn read(
+        &self,
+        version: &SourceVersion,
+        range: Range<u64>,
+    ) -> Result<ByteStream, ImportError> {
+        if range.is_empty() {
+            return Ok(stream::empty().boxed());
+        }
+        let len = version.len.unwrap_or_default();
+        let bytes = (range != (0..len)).then(|| format!("{}-{}", range.start, range.end - 1));
+        let header = bytes.as_ref().map(|bytes| format!("bytes={bytes}"));
+        let response = self
+            .request(Method::GET, &self.target(version, ""), header.as_deref())
+            .await
+            .map_err(ImportError::of_version)?;
+        check_identity(version, response.headers())?;
+        if bytes.is_some_and(|bytes| {
+            text(response.headers(), "content-range") != Some(&format!("bytes {bytes}/{len}"))
+        }) {
+            return Err(ImportError::Refused(
+                "the source serves another range or size than was requested".to_owned(),
+            ));
+        }
+        Ok(response.into_body())
+    }
+
+    /// Reads a range again, and checks that it has a checksum.
+    async fn confirm(
+        &self,
+        version: &SourceVersion,
+        range: Range<u64>,
+        expected: &Checksum,
+    ) -> Result<(), ImportError> {
+        let (mut body, mut hasher) = (
+            self.read(version, range).await?,
+            Hasher::new(expected.algorithm()),
+        );
+        while let Some(bytes) = body.try_next().await? {
+            hasher.update(&bytes);
+        }
+        require(
+            hasher.finish() == *expected,
+            "bytes when they are read again",
+        )
+    }
+}
+
+impl cairn_engine::Source for HashedBody<'_> {
+    type Error = io::Error;
+
+    async fn next(&mut self) -> io::Result<Option<Bytes>> {
+        Ok(self
+            .body
+            .try_next()
+            .await?
+            .inspect(|bytes| self.hasher.update(bytes)))
+    }
+
+    fn declared(&self) -> DeclaredChecksums {
+        DeclaredChecksums::default()
+    }
+}
+
+fn require(is_equal: bool, evidence: &str) -> Result<(), ImportError> {
+    if is_equal {
+        return Ok(());
+    }
+    Err(ImportError::Refused(format!(
+        "the received bytes do not match the source's {evidence}"
+    )))
+}
