@@ -303,7 +303,7 @@ impl Control {
             (Action::Switch { is_forced }, Phase::Copying) => {
                 if !is_forced && status.pass_with_problems().is_some() {
                     return refuse(
-                        "some versions cannot be copied: solve the problems that `cairn admin import status` lists, or add --force",
+                        "some versions cannot be copied: solve the problems that `cairn admin import status` lists and run `compare`, or add --force",
                     );
                 }
                 let server = secret::connect(keys, &job.source).await?;

@@ -249,12 +249,12 @@ impl Source {
         window: Window<'_>,
         after_version: Option<&str>,
     ) -> io::Result<RemoteVersionPage> {
-        // MinIO rejects prefixes that none of its keys can have, such as `a//b`.
+        // MinIO rejects prefixes and markers that none of its keys can have, such as `a//b`.
         let is_impossible = |rejection: &Rejection| {
             matches!(
                 rejection.code.as_str(),
                 "XMinioInvalidObjectName" | "XMinioInvalidResourceName"
-            ) && (window.after.is_empty() || window.prefix.contains("//"))
+            )
         };
         let mut page = match self.request_page(window, after_version).await {
             Ok(page) if page.is_seaweedfs && page.next.is_some() && window.limit < PAGE_LEN / 2 => {
@@ -268,7 +268,22 @@ impl Source {
                 .await?
             }
             Err(error) if Rejection::of(&error).is_some_and(is_impossible) => {
-                RemoteVersionPage::default()
+                // Keys can begin with `a/.` all the same.
+                let prefix = window.prefix.trim_end_matches('.');
+                if prefix.contains('\0') || possible_marker(prefix).is_some() {
+                    return Ok(RemoteVersionPage::default());
+                }
+                let marker = possible_marker(window.after);
+                let after = marker.as_deref().unwrap_or(window.after);
+                self.request_page(
+                    Window {
+                        prefix,
+                        after,
+                        ..window
+                    },
+                    after_version,
+                )
+                .await?
             }
             result => result?,
         };
@@ -417,6 +432,25 @@ fn page_of(
     Ok(page)
 }
 
+/// If MinIO cannot have a key like `marker`, returns a marker at the same place among the keys that it can have.
+fn possible_marker(marker: &str) -> Option<String> {
+    let mut start = String::new();
+    for piece in marker.split_inclusive('/') {
+        let segment = piece.trim_end_matches('/');
+        if segment.is_empty() || matches!(segment.trim(), "." | "..") {
+            // The dot is the last character before the slash.
+            let end = if segment == piece {
+                "\u{1}"
+            } else {
+                ".\u{10ffff}"
+            };
+            return Some(start + segment + end);
+        }
+        start += piece;
+    }
+    None
+}
+
 /// Puts a key's versions in order. Times can tie, so they decide only where the delete markers are listed apart.
 fn sort(history: &mut [SourceVersion]) {
     if history
@@ -435,4 +469,23 @@ fn sort(history: &mut [SourceVersion]) {
         version.is_latest = false;
     }
     history.sort_by_key(|version| !version.is_latest);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::possible_marker;
+
+    #[test]
+    fn replaced_marker_keeps_its_place_among_possible_keys() {
+        assert_eq!(possible_marker("a/..b/"), None);
+        for marker in ["/k", "a//k", "a/../k", "a/./", "a/..", "."] {
+            let replaced = possible_marker(marker).unwrap();
+            assert_eq!(possible_marker(&replaced), None);
+            for key in [
+                "-", ".k", "0", "a", "a/", "a/-", "a/..-", "a/...", "a/..0", "a/.0", "a/0",
+            ] {
+                assert_eq!(key > marker, key > replaced.as_str(), "{marker} {key}");
+            }
+        }
+    }
 }

@@ -324,7 +324,8 @@ fn conclude(
     }
     cli.print(&imports, || Reports(&imports).text())?;
     let is_well = |one: &ImportStatus| match action {
-        Action::Finish { .. } | Action::Abandon => one.phase == Phase::Finished,
+        Action::Finish { .. } => one.phase == Phase::Finished && one.report.is_some(),
+        Action::Abandon => one.phase == Phase::Finished,
         _ => one
             .report
             .as_ref()
