@@ -48,10 +48,6 @@ def differences(source: Client, copy: Client, bucket: str) -> tuple[int, list[st
             entry._replace(is_latest=entry is latest, etag=entry.etag and facts[entry.id]["etag"])
             for entry in sorted(entries, key=lambda entry: entry is not latest)
         ]
-        # A null version that is listed below older versions may also arrive at the place of its time.
-        by_time = sorted(expected, key=lambda entry: (entry.is_latest, entry.time), reverse=True)
-        if expected and expected[-1].id == "null" and by_time == ours.get(key):
-            expected = by_time
         if expected != ours.get(key):
             found.append(f"{bucket} {key!r}: the history {expected} became {ours.get(key)}")
             return
