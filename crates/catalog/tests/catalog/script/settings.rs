@@ -8,7 +8,7 @@ use cairn_types::lock::{LegalHold, ObjectLock, Retention, RetentionMode};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{DeleteCondition, ETagCondition};
 use cairn_types::object::ObjectHeaders;
-use cairn_types::settings::{InitialSettings, ObjectSettings, Quota, SettingChange};
+use cairn_types::settings::{DocumentKind, InitialSettings, ObjectSettings, Quota, SettingChange};
 use cairn_types::storage_class::StorageClass;
 use cairn_types::time::Timestamp;
 use cairn_types::version::{NamedVersion, Versioning};
@@ -151,15 +151,23 @@ pub(crate) fn change() -> BoxedStrategy<SettingChange> {
     prop_oneof![
         24 => versioning.prop_map(SettingChange::Versioning),
         2 => arbitrary::bucket_lock().prop_map(SettingChange::Lock),
-        6 => arbitrary::setting_change().prop_map(with_valid_consumers),
+        6 => arbitrary::setting_change().prop_map(within_model),
     ]
     .boxed()
 }
 
-fn with_valid_consumers(change: SettingChange) -> SettingChange {
+fn within_model(change: SettingChange) -> SettingChange {
     match change {
         SettingChange::Subscribed { document: None, .. } => hooks(&[]),
         SettingChange::Subscribed { .. } => hooks(&[("x", "")]),
+        // An import takes the keys away from clients, which `crate::imports` tests.
+        SettingChange::Document {
+            kind: DocumentKind::Import,
+            document,
+        } => SettingChange::Document {
+            kind: DocumentKind::Tagging,
+            document,
+        },
         other => other,
     }
 }
