@@ -453,12 +453,17 @@ fn possible_marker(marker: &str) -> Option<String> {
 
 /// Puts a key's versions in order. Times can tie, so they decide only where the delete markers are listed apart.
 fn sort(history: &mut [SourceVersion]) {
-    if history
+    // SeaweedFS lists the null version last, whatever its time.
+    let ends_with_null = history
+        .last()
+        .is_some_and(|last| last.name().is_none() && last.len.is_some());
+    let (named, _) = history.split_at_mut(history.len() - usize::from(ends_with_null));
+    if named
         .chunk_by(|left, right| left.len.is_some() == right.len.is_some())
         .count()
         == 2
     {
-        history.sort_by_key(|version| Reverse(version.time));
+        named.sort_by_key(|version| Reverse(version.time));
     }
     // SeaweedFS also marks an old null version as the latest.
     for version in history
@@ -473,7 +478,33 @@ fn sort(history: &mut [SourceVersion]) {
 
 #[cfg(test)]
 mod tests {
-    use super::possible_marker;
+    use super::{SourceVersion, StorageClass, Timestamp, possible_marker, sort};
+
+    #[test]
+    fn times_order_markers_that_are_listed_apart_but_not_a_trailing_null_version() {
+        // A letter for a version, a marker or the null version, and a time.
+        for (listed, expected) in [
+            ("v3 v1 m2", "v3 m2 v1"),
+            ("m3 m1 n2", "m3 m1 n2"),
+            ("v4 v2 m3 n1", "v4 m3 v2 n1"),
+            ("v1 m3 v2", "v1 m3 v2"),
+        ] {
+            let version = |text: &str| SourceVersion {
+                key: text.to_owned(),
+                id: if text.starts_with('n') { "null" } else { text }.to_owned(),
+                is_latest: false,
+                time: Timestamp::from_millis(text[1..].parse().unwrap()),
+                len: (!text.starts_with('m')).then_some(0),
+                etag: String::new(),
+                class: StorageClass::default(),
+                checksum: None,
+            };
+            let mut history: Vec<_> = listed.split(' ').map(version).collect();
+            sort(&mut history);
+            let keys: Vec<_> = history.into_iter().map(|version| version.key).collect();
+            assert_eq!(keys.join(" "), expected);
+        }
+    }
 
     #[test]
     fn replaced_marker_keeps_its_place_among_possible_keys() {
