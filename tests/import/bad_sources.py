@@ -316,6 +316,18 @@ def late_writes(source: Client, proxy: Proxy, cairn: Cairn) -> None:
 
 
 @scenario
+def late_bucket(source: Client, proxy: Proxy, cairn: Cairn) -> None:
+    """a bucket is created at the source after the start"""
+    cairn.run("start", proxy.s3)
+    source.ok("PUT", "late")
+    source.ok("PUT", "late/key", b"late")
+    cairn.run("switch")
+    assert [one["bucket"] for one in cairn.run("finish", codes=(2,))["refused"]] == ["late"]
+    cairn.run("start", proxy.s3)
+    recover(source, proxy, cairn)
+
+
+@scenario
 def cancel_and_limit(source: Client, proxy: Proxy, cairn: Cairn) -> None:
     """a cancelled import leaves nothing, and the next one keeps to its limit"""
     cairn.run("start", proxy.s3)

@@ -40,6 +40,6 @@ class Cairn(DevServer):
         """Ends all imports, and returns their reports. Only then do reads show the copies instead of the source."""
         if any(job["phase"] == "copying" for job in self.status()):
             self.run("switch --force")
-        jobs = self.run(f"finish {flags}")["buckets"]
+        jobs = self.run(f"finish {flags} {' '.join(job['bucket'] for job in self.status())}")["buckets"]
         assert {job["phase"] for job in jobs} == {"finished"}, jobs
         return [job["report"] for job in jobs]

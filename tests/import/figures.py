@@ -93,7 +93,7 @@ def gateway_peak_mib(source: Client, count: int) -> float:
 
         def move() -> dict:
             run_import({}, f"start {bucket} --cluster {description}", source)
-            for line in ("status --wait", "switch", "finish"):
+            for line in ("status --wait", "switch", f"finish {bucket}"):
                 output = run_import({}, f"{line} --cluster {description}")
             return output["buckets"][0]["report"]
 

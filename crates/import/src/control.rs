@@ -123,12 +123,51 @@ impl Control {
                 }
                 Phase::Cancelled => false,
             };
+            let ends_all = buckets.is_empty() && matches!(action, Action::Finish { .. });
             let names = self.select(buckets, applies).await?;
             if names.is_empty() {
                 return refuse("no bucket is being imported");
             }
-            Ok(for_each(names, |bucket| self.change_bucket(bucket, action)).await)
+            let left_behind = if ends_all {
+                self.left_behind(&names).await?
+            } else {
+                Vec::new()
+            };
+            let mut imports = for_each(names, |bucket| self.change_bucket(bucket, action)).await;
+            imports.refused.extend(left_behind);
+            Ok(imports)
         })
+    }
+
+    /// Returns the buckets at the sources of running imports that are not among `imported`.
+    async fn left_behind(
+        &self,
+        imported: &BTreeSet<String>,
+    ) -> Result<Vec<RefusedBucket>, ImportError> {
+        let (mut seen, mut names) = (BTreeSet::new(), BTreeSet::new());
+        let mut all = self.importer.engine.buckets().all_settings(None);
+        while let Some(one) = all.try_next().await? {
+            if let Some(Job {
+                source,
+                phase: Phase::Switched,
+                ..
+            }) = Job::of(&one.settings)?
+                && seen.insert((source.url.clone(), source.access_key.clone()))
+            {
+                let server = secret::connect(&self.importer.keys, &source).await?;
+                // An import needs no permission for this list, and each bucket reports a source that is down.
+                names.extend(plan::buckets(&server).await.unwrap_or_default());
+            }
+        }
+        let reason =
+            "only the source has this bucket's objects: `cairn admin import start` adds it";
+        Ok(names
+            .difference(imported)
+            .map(|bucket| RefusedBucket {
+                bucket: bucket.clone(),
+                reason: reason.to_owned(),
+            })
+            .collect())
     }
 
     /// Connects to a source, and returns the named buckets, or all that it has.
