@@ -106,6 +106,8 @@ def gateway_peak_mib(source: Client, count: int) -> float:
     finally:
         subprocess.run([*script, "down"], stdout=subprocess.PIPE, check=True)
     print(f"  {count} objects: {samples[0]:.0f} MiB before, {max(samples):.0f} MiB at most")
+    tenths = (sorted(samples[len(samples) * tenth // 10 : len(samples) * (tenth + 1) // 10]) for tenth in range(10))
+    print("    median and peak in each tenth:", *(f"{part[len(part) // 2]:.0f}/{part[-1]:.0f}" for part in tenths))
     return max(samples)
 
 
