@@ -148,6 +148,9 @@ pub struct ServerArguments {
     /// Port of the console. Changes only the port of the configured address [default: 9001].
     #[arg(long, value_name = "PORT", conflicts_with = "console_address")]
     pub console_port: Option<u16>,
+    /// Address on which buckets are served as websites, as HOST:PORT or :PORT [default: none].
+    #[arg(long, value_name = "ADDRESS", value_parser = parse_address)]
+    pub website_address: Option<SocketAddr>,
     /// Configuration file in TOML. Environment variables (`CAIRN_<SECTION>_<KEY>`) override it, and
     /// command-line arguments override both.
     #[arg(long, value_name = "FILE")]
@@ -397,6 +400,11 @@ pub(crate) enum AdminCommand {
     /// Show, repeat or verify the replication of buckets.
     #[command(subcommand)]
     Replication(operator::replication::ReplicationCommand),
+    /// Restore a folder of a versioned bucket to how it was at a time.
+    ///
+    /// Adds copies of earlier versions and delete markers, and removes no version. Waits through a restart of the
+    /// server. If the command is interrupted, run it again with the same time. Exits with 2 if it skips an object.
+    Rewind(operator::rewind::RewindArguments),
     /// Create or update users and buckets from a file.
     ///
     /// The file is in TOML or YAML. Everything that it does not mention stays as it is.

@@ -86,6 +86,9 @@ fn apply_arguments(config: &mut Config, arguments: &ServerArguments) {
     if let Some(address) = arguments.console_address {
         config.console.address = address;
     }
+    if let Some(address) = arguments.website_address {
+        config.website.address = address.to_string();
+    }
     if let Some(port) = arguments.port {
         config.s3.address.set_port(port);
     }

@@ -50,12 +50,7 @@ impl ActiveStorageSection {
 
     /// Returns the address of the API's own listener, if it has one. Blocks while it resolves a host name.
     pub fn address(&self) -> Result<Option<SocketAddr>, ConfigError> {
-        let typed = Some(self.address.as_str()).filter(|typed| !typed.is_empty());
-        let address = typed.map(values::address).transpose();
-        address.map_err(|expected| {
-            let reason = format!("must be {expected}, not {:?}", self.address);
-            ConfigError::value("active_storage.address", reason)
-        })
+        values::optional_address("active_storage.address", &self.address)
     }
 
     pub(super) fn check(&self) -> Result<(), ConfigError> {

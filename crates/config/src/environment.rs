@@ -261,7 +261,7 @@ fn was_accepted(short: &str, setting: &Setting) -> bool {
         "console" => setting.key != "address",
         "active_storage" | "tls" => true,
         "access_log" | "audit" | "backup" | "encryption" | "iam" | "ldap" | "lifecycle"
-        | "outbound" | "vault" => {
+        | "outbound" | "vault" | "website" => {
             return true;
         }
         _ => matches!(

@@ -39,6 +39,7 @@ mod tiers;
 mod tls;
 pub mod toml_file;
 pub mod values;
+mod website;
 
 use std::collections::BTreeMap;
 
@@ -72,6 +73,7 @@ use request_logs::{AccessLogSection, AuditSection};
 use serve::ServeSection;
 use store::{EngineSection, MetaSection, StorageSection, WorkersSection};
 pub use tls::TlsSection;
+pub use website::WebsiteSection;
 
 /// Minimum of `engine.budget_bytes`, enough for the bodies of a few requests with the widest erasure profile.
 pub const BUDGET_BYTES_MIN: u64 = 32 * 1024 * 1024;
@@ -88,6 +90,8 @@ pub struct Config {
     pub active_storage: ActiveStorageSection,
     /// Console: web pages, health checks, metrics and the admin API.
     pub console: ConsoleSection,
+    /// Static websites.
+    pub website: WebsiteSection,
     /// Metadata nodes.
     pub meta: MetaSection,
     /// Backup of the metadata.
@@ -162,6 +166,13 @@ pub enum Switch {
     On,
     /// Always off.
     Off,
+}
+
+impl Switch {
+    /// Returns whether the setting is on; `None` if the server decides.
+    pub fn forced(self) -> Option<bool> {
+        (self != Self::Auto).then_some(self == Self::On)
+    }
 }
 
 impl Config {
@@ -285,6 +296,17 @@ mod tests {
             ("[tls]\nkey_file = 'k'", &[], "tls.ca_file is missing"),
             ("[s3]\ntrusted_proxies = 'lb'", &[], "10.0.0.0/8"),
             ("[s3]\nproxy_protocol = true", &[], "s3.trusted_proxies"),
+            ("[website]\ntls_address = ':443'", &[], "HTTPS needs both"),
+            (
+                "[website]\ndomains = ['*.example.com']",
+                &[],
+                "website.domains",
+            ),
+            (
+                "[website]\nredirect_to_https = true",
+                &[],
+                "website.tls_address",
+            ),
             ("[active_storage]\naddress = '8080'", &[], "HOST:PORT"),
             (
                 "[active_storage]\nendpoints = 'a/b'",

@@ -105,6 +105,7 @@ impl Config {
         self.s3.check_tls()?;
         self.s3.check_proxies()?;
         self.console.check()?;
+        self.website.check()?;
         self.active_storage.check()?;
         self.tls.check()?;
         self.backup.check()?;

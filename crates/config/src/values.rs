@@ -53,6 +53,17 @@ pub fn duration(typed: &str) -> Parsed<i64> {
     )
 }
 
+/// Parses the address of a listener that is off while its setting is empty.
+pub(crate) fn optional_address(
+    setting: &'static str,
+    typed: &str,
+) -> Result<Option<SocketAddr>, crate::ConfigError> {
+    let parsed = (!typed.is_empty()).then(|| address(typed)).transpose();
+    parsed.map_err(|expected| {
+        crate::ConfigError::value(setting, format!("must be {expected}, not {typed:?}"))
+    })
+}
+
 /// Parses `127.0.0.1:9000`, `[::1]:9000`, `localhost:9000`, or `:9000` for all interfaces, each also as an
 /// HTTP URL. Blocks while it resolves a host name, and prefers the name's IPv4 address.
 pub fn address(typed: &str) -> Parsed<SocketAddr> {

@@ -296,6 +296,7 @@ impl ApiError {
             | Code::NoSuchChangeFeed
             | Code::ReplicationConfigurationNotFoundError
             | Code::NoSuchPublicAccessBlockConfiguration
+            | Code::NoSuchWebsiteConfiguration
             | Code::NoSuchTagSet
             | Code::OwnershipControlsNotFoundError
             | Code::ServerSideEncryptionConfigurationNotFoundError => [bucket, None],

@@ -80,9 +80,20 @@ impl Gateway {
         let Ok(route) = self.addressing.route(parts) else {
             return;
         };
+        self.add_bucket_cors_headers(route.target.bucket(), parts, engine, response)
+            .await;
+    }
 
+    /// Adds the headers that the rules of `bucket` grant to a request from a web page.
+    pub(crate) async fn add_bucket_cors_headers(
+        &self,
+        bucket: Option<&BucketName>,
+        parts: &Parts,
+        engine: &RequestEngine,
+        response: &mut Response<ResponseBody>,
+    ) {
         // If the metadata is unavailable, the response has no CORS headers, as if the bucket had no rules.
-        if let Ok(Some(rules)) = self.cors_rules(route.target.bucket(), engine).await {
+        if let Ok(Some(rules)) = self.cors_rules(bucket, engine).await {
             let headers: HeaderMap = actual(&rules, &parts.method, &parts.headers);
             response.headers_mut().extend(headers);
         }

@@ -7,6 +7,7 @@
 //!
 //! `active_storage` is a second API, which computes on the arrays in objects. `query_api` serves IAM and STS.
 //! `local_call` serves the console, on behalf of a `browser`. `minio` is the entry to MinIO's own APIs.
+//! `website` serves buckets as static websites, on listeners of their own.
 //!
 //! `dev` and `faults` contain the features that only `cairn dev` has.
 
@@ -55,6 +56,7 @@ mod slow_reader;
 mod test_gateway;
 mod tls;
 mod upload_body;
+mod website;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -94,7 +96,8 @@ use query_api::QueryAuthenticators;
 use request_body::{RequestBody, UnreadFlag};
 use request_log::RequestLogs;
 pub use response_body::{ResponseBody, StreamError};
-pub use tls::{Tls, TlsError};
+pub use tls::{Certificate, Tls, TlsError};
+pub use website::Websites;
 
 /// Memory budget that all requests share for buffering and parsing documents, such as XML bodies. When it is
 /// used up, further requests wait for a limited time and then get `SlowDown`.
@@ -117,6 +120,8 @@ pub struct GatewayConfig {
     pub block_public_access: bool,
     /// Whether `ListBuckets` returns the buckets of all owners to the root user.
     pub root_lists_all_buckets: bool,
+    /// Whether `ListBuckets` includes the buckets that a caller may use; `None` for drop-in mode and after an import.
+    pub lists_usable_buckets: Option<bool>,
     /// Settings for verifying request signatures.
     pub signatures: Signatures,
     /// Time after which a request is aborted if its body makes no progress, or almost none.
@@ -130,6 +135,8 @@ pub struct GatewayConfig {
     pub active_storage: ActiveStorageConfig,
     /// Origins of the console's pages; `None` if the pages are off.
     pub console: Option<ConsoleOrigins>,
+    /// Addresses of websites.
+    pub websites: Websites,
     /// Features of `cairn dev`; `None` in a cluster.
     pub dev: Option<DevOptions>,
 }

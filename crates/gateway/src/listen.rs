@@ -72,6 +72,8 @@ pub struct ConnectionSlots {
     /// One permit for each connection that can still be opened. The semaphore is never closed.
     free: Arc<Semaphore>,
     limit: Arc<Mutex<usize>>,
+    /// Permits for the share that this value and its clones may use.
+    share: Option<Arc<Semaphore>>,
 }
 
 impl ConnectionSlots {
@@ -81,6 +83,7 @@ impl ConnectionSlots {
         Self {
             free: Arc::new(Semaphore::new(limit)),
             limit: Arc::new(Mutex::new(limit)),
+            share: None,
         }
     }
 
@@ -102,9 +105,23 @@ impl ConnectionSlots {
         }
     }
 
-    async fn acquire(&self) -> OwnedSemaphorePermit {
-        let permit = Arc::clone(&self.free).acquire_owned().await;
-        permit.expect("the semaphore is never closed")
+    /// Returns a limit for listeners that may together use only half of the slots that are free now.
+    #[must_use]
+    pub fn half(&self) -> Self {
+        let share = Semaphore::new(self.free.available_permits().div_ceil(2));
+        Self {
+            share: Some(Arc::new(share)),
+            ..self.clone()
+        }
+    }
+
+    async fn acquire(&self) -> Vec<OwnedSemaphorePermit> {
+        let mut permits = Vec::new();
+        for slots in self.share.iter().chain([&self.free]) {
+            let permit = Arc::clone(slots).acquire_owned().await;
+            permits.push(permit.expect("the semaphore is never closed"));
+        }
+        permits
     }
 }
 
@@ -116,6 +133,8 @@ pub enum ListenerKind {
     S3,
     /// Only the active storage API, with its metrics.
     ActiveStorage,
+    /// Only the websites of buckets.
+    Website,
 }
 
 /// Listening socket, for HTTP or HTTPS.
@@ -243,11 +262,11 @@ async fn reject_requests(accepted: Accepted, listener: &Listener, mut shutdown: 
     }
 }
 
-/// Accepted connection, with the permit that counts it against the connection limit.
+/// Accepted connection, with the permits that count it against the connection limit.
 struct Accepted {
     stream: TcpStream,
     peer: SocketAddr,
-    _permit: OwnedSemaphorePermit,
+    _permits: Vec<OwnedSemaphorePermit>,
 }
 
 /// Signal that all connections have to end. It is sent by dropping the sender.
@@ -281,12 +300,12 @@ async fn accept_all(
 }
 
 async fn accept(listener: &TcpListener, limit: &ConnectionSlots) -> std::io::Result<Accepted> {
-    let permit = limit.acquire().await;
+    let permits = limit.acquire().await;
     let (stream, peer) = listener.accept().await?;
     Ok(Accepted {
         stream,
         peer,
-        _permit: permit,
+        _permits: permits,
     })
 }
 

@@ -17,6 +17,7 @@ mod bucket_settings;
 mod bucket_switches;
 mod bucket_tagging;
 mod bucket_versioning;
+mod bucket_website;
 pub(crate) mod change_feed;
 mod commit;
 mod complete_multipart_upload;
@@ -28,7 +29,7 @@ mod delete_object;
 mod delete_objects;
 pub(crate) mod event_stream;
 mod get_bucket_location;
-mod get_object;
+pub(crate) mod get_object;
 mod get_object_attributes;
 mod head_bucket;
 mod list_buckets;
@@ -115,7 +116,7 @@ pub(crate) struct OperationContext<'a> {
     pub(crate) fault: Option<&'a Arc<Fault>>,
 }
 
-type OperationResult = Result<Response<ResponseBody>, ApiError>;
+pub(crate) type OperationResult = Result<Response<ResponseBody>, ApiError>;
 
 /// Calls the handler of the request's operation, and returns the handler's future.
 ///
@@ -192,6 +193,9 @@ pub(crate) fn dispatch(
         Operation::UntagResource => resource_tags::untag(context).boxed(),
         Operation::GetBucketVersioning => bucket_versioning::get(context).boxed(),
         Operation::PutBucketVersioning => bucket_versioning::put(context, body).boxed(),
+        Operation::GetBucketWebsite => bucket_website::get(context).boxed(),
+        Operation::PutBucketWebsite => bucket_website::put(context, body).boxed(),
+        Operation::DeleteBucketWebsite => bucket_website::delete(context).boxed(),
         Operation::GetObjectLockConfiguration => bucket_object_lock::get(context).boxed(),
         Operation::PutObjectLockConfiguration => bucket_object_lock::put(context, body).boxed(),
         Operation::GetPublicAccessBlock => public_access_block::get(context).boxed(),
@@ -208,8 +212,7 @@ pub(crate) fn dispatch(
         | Operation::GetBucketIntelligentTieringConfiguration
         | Operation::GetBucketInventoryConfiguration
         | Operation::GetBucketMetricsConfiguration
-        | Operation::GetBucketMetadataConfiguration
-        | Operation::GetBucketWebsite => unconfigured::get(context).boxed(),
+        | Operation::GetBucketMetadataConfiguration => unconfigured::get(context).boxed(),
 
         Operation::PutObject => put_object::serve(context, body).boxed(),
         Operation::CopyObject => copy_object::serve(context).boxed(),
@@ -248,8 +251,6 @@ pub(crate) fn dispatch(
         | Operation::CreateSession
         | Operation::PutBucketAbac
         | Operation::PutBucketDefaultStorageClass
-        | Operation::PutBucketWebsite
-        | Operation::DeleteBucketWebsite
         | Operation::PutBucketAnalyticsConfiguration
         | Operation::DeleteBucketAnalyticsConfiguration
         | Operation::PutBucketIntelligentTieringConfiguration

@@ -8,7 +8,7 @@
 //! Every result, including errors and panics, becomes a response that is counted and logged.
 //!
 //! Requests of the active storage API leave this path at its start, for the module `active_storage`, those
-//! of IAM and STS for `query_api`, and those of MinIO's admin API for `minio`.
+//! of IAM and STS for `query_api`, those of MinIO's admin API for `minio`, and those of websites for `website`.
 //!
 //! `cairn dev` adds some paths and steps of its own, which are in the module `dev`.
 
@@ -22,6 +22,7 @@ use cairn_s3::input::write_condition_name;
 use cairn_s3::operations::Operation;
 use cairn_s3::query::Query;
 use cairn_s3::route::{Addressing, Route};
+use cairn_s3::website::error_page;
 use cairn_s3::{query_headers, unsupported};
 use cairn_types::outcome::Outcome;
 use futures::FutureExt;
@@ -95,6 +96,9 @@ impl Gateway {
     ) -> Result<Response<ResponseBody>, Disconnect> {
         let received_at = self.clock.monotonic();
         let (mut parts, body) = request.into_parts();
+        if source.listener() == ListenerKind::Website {
+            return Ok(self.serve_website(parts, source).boxed().await);
+        }
         if let Some(route) = ActiveStorageRoute::of(&parts, source.listener(), &self.addressing) {
             return Ok(self
                 .serve_active_storage(route, (parts, body), source)
@@ -345,6 +349,14 @@ pub(crate) fn starting_response(parts: &Parts, listener: ListenerKind) -> Respon
     let route = ActiveStorageRoute::of(parts, listener, &Addressing::default());
     let mut response = if route.is_some() {
         active_storage::unlogged_error_response(error)
+    } else if listener == ListenerKind::Website {
+        error_page(
+            &error.s3_error,
+            None,
+            &parts.method,
+            &request_id.to_string(),
+        )
+        .map(ResponseBody::full)
     } else if is_query_request(parts, &Addressing::default()) {
         QueryFailure::from(error).to_response(presumed_service(parts), request_id)
     } else {

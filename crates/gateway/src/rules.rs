@@ -23,6 +23,7 @@ use cairn_types::settings::{BucketSettings, DocumentKind};
 use cairn_s3::encryption::BucketEncryption;
 use cairn_s3::error::S3Error;
 use cairn_s3::notification;
+use cairn_s3::website::Website;
 use cairn_s3::xml::encryption::parse_encryption;
 use cairn_s3::xml::notification::parse_notification;
 use cairn_s3::xml::ownership_controls::parse_ownership_controls;
@@ -30,6 +31,7 @@ use cairn_s3::xml::public_access_block::parse_public_access_block;
 use cairn_s3::xml::replication::parse_replication;
 use cairn_s3::xml::switches::{Payer, parse_request_payment};
 use cairn_s3::xml::tagging::parse_tagging;
+use cairn_s3::xml::website::parse_website;
 
 use crate::api_error::ApiError;
 
@@ -60,6 +62,7 @@ pub(crate) struct BucketRules {
     pub(crate) lifecycle: Option<Configuration>,
     pub(crate) notifications: Vec<notification::Rule>,
     pub(crate) replication: cairn_replication::Rules,
+    pub(crate) website: Option<Website>,
     pub(crate) log: Option<Arc<BucketLog>>,
     /// Import whose source still decides about some keys.
     pub(crate) import: Option<Box<Job>>,
@@ -121,6 +124,7 @@ impl BucketRules {
             import: Job::of(&settings)?
                 .filter(|job| job.phase != Phase::Finished)
                 .map(Box::new),
+            website: parsed(&settings, DocumentKind::Website, parse_website)?,
             lifecycle: lifecycle(&settings)?,
             tags: parsed(&settings, DocumentKind::Tagging, parse_tagging)?.unwrap_or_default(),
             notifications: parsed(&settings, DocumentKind::Notification, parse_notification)?

@@ -77,11 +77,13 @@ pub(crate) fn without_metadata(clock: &SharedClock) -> Gateway {
         keys,
     };
     let config = GatewayConfig {
+        websites: crate::Websites::default(),
         region: "us-east-1".to_owned(),
         dialect: Dialect::Aws,
         domains: Vec::new(),
         block_public_access: false,
         root_lists_all_buckets: false,
+        lists_usable_buckets: None,
         signatures: Signatures {
             accepts_version_two: false,
             expires_code: Code::AuthorizationQueryParametersError,

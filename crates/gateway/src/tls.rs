@@ -7,9 +7,12 @@ use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::client::verify_server_name;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use tokio_rustls::rustls::server::{ClientHello, ParsedCertificate, ResolvesServerCert};
+use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{self, ServerConfig};
 use tokio_rustls::server::TlsStream;
 
@@ -24,6 +27,14 @@ const HTTP_1: &[u8] = b"http/1.1";
 pub struct Tls {
     current: ArcSwap<ServerConfigs>,
 }
+
+/// Certificate chain with its private key.
+#[derive(Debug, Clone)]
+pub struct Certificate(Arc<CertifiedKey>);
+
+/// Certificates, of which a client gets the first that is valid for the requested host name.
+#[derive(Debug)]
+struct ByHostName(Vec<Certificate>);
 
 /// Error for a certificate or private key that cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -61,7 +72,7 @@ impl Tls {
     /// See `TlsError`.
     pub fn new(certificate: &[u8], key: &[u8]) -> Result<Self, TlsError> {
         Ok(Self {
-            current: ArcSwap::from_pointee(ServerConfigs::new(certificate, key)?),
+            current: ArcSwap::from_pointee(ServerConfigs::single(certificate, key)?),
         })
     }
 
@@ -71,8 +82,20 @@ impl Tls {
     /// See `TlsError`. The old certificate and key stay in use.
     pub fn replace(&self, certificate: &[u8], key: &[u8]) -> Result<(), TlsError> {
         self.current
-            .store(Arc::new(ServerConfigs::new(certificate, key)?));
+            .store(Arc::new(ServerConfigs::single(certificate, key)?));
         Ok(())
+    }
+
+    /// Serves the first of `certificates` that is valid for the requested host name. Without one, the handshake fails.
+    pub fn by_host_name(certificates: Vec<Certificate>) -> Self {
+        Self {
+            current: ArcSwap::from_pointee(ServerConfigs::new(Arc::new(ByHostName(certificates)))),
+        }
+    }
+
+    /// Uses the certificates of `other` for new connections.
+    pub fn replace_with(&self, other: Self) {
+        self.current.store(other.current.into_inner());
     }
 
     /// Performs the handshake for a port that serves only HTTP/1.1. Also returns the version of TLS.
@@ -115,24 +138,60 @@ impl std::fmt::Debug for Tls {
     }
 }
 
-impl ServerConfigs {
-    fn new(certificate: &[u8], key: &[u8]) -> Result<Self, TlsError> {
+impl Certificate {
+    /// Parses a certificate chain, the server's certificate first, and its private key, both in PEM.
+    ///
+    /// # Errors
+    /// See `TlsError`.
+    pub fn parse(certificate: &[u8], key: &[u8]) -> Result<Self, TlsError> {
         let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(certificate).collect();
         let chain = chain.map_err(|error| TlsError::Certificate(error.to_string()))?;
         let key =
             PrivateKeyDer::from_pem_slice(key).map_err(|error| TlsError::Key(error.to_string()))?;
+        Ok(Self(Arc::new(CertifiedKey::from_der(
+            chain,
+            key,
+            &ring::default_provider(),
+        )?)))
+    }
+
+    fn check_name(&self, name: &ServerName<'_>) -> Result<(), rustls::Error> {
+        verify_server_name(
+            &ParsedCertificate::try_from(self.0.end_entity_cert()?)?,
+            name,
+        )
+    }
+}
+
+impl ResolvesServerCert for ByHostName {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        let name = ServerName::try_from(hello.server_name()?).ok()?;
+        let found = self.0.iter().find(|one| one.check_name(&name).is_ok())?;
+        Some(Arc::clone(&found.0))
+    }
+}
+
+impl ServerConfigs {
+    fn single(certificate: &[u8], key: &[u8]) -> Result<Self, TlsError> {
+        Ok(Self::new(Arc::new(SingleCertAndKey::from(
+            Certificate::parse(certificate, key)?.0,
+        ))))
+    }
+
+    fn new(certificates: Arc<dyn ResolvesServerCert>) -> Self {
         let provider = Arc::new(ring::default_provider());
         let mut http_1 = ServerConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()?
+            .with_safe_default_protocol_versions()
+            .expect("the provider supports the default versions")
             .with_no_client_auth()
-            .with_single_cert(chain, key)?;
+            .with_cert_resolver(certificates);
         let mut both = http_1.clone();
         http_1.alpn_protocols = vec![HTTP_1.to_vec()];
         both.alpn_protocols = vec![HTTP_2.to_vec(), HTTP_1.to_vec()];
-        Ok(Self {
+        Self {
             both: Arc::new(both),
             http_1: Arc::new(http_1),
-        })
+        }
     }
 }
 

@@ -34,4 +34,5 @@ pub mod replication;
 pub mod route;
 pub mod unsupported;
 pub mod uri;
+pub mod website;
 pub mod xml;

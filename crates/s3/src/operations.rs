@@ -158,8 +158,8 @@ operations! {
     GetBucketVersioning: GET Bucket [Parameter("versioning")] "s3:GetBucketVersioning" None yes;
     PutBucketVersioning: PUT Bucket [Parameter("versioning")] "s3:PutBucketVersioning" Document(MIB) yes;
     GetBucketWebsite: GET Bucket [Parameter("website")] "s3:GetBucketWebsite" None yes;
-    PutBucketWebsite: PUT Bucket [Parameter("website")] "s3:PutBucketWebsite" Document(MIB) no;
-    DeleteBucketWebsite: DELETE Bucket [Parameter("website")] "s3:DeleteBucketWebsite" None no;
+    PutBucketWebsite: PUT Bucket [Parameter("website")] "s3:PutBucketWebsite" Document(MIB) yes;
+    DeleteBucketWebsite: DELETE Bucket [Parameter("website")] "s3:DeleteBucketWebsite" None yes;
     GetObjectLockConfiguration: GET Bucket [Parameter("object-lock")] "s3:GetBucketObjectLockConfiguration" None yes;
     PutObjectLockConfiguration: PUT Bucket [Parameter("object-lock")] "s3:PutBucketObjectLockConfiguration" Document(MIB) yes;
     GetPublicAccessBlock: GET Bucket [Parameter("publicAccessBlock")] "s3:GetBucketPublicAccessBlock" None yes;

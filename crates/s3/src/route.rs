@@ -225,7 +225,10 @@ pub(crate) fn parse_bucket(name: &str) -> Result<BucketName, S3Error> {
 
 /// Parses an object key. NUL, U+FFFE and U+FFFF are rejected, because XML cannot represent them, even with
 /// escapes.
-pub(crate) fn parse_key(key: &str) -> Result<ObjectKey, S3Error> {
+///
+/// # Errors
+/// `InvalidURI`, `KeyTooLongError`.
+pub fn parse_key(key: &str) -> Result<ObjectKey, S3Error> {
     if key.contains(['\0', '\u{fffe}', '\u{ffff}']) {
         return Err(S3Error::new(Code::InvalidURI));
     }

@@ -18,6 +18,7 @@ pub mod restore;
 pub mod switches;
 pub mod tagging;
 pub mod versioning;
+pub mod website;
 pub mod writer;
 
 pub use reader::{Element, Reply, explain_encoding};

@@ -1,5 +1,6 @@
 //! TLS certificate of the S3 API: loaded at startup, and reloaded when its files change.
 
+pub(crate) mod directory;
 mod watch;
 
 use std::sync::Arc;

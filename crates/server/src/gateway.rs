@@ -135,6 +135,7 @@ impl GatewayParts<'_> {
         let config = cairn_console::Config {
             public_url: console.public_url(),
             s3_url: console.s3_url(),
+            has_operator_policies: console.operator_policies,
             s3_port,
             s3_has_tls: !s3.tls_certificate_file.as_os_str().is_empty(),
             region: s3.region.clone(),
@@ -199,6 +200,7 @@ fn gateway_config(
         domains: config.s3.domains.clone(),
         block_public_access: config.s3.block_public_access,
         root_lists_all_buckets: config.s3.root_lists_all_buckets,
+        lists_usable_buckets: config.s3.list_usable_buckets.forced(),
         signatures: Signatures {
             accepts_version_two: config.s3.signature_v2 != Switch::Off,
             expires_code: Dialect::from(config.s3.dialect).presigned_expiry_out_of_range(),
@@ -210,6 +212,7 @@ fn gateway_config(
             s3_addresses,
             endpoints: config.active_storage.endpoints(),
         },
+        websites: crate::websites::for_gateway(config),
         lifecycle_day: config.lifecycle.day(),
         console: config.console.pages.then(|| ConsoleOrigins {
             public: config

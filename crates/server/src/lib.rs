@@ -30,6 +30,7 @@ mod services;
 mod signals;
 mod testing;
 mod web_pages;
+mod websites;
 mod workers;
 
 use std::io::Write;

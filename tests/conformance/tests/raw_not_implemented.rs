@@ -12,13 +12,7 @@ const HEADERS: [(&str, &str); 3] = [
     ("x-amz-write-offset-bytes", "4"),
 ];
 
-const BUCKET_RESOURCES: [&str; 5] = [
-    "analytics",
-    "intelligent-tiering",
-    "inventory",
-    "metrics",
-    "website",
-];
+const BUCKET_RESOURCES: [&str; 4] = ["analytics", "intelligent-tiering", "inventory", "metrics"];
 
 const OBJECT_RESOURCES: [&str; 1] = ["torrent"];
 

@@ -26,7 +26,7 @@ fn requests(bucket: &Bucket) -> Vec<(Request, u16)> {
         (Request::new("PUT", bucket_path.clone()), 200),
         (Request::new("DELETE", bucket_path.clone()), 409),
         (
-            Request::new("DELETE", bucket_path.clone()).query("website", ""),
+            Request::new("DELETE", bucket_path.clone()).query("metadataConfiguration", ""),
             501,
         ),
         (

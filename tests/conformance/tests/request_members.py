@@ -125,6 +125,10 @@ def documents():
         "PutBucketTagging": [{"TagSet": [TAG]}],
         "PutObjectTagging": [{"TagSet": [TAG]}],
         "PutBucketVersioning": [{"Status": "Suspended"}, {"Status": "Enabled", "MFADelete": "Disabled"}],
+        "PutBucketWebsite": [
+            {"RedirectAllRequestsTo": {"HostName": "example.com"}},
+            {"IndexDocument": {"Suffix": "i"}, "RoutingRules": [{"Redirect": {"Protocol": "https"}}]},
+        ],
         "PutObjectLegalHold": [{"Status": "OFF"}],
         "PutObjectLockConfiguration": [
             {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "GOVERNANCE", unit: 1}}}

@@ -78,6 +78,7 @@ mod test_controls;
 mod typed_files;
 mod typed_settings;
 mod users;
+mod websites;
 mod wire;
 mod write_checks;
 mod write_probe;

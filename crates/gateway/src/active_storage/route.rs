@@ -42,6 +42,7 @@ impl ActiveStorageRoute {
     ) -> Option<Self> {
         let is_own = match listener {
             ListenerKind::ActiveStorage => true,
+            ListenerKind::Website => false,
             ListenerKind::S3 => {
                 parts.method == Method::POST
                     && operation_name(parts).is_some()

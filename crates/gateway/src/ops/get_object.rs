@@ -16,22 +16,24 @@ use cairn_s3::output::{
     set_tagging_count, set_version,
 };
 use cairn_s3::replication::STATUS_HEADER;
+use cairn_s3::website::redirect;
 use cairn_types::checksum::ObjectChecksum;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::{Content, ObjectVersion};
 use cairn_types::version::NamedVersion;
 use futures::TryStreamExt;
-use http::{HeaderMap, HeaderValue, Method, Response};
+use http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
 
 use super::{OperationContext, OperationResult, bucket_notification};
 use crate::api_error::ApiError;
 use crate::authorize::BucketAccess;
 use crate::cold_tier::check_readable;
+use crate::listen::ListenerKind;
 use crate::request_log::note;
 use crate::response_body::{ResponseBody, StreamError};
 
 /// Returns an object, or only its headers for `HeadObject`.
-pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
+pub(crate) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let input = ReadObjectInput::parse(&context.request())?;
     // MinIO sends any text in UTF-8.
     if !context.gateway.config.is_drop_in() {
@@ -80,6 +82,15 @@ async fn read(
         }
     };
     note::object_len(object.value.len);
+    if let Some(location) = &object.value.headers.website_redirect
+        && context.parts.extensions.get() == Some(&ListenerKind::Website)
+    {
+        context
+            .gateway
+            .check_customer_key(&object.value.headers, None, CustomerKeyUse::Version)
+            .await?;
+        return Ok(redirect(StatusCode::MOVED_PERMANENTLY, location, "").map(ResponseBody::full));
+    }
     if with_content {
         check_readable(&object.value)?;
     } else if input.includes_checksum

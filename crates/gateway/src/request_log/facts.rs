@@ -101,7 +101,10 @@ impl RequestFacts {
             .map(|value| value.as_ref().map(text));
         let identity = self.identity.as_deref();
         // The queries of the other APIs can contain passwords under any name.
-        let query = self.uri.query().filter(|_| self.record.api == "s3");
+        let query = self
+            .uri
+            .query()
+            .filter(|_| matches!(self.record.api, "s3" | "website"));
         Some(RequestRecord {
             operation: self.operation.to_owned(),
             request_id: Some(request_id.to_string()),

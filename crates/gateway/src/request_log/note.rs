@@ -160,6 +160,11 @@ pub(crate) fn error(error: &ApiError) {
     }
 }
 
+/// Notes a client error of a website. The list of recent failures omits it, because any visitor can cause one.
+pub(crate) fn visitor_error(error: &ApiError) {
+    failure(error.code().name(), false, None);
+}
+
 /// Notes an error of IAM, STS or SNS. Its message is left out, because it may repeat a parameter.
 pub(crate) fn query_error(error: &QueryError) {
     let (code, status) = (error.code().name(), error.code().status());

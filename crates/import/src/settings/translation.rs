@@ -13,6 +13,7 @@ use cairn_s3::xml::lock::parse_object_lock;
 use cairn_s3::xml::ownership_controls::{parse_ownership_controls, write_ownership_controls};
 use cairn_s3::xml::public_access_block::{parse_public_access_block, write_public_access_block};
 use cairn_s3::xml::tagging::{parse_tagging, write_tagging};
+use cairn_s3::xml::website::{parse_website, write_website};
 use cairn_types::lock::BucketLock;
 use cairn_types::name::BucketName;
 use cairn_types::settings::{BucketSettings, Document, DocumentKind, Quota, SettingChange};
@@ -117,7 +118,7 @@ impl<'a> Translation<'a> {
             Reading::Absent => return self.remove(setting),
             Reading::Unsupported => return,
             Reading::Unreadable(reason) => match setting {
-                // A quota needs an administrator's key, and the others are never carried over.
+                // A quota needs an administrator's key, and the others do not protect objects.
                 Setting::Quota | Replication | Logging | Website | Payment | Acl | Uploads => (
                     format!("cannot be read at the source, so check by hand: {reason}"),
                     false,
@@ -183,7 +184,10 @@ impl<'a> Translation<'a> {
             Setting::Logging if has("LoggingEnabled") => {
                 self.note("logging: left out, because its target bucket must accept logs here; set it up after the switch");
             }
-            Setting::Website if !root.elements().is_empty() => self.note("website: left out, because Cairn hosts no websites"),
+            Setting::Website if !root.elements().is_empty() => {
+                self.document(DocumentKind::Website, write_website(&parse_website(body)?))?;
+                self.note("website: served only where website.address is set, under the host names of this cluster");
+            }
             Setting::Payment if root.find("Payer") == Some("Requester") => {
                 self.note("request payment: left out, because Cairn does not charge for requests");
             }
@@ -217,6 +221,7 @@ impl<'a> Translation<'a> {
             ),
             Setting::Tags => removal(DocumentKind::Tagging),
             Setting::Cors => removal(DocumentKind::Cors),
+            Setting::Website => removal(DocumentKind::Website),
             Setting::Notifications => {
                 let kind = DocumentKind::Notification;
                 (

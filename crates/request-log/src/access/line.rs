@@ -199,6 +199,9 @@ impl Fields {
 /// Returns `REST.METHOD.RESOURCE`. The resource is usually the query parameter that selects the operation.
 fn operation_name(record: &RequestRecord, dialect: Dialect) -> String {
     let method = &record.method;
+    if record.api == "website" {
+        return format!("WEBSITE.{method}.OBJECT");
+    }
     let Some(row) = record.s3_operation.map(Operation::row) else {
         let is_reduction = record.api == "active-storage";
         return format!(

@@ -15,7 +15,7 @@ use crate::xml::writer::XmlWriter;
 /// Returns the default or empty document of the configuration that `operation` reads.
 ///
 /// # Errors
-/// A 404 if the configuration has no default: a specific code such as `NoSuchWebsiteConfiguration`, or
+/// A 404 if the configuration has no default: a specific code such as `MetadataConfigurationNotFound`, or
 /// `NoSuchConfiguration` if the configuration is addressed by id.
 pub fn unconfigured(operation: Operation, bucket: &BucketName) -> Result<Response<Bytes>, S3Error> {
     let missing = |code| Err(S3Error::new(code).detail("BucketName", bucket.as_str()));
@@ -39,7 +39,6 @@ pub fn unconfigured(operation: Operation, bucket: &BucketName) -> Result<Respons
         }
         Operation::ListBucketMetricsConfigurations => empty_list("ListMetricsConfigurationsResult"),
         Operation::GetBucketMetadataConfiguration => missing(Code::MetadataConfigurationNotFound),
-        Operation::GetBucketWebsite => missing(Code::NoSuchWebsiteConfiguration),
         _ => Err(Code::NoSuchConfiguration.into()),
     }
 }

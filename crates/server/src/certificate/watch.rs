@@ -72,7 +72,7 @@ impl<const N: usize> PemFiles<N> {
     }
 }
 
-async fn read_all<const N: usize>(paths: &[PathBuf; N]) -> Result<[Vec<u8>; N]> {
+pub(super) async fn read_all<const N: usize>(paths: &[PathBuf; N]) -> Result<[Vec<u8>; N]> {
     let mut contents = [const { Vec::new() }; N];
     for (content, path) in contents.iter_mut().zip(paths) {
         *content = read(path).await?;

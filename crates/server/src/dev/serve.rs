@@ -34,7 +34,7 @@ use crate::replicas::Replicas;
 use crate::services::Services;
 use crate::signals::Signals;
 use crate::web_pages::WebPages;
-use crate::{certificate, monitoring, restore, testing};
+use crate::{certificate, monitoring, restore, testing, websites};
 
 /// Timeout for the console's connections to end.
 const CONSOLE_STOP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -87,6 +87,7 @@ async fn serve_until_stopped(
     if let (Some(pages), Some(tls)) = (&frontend.pages, &tls) {
         pages.use_certificate(tls);
     }
+    let sites = websites::bind(&plan.config, &frontend.s3_tasks).await?;
     let mut directories = prepare_directories(&plan.config)?;
     (directories.memory, directories.accepts_outdated) =
         (plan.memory.clone(), plan.accepts_outdated);
@@ -95,7 +96,7 @@ async fn serve_until_stopped(
         hand_over::prepare(&mut directories, target)?;
     }
     plan.secrets = plan.secrets.with_stored_key(&directories)?;
-    let slots = connection_limit(&plan.config, &directories, extra_ports.len())?;
+    let slots = connection_limit(&plan.config, &directories, extra_ports.len() + sites.len())?;
     let Some((mut roles, services, admin)) =
         start_unless_stopped(&mut plan, directories, &federation, context, &mut signals).await?
     else {
@@ -108,6 +109,7 @@ async fn serve_until_stopped(
     let gateway = frontend.create_gateway(&plan, &roles, (&services, &admin), federation, context);
     let replicas = roles.machine.running.subscribe();
     let opening = async {
+        websites::serve(sites, &gateway, &slots, &frontend.s3_tasks);
         for port in [main_port].into_iter().chain(extra_ports) {
             let (proxies, kind) = (trusted_proxies(&plan.config.s3), port.kind);
             let listener = Listener::new(port.listen()?, tls.clone());

@@ -15,7 +15,6 @@ use cairn_types::id::NodeId;
 
 use super::stopping::Work;
 use super::{Process, discovery, registration, reporting, unless_stopped};
-use crate::certificate;
 use crate::clients::{self, Clients};
 use crate::encryption::check_key_owners;
 use crate::gateway::{GatewayParts, trusted_proxies};
@@ -24,6 +23,7 @@ use crate::open_files::{self, ReservedFiles, TooFewFiles};
 use crate::provisioning::WatchedFile;
 use crate::signals::Signals;
 use crate::web_pages::WebPages;
+use crate::{certificate, websites};
 
 /// Number of connections to other roles to reserve file descriptors for, until the gateway has found the
 /// cluster and can compute the real number.
@@ -50,7 +50,12 @@ pub(super) async fn serve(
     let context = &process.context;
     let config = &process.config;
     let own_address = config.active_storage.address()?;
-    let limit = ConnectionLimit::new(config.s3.max_connections, own_address.iter().len())?;
+    let [frontend, consumers, clients] = [(); 3].map(|()| context.tasks.child());
+    let sites = websites::bind(config, &frontend).await?;
+    let limit = ConnectionLimit::new(
+        config.s3.max_connections,
+        own_address.iter().len() + sites.len(),
+    )?;
     let socket = clients::bind(config.s3.address, "s3.address").await?;
     let s3_address = socket.local_addr()?;
     tracing::info!(address = %config.s3.address, "the gateway is listening");
@@ -60,7 +65,6 @@ pub(super) async fn serve(
         tracing::info!(%address, "the active storage API is listening");
         sockets.push((socket, ListenerKind::ActiveStorage));
     }
-    let [frontend, consumers, clients] = [(); 3].map(|()| context.tasks.child());
     let tls = certificate::load(&config.s3, &context.metrics, &frontend).await?;
     if let (Some(pages), Some(tls)) = (pages, &tls) {
         pages.use_certificate(tls);
@@ -75,6 +79,7 @@ pub(super) async fn serve(
     let opening = async {
         let rejecting = listeners
             .iter()
+            .chain(&sites)
             .map(|listener| Box::pin(listen::reject_all(listener, &limit.slots)));
         tokio::select! {
             gateway = open(&process, pages, s3_address, &limit, &consumers, &clients) => gateway,
@@ -85,6 +90,7 @@ pub(super) async fn serve(
     if let Some((gateway, probe)) = unless_stopped(signals, opening).await? {
         let preparing = process.stop.run(Work::Gateway(Arc::clone(&gateway)), None);
         frontend.spawn_essential("prepare stop", preparing);
+        websites::serve(sites, &gateway, &limit.slots, &frontend);
         for listener in listeners {
             let (gateway, slots) = (Arc::clone(&gateway), limit.slots.clone());
             let serving = listen::serve(listener, gateway, slots, frontend.clone());

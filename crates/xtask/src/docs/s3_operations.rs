@@ -27,7 +27,6 @@ const WITHOUT_EFFECT: &[Operation] = &[
     Operation::GetBucketInventoryConfiguration,
     Operation::GetBucketMetadataConfiguration,
     Operation::GetBucketMetricsConfiguration,
-    Operation::GetBucketWebsite,
     Operation::ListBucketAnalyticsConfigurations,
     Operation::ListBucketIntelligentTieringConfigurations,
     Operation::ListBucketInventoryConfigurations,
@@ -97,7 +96,7 @@ mod tests {
         let all = implemented.len() + others.len();
         assert!(text.starts_with(&format!("{} of AWS's {all} ", implemented.len())));
         assert!(implemented.contains(&"HeadObject"));
-        assert!(others.contains(&"GetBucketWebsite"));
+        assert!(others.contains(&"GetBucketAbac"));
         assert!(!text.contains("ListBucketChanges"));
     }
 }

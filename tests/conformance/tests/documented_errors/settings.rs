@@ -59,6 +59,7 @@ fn missing_bucket_cases() -> Vec<ErrorCase> {
         ("GetBucketCors", "GET", "cors", ""),
         ("PutBucketCors", "PUT", "cors", CORS),
         ("DeleteBucketCors", "DELETE", "cors", ""),
+        ("DeleteBucketWebsite", "DELETE", "website", ""),
         ("GetBucketLogging", "GET", "logging", ""),
         ("PutBucketLogging", "PUT", "logging", LOGGING),
         ("GetBucketOwnershipControls", "GET", "ownershipControls", ""),
@@ -160,6 +161,7 @@ fn wrong_document_cases(bucket: &Bucket) -> Vec<ErrorCase> {
     let mut cases = Vec::new();
     for (operation, parameter) in [
         ("PutBucketCors", "cors"),
+        ("PutBucketWebsite", "website"),
         ("PutBucketLogging", "logging"),
         ("PutBucketOwnershipControls", "ownershipControls"),
         ("PutBucketRequestPayment", "requestPayment"),

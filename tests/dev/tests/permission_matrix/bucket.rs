@@ -6,7 +6,7 @@ use cairn_dev_tests::policy::{document, statement};
 use cairn_dev_tests::request::Request;
 
 /// Operations that set up a bucket's configurations, with their query parameters.
-const CONFIGURATIONS: [(&str, &str); 9] = [
+const CONFIGURATIONS: [(&str, &str); 10] = [
     ("PutBucketChangeFeed", "change-feed"),
     ("PutBucketCors", "cors"),
     ("PutBucketEncryption", "encryption"),
@@ -15,6 +15,7 @@ const CONFIGURATIONS: [(&str, &str); 9] = [
     ("PutBucketPolicy", "policy"),
     ("PutBucketReplication", "replication"),
     ("PutBucketTagging", "tagging"),
+    ("PutBucketWebsite", "website"),
     ("PutPublicAccessBlock", "publicAccessBlock"),
 ];
 
@@ -32,6 +33,7 @@ PutBucketReplication ReplicationConfiguration/Rule <Prefix>{flag}</Prefix><Statu
 PutBucketRequestPayment RequestPaymentConfiguration/Payer Requester
 PutBucketTagging Tagging/TagSet/Tag <Key>state</Key><Value>{flag}</Value>
 PutBucketVersioning VersioningConfiguration/Status Enabled
+PutBucketWebsite WebsiteConfiguration/IndexDocument/Suffix {flag}
 PutObjectLockConfiguration ObjectLockConfiguration <ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention><Mode>GOVERNANCE</Mode><Days>1</Days></DefaultRetention></Rule>
 PutPublicAccessBlock PublicAccessBlockConfiguration/IgnorePublicAcls {flag}
 TagResource TagResourceRequest/Tags/Tag <Key>added</Key><Value/>

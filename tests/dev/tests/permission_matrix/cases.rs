@@ -140,7 +140,7 @@ impl Case {
 
     /// Whether the request reads a configuration that cannot be set and has no default.
     pub(super) fn reads_absent_configuration(&self) -> bool {
-        let absent = ["?id", "?website", "?metadataConfiguration"];
+        let absent = ["?id", "?metadataConfiguration"];
         self.selectors
             .iter()
             .any(|selector| absent.contains(selector))

@@ -1,0 +1,171 @@
+//! Applies a website's configuration to one request.
+//!
+//! The configuration may be outdated. Every path therefore reads an object under the settings guard, or fetches
+//! the current rules.
+
+use cairn_s3::code::Code;
+use cairn_s3::query::Query;
+use cairn_s3::route::{RequestTarget, Route, parse_key};
+use cairn_s3::uri::encode_path;
+use cairn_s3::website::{PageUrl, Pages, Redirect, RoutingRule, Website, redirect, set_error};
+use cairn_types::name::BucketName;
+use futures::FutureExt;
+use http::StatusCode;
+use http::request::Parts;
+
+use super::built_in_page;
+use crate::api_error::ApiError;
+use crate::ops::{OperationContext, OperationResult, get_object};
+use crate::pipeline::log_error;
+use crate::request_log::note;
+use crate::response_body::ResponseBody;
+
+/// Request for a page.
+pub(super) struct Visit<'a> {
+    pub(super) context: OperationContext<'a>,
+    pub(super) bucket: &'a BucketName,
+    pub(super) url: PageUrl<'a>,
+}
+
+impl Visit<'_> {
+    pub(super) async fn respond(&self, website: Option<&Website>) -> OperationResult {
+        let key = self.url.key;
+        let pages = match website {
+            Some(Website::Pages(pages)) => pages,
+            Some(Website::RedirectAll(all)) => return self.redirect(all, ["", key]).boxed().await,
+            None => {
+                self.context.bucket_access()?.fresh_rules().boxed().await?;
+                return Err(Code::NoSuchWebsiteConfiguration.into());
+            }
+        };
+        // The rare paths are boxed, so that they do not enlarge the future of every request.
+        let served = match pages.rule(key, None) {
+            Some(rule) => self.follow(pages, rule).boxed().await,
+            None => match self.read_page(pages, key).await {
+                Err(error) => self.recover(pages, error).boxed().await,
+                page => page,
+            },
+        };
+        match served {
+            Err(error) => self.error_document(pages, error).boxed().await,
+            page => page,
+        }
+    }
+
+    /// Tries the requested key as a folder, and then the rules for `error`.
+    async fn recover(&self, pages: &Pages, error: ApiError) -> OperationResult {
+        let key = self.url.key;
+        if is_missing(&error)
+            && !is_folder(key)
+            && let Ok(index) = parse_key(&format!("{key}/{}", pages.index))
+        {
+            let (access, action) = (
+                self.context.bucket_access()?,
+                self.context.route.operation.row().action,
+            );
+            match access.authorized_version(&index, None, action, false).await {
+                Ok(_) => {
+                    // A location that begins with two slashes would name another host.
+                    let root = if key.starts_with('/') { "/./" } else { "/" };
+                    let location = format!("{root}{}/", encode_path(key));
+                    return Ok(redirect(StatusCode::FOUND, &location, self.url.query)
+                        .map(ResponseBody::full));
+                }
+                Err(error) if is_missing(&error) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        let status = error.code().status();
+        match pages.rule(key, Some(status)) {
+            // The metadata may be unavailable, so the cached rule has to do.
+            Some(rule) if status.is_server_error() && !rule.redirect.is_rewrite() => {
+                log_error(&error);
+                Ok(rule
+                    .redirect
+                    .response(self.url, rule.new_key(key))
+                    .map(ResponseBody::full))
+            }
+            Some(rule) => self.follow(pages, rule).await,
+            None => Err(error),
+        }
+    }
+
+    async fn follow(&self, pages: &Pages, rule: &RoutingRule) -> OperationResult {
+        let key = rule.new_key(self.url.key);
+        if rule.redirect.is_rewrite() {
+            self.read_page(pages, &key.concat()).await
+        } else {
+            self.redirect(&rule.redirect, key).await
+        }
+    }
+
+    async fn redirect(&self, redirect: &Redirect, key: [&str; 2]) -> OperationResult {
+        self.context.bucket_access()?.fresh_rules().await?;
+        Ok(redirect.response(self.url, key).map(ResponseBody::full))
+    }
+
+    async fn error_document(&self, pages: &Pages, error: ApiError) -> OperationResult {
+        let OperationContext {
+            parts, request_id, ..
+        } = self.context;
+        let Some(key) = pages
+            .error
+            .as_ref()
+            .filter(|_| error.code().status().is_client_error())
+        else {
+            return Ok(built_in_page(&error, None, parts, request_id));
+        };
+        // The range and the conditions concern the requested page.
+        let mut plain = parts.clone();
+        plain.headers.clear();
+        match self.read(key, &plain).await {
+            Ok(mut page) => {
+                note::visitor_error(&error);
+                if page.status().is_success() {
+                    set_error(&mut page, &error.s3_error);
+                }
+                Ok(page)
+            }
+            Err(other) => Ok(built_in_page(
+                &error,
+                Some(&other.s3_error),
+                parts,
+                request_id,
+            )),
+        }
+    }
+
+    async fn read_page(&self, pages: &Pages, key: &str) -> OperationResult {
+        let key = if is_folder(key) {
+            &format!("{key}{}", pages.index)
+        } else {
+            key
+        };
+        self.read(key, self.context.parts).await
+    }
+
+    async fn read(&self, key: &str, parts: &Parts) -> OperationResult {
+        let route = &Route {
+            operation: self.context.route.operation,
+            target: RequestTarget::Object(self.bucket.clone(), parse_key(key)?),
+            tenant: None,
+            query: Query::default(),
+        };
+        get_object::serve(OperationContext {
+            parts,
+            route,
+            ..self.context
+        })
+        .await
+        .map_err(|error| error.with_resource(route))
+    }
+}
+
+fn is_folder(key: &str) -> bool {
+    key.is_empty() || key.ends_with('/')
+}
+
+/// Whether an object is missing, or hidden from visitors.
+fn is_missing(error: &ApiError) -> bool {
+    matches!(error.code(), Code::NoSuchKey | Code::AccessDenied)
+}
