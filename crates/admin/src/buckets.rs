@@ -28,7 +28,9 @@ use crate::principals::Principals;
 pub use canned_policy::CannedPolicy;
 pub use desired::VersioningSpec;
 use desired::{DesiredBucket, DesiredPolicy};
-pub use spec::{BucketSpec, CorsRule, LockSpec, PolicySpec, QuotaLimits, RetentionSpec};
+pub use spec::{
+    BucketSpec, CorsRule, LockSpec, PolicySpec, QuotaLimits, RetentionSpec, WebsiteSpec,
+};
 
 /// Name by which files and tables refer to the root user, whose canonical id differs between clusters.
 pub const ROOT_NAME: &str = "root";

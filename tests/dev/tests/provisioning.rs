@@ -214,6 +214,43 @@ fn named_policies_grant_anonymous_access() {
 }
 
 #[test]
+fn website_is_set_replaced_and_removed_and_grants_no_access() {
+    let (_scratch, options) = one_disk();
+    let store = Store::start(&options);
+    let file = |website| format!("buckets: [{{name: site, website: {website}}}]");
+    for (website, expected) in [
+        ("true", "<Suffix>index.html</Suffix>"),
+        ("{error: 404.html}", "<Key>404.html</Key>"),
+        (
+            "{index: app.html, single_page: yes}",
+            "200</HttpRedirectCode><ReplaceKeyWith>app.html<",
+        ),
+        (
+            "{redirect: 'https://example.org/'}",
+            ">example.org</HostName><Protocol>https<",
+        ),
+        ("none", "NoSuchWebsiteConfiguration"),
+    ] {
+        store.provision(&file(website));
+        assert_contains(&store.setting("site", "website").1, &[expected]);
+        assert_eq!(store.setting("site", "policy").0, 404);
+        assert_contains(&store.provision(&file(website)), &["up to date"]);
+    }
+    for (website, expected) in [
+        ("{index: a/b}", "not well formed"),
+        ("{redirect: 'ftp://example.org'}", "http or https"),
+        (
+            "{redirect: example.org, index: a}",
+            "together with redirect",
+        ),
+    ] {
+        let path = write(&options, "wrong.yaml", file(website));
+        let output = store.server.admin(&["provision", &path]);
+        assert_contains(&output.stderr, &["line 1", expected]);
+    }
+}
+
+#[test]
 fn only_what_the_file_mentions_is_changed_or_deleted() {
     let (_scratch, options) = one_disk();
     let store = Store::start(&provisioned(options, YAML));

@@ -12,9 +12,11 @@ use cairn_s3::cors::Rules;
 use cairn_s3::dialect::Dialect;
 use cairn_s3::error::S3Error;
 use cairn_s3::input::{default_retention, tags_of_bucket};
+use cairn_s3::website::{Pages, Redirect, RoutingRule, Website};
 use cairn_s3::xml::cors::{parse_cors, write_cors};
 use cairn_s3::xml::lock::{DefaultRetentionLine, PeriodUnit, parse_mode};
 use cairn_s3::xml::tagging::write_tagging;
+use cairn_s3::xml::website::{parse_website, write_website};
 use cairn_s3::xml::writer::XmlWriter;
 use cairn_types::lock::{BucketLock, DefaultRetention};
 use cairn_types::name::BucketName;
@@ -47,6 +49,28 @@ pub struct BucketSpec {
     pub tags: Option<Vec<(String, String)>>,
     /// Limits that replace the current ones.
     pub quota: Option<QuotaLimits>,
+    /// Website configuration that replaces the current one. Servers of earlier releases reject this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub website: Option<WebsiteSpec>,
+}
+
+/// Required website of a bucket. It grants no access.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum WebsiteSpec {
+    /// The bucket has no website.
+    Off,
+    /// The bucket's public objects are served.
+    Pages {
+        /// Name of the page of each folder.
+        index: String,
+        /// Key of the page for client errors.
+        error: Option<String>,
+        /// Whether `index` is served for every missing page.
+        single_page: bool,
+    },
+    /// Every request is redirected to this host, which may follow `http://` or `https://`.
+    Redirect(String),
 }
 
 /// Required Object Lock configuration of a bucket.
@@ -147,6 +171,9 @@ impl BucketSpec {
         if let Some(tags) = &self.tags {
             documents.push((DocumentKind::Tagging, tags_document(tags)?));
         }
+        if let Some(website) = &self.website {
+            documents.push((DocumentKind::Website, website.document()?));
+        }
         let validate = |policy: &PolicySpec| policy.validate(&name, dialect);
         Ok(DesiredBucket {
             policy: self.policy.as_ref().map(validate).transpose()?,
@@ -197,6 +224,38 @@ impl PolicySpec {
             is_owner_locked_out: false,
         };
         Ok(DesiredPolicy::Some { stored, parsed })
+    }
+}
+
+impl WebsiteSpec {
+    fn document(&self) -> Result<Option<Document>, Conflict> {
+        let website = match self {
+            Self::Off => return Ok(None),
+            Self::Pages {
+                index,
+                error,
+                single_page,
+            } => Website::Pages(Pages {
+                index: index.clone(),
+                error: error.clone(),
+                rules: single_page
+                    .then(|| RoutingRule::single_page(index))
+                    .into_iter()
+                    .collect(),
+            }),
+            Self::Redirect(target) => {
+                let (protocol, host) = target.split_once("://").unzip();
+                Website::RedirectAll(Redirect {
+                    protocol: protocol.map(str::to_ascii_lowercase),
+                    host: Some(host.unwrap_or(target).trim_end_matches('/').to_owned()),
+                    ..Redirect::default()
+                })
+            }
+        };
+        let text = write_website(&website);
+        parse_website(text.as_bytes())
+            .map_err(|error| Conflict::of("website", with_details(&error)))?;
+        document("website", text).map(Some)
     }
 }
 

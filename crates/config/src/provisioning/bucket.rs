@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use cairn_admin::Conflict;
 use cairn_admin::buckets::{
     BucketSpec, CannedPolicy, CorsRule, LockSpec, PolicySpec, QuotaLimits, RetentionSpec,
-    VersioningSpec,
+    VersioningSpec, WebsiteSpec,
 };
 use cairn_admin::provision::Declaration;
 use cairn_runtime::text;
@@ -25,6 +25,7 @@ pub(super) const SCHEMA: Schema = Schema {
         "cors",
         "tags",
         "quota",
+        "website",
         "absent",
     ],
     aliases: &[("object_lock", "lock")],
@@ -57,6 +58,12 @@ const QUOTA: Schema = Schema {
     subject: "a quota",
     keys: &["bytes", "objects", "requests_per_second"],
     aliases: &[("size", "bytes")],
+};
+
+const WEBSITE: Schema = Schema {
+    subject: "a website",
+    keys: &["index", "error", "single_page", "redirect"],
+    aliases: &[("index_document", "index"), ("error_document", "error")],
 };
 
 /// Converts the short form of a bucket, which is only its name, to a table. Other values are not changed.
@@ -93,6 +100,7 @@ pub(super) fn read(fields: &Fields<'_>, dialect: Dialect) -> Result<Declaration,
     spec.cors = fields.optional("cors", cors)?;
     spec.tags = fields.optional("tags", tags)?;
     spec.quota = fields.optional("quota", quota)?;
+    spec.website = fields.optional("website", website)?;
     spec.check(dialect)
         .map_err(|conflict| mistake(fields, &conflict))?;
     Ok(Declaration::Bucket(Box::new(spec)))
@@ -217,6 +225,34 @@ fn cors_rule(node: &Node) -> Result<CorsRule, Mistake> {
     rule.check()
         .map_err(|conflict| mistake(&fields, &conflict))?;
     Ok(rule)
+}
+
+fn website(field: Field<'_>) -> Result<WebsiteSpec, Mistake> {
+    let pages = |index: Option<&str>, error: Option<&str>, single_page| WebsiteSpec::Pages {
+        index: index.unwrap_or("index.html").to_owned(),
+        error: error.map(str::to_owned),
+        single_page,
+    };
+    let Value::Table(_) = field.node.value else {
+        let expected = "true, none, or a table with index, error and single_page, or with redirect";
+        let is_on = field.parse(|typed| switch(typed).ok_or(expected))?;
+        return Ok(if is_on {
+            pages(None, None, false)
+        } else {
+            WebsiteSpec::Off
+        });
+    };
+    let fields = WEBSITE.read(field.node)?;
+    let index = fields.optional("index", Field::word)?;
+    let error = fields.optional("error", Field::word)?;
+    let single_page = fields.optional("single_page", Field::boolean)? == Some(true);
+    match fields.optional("redirect", Field::word)? {
+        None => Ok(pages(index, error, single_page)),
+        Some(_) if index.or(error).is_some() || single_page => {
+            Err(field.mistake("cannot have index, error or single_page together with redirect"))
+        }
+        Some(target) => Ok(WebsiteSpec::Redirect(target.to_owned())),
+    }
 }
 
 fn tags(field: Field<'_>) -> Result<Vec<(String, String)>, Mistake> {
