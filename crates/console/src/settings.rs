@@ -18,6 +18,7 @@ use cairn_policy::Resource;
 use cairn_types::name::BucketName;
 use futures::future::join_all;
 
+use crate::access::website::{self, Switch};
 use crate::layout::{BucketTab, Layout};
 use crate::{Context, Link, PageError, Response, Route, routes, text};
 use change::{Review, Submission};
@@ -53,6 +54,9 @@ struct SectionPage<'a> {
     bucket: &'a BucketName,
     menu: Vec<&'static Section>,
     section: &'static Section,
+    switch: Option<Switch<'a>>,
+    /// Whether the editor is folded away, because the switch is the usual way to begin.
+    is_folded: bool,
     editor: Editor<'a>,
 }
 
@@ -72,6 +76,9 @@ async fn show(context: &Context) -> Result<Response, PageError> {
 }
 
 async fn submit(context: &Context) -> Result<Response, PageError> {
+    if context.is_checked("switch") {
+        return website::submit(context).await;
+    }
     match change::submit(context, selected(context)?).await? {
         Submission::Checked(review) => section_page(context, Some(review)).await,
         Submission::Saved(response) => Ok(response),
@@ -120,7 +127,14 @@ async fn overview_row(context: &Context, bucket: &BucketName, section: &Section)
 async fn section_page(context: &Context, review: Option<Review>) -> Result<Response, PageError> {
     let (bucket, section) = (context.bucket()?, selected(context)?);
     let stored = section.store.read(context, &bucket).await?;
+    let switch = if section.name == sections::website::SECTION.name && review.is_none() {
+        Some(Switch::new(context, &stored).await?)
+    } else {
+        None
+    };
     let page = SectionPage {
+        is_folded: switch.is_some() && stored.document.is_null() && !context.is_checked("step"),
+        switch,
         bucket: &bucket,
         menu: readable(context, &bucket).await,
         section,

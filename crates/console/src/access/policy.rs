@@ -98,7 +98,7 @@ pub(super) fn unescape(pattern: &str) -> String {
         .replace("${$}", "$")
 }
 
-fn is_public(name: &BucketName, policy: &Value) -> bool {
+pub(super) fn is_public(name: &BucketName, policy: &Value) -> bool {
     let attachment = Attachment::Bucket { name, is_lax: true };
     Policy::parse(policy.to_string().as_bytes(), attachment).is_ok_and(|policy| policy.is_public())
 }

@@ -6,9 +6,10 @@ pub(super) mod events;
 mod lifecycle;
 mod limits;
 mod lock;
-mod public_access;
+pub(crate) mod public_access;
 mod tags;
 mod versioning;
+pub(crate) mod website;
 
 use askama::Template;
 use cairn_types::name::BucketName;
@@ -26,6 +27,7 @@ pub(super) const SECTIONS: &[Section] = &[
     lifecycle::SECTION,
     encryption::SECTION,
     events::SECTION,
+    website::SECTION,
     cors::SECTION,
     tags::SECTION,
     public_access::SECTION,

@@ -41,6 +41,7 @@ pub(crate) struct Subresource {
 }
 
 /// Setting as it was read.
+#[derive(Clone)]
 pub(crate) struct Stored {
     pub(crate) bucket: BucketName,
     /// `null` if the setting is not set.
@@ -52,6 +53,12 @@ pub(crate) struct Stored {
 }
 
 impl Stored {
+    /// Allows saving after this request has changed `count` other settings, each of which advances the epoch.
+    pub(crate) fn after_own_changes(mut self, count: u64) -> Self {
+        self.epoch = Epoch::new(self.epoch.get().saturating_add(count));
+        self
+    }
+
     /// Returns a hash by which a later request detects that the document has changed.
     pub(super) fn fingerprint(&self) -> String {
         hex::encode(Sha256::digest(self.document.to_string()))
@@ -78,7 +85,7 @@ impl Store {
     }
 
     /// Whether a person who may change the setting may also remove it.
-    pub(super) async fn may_remove(&self, context: &Context, bucket: &BucketName) -> bool {
+    pub(crate) async fn may_remove(&self, context: &Context, bucket: &BucketName) -> bool {
         let Self::S3(Subresource {
             delete: Some(delete),
             ..
@@ -239,7 +246,7 @@ pub(super) fn parse(typed: &str) -> Result<Value, PageError> {
     members.map_err(|error| PageError::invalid(text::settings::not_json(error)))
 }
 
-pub(super) fn changed_meanwhile() -> PageError {
+pub(crate) fn changed_meanwhile() -> PageError {
     PageError::conflict(text::settings::changed_meanwhile())
 }
 

@@ -48,8 +48,11 @@ const QUEUE: &str = "QueueConfiguration";
 const TOPIC: &str = "TopicConfiguration";
 const FUNCTION: &str = "CloudFunctionConfiguration";
 
-/// The only list that has an element around it in XML.
+/// List that has an element around it in XML, and is its whole document.
 const TAG_SET: &str = "TagSet";
+
+/// List that has an element around it in XML, next to other elements.
+const ROUTING_RULES: &str = "RoutingRules";
 
 /// Elements that hold a number, `true` or `false`.
 const UNQUOTED: [&str; 14] = [
@@ -116,6 +119,9 @@ pub(super) fn malformed_name(value: &Value) -> Option<&str> {
 
 fn value_of(element: &Element) -> Value {
     let name = element.name();
+    if name == ROUTING_RULES {
+        return element.elements().iter().map(value_of).collect();
+    }
     if element.elements().is_empty() && !OBJECTS.contains(&name) {
         let unquoted = UNQUOTED
             .contains(&name)
@@ -153,6 +159,14 @@ fn write_content(xml: &mut XmlWriter, name: &str, value: &Value) {
         return xml.characters(&json::plain(value));
     };
     for (member, value) in members {
+        if member == ROUTING_RULES {
+            xml.open(member);
+            for rule in json::elements(value) {
+                write_element(xml, "RoutingRule", rule);
+            }
+            xml.close(member);
+            continue;
+        }
         let row = LISTS
             .iter()
             .chain(&RENAMED)

@@ -19,7 +19,8 @@ use crate::api_error::ApiError;
 use crate::rules::BucketRules;
 
 /// Extension of a request within the process that puts or deletes a bucket's versioning, Object Lock, lifecycle,
-/// encryption, notifications, CORS rules, tags, public access block or policy. No request from the network has it.
+/// encryption, notifications, website, CORS rules, tags, public access block or policy. No request from the network
+/// has it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SettingMode {
     /// The request is authorized and validated, and nothing is stored.

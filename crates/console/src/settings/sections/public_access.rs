@@ -13,7 +13,7 @@ documents! {
     struct Block { BlockPublicPolicy: bool, RestrictPublicBuckets: bool, BlockPublicAcls: bool, IgnorePublicAcls: bool }
 }
 
-pub(super) const SECTION: Section = Section {
+pub(crate) const SECTION: Section = Section {
     name: "public-access",
     title: text::public_access::title(),
     about: text::public_access::about(),
