@@ -359,6 +359,24 @@ service:
   loadBalancerClass: ""
   loadBalancerSourceRanges: []
 
+# Buckets as static websites, on the ports 80 and 443 of the Service NAME-website. See docs/use/websites.md.
+website:
+  enabled: false
+  # Domains whose subdomains name buckets. A host *.DOMAIN of the Ingress or the HTTPRoute adds its domain by itself.
+  domains: []
+  # Protocol in the console's links: http or https. By default https with tlsSecrets or ingress.website.tlsSecret.
+  publicProtocol: ""
+  # HTTPS in the pods, with your own Secrets of the type kubernetes.io/tls. A missing one does not stop the pods.
+  tlsSecrets: []
+  redirectToHttps: false
+  # As under `service`.
+  service:
+    type: ClusterIP
+    annotations: {}
+    externalTrafficPolicy: ""
+    loadBalancerClass: ""
+    loadBalancerSourceRanges: []
+
 ingress:
   s3:
     enabled: false
@@ -385,6 +403,13 @@ ingress:
     annotations:
       nginx.ingress.kubernetes.io/proxy-body-size: 2m
       nginx.ingress.kubernetes.io/proxy-buffer-size: 8k
+  website:
+    enabled: false
+    className: ""
+    # Such as ["*.sites.example.com", www.example.org].
+    hosts: []
+    tlsSecret: ""
+    annotations: {}
 
 # Routes of the Gateway API.
 httpRoute:
@@ -401,10 +426,18 @@ httpRoute:
     parentRefs: []
     hosts: []
     annotations: {}
+  website:
+    enabled: false
+    parentRefs: []
+    hosts: []
+    annotations: {}
+    timeout: 0s
 
 console:
   # Whether the gateways serve the web pages.
   pages: true
+  # Whether policies can open the pages about the cluster: see "Let others operate" in docs/use/console.md.
+  operatorPolicies: false
   # URL of the pages, such as https://cairn.example.com/console/. The console's Ingress and HTTPRoute expose its
   # path. While it is "", use `kubectl port-forward`.
   publicUrl: ""
@@ -421,6 +454,8 @@ networkPolicy:
   # Peers that may use the S3 API, including your ingress controller. If the list is empty, all may. With an
   # Ingress or an HTTPRoute for the console, these peers may also use the console of the gateways.
   s3From: []
+  # Peers that may visit websites. If the list is empty, s3From applies.
+  websiteFrom: []
   # Peers that may use the console of every pod: by default this namespace, and Prometheus in any namespace.
   consoleFrom:
     - podSelector: {}

@@ -154,13 +154,38 @@ cairnadmin minioadmin rustfsadmin test minio123 password changeme
 {{- if and .Values.s3.proxyProtocol (not .Values.s3.trustedProxies) -}}
   {{- fail "s3.proxyProtocol needs the addresses of the proxies in s3.trustedProxies." -}}
 {{- end -}}
-{{- with .Values.service -}}
+{{- range $path, $_ := dict "service" .Values.service "website.service" ((.Values.website).service | default dict) -}}
   {{- if and (eq .type "ClusterIP") (or .nodePort .externalTrafficPolicy) -}}
-    {{- fail "service.nodePort and service.externalTrafficPolicy need service.type NodePort or LoadBalancer." -}}
+    {{- fail (printf "nodePort and externalTrafficPolicy need %s.type NodePort or LoadBalancer." $path) -}}
   {{- end -}}
   {{- if and (ne .type "LoadBalancer") (or .loadBalancerClass .loadBalancerSourceRanges) -}}
-    {{- fail "service.loadBalancerClass and service.loadBalancerSourceRanges need service.type LoadBalancer." -}}
+    {{- fail (printf "loadBalancerClass and loadBalancerSourceRanges need %s.type LoadBalancer." $path) -}}
   {{- end -}}
+{{- end -}}
+{{- end }}
+
+{{- define "cairn.checkWebsite" -}}
+{{- $website := .Values.website | default dict -}}
+{{- $taken := list -}}
+{{- range list .Values.ingress.s3 .Values.ingress.console .Values.httpRoute.s3 .Values.httpRoute.console -}}
+  {{- if .enabled }}{{ $taken = concat $taken .hosts }}{{ end -}}
+{{- end -}}
+{{- range $kind := list "ingress" "httpRoute" -}}
+  {{- $route := (get $.Values $kind).website | default dict -}}
+  {{- if $route.enabled -}}
+    {{- if not $website.enabled }}{{ fail (printf "%s.website needs website.enabled." $kind) }}{{ end -}}
+    {{- if $website.redirectToHttps -}}
+      {{- fail (printf "%s.website reaches the pods by HTTP, so website.redirectToHttps could loop. Let the proxy redirect." $kind) -}}
+    {{- end -}}
+    {{- range $route.hosts -}}
+      {{- if has . $taken -}}
+        {{- fail (printf "%s is a host of the S3 API or the console. Websites run their own scripts, so they need another host." .) -}}
+      {{- end -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+{{- if and $website.redirectToHttps (or (not $website.tlsSecrets) (eq (toString $website.publicProtocol) "http")) -}}
+  {{- fail "website.redirectToHttps needs website.tlsSecrets, and a publicProtocol other than http." -}}
 {{- end -}}
 {{- end }}
 

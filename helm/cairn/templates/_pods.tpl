@@ -127,6 +127,8 @@ podAntiAffinity:
 {{- $values := $root.Values -}}
 {{- $name := include "cairn.name" $root -}}
 {{- $servesS3 := has $role (list "gateway" "dev") -}}
+{{- $servesWebsites := and $servesS3 ($values.website).enabled -}}
+{{- $websiteSecrets := and $servesWebsites ($values.website).tlsSecrets -}}
 {{- $verifiesPods := and $servesS3 ($values.podIdentity).enabled -}}
 {{- /* Secrets are mounted as directories, because files with a subPath are never updated. */ -}}
 {{- $secrets := dict -}}
@@ -197,6 +199,12 @@ spec:
         {{- else }}
         - {name: rpc, containerPort: {{ ternary 9101 9201 (eq $role "meta") }}}
         {{- end }}
+        {{- if $servesWebsites }}
+        - {name: website, containerPort: 9003}
+        {{- end }}
+        {{- if $websiteSecrets }}
+        - {name: website-tls, containerPort: 9004}
+        {{- end }}
       {{- /* No probe uses /-/writable: neither a restart nor fewer endpoints would help a cluster that is not. */}}
       startupProbe:
         httpGet: {path: /-/live, port: console}
@@ -235,6 +243,9 @@ spec:
         {{- if $workload.readsZone }}
         - {name: zone, mountPath: /etc/cairn/zone, readOnly: true}
         {{- end }}
+        {{- if $websiteSecrets }}
+        - {name: websites, mountPath: /etc/cairn/websites, readOnly: true}
+        {{- end }}
         {{- if $verifiesPods }}
         {{- include "cairn.tokenMount" . | nindent 8 }}
         {{- end }}
@@ -261,6 +272,17 @@ spec:
       emptyDir: {}
     - name: scripts
       configMap: {name: {{ $name }}-scripts}
+    {{- end }}
+    {{- with $websiteSecrets }}
+    - name: websites
+      projected:
+        sources:
+          {{- range . }}
+          - secret:
+              name: {{ quote . }}
+              optional: true
+              items: [{key: tls.crt, path: {{ . }}/tls.crt}, {key: tls.key, path: {{ . }}/tls.key}]
+          {{- end }}
     {{- end }}
     {{- if or $workload.readsZone $verifiesPods }}
     {{- include "cairn.tokenVolume" . | nindent 4 }}

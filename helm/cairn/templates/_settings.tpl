@@ -1,15 +1,37 @@
-{{/* Settings of the S3 API, as section: {key: value}. */}}
-{{- define "cairn.s3Settings" -}}
-{{- $domains := .Values.s3.domains -}}
-{{- range list .Values.ingress.s3 .Values.httpRoute.s3 -}}
+{{/* The setting `domains`, with those of wildcard hosts. Arguments: the root context, and s3 or website. */}}
+{{- define "cairn.domainsSetting" -}}
+{{- $values := (first .).Values -}}
+{{- $domains := (get $values (last .)).domains | default list -}}
+{{- range list (get $values.ingress (last .)) (get $values.httpRoute (last .)) | compact -}}
   {{- if .enabled -}}
     {{- range .hosts }}{{ if hasPrefix "*." . }}{{ $domains = append $domains (trimPrefix "*." .) }}{{ end }}{{ end -}}
   {{- end -}}
 {{- end -}}
-address: "{{ include "cairn.anyAddress" . }}:9000"
 {{- with $domains }}
 domains: {{ uniq . | join "," | quote }}
 {{- end }}
+{{- end }}
+
+{{/* Settings of websites, as key: value. */}}
+{{- define "cairn.websiteSettings" -}}
+{{- $website := .Values.website -}}
+{{- $hasTLS := or $website.tlsSecrets (and (.Values.ingress.website).enabled .Values.ingress.website.tlsSecret) -}}
+address: "{{ include "cairn.anyAddress" . }}:9003"
+{{- include "cairn.domainsSetting" (list . "website") }}
+public_protocol: {{ $website.publicProtocol | default (ternary "http" "https" (empty $hasTLS)) }}
+{{- if $website.tlsSecrets }}
+tls_address: "{{ include "cairn.anyAddress" . }}:9004"
+certificate_directory: /etc/cairn/websites
+{{- end }}
+{{- if $website.redirectToHttps }}
+redirect_to_https: true
+{{- end }}
+{{- end }}
+
+{{/* Settings of the S3 API, as section: {key: value}. */}}
+{{- define "cairn.s3Settings" -}}
+address: "{{ include "cairn.anyAddress" . }}:9000"
+{{- include "cairn.domainsSetting" (list . "s3") }}
 {{- with .Values.s3.trustedProxies }}
 trusted_proxies: {{ join "," . | quote }}
 {{- end }}
@@ -42,6 +64,9 @@ console:
   {{- if eq (toString $values.console.pages) "false" }}
   pages: false
   {{- end }}
+  {{- if $values.console.operatorPolicies }}
+  operator_policies: true
+  {{- end }}
   {{- with $values.console.publicUrl }}
   public_url: {{ quote . }}
   {{- end }}
@@ -56,6 +81,10 @@ s3:
   {{- if eq $role "gateway" }}
   drain_delay_ms: {{ mul $workload.drainDelaySeconds 1000 }}
   {{- end }}
+{{- if ($values.website).enabled }}
+website:
+  {{- include "cairn.websiteSettings" $root | nindent 2 }}
+{{- end }}
 engine:
   spool_directory: /var/spool/cairn
 encryption:

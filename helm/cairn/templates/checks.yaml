@@ -5,4 +5,5 @@
 {{- include "cairn.checkIdentity" . -}}
 {{- include "cairn.checkEvents" . -}}
 {{- include "cairn.checkExposure" . -}}
+{{- include "cairn.checkWebsite" . -}}
 {{- range include "cairn.workloads" . | fromJsonArray }}{{ include "cairn.checkMemory" . }}{{ end -}}

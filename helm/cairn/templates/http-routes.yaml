@@ -17,14 +17,14 @@ spec:
   hostnames: {{ toJson .hosts }}
   rules:
     - matches:
-        {{- range ternary (list "/") (include "cairn.consolePaths" $ | fromJsonArray) $isS3 }}
+        {{- range ternary (list "/") (include "cairn.consolePaths" $ | fromJsonArray) (ne $port "console") }}
         - path: {type: PathPrefix, value: {{ quote . }}}
         {{- end }}
       backendRefs:
         - group: ""
           kind: Service
-          name: {{ $name }}{{ if not $isS3 }}-console{{ end }}
-          port: {{ ternary (int $.Values.service.port) 9001 $isS3 }}
+          name: {{ $name }}{{ if not $isS3 }}-{{ $port }}{{ end }}
+          port: {{ get (dict "s3" (int $.Values.service.port) "console" 9001 "website" 80) $port }}
           weight: 1
       {{- with .timeout }}
       timeouts: {request: {{ . }}}

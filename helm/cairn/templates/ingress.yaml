@@ -29,12 +29,12 @@ spec:
     - host: {{ quote . }}
       http:
         paths:
-          {{- range ternary (list "/") (include "cairn.consolePaths" $ | fromJsonArray) $isS3 }}
+          {{- range ternary (list "/") (include "cairn.consolePaths" $ | fromJsonArray) (ne $port "console") }}
           - path: {{ quote . }}
             pathType: Prefix
             backend:
               service:
-                name: {{ $name }}{{ if not $isS3 }}-console{{ end }}
+                name: {{ $name }}{{ if not $isS3 }}-{{ $port }}{{ end }}
                 port: {name: {{ $port }}}
           {{- end }}
     {{- end }}

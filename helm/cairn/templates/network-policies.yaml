@@ -43,6 +43,17 @@ spec:
     - ports: [{protocol: TCP, port: 9000}, {protocol: TCP, port: 9001}]
       from:
         {{- include "cairn.peer" (list $ "setup" "test") | nindent 8 }}
+    {{- if ($.Values.website).enabled }}
+    - ports:
+        - {protocol: TCP, port: 9003}
+        {{- if $.Values.website.tlsSecrets }}
+        - {protocol: TCP, port: 9004}
+        {{- end }}
+      {{- with $policy.websiteFrom | default $policy.s3From }}
+      from:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    {{- end }}
     {{- end }}
     {{- with $policy.consoleFrom }}
     - ports: [{protocol: TCP, port: 9001}]

@@ -1,20 +1,25 @@
-{{- $frontend := include "cairn.frontend" . }}
+{{- /* Service for clients, up to its ports. Arguments: the root context, name suffix, component and values. */}}
+{{- define "cairn.clientService" -}}
 apiVersion: v1
 kind: Service
 metadata:
-  {{- include "cairn.metadata" (list . "" "s3") | nindent 2 }}
-  {{- with .Values.service.annotations }}
+  {{- include "cairn.metadata" (initial .) | nindent 2 }}
+  {{- with (last .).annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  {{- range $key, $value := pick .Values.service "type" "externalTrafficPolicy" "loadBalancerClass" "loadBalancerSourceRanges" }}
+  {{- range $key, $value := pick (last .) "type" "externalTrafficPolicy" "loadBalancerClass" "loadBalancerSourceRanges" }}
   {{- if $value }}
   {{ $key }}: {{ toJson $value }}
   {{- end }}
   {{- end }}
   selector:
-    {{- include "cairn.selector" (list . $frontend) | nindent 4 }}
+    {{- include "cairn.selector" (list (first .) (include "cairn.frontend" (first .))) | nindent 4 }}
+{{- end }}
+
+{{- $frontend := include "cairn.frontend" . }}
+{{ include "cairn.clientService" (list . "" "s3" .Values.service) }}
   ports:
     - name: s3
       port: {{ int .Values.service.port }}
@@ -23,6 +28,15 @@ spec:
       {{- with .Values.service.nodePort }}
       nodePort: {{ int . }}
       {{- end }}
+{{- if (.Values.website).enabled }}
+---
+{{ include "cairn.clientService" (list . "website" "website" (.Values.website.service | default dict)) }}
+  ports:
+    - {name: website, port: 80, targetPort: website, appProtocol: http}
+    {{- if .Values.website.tlsSecrets }}
+    - {name: website-tls, port: 443, targetPort: website-tls, appProtocol: https}
+    {{- end }}
+{{- end }}
 ---
 apiVersion: v1
 kind: Service

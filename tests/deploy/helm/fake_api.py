@@ -13,10 +13,10 @@ from releases import Object
 TOKEN = "token-of-the-test"
 
 
-def self_signed(directory: Path) -> None:
-    """Writes tls.crt and tls.key for 127.0.0.1."""
+def self_signed(directory: Path, name: str = "IP:127.0.0.1") -> None:
+    """Writes tls.crt and tls.key for a subject alternative name."""
     command = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
-    command += ["-subj", "/CN=test", "-addext", "subjectAltName=IP:127.0.0.1", "-out", "tls.crt", "-keyout", "tls.key"]
+    command += ["-subj", "/CN=test", "-addext", f"subjectAltName={name}", "-out", "tls.crt", "-keyout", "tls.key"]
     subprocess.run(command, cwd=directory, capture_output=True, check=True)
 
 

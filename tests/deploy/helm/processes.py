@@ -142,7 +142,9 @@ class Pod:
             (self.volumes[claim["name"]] / "lost+found").mkdir()
         for volume in self.spec["volumes"]:
             for name, content in self.content(volume).items():
-                (self.volumes[volume["name"]] / name).write_bytes(content)
+                file = self.volumes[volume["name"]] / name
+                file.parent.mkdir(exist_ok=True)
+                file.write_bytes(content)
 
     def content(self, volume: Object) -> dict[str, bytes]:
         match volume:
@@ -150,6 +152,14 @@ class Pod:
                 return self.namespace.api.secret(name)
             case {"configMap": {"name": name}}:
                 return {key: text.encode() for key, text in self.release.get("ConfigMap", name)["data"].items()}
+            case {"projected": {"sources": [{"secret": _}, *_] as sources}}:
+                api = self.namespace.api
+                return {
+                    item["path"]: api.secret(secret["name"])[item["key"]]
+                    for secret in (source["secret"] for source in sources)
+                    if secret["name"] in api.objects["secrets"] or not secret.get("optional")
+                    for item in secret["items"]
+                }
             case {"projected": _}:
                 return {"token": TOKEN.encode(), "ca.crt": self.namespace.api.certificate}
             case {"csi": {"volumeAttributes": {"csi.cert-manager.io/uri-sans": uri}}}:

@@ -221,6 +221,36 @@ class Objects(Case):
             self.assertEqual(set(re.findall(r"own-\w+", json.dumps(spec))), secrets)
             self.assertEqual(self.added_ports(release, name.partition("-")[0]), ports)
 
+    def test_websites_are_off_by_default_and_open_only_on_gateways(self) -> None:
+        self.assertNotIn("website", json.dumps(matrix()["defaults"].objects).lower())
+        peers = [{"podSelector": {}}]
+        release = render({"website": {"enabled": True, "tlsSecrets": ["a"]}, "networkPolicy": {"s3From": peers}})
+        changed = {
+            (item["kind"], item["metadata"]["name"])
+            for item in release.objects
+            if item not in matrix()["defaults"].objects
+        }
+        self.assertEqual(
+            changed, {("Service", "cairn-website"), ("Deployment", "cairn-gateway"), ("NetworkPolicy", "cairn-gateway")}
+        )
+        [gateway] = pod_of(release.get("Deployment", "cairn-gateway"))["spec"]["containers"]
+        numbers = {port["name"]: port["containerPort"] for port in gateway["ports"]}
+        targets = {
+            port["port"]: numbers[port["targetPort"]]
+            for port in release.get("Service", "cairn-website")["spec"]["ports"]
+        }
+        self.assertEqual(targets, {80: 9003, 443: 9004})
+        rule = {"ports": [{"protocol": "TCP", "port": port} for port in targets.values()], "from": peers}
+        self.assertIn(rule, release.get("NetworkPolicy", "cairn-gateway")["spec"]["ingress"])
+
+    def test_routes_of_websites_lead_to_their_service(self) -> None:
+        release = matrix()["dev-websites"]
+        [path] = release.get("Ingress", "cairn-website")["spec"]["rules"][0]["http"]["paths"]
+        self.assertEqual(path["path"], "/")
+        self.assertEqual(path["backend"]["service"], {"name": "cairn-website", "port": {"name": "website"}})
+        [backend] = release.get("HTTPRoute", "cairn-website")["spec"]["rules"][0]["backendRefs"]
+        self.assertEqual((backend["name"], backend["port"]), ("cairn-website", 80))
+
     def added_ports(self, release: Release, role: str) -> set[int]:
         """Returns the ports to which a role may connect besides those of the default values."""
         policies = (one.get("NetworkPolicy", f"cairn-{role}") for one in (release, matrix()["defaults"]))
@@ -229,7 +259,8 @@ class Objects(Case):
 
     def test_values_of_earlier_charts_render_the_defaults(self) -> None:
         newer = dict.fromkeys(("encryption", "vault", "tiers", "podIdentity", "oidc", "ldap"))
-        newer |= dict.fromkeys(("events", "replication", "audit"))
+        newer |= dict.fromkeys(("events", "replication", "audit", "website"))
+        newer |= {"ingress": {"website": None}, "httpRoute": {"website": None}, "networkPolicy": {"websiteFrom": None}}
         newer |= {"console": dict.fromkeys(("pages", "publicUrl", "s3Url"))}
         reused = render(newer | {"provisioning": {"accounts": None}})
         self.assertCountEqual(reused.objects, matrix()["defaults"].objects)
@@ -295,6 +326,18 @@ class Refusals(Case):
             ({"httpRoute": {"s3": {"enabled": True, "hosts": ["s3.example.com"]}}}, "must name a Gateway"),
             ({"service": {"nodePort": 30000}}, "need service.type NodePort"),
             ({"service": {"type": "NodePort", "loadBalancerClass": "c"}}, "need service.type LoadBalancer"),
+        )
+
+    def test_websites_that_cannot_work_or_share_a_host_are_refused(self) -> None:
+        route, on = {"enabled": True, "hosts": ["example.com"]}, {"enabled": True}
+        redirecting = on | {"redirectToHttps": True}
+        self.refuses(
+            ({"ingress": {"website": route}}, "needs website.enabled"),
+            ({"website": on, "ingress": {"website": route, "console": route}}, "need another host"),
+            ({"website": redirecting}, "needs website.tlsSecrets"),
+            ({"website": redirecting | {"tlsSecrets": ["a"]}, "ingress": {"website": route}}, "could loop"),
+            ({"website": on | {"service": {"loadBalancerClass": "c"}}}, "website.service.type"),
+            ({"website": on | {"domains": ["*.example.com"]}}, "domains"),
         )
 
     def test_the_schema_refuses_unknown_keys_and_wrong_types(self) -> None:
@@ -577,6 +620,9 @@ class Servers(Case):
         api, https = namespace.api, namespace.new_directory()
         self_signed(https)
         api.put_secret("own-s3", files_in(https))
+        sites = namespace.new_directory()
+        self_signed(sites, "DNS:*.sites.example.com")
+        api.put_secret("own-website", files_in(sites))
         api.put_secret("own-vault", files_in(https) | {"token": b"a-token"})
         api.put_secret("own-tier", files_in(https) | {"secret-key": b"a-long-secret"})
         api.put_secret("own-hook", files_in(https) | {"token": b"a-token"})
@@ -612,6 +658,14 @@ class Servers(Case):
                     if lifecycle := server.container.get("lifecycle"):
                         stop = server.execute(*lifecycle["preStop"]["exec"]["command"])
                         self.assertEqual(stop.returncode, 0, stop.stderr)
+
+    def test_provisioned_website_is_served_with_the_certificate_of_its_secret(self) -> None:
+        release, host = matrix()["dev-websites"], "old.sites.example.com"
+        with Pod(self.install(release), release, release.get("StatefulSet", "cairn-dev")).serve() as server:
+            server.wait_for("readinessProbe", "ready")
+            for scheme, port in (("http", 9003), ("https", 9004)):
+                reply = server.execute("curl", "-sSik", "--connect-to", f"::127.0.0.1:{port}", f"{scheme}://{host}/a")
+                self.assertIn(f"{scheme}://www.example.org/a", reply.stdout, reply.stderr)
 
     def test_helm_test_passes_against_a_provisioned_server_and_fails_with_wrong_keys(self) -> None:
         for name, scheme, buckets in (("dev", "http", ["logs", "photos"]), ("dev-in-memory", "https", [])):
