@@ -1,5 +1,6 @@
 # A Cairn cluster on one machine: 3 metadata nodes, 4 storage nodes and 2 gateways behind HAProxy.
 # See docs/operate/cluster.md.
+# For websites, remove the mark "#websites" and one space from the lines that begin with it, also in haproxy.cfg.
 name: cairn
 
 x-environment: &environment
@@ -28,6 +29,7 @@ x-gateway-environment: &gateway-environment
   CAIRN_S3_TRUSTED_PROXIES: ${NETWORK_PREFIX:-172.29.90}.254
   # HAProxy needs two health checks to notice that a gateway is stopping.
   CAIRN_S3_DRAIN_DELAY_MS: 3s
+#websites   CAIRN_WEBSITE_ADDRESS: 0.0.0.0:9003
 
 x-confined: &confined
   read_only: true
@@ -139,6 +141,7 @@ services:
       - 127.0.0.1:9000:9000
       # The web console.
       - 127.0.0.1:9001:9001
+#websites       - 127.0.0.1:9003:9003
     networks:
       default:
         # The address is fixed, because the gateways accept forwarding headers from it alone.

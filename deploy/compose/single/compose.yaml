@@ -1,4 +1,5 @@
 # One Cairn server with its data in a volume. See docs/operate/one-server.md.
+# For websites, remove the mark "#websites" and one space from the lines that begin with it.
 name: cairn-single
 
 services:
@@ -14,10 +15,12 @@ services:
       CAIRN_SERVE_PUBLIC_URL: http://127.0.0.1:9000
       # Created at the first start. Back it up: without it, no object can be read.
       CAIRN_CLUSTER_MASTER_KEY_FILE: /state/master.key
+#websites       CAIRN_WEBSITE_ADDRESS: 0.0.0.0:9003
     ports:
       # Turn on HTTPS before you publish these ports to a network.
       - 127.0.0.1:9000:9000
       - 127.0.0.1:9001:9001
+#websites       - 127.0.0.1:9003:9003
     volumes:
       - data:/data
       - state:/state

@@ -24,7 +24,9 @@ from deployment import (
     DOMAIN,
     GATEWAYS,
     HOSTED_BUCKET,
+    OWN_HOST,
     SECRET_KEY,
+    SITES_DOMAIN,
     TIMEOUT_SECONDS,
     shared_deployment,
     wait_until,
@@ -409,6 +411,50 @@ class HaproxyPassthroughWithVersion1(Balanced):
 
     def test_client_has_its_own_address(self) -> None:
         self.assertEqual(self.readable(self.site.office, f"https://{DOMAIN}"), {"office", "secure"})
+
+
+class WebsiteCases(Balanced):
+    """Tests with the lines for websites."""
+
+    changes: ClassVar = {"#websites": ""}
+
+    def visiting(self) -> list[str]:
+        """Returns the options with which curl reaches the websites."""
+        return ["--cacert", str(self.site.directory / "sites.crt"), "--connect-to", f"::{DOMAIN}:"]
+
+    def test_visitor_has_its_own_address_and_protocol_and_s3_still_works(self) -> None:
+        # `readable` puts the bucket's name before each key.
+        rule = {"Condition": {"KeyPrefixEquals": f"{BUCKET}/"}, "Redirect": {"ReplaceKeyPrefixWith": ""}}
+        website = {"IndexDocument": {"Suffix": "index.html"}, "RoutingRules": [rule]}
+        self.s3.put_bucket_website(Bucket=BUCKET, WebsiteConfiguration=website)
+        for version in HTTP_VERSIONS.values():
+            visit = [f"https://{BUCKET}.{SITES_DOMAIN}", *self.visiting(), "--location", version]
+            self.assertEqual(self.readable(self.site.office, *visit), {"office", "secure"})
+            self.assertEqual(self.readable(self.site.stranger, *visit, *self.forged_headers()), {"secure"})
+        self.assertEqual(self.read("office"), b"office")
+
+    def test_whole_host_name_selects_its_bucket(self) -> None:
+        self.s3.create_bucket(Bucket=OWN_HOST)
+        website = {"RedirectAllRequestsTo": {"HostName": "example.org"}}
+        self.s3.put_bucket_website(Bucket=OWN_HOST, WebsiteConfiguration=website)
+        for scheme in ("https",) if self.gateways_end_tls else ("http", "https"):
+            reply = self.site.curl(self.site.office, *self.visiting(), "--include", f"{scheme}://{OWN_HOST}/a?b")
+            self.assertIn(f"location: {scheme}://example.org/a?b", reply.body.decode().lower())
+
+
+class HaproxyWebsites(WebsiteCases):
+    file = "haproxy.cfg"
+    changes: ClassVar = WebsiteCases.changes | {"h2,http/1.1": "h2,http/1.1 crt /etc/haproxy/sites.pem"}
+
+
+class NginxWebsites(WebsiteCases):
+    file = "nginx.conf"
+
+
+class HaproxyPassthroughWebsites(WebsiteCases):
+    file = "haproxy-passthrough.cfg"
+    uses_proxy_protocol = True
+    gateways_end_tls = True
 
 
 def load_tests(loader: unittest.TestLoader, *_: object) -> unittest.TestSuite:

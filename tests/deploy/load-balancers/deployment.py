@@ -22,6 +22,7 @@ from network import Host, Network, ip
 from paths import BINARY, REPOSITORY
 
 DOMAIN = "s3.example.com"
+SITES_DOMAIN, OWN_HOST = "sites.example.com", "www.example.org"
 # The only bucket whose virtual host has an address.
 HOSTED_BUCKET = "hosted"
 ACCESS_KEY, SECRET_KEY = "BALANCERTESTACCESSKEY", "only-for-tests-7c1e5a90b3d2"
@@ -60,16 +61,22 @@ class Deployment:
         hosts.write_text(f"127.0.0.1 localhost\n{self.balancer.address} {DOMAIN} {HOSTED_BUCKET}.{DOMAIN}\n")
         subprocess.run(["mount", "--bind", hosts, "/etc/hosts"], check=True)
         self.certificate, self.key = self.directory / "s3.crt", self.directory / "s3.key"
-        self.create_certificate()
+        self.create_certificate("s3", DOMAIN, f"*.{DOMAIN}")
+        self.create_certificate("sites", OWN_HOST, f"*.{SITES_DOMAIN}")
+        folder = self.directory / "websites/all"
+        folder.mkdir(parents=True)
+        for kind in ("crt", "key"):
+            (folder / f"tls.{kind}").symlink_to(self.directory / f"sites.{kind}")
         self.gateway_settings: Mapping[str, object] = {}
         self.start_cluster()
 
-    def create_certificate(self) -> None:
+    def create_certificate(self, stem: str, *hosts: str) -> None:
+        certificate, key, both = (self.directory / f"{stem}.{kind}" for kind in ("crt", "key", "pem"))
         request = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=test"]
-        names = f"subjectAltName=DNS:{DOMAIN},DNS:*.{DOMAIN}"
-        files = ["-keyout", self.key, "-out", self.certificate]
+        names = "subjectAltName=" + ",".join(f"DNS:{host}" for host in hosts)
+        files = ["-keyout", key, "-out", certificate]
         subprocess.run([*request, "-addext", names, *files], check=True, capture_output=True)
-        (self.directory / "s3.pem").write_bytes(self.certificate.read_bytes() + self.key.read_bytes())
+        both.write_bytes(certificate.read_bytes() + key.read_bytes())
 
     def start_cluster(self) -> None:
         for name in ("meta", "disk"):
@@ -94,7 +101,13 @@ class Deployment:
     def start_gateway(self, name: str, settings: Mapping[str, object]) -> None:
         addresses = {"s3.address": f"{self.addresses[name]}:9000", "console.address": f"{self.addresses[name]}:9001"}
         proxies = {"s3.domains": [DOMAIN], "s3.trusted_proxies": [self.balancer.address]}
-        self.start_role("gateway", name, {**addresses, **proxies, **settings})
+        websites = {
+            "website.address": f"{self.addresses[name]}:9003",
+            "website.tls_address": f"{self.addresses[name]}:9004",
+            "website.certificate_directory": str(self.directory / "websites"),
+            "website.domains": [SITES_DOMAIN],
+        }
+        self.start_role("gateway", name, {**addresses, **proxies, **websites, **settings})
 
     def start_gateways(self) -> None:
         """Starts those that do not run, with `gateway_settings`, and waits until both can write."""
@@ -108,11 +121,11 @@ class Deployment:
     def start_balancer(self, file: str, changes: Mapping[str, str]) -> None:
         """Runs a file of deploy/load-balancers with this deployment's addresses and paths, and `changes`."""
         text = (REPOSITORY / "deploy/load-balancers" / file).read_text()
-        text = re.sub(r"/etc/haproxy/|/etc/nginx/|/var/log/nginx/|/run/", f"{self.directory}/", text)
         addresses = dict(zip(("192.0.2.11", "192.0.2.12"), self.addresses.values(), strict=True))
         for old, new in {**addresses, **changes}.items():
             assert old in text, f"{file} does not contain {old}"
             text = text.replace(old, new)
+        text = re.sub(r"/etc/haproxy/|/etc/nginx/|/var/log/nginx/|/run/", f"{self.directory}/", text)
         config = self.directory / file
         config.write_text(text)
         if file == "nginx.conf":
