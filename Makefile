@@ -29,7 +29,7 @@ TEST_AS_ROOT := . .ci/environment; $(if $(AS_ROOT),sudo --preserve-env env "PATH
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-test build install uninstall run test bench races endurance fuzz conformance model clients fmt lint deny
 .PHONY: check cluster-test topologies docs testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test manual-test
-.PHONY: active-storage faults profile vault-test targets-test services-test minio-test import-test console-test suites
+.PHONY: active-storage faults profile vault-test targets-test services-test minio-test import-test website-test console-test suites
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1\t\2/p' Makefile | expand -t 26
@@ -181,6 +181,10 @@ minio-test: $(BUILD_UNLESS_GIVEN) ## compare drop-in mode with a real MinIO (SUI
 import-test: $(BUILD_UNLESS_GIVEN) ## import buckets from MinIO, SeaweedFS, Cairn and faulty sources (ARGS=scenario names, or --help)
 	@.ci/setup import-test
 	tests/import/run $(ARGS)
+
+website-test: $(BUILD_UNLESS_GIVEN) ## test websites with clients and Chromium (SUITE=checkout of ceph/s3-tests at d86ac88; ARGS='-k test name', or cost)
+	@.ci/setup website-test
+	$(if $(SUITE),CEPH_WEBSITE_SUITE=$(abspath $(SUITE))) tests/interop/websites/run $(ARGS)
 
 services-test: $(BUILD_UNLESS_GIVEN) ## as root, test against Samba's Active Directory, MinIO and a proxy (ARGS='-k test name')
 	@.ci/setup services-test

@@ -4,7 +4,8 @@ A failure does not stop the run. Results and logs are kept in $CAIRN_CACHE/suite
 that has passed with both is not run again. The exit code is 0 only if the final table has no failure.
 
 CAIRN_BIN is the server; the default is the output of `make build`. CEPH_SUITE, ACTIVE_STORAGE_SUITE and MINIO_SUITE
-are checkouts of ceph/s3-tests, stackhpc/s3-active-storage-compliance-suite and minio/minio-py.
+are checkouts of ceph/s3-tests, stackhpc/s3-active-storage-compliance-suite and minio/minio-py. CEPH_WEBSITE_SUITE
+is one of ceph/s3-tests at d86ac88, which still has the tests of websites.
 """
 
 import argparse
@@ -63,6 +64,8 @@ SUITES = [
     Suite("ceph", 'make conformance SUITE="$CEPH_SUITE" ARGS=--output=/dev/null', 120, checkout="CEPH_SUITE"),
     Suite("console", "make console-test", 60),
     Suite("clients", "make clients", 90),
+    Suite("websites", "make website-test ARGS=test_clients.py", 20),
+    Suite("ceph-websites", "make website-test ARGS=test_ceph.py", 20, checkout="CEPH_WEBSITE_SUITE"),
     Suite("minio", "make minio-test", 30),
     Suite("minio-examples", 'make minio-test SUITE="$MINIO_SUITE" ARGS=examples', 15, checkout="MINIO_SUITE"),
     Suite("import", "make import-test", 90),
