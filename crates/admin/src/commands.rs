@@ -23,6 +23,7 @@ pub mod rebalance;
 pub mod removal;
 pub mod repair;
 pub mod replication;
+pub mod rewind;
 pub mod scrub;
 pub mod storage_classes;
 pub mod usage;

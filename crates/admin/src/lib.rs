@@ -28,7 +28,8 @@ pub mod users;
 pub use commands::{
     Admin, Authenticate, Outbound, accounts, activity, backup, census, clock, convert, disks,
     drain, events, explain, feeds, iam, import, keys, move_group, orphan_collector, placement,
-    provision, quotas, rebalance, removal, repair, replication, scrub, storage_classes, usage,
+    provision, quotas, rebalance, removal, repair, replication, rewind, scrub, storage_classes,
+    usage,
 };
 pub use model::error::{ChangeError, Conflict, NEEDS_GATEWAY};
 pub use model::status::{self, ClusterStatus};

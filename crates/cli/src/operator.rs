@@ -26,6 +26,7 @@ pub(crate) mod rebalance;
 pub(crate) mod repair;
 pub(crate) mod replication;
 mod reports;
+pub(crate) mod rewind;
 pub(crate) mod scrub;
 mod status;
 pub(crate) mod stop;
@@ -180,6 +181,7 @@ pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<Exit
         AdminCommand::Bucket(command) => buckets::run(&cli()?, command)?,
         AdminCommand::Events(command) => events::run(&cli()?, command)?,
         AdminCommand::Replication(command) => return replication::run(&cli()?, command),
+        AdminCommand::Rewind(arguments) => return rewind::run(&cli()?, arguments),
         AdminCommand::Provision { file } => provision::run(&cli()?, file)?,
         AdminCommand::Import(command) => return import::run(&cli()?, command),
         AdminCommand::Clock { command } => clock::run(&cli()?, command.as_ref())?,

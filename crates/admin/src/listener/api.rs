@@ -18,7 +18,7 @@ use crate::commands::keys::{self, reseal};
 use crate::commands::{
     Admin, accounts, activity, backup, clock, convert, disks, drain, events, explain, iam, import,
     move_group, orphan_collector, placement, provision, quotas, rebalance, removal, repair,
-    replication, scrub, storage_classes, usage,
+    replication, rewind, scrub, storage_classes, usage,
 };
 use crate::model::ChangeResult;
 use crate::model::error::ChangeError;
@@ -53,6 +53,9 @@ pub const PROVISION: &str = "/admin/v1/provision";
 /// Maximum length of a request body for the upkeep of a cluster, in bytes. It has room for long lists of
 /// disks.
 const UPKEEP_BODY_LIMIT: usize = 256 * 1024;
+
+/// Maximum length of a step of a rewind, in bytes. It has room for the 10,000 parts of an unfinished copy.
+const REWIND_BODY_LIMIT: usize = 2 * 1024 * 1024;
 
 /// Maximum length of a body with entries of a provisioning file, in bytes. Such a body is read only after the
 /// request's signature has been verified.
@@ -232,6 +235,9 @@ endpoints! {
         ChangeScrub = scrub::CHANGE_PATH => scrub::change(admin, read(body)?),
         MapStorageClass = storage_classes::MAP_PATH => storage_classes::map(admin, read(body)?),
         BucketUsage = usage::BUCKET_PATH => usage::bucket(admin, read(body)?),
+    }
+    POST, REWIND_BODY_LIMIT {
+        Rewind = rewind::STEP_PATH => rewind::step_as_root(admin, read(body)?),
     }
     POST, PROVISIONING_BODY_LIMIT {
         CheckProvisioning = CHECK_PROVISIONING => admin.check(&read::<Vec<_>>(body)?),

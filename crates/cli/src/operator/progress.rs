@@ -18,13 +18,13 @@ use http::StatusCode;
 use super::{block_on, exit_code, report_line};
 
 /// Pause between two requests.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Shortest time between two lines of progress if standard error is not a terminal.
 const LINE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Time for which a wait goes on without any response, for example during a restart of the server.
-const OUTAGE_TIMEOUT: Duration = Duration::from_mins(10);
+pub(super) const OUTAGE_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// Time for which a first request is repeated while the cluster is unavailable.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);

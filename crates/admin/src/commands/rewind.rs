@@ -1,0 +1,239 @@
+//! Restores a folder of a versioned bucket to an earlier time, by adding copies and delete markers.
+//!
+//! The server stores nothing between steps: the client sends the `Position` of each step with the next. A step may be
+//! repeated, because it leaves alone every key that is already as it was. Objects are read and written only through
+//! S3 requests of the caller, so policies, quotas, events and replication apply.
+
+mod bucket;
+mod copy;
+mod history;
+mod messages;
+mod requests;
+mod version;
+
+use std::time::Duration;
+
+use cairn_runtime::SharedClock;
+use cairn_types::name::BucketName;
+use futures::future::{BoxFuture, join_all};
+use http::Method;
+
+use self::bucket::Bucket;
+use self::history::History;
+use self::messages::Upload;
+pub use self::messages::{Action, Change, Position, Rewind, Step, StepRequest, Totals};
+use self::requests::RootCaller;
+pub use self::requests::{Caller, RewindError, S3Call};
+use self::version::Description;
+use crate::commands::Admin;
+use crate::model::error::ChangeError;
+use crate::model::units::Time;
+
+/// Path that runs one step of a rewind as the root user.
+pub const STEP_PATH: &str = "/admin/v1/rewind";
+
+/// Time after which a step begins no further batch.
+const STEP_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Number of changes after which a step begins no further batch, which limits the size of its response.
+const STEP_CHANGES_MAX: usize = 5000;
+
+/// Maximum number of keys that are changed at the same time.
+const BATCH_KEYS_MAX: usize = 32;
+
+/// Maximum number of bytes that are copied at the same time. A larger object is a batch of its own.
+const BATCH_LEN_MAX: u64 = 64 << 20;
+
+/// Result for one key.
+enum Outcome {
+    Unchanged,
+    Changed(Action),
+    /// A copy in parts, which the next step continues.
+    Unfinished(Upload),
+}
+
+/// Runs the next step of a rewind with the rights of `caller`.
+///
+/// Unless it is a dry run, the first step changes nothing. It only fixes `Position::started_ms`, which a lost response
+/// therefore cannot move behind any change.
+///
+/// # Errors
+/// The time is in the future, versioning is not enabled, the listing is denied, or the cluster is unavailable. A
+/// refusal that concerns one key is an `Action::Skip` instead.
+pub fn step<'a>(
+    admin: &'a Admin,
+    caller: &'a dyn Caller,
+    request: StepRequest,
+) -> BoxFuture<'a, Result<Step, RewindError>> {
+    Box::pin(async move {
+        let StepRequest { rewind, position } = request;
+        let clock = admin.buckets.client().meta().clock();
+        let name = BucketName::parse(&rewind.bucket).map_err(RewindError::refused)?;
+        let bucket = Bucket::open(&admin.buckets, caller, name, &rewind.prefix).await?;
+        let is_first = position.is_none();
+        let now_ms = clock.now().as_millis();
+        let position = position.unwrap_or_else(|| Position::at_start(now_ms));
+        if rewind.time_ms / 1000 > position.started_ms / 1000 {
+            let (time, now) = (Time(rewind.time_ms), Time(now_ms));
+            return Err(RewindError::refused(format!(
+                "{time} is in the future: the server's time is {now}"
+            )));
+        }
+        let mut step = Step {
+            position,
+            changes: Vec::new(),
+            is_done: false,
+        };
+        if is_first && !rewind.is_dry_run {
+            // Listings have whole seconds, so the new versions must not share one with earlier versions.
+            tokio::time::sleep(Duration::from_millis(1001 - now_ms % 1000)).await;
+        } else {
+            advance(&bucket, &rewind, &mut step, clock).await?;
+        }
+        Ok(step)
+    })
+}
+
+pub(crate) async fn step_as_root(admin: &Admin, request: StepRequest) -> Result<Step, ChangeError> {
+    let root = RootCaller(&admin.outbound()?.imports);
+    step(admin, &root, request).await.map_err(|error| {
+        if error.status.is_server_error() {
+            ChangeError::Incomplete(error.message)
+        } else {
+            ChangeError::Refused(error.message)
+        }
+    })
+}
+
+/// Processes batches of keys until the step or the folder ends.
+async fn advance(
+    bucket: &Bucket<'_>,
+    rewind: &Rewind,
+    step: &mut Step,
+    clock: &SharedClock,
+) -> Result<(), RewindError> {
+    let deadline = clock.monotonic() + STEP_INTERVAL;
+    while !step.is_done {
+        let page = history::page(bucket, rewind, &step.position.after).await?;
+        let mut rest = page.histories.as_slice();
+        while !rest.is_empty() {
+            let (batch, later) = rest.split_at(batch_len(rest));
+            rest = later;
+            run_batch(bucket, rewind, batch, step).await?;
+            let is_full = clock.monotonic() >= deadline || step.changes.len() >= STEP_CHANGES_MAX;
+            if is_full || step.position.upload.is_some() {
+                return Ok(());
+            }
+        }
+        step.is_done = page.is_last;
+    }
+    if let Some(upload) = step.position.upload.take() {
+        copy::abort(bucket, &upload).await;
+    }
+    Ok(())
+}
+
+/// Returns the number of keys in the next batch, at least 1.
+fn batch_len(histories: &[History]) -> usize {
+    let mut len = 0;
+    let fitting = histories.iter().take(BATCH_KEYS_MAX).take_while(|history| {
+        len += history.copy_len();
+        len <= BATCH_LEN_MAX
+    });
+    fitting.count().max(1)
+}
+
+async fn run_batch(
+    bucket: &Bucket<'_>,
+    rewind: &Rewind,
+    batch: &[History],
+    step: &mut Step,
+) -> Result<(), RewindError> {
+    if !rewind.is_dry_run && !batch.iter().all(History::is_untouched) {
+        bucket.check_versioning().await?;
+    }
+    let outcomes = batch
+        .iter()
+        .map(|history| rewind_key(bucket, rewind, history, &step.position));
+    let outcomes = join_all(outcomes).await;
+    let mut unused_upload = step.position.upload.take();
+    for (history, outcome) in batch.iter().zip(outcomes) {
+        let key = history.key.clone();
+        if matches!(
+            outcome,
+            Ok(Outcome::Unfinished(_) | Outcome::Changed(Action::Restore { .. }))
+        ) {
+            unused_upload.take_if(|upload| copy::continues(upload, history));
+        }
+        match outcome {
+            Ok(Outcome::Unchanged) => step.record(key, None),
+            Ok(Outcome::Changed(action)) => step.record(key, Some(action)),
+            Ok(Outcome::Unfinished(upload)) => step.position.upload = Some(upload),
+            Err(mut error) if error.status.is_server_error() => {
+                error.message = format!("{key:?}: {}", error.message);
+                return Err(error);
+            }
+            Err(error) => step.record(
+                key,
+                Some(Action::Skip {
+                    reason: error.message,
+                }),
+            ),
+        }
+    }
+    if let Some(upload) = unused_upload {
+        copy::abort(bucket, &upload).await;
+    }
+    Ok(())
+}
+
+async fn rewind_key(
+    bucket: &Bucket<'_>,
+    rewind: &Rewind,
+    history: &History,
+    position: &Position,
+) -> Result<Outcome, RewindError> {
+    if history.is_untouched() {
+        return Ok(Outcome::Unchanged);
+    }
+    let is_overtaken = history.changed_ms / 1000 > position.started_ms / 1000;
+    let Some(earlier) = &history.earlier else {
+        if rewind.keeps_new {
+            return Ok(Outcome::Unchanged);
+        }
+        if !rewind.is_dry_run {
+            if is_overtaken {
+                return Err(RewindError::overtaken());
+            }
+            let deletion = bucket.object(Method::DELETE, &history.key);
+            bucket.send(history.unless_changed(deletion)).await?;
+        }
+        return Ok(Outcome::Changed(Action::Delete));
+    };
+    let source = Description::read(bucket, &history.key, earlier).await?;
+    if source.is_current(bucket, history).await? {
+        return Ok(Outcome::Unchanged);
+    }
+    if rewind.is_dry_run {
+        source.check_readable(bucket).await?;
+    } else if is_overtaken {
+        return Err(RewindError::overtaken());
+    } else if !earlier.has_parts() {
+        copy::whole(bucket, history, &source).await?;
+    } else if let Some(upload) = copy::in_parts(
+        bucket,
+        history,
+        &source,
+        position.upload.as_ref(),
+        BATCH_LEN_MAX,
+    )
+    .await?
+    {
+        return Ok(Outcome::Unfinished(upload));
+    }
+    Ok(Outcome::Changed(Action::Restore {
+        version: earlier.id.clone(),
+        modified_ms: earlier.modified_ms,
+        bytes: earlier.len,
+    }))
+}
