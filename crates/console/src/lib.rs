@@ -2,7 +2,7 @@
 //!
 //! `router` makes the checks that all requests share, and calls the handler of a `Route`. A handler has no
 //! rights of its own: its `Context` sends S3, IAM and admin requests as the person who is signed in. The bytes of
-//! objects go directly between browser and S3 API.
+//! objects go directly between browser and S3 API, except for ZIP files.
 //!
 //! Every page is one path segment with its state in the query, and all links are relative, so the console works
 //! below any path of a proxy.
@@ -11,6 +11,7 @@ mod access;
 mod assets;
 mod buckets;
 mod chart;
+mod clients;
 mod cluster;
 mod command;
 mod config;
@@ -28,6 +29,7 @@ mod pages;
 mod people;
 mod preview;
 mod response;
+mod rewind;
 mod route;
 mod router;
 mod s3;

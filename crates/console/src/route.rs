@@ -12,6 +12,7 @@ const AREAS: &[&[Route]] = &[
     crate::objects::ROUTES,
     crate::people::ROUTES,
     crate::preview::ROUTES,
+    crate::rewind::ROUTES,
     crate::settings::ROUTES,
     crate::sign_in::ROUTES,
     crate::uploads::ROUTES,
@@ -25,6 +26,10 @@ pub(crate) type Handler = fn(&Context) -> BoxFuture<'_, Result<Response, PageErr
 pub(crate) enum Audience {
     Anybody,
     SignedIn,
+    /// Operator, or person with `cairn:ViewCluster`. The handler can send any GET to the admin API.
+    Observer,
+    /// Operator, or observer with `cairn:ChangeCluster`. The handler can make any call of the admin API.
+    Maintainer,
     /// Holder of the cluster's root key.
     Operator,
 }
