@@ -123,6 +123,7 @@ def test_dropped_files_and_folders_keep_their_names_and_types(page: Page, s3: An
     expect(page.get_by_role("main").get_by_role("link", name="empty", exact=True)).to_be_visible()
     for name, file in files.items():
         assert_stored(s3, bucket, file, prefix + name)
+        assert "CacheControl" not in s3.head_object(Bucket=bucket, Key=prefix + name)
     types = [s3.head_object(Bucket=bucket, Key=prefix + name)["ContentType"] for name in names]
     assert types == ["application/octet-stream", "application/vnd.apache.parquet", "image/png", "text/plain"]
 

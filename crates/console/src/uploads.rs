@@ -5,6 +5,7 @@ mod unfinished;
 
 use http::Method;
 
+pub(crate) use self::transfer::{CreatedUpload, MAX_PARTS, completion};
 use crate::{Context, PageError, Route, S3Request, routes, text};
 
 pub(crate) const ROUTES: &[Route] = routes![

@@ -14,7 +14,7 @@ use super::upload_request;
 use crate::{Context, PageError, Response, S3Request, URL_LIFETIME, documents, link, response};
 
 /// Highest part number that S3 accepts.
-const MAX_PARTS: u16 = 10_000;
+pub(crate) const MAX_PARTS: u16 = 10_000;
 
 documents! {
     /// Result of `CreateMultipartUpload`.
@@ -52,8 +52,12 @@ pub(super) async fn sign(context: &Context) -> Result<Response, PageError> {
         upload_request(context, Method::PUT)?.query("partNumber", context.field("part"))
     } else {
         headers.insert("content-type", content_type(context));
-        headers.extend(condition(context));
-        S3Request::object(Method::PUT, &bucket, key.as_str())
+        let request = S3Request::object(Method::PUT, &bucket, key.as_str());
+        // To a conditional header, browsers add `Cache-Control`, which S3 would store with the object.
+        match condition(context) {
+            Some((name, value)) => request.query(name, value),
+            None => request,
+        }
     };
     for (name, value) in &headers {
         request = request.header(name, value);
@@ -64,7 +68,18 @@ pub(super) async fn sign(context: &Context) -> Result<Response, PageError> {
 
 /// Joins the parts. S3 compares their ETags and their total length with the values from the browser.
 pub(super) async fn complete(context: &Context) -> Result<Response, PageError> {
-    let etags = context.field("etags").split(',');
+    let mut request = upload_request(context, Method::POST)?
+        .header("x-amz-mp-object-size", context.field("size"))
+        .body(completion(context.field("etags").split(',')));
+    if let Some((name, value)) = condition(context) {
+        request = request.header(name, value);
+    }
+    context.s3(request).await?;
+    Ok(response::json(&json!({})))
+}
+
+/// Returns the document of `CompleteMultipartUpload` for parts that are numbered from 1.
+pub(crate) fn completion<'a>(etags: impl Iterator<Item = &'a str>) -> String {
     let mut document = XmlWriter::fragment();
     document.open("CompleteMultipartUpload");
     for (number, etag) in (1..=MAX_PARTS).zip(etags) {
@@ -74,14 +89,7 @@ pub(super) async fn complete(context: &Context) -> Result<Response, PageError> {
         );
     }
     document.close("CompleteMultipartUpload");
-    let mut request = upload_request(context, Method::POST)?
-        .header("x-amz-mp-object-size", context.field("size"))
-        .body(document.finish());
-    if let Some((name, value)) = condition(context) {
-        request = request.header(name, value);
-    }
-    context.s3(request).await?;
-    Ok(response::json(&json!({})))
+    document.finish()
 }
 
 /// Reports whether the object has the length and the checksum of a small file.
