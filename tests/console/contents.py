@@ -9,6 +9,10 @@ from browsing import settle
 from playwright.sync_api import Locator, Page
 
 
+def allow(actions: list[str], resource: str, **more: Any) -> dict[str, Any]:
+    return {"Effect": "Allow", "Action": actions, "Resource": f"arn:aws:s3:::{resource}", **more}
+
+
 def put_all(s3: Any, bucket: str, keys: Iterable[str]) -> None:
     """Stores objects that contain their keys."""
     with ThreadPoolExecutor(16) as pool:

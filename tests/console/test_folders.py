@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 from browsing import Browsers, check_page, notice, press, refusal, settle, shown_command, unfold
-from contents import download, go, listed_names, open_object, put_all, set_versioning, stored_keys
+from contents import allow, download, go, listed_names, open_object, put_all, set_versioning, stored_keys
 from playwright.sync_api import Page, expect
 from servers import Server
 from waiting import wait_until
@@ -16,10 +16,6 @@ HOSTILE = {
     "invoice\u202efdp.exe": "invoice⟨U+202E⟩fdp.exe",
     "line\nbreak\r\x01": "line⟨U+000A⟩break⟨U+000D⟩⟨U+0001⟩",
 }
-
-
-def allow(actions: list[str], resource: str, **more: Any) -> dict[str, Any]:
-    return {"Effect": "Allow", "Action": actions, "Resource": f"arn:aws:s3:::{resource}", **more}
 
 
 def test_hostile_names_stay_text_and_can_be_opened_and_deleted(page: Page, s3: Any, bucket: str) -> None:
@@ -49,17 +45,16 @@ def test_reader_of_a_folder_is_offered_no_change_and_refused_all(
     listing = allow(["s3:ListBucket"], bucket, Condition={"StringLike": {"s3:prefix": "shared/*"}})
     page = browsers.open(server, server.iam_user([listing, allow(["s3:GetObject"], f"{bucket}/shared/*")]))
     main = page.get_by_role("main")
-    expect(main).to_contain_text("You may not list buckets")
+    expect(main.get_by_role("link", name=bucket)).to_be_visible()
     expect(main).not_to_contain_text("New bucket")
     go(page, bucket)
     expect(main).to_contain_text("You may not list this folder")
     go(page, f"s3://{bucket}/shared")
     expect(listed_names(page)).to_have_text(["a"])
     expect(main.get_by_role("button")).to_have_text(["Pin"])
-    expect(main.get_by_role("checkbox")).to_have_count(0)
     go(page, f"s3://{bucket}/shared/a")
     assert download(page) == b"shared/a"
-    for text in ("Delete", "Edit", "Tags"):
+    for text in ("Delete", "Edit", "Move", "Rename", "Tags"):
         expect(main).not_to_contain_text(text)
 
     form = {"csrf": page.locator("body").get_attribute("data-csrf"), "name": "unused-name", "item": "object:shared/a"}
@@ -192,3 +187,56 @@ def test_command_for_a_key_like_a_file_url_reads_no_file(page: Page, server: Ser
     s3.delete_object(Bucket=bucket, Key="file://notes/")
     server.shell(shown_command(page))
     assert stored_keys(s3, bucket) == ["file://notes/"]
+
+
+def test_order_covers_the_whole_folder_and_leads_from_object_to_object(page: Page, s3: Any, bucket: str) -> None:
+    keys = [f"{number:02}" + "x" * (number % 3) for number in range(70)]
+    put_all(s3, bucket, [*keys, "sub/a"])
+    largest = sorted(keys, key=lambda key: -len(key))
+    page.set_viewport_size({"width": 1280, "height": 3400})
+    page.goto(f"objects?bucket={bucket}")
+    for expected in (largest, sorted(keys, key=len)):
+        page.get_by_role("link", name="Size").click()
+        expect(listed_names(page)).to_have_text(["sub/", *expected])
+    page.get_by_role("link", name="00", exact=True).click()
+    expect(page.get_by_role("button", name="Previous")).to_be_disabled()
+    for link, name in (("Next", "03"), ("Next", "06"), ("Previous", "03")):
+        page.get_by_role("link", name=link).click()
+        expect(page.get_by_role("heading", level=1)).to_have_text(name)
+
+    def times() -> dict[str, Any]:
+        return {entry["Key"]: entry["LastModified"] for entry in s3.list_objects_v2(Bucket=bucket)["Contents"]}
+
+    latest = max(times().values())
+    wait_until(lambda: s3.put_object(Bucket=bucket, Key="33") and times()["33"] > latest, "one object is the newest")
+    page.goto(f"objects?bucket={bucket}")
+    for label, is_reversed in (("Newest first", True), ("Oldest first", False)):
+        page.get_by_label("Order").select_option(label=label)
+        expect(listed_names(page)).to_have_text(["sub/", *sorted(keys, key=times().get, reverse=is_reversed)])
+
+
+@pytest.mark.full
+def test_order_states_its_limit(page: Page, s3: Any, bucket: str) -> None:
+    put_all(s3, bucket, ["y", "z", *(f"key-{number}" for number in range(10_000))])
+    page.goto(f"objects?bucket={bucket}&sort=largest")
+    expect(page.get_by_text("More than 10,000 objects and folders can only be sorted by name")).to_be_visible()
+    expect(listed_names(page).first).to_have_text("key-0")
+    page.get_by_role("searchbox").fill("key-")
+    page.get_by_label("Order").select_option("largest")
+    expect(listed_names(page).first).to_have_text("key-1000")
+    open_object(page, bucket, "y")
+    page.get_by_role("link", name="Next").click()
+    expect(page.get_by_role("heading", level=1)).to_have_text("z")
+
+
+def test_phone_shows_the_first_file_and_its_content_without_scrolling(page: Page, s3: Any, bucket: str) -> None:
+    set_versioning(s3, bucket)
+    for name in ("a.txt", "b.JPG", "zip"):
+        s3.put_object(Bucket=bucket, Key=f"trip/{name}", Body="first line", ContentType="text/plain")
+    page.set_viewport_size({"width": 390, "height": 664})
+    page.goto(f"objects?bucket={bucket}&prefix=trip/")
+    icons = [icon.get_attribute("href") for icon in page.locator(".entry use").all()]
+    assert icons == ["#icon-document", "#icon-image", "#icon-file"]
+    expect(listed_names(page).first).to_be_in_viewport(ratio=1)
+    listed_names(page).first.click()
+    expect(page.get_by_text("first line")).to_be_in_viewport(ratio=1)

@@ -1,9 +1,9 @@
 """HTTP client with cookies, for requests that a browser would not send, and the table of the console's routes."""
 
 import re
-from collections.abc import Mapping
-from contextlib import closing
-from http.client import HTTPConnection, HTTPMessage
+from collections.abc import Iterator, Mapping
+from contextlib import closing, contextmanager
+from http.client import HTTPConnection, HTTPMessage, HTTPResponse
 from typing import NamedTuple
 from urllib.parse import urlencode, urlsplit
 
@@ -20,7 +20,9 @@ class Route(NamedTuple):
 ROUTES = sorted(
     Route(*fields)
     for file in (REPOSITORY / "crates/console/src").rglob("*.rs")
-    for fields in re.findall(r'(GET|POST)\s+"([^"]*)"\s+(Anybody|SignedIn|Operator)\s+=>', file.read_text())
+    for fields in re.findall(
+        r'(GET|POST)\s+"([^"]*)"\s+(Anybody|SignedIn|Observer|Maintainer|Operator)\s+=>', file.read_text()
+    )
 )
 assert Route("POST", "sign-out", "SignedIn") in ROUTES
 
@@ -42,14 +44,22 @@ class Visitor:
             assert self.sign_in(person).status == 303
             self.get("no-such-page")
 
-    def send(self, method: str, target: str, form: Mapping[str, str] | None = None, **headers: str) -> Reply:
+    @contextmanager
+    def open(
+        self, method: str, target: str, form: Mapping[str, str] | None = None, **headers: str
+    ) -> Iterator[HTTPResponse]:
         """Sends a request as a browser does. A header with an empty value is left out."""
         cookies = "; ".join(map("=".join, self.cookies.items()))
         headers = {"Accept": "text/html", "Cookie": cookies, "Origin": self.origin} | headers
         body = urlencode({"csrf": self.csrf, **(form or {})}) if method == "POST" else None
         with closing(HTTPConnection(urlsplit(self.origin).netloc, timeout=TIMEOUT_SECONDS)) as connection:
             connection.request(method, f"/{target}", body, {name: value for name, value in headers.items() if value})
-            response = connection.getresponse()
+            with connection.getresponse() as response:
+                yield response
+
+    def send(self, method: str, target: str, form: Mapping[str, str] | None = None, **headers: str) -> Reply:
+        """Reads a whole response, and keeps its cookies and its token."""
+        with self.open(method, target, form, **headers) as response:
             reply = Reply(response.status, response.headers, response.read().decode(errors="replace"))
         for cookie in reply.headers.get_all("Set-Cookie", []):
             name, value = cookie.split(";")[0].split("=", 1)

@@ -31,7 +31,7 @@ pub use local::LocalCall;
 use messages::{ErrorResponse, admit, json_of, response, with_type};
 pub use messages::{status_of, text};
 use pages::{CONTROLS_PREFIX, HEALTH_ALIASES, MountedPages};
-pub use pages::{Pages, Peer, Transport, is_reserved_path};
+pub use pages::{PageBody, Pages, Peer, Transport, is_reserved_path, page_body};
 use stop::{StopApi, StopControl};
 
 /// Maximum number of connections for metrics scrapers, health probes and operators.

@@ -179,6 +179,7 @@ class Listing extends HTMLElement {
     for (const box of checkboxes(this.#body.rows)) box.checked = this.#selected.has(box.value);
     find(".selection", HTMLElement, this).hidden = items.length === 0;
     find(".selection strong", HTMLElement, this).textContent = items.length.toLocaleString("en");
+    this.querySelector("[data-single]")?.toggleAttribute("disabled", items.length !== 1);
     const all = this.querySelector("thead input");
     if (!(all instanceof HTMLInputElement)) return;
     all.checked = items.length > 0;

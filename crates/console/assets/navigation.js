@@ -144,6 +144,7 @@ function focus(element, preventScroll) {
   if (!(element instanceof HTMLElement)) return;
   if (element.tabIndex < 0) element.setAttribute("tabindex", "-1");
   element.focus({ preventScroll });
+  if (element instanceof HTMLInputElement && element.type === "text") element.selectionStart = element.value.length;
 }
 
 /**

@@ -1,20 +1,26 @@
 //! The contents of a bucket: folders, objects and versions.
 
+mod archive;
 mod attributes;
 mod compare;
+mod copy;
 mod delete;
 mod folder;
 mod go;
 mod head;
+mod icon;
 mod item;
 mod links;
 mod listing;
 mod location;
 mod lock;
 mod object;
+mod order;
 mod restore;
 mod rights;
+mod selection;
 
+pub(crate) use archive::{Archive, ArchiveSlots};
 pub(crate) use item::Item;
 pub(crate) use location::Folder;
 pub(crate) use rights::Rights;
@@ -29,6 +35,12 @@ pub(crate) const ROUTES: &[Route] = routes![
     POST "create-folder" SignedIn => folder::create | folder::show,
     POST "review-deletion" SignedIn => delete::review | folder::show,
     POST "delete-objects" SignedIn => delete::run | delete::review,
+    GET "download-folder" SignedIn => archive::download,
+    POST "download-selection" SignedIn => archive::download,
+    POST "review-copy" SignedIn => copy::review | folder::show,
+    POST "start-copy" SignedIn => copy::start | copy::review,
+    POST "continue-copy" SignedIn => copy::proceed | copy::interrupted,
+    POST "stop-copy" SignedIn => copy::stop,
     GET "object" SignedIn => object::show,
     GET "compare" SignedIn => compare::show,
     GET "download" SignedIn => links::download,

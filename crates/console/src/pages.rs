@@ -11,6 +11,7 @@ use cairn_request_log::AuditLog;
 use cairn_runtime::SharedClock;
 
 use crate::Config;
+use crate::objects::ArchiveSlots;
 use crate::preview::ParquetSlots;
 use crate::seal::Sealer;
 use crate::session::SignOuts;
@@ -44,6 +45,7 @@ pub struct Pages {
     pub(crate) sign_outs: SignOuts,
     pub(crate) failures: Failures,
     pub(crate) pending_forms: PendingForms,
+    pub(crate) archive_slots: ArchiveSlots,
     pub(crate) parquet_slots: ParquetSlots,
 }
 
@@ -59,6 +61,7 @@ impl Pages {
             sign_outs: SignOuts::new(&services.meta),
             failures: Failures::new(&services.clock),
             pending_forms: PendingForms::default(),
+            archive_slots: ArchiveSlots::default(),
             parquet_slots: ParquetSlots::default(),
             config,
             services,

@@ -6,16 +6,18 @@ use std::time::Duration;
 
 use askama::Template;
 use bytes::Bytes;
+use cairn_admin::listener::{PageBody, page_body};
 use cairn_gateway::Browser;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::{Method, Request, StatusCode};
-use http_body_util::{BodyExt, LengthLimitError, Limited};
+use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
 use subtle::ConstantTimeEq;
 use tokio::time::timeout;
 
 use crate::layout::{Layout, Place};
+use crate::objects::Archive;
 use crate::route::{Audience, Handler};
 use crate::{
     Context, Link, PageError, Pages, Response, Route, assets, notice, response, session, text,
@@ -44,15 +46,19 @@ impl Pages {
         self: Arc<Self>,
         request: Request<Incoming>,
         browser: Browser,
-    ) -> BoxFuture<'static, Response> {
+    ) -> BoxFuture<'static, http::Response<PageBody>> {
         Box::pin(self.serve(request, browser))
     }
 
-    async fn serve(self: Arc<Self>, request: Request<Incoming>, browser: Browser) -> Response {
+    async fn serve(
+        self: Arc<Self>,
+        request: Request<Incoming>,
+        browser: Browser,
+    ) -> http::Response<PageBody> {
         let Some((console, s3)) = self.config.addresses(&browser) else {
             let mut response = response::plain(StatusCode::BAD_REQUEST, text::error::host());
             response::protect(&mut response, "'self'");
-            return response;
+            return response.map(Full::new).map(page_body);
         };
         let (head, body) = request.into_parts();
         let (uri, s3_source) = (head.uri.clone(), s3.policy_source());
@@ -60,6 +66,7 @@ impl Pages {
         let name = uri.path().strip_prefix(console.path());
         let name = name.or(uri.path().strip_prefix('/')).unwrap_or("/");
         let is_known = Route::all().any(|route| route.name == name);
+        let mut streamed = None;
         let mut response = if !matches!(head.method, Method::GET | Method::HEAD | Method::POST) {
             response::plain(StatusCode::METHOD_NOT_ALLOWED, text::error::method())
         } else if !is_known && console.path().strip_suffix('/') == Some(uri.path()) {
@@ -77,10 +84,12 @@ impl Pages {
             };
             notice::consume(&context, &mut response);
             session::renew(&context, &mut response);
+            let archive = response.extensions_mut().remove::<Arc<Archive>>();
+            streamed = archive.map(|archive| archive.into_body(context));
             response
         };
         response::protect(&mut response, &s3_source);
-        response
+        response.map(|bytes| streamed.unwrap_or_else(|| page_body(Full::new(bytes))))
     }
 }
 
@@ -140,12 +149,9 @@ async fn admit(context: &mut Context, audience: Audience) -> Result<(), PageErro
         // The form for signing in has a token of its own, also if another tab has signed in meanwhile.
         Audience::Anybody if context.is_post() => None,
         Audience::Anybody => session::resume(context).await.ok(),
-        Audience::SignedIn | Audience::Operator => Some(session::resume(context).await?),
+        _ => Some(session::resume(context).await?),
     };
-    if audience == Audience::Operator && !context.is_operator() {
-        return Err(PageError::denied().with_message(text::error::operator()));
-    }
-    Ok(())
+    context.require_audience(audience)
 }
 
 async fn receive(body: Incoming, limit: usize) -> Result<Bytes, PageError> {

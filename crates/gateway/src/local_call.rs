@@ -12,7 +12,7 @@ use http_body_util::{BodyExt, LengthLimitError, Limited};
 use crate::body_drain::DrainedBody;
 use crate::proxies::ConnectionSource;
 use crate::request_body::UnreadFlag;
-use crate::{Browser, Gateway};
+use crate::{Browser, Gateway, ResponseBody};
 
 /// `Host` for `Gateway::call`. Without a dot, it names no bucket under any domain.
 pub const LOCAL_HOST: &str = "console";
@@ -44,16 +44,10 @@ impl Gateway {
         request: Request<Bytes>,
         response_len_max: usize,
     ) -> BoxFuture<'_, Result<Response<Bytes>, CallError>> {
-        let (mut parts, body) = request.into_parts();
-        parts.headers.extend(browser.headers.clone());
-        parts.headers.insert(CONTENT_LENGTH, body.len().into());
-        parts.extensions.insert(LocalCall);
-        let is_head = parts.method == Method::HEAD;
-        let body = self.request_body(DrainedBody::buffered(body), UnreadFlag::default());
-        let source = ConnectionSource::of_client(browser.origin);
+        let is_head = request.method() == Method::HEAD;
+        let calling = self.call_streaming(browser, request);
         async move {
-            let served = self.serve(Request::from_parts(parts, body), &source).await;
-            let (parts, body) = served.map_err(|_| CallError::Interrupted)?.into_parts();
+            let (parts, body) = calling.await?.into_parts();
             if is_head {
                 return Ok(Response::from_parts(parts, Bytes::new()));
             }
@@ -62,6 +56,28 @@ impl Gateway {
                 Err(error) if error.is::<LengthLimitError>() => Err(CallError::TooLong),
                 Err(_) => Err(CallError::Interrupted),
             }
+        }
+        .boxed()
+    }
+
+    /// Like `call`, but leaves the response's body unread.
+    ///
+    /// # Errors
+    /// `Interrupted` if there is no response.
+    pub fn call_streaming(
+        &self,
+        browser: &Browser,
+        request: Request<Bytes>,
+    ) -> BoxFuture<'_, Result<Response<ResponseBody>, CallError>> {
+        let (mut parts, body) = request.into_parts();
+        parts.headers.extend(browser.headers.clone());
+        parts.headers.insert(CONTENT_LENGTH, body.len().into());
+        parts.extensions.insert(LocalCall);
+        let body = self.request_body(DrainedBody::buffered(body), UnreadFlag::default());
+        let source = ConnectionSource::of_client(browser.origin);
+        async move {
+            let served = self.serve(Request::from_parts(parts, body), &source).await;
+            served.map_err(|_| CallError::Interrupted)
         }
         .boxed()
     }

@@ -3,14 +3,12 @@
 use std::io;
 use std::sync::{Arc, OnceLock};
 
-use bytes::Bytes;
-use cairn_admin::listener::{self, AdminListener, Peer, Transport};
+use cairn_admin::listener::{self, AdminListener, PageBody, Peer, Transport, page_body};
 use cairn_config::Config;
 use cairn_console::Pages;
 use cairn_gateway::{Browser, Tls, TrustedProxies};
 use futures::future::BoxFuture;
 use http::{HeaderValue, Request, Response, StatusCode, Uri, header};
-use http_body_util::Full;
 use hyper::body::Incoming;
 use tokio::net::TcpStream;
 
@@ -65,11 +63,7 @@ impl WebPages {
 }
 
 impl listener::Pages for WebPages {
-    fn respond(
-        &self,
-        request: Request<Incoming>,
-        peer: Peer,
-    ) -> BoxFuture<'_, Response<Full<Bytes>>> {
+    fn respond(&self, request: Request<Incoming>, peer: Peer) -> BoxFuture<'_, Response<PageBody>> {
         Box::pin(async move {
             let browser = self
                 .proxies
@@ -77,16 +71,13 @@ impl listener::Pages for WebPages {
             if let Some(location) = self.secure_location(&browser, request.uri()) {
                 let mut response = listener::text(StatusCode::SEE_OTHER, "use HTTPS\n");
                 response.headers_mut().insert(header::LOCATION, location);
-                return response;
+                return response.map(page_body);
             }
             let Some(pages) = self.pages.get() else {
                 let reason = "The server is starting, or waits for its cluster. /-/ready shows the reason.\n";
-                return listener::text(StatusCode::SERVICE_UNAVAILABLE, reason);
+                return listener::text(StatusCode::SERVICE_UNAVAILABLE, reason).map(page_body);
             };
-            Arc::clone(pages)
-                .respond(request, browser)
-                .await
-                .map(Full::new)
+            Arc::clone(pages).respond(request, browser).await
         })
     }
 

@@ -10,12 +10,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
 use cairn_request_log::AuditLog;
 use cairn_runtime::{Mutex, Tasks};
 use futures::future::BoxFuture;
 use http::{HeaderValue, Request, Response, StatusCode, header};
-use http_body_util::Full;
 use hyper::body::{Body, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -26,7 +24,7 @@ use tokio_io_timeout::TimeoutStream;
 
 use super::audit::AuditedCall;
 use super::messages::text;
-use super::pages::{MountedPages, Peer, Transport, is_page_request};
+use super::pages::{MountedPages, PageBody, Peer, Transport, is_page_request, page_body};
 use super::{AdminListener, MAX_CONNECTIONS};
 
 /// Timeout for receiving the head of a request. Also closes idle connections.
@@ -152,7 +150,7 @@ impl Connection {
             .map_err(io::Error::other)
     }
 
-    async fn respond(&self, mut request: Request<Incoming>, peer: Peer) -> Response<Full<Bytes>> {
+    async fn respond(&self, mut request: Request<Incoming>, peer: Peer) -> Response<PageBody> {
         self.is_used.store(true, Ordering::Relaxed);
         if let Some(mounted) = self.console.pages.get()
             && is_page_request(&request)
@@ -167,7 +165,7 @@ impl Connection {
         if is_crowded(&self.general_slots, MAX_CONNECTIONS) {
             close_after(&mut response);
         }
-        response
+        response.map(page_body)
     }
 
     async fn respond_with_page(
@@ -175,13 +173,13 @@ impl Connection {
         mounted: &MountedPages,
         request: Request<Incoming>,
         peer: Peer,
-    ) -> Response<Full<Bytes>> {
+    ) -> Response<PageBody> {
         let has_slot = self.move_to(&mounted.slots);
         let mut response = if has_slot {
             mounted.pages.respond(request, peer).await
         } else {
             let reason = "too many browsers are connected: try again in a moment\n";
-            text(StatusCode::SERVICE_UNAVAILABLE, reason)
+            text(StatusCode::SERVICE_UNAVAILABLE, reason).map(page_body)
         };
         if !has_slot || is_crowded(&mounted.slots, mounted.slot_count) {
             close_after(&mut response);
@@ -205,7 +203,7 @@ fn is_crowded(slots: &Semaphore, slot_count: usize) -> bool {
     slots.available_permits() < slot_count / 2
 }
 
-fn close_after(response: &mut Response<Full<Bytes>>) {
+fn close_after<B>(response: &mut Response<B>) {
     let headers = response.headers_mut();
     headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
 }
@@ -226,7 +224,7 @@ mod tests {
             &self,
             request: Request<Incoming>,
             _: Peer,
-        ) -> BoxFuture<'_, Response<Full<Bytes>>> {
+        ) -> BoxFuture<'_, Response<PageBody>> {
             self.add_permits(1);
             match request.uri().path() {
                 "/slow" => Box::pin(future::pending()),

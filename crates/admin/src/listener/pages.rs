@@ -7,7 +7,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::{Request, Response, header};
-use http_body_util::Full;
+use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -34,14 +35,13 @@ pub(super) const HEALTH_ALIASES: [&str; 13] = [
     "/status",
 ];
 
+/// Body of a page or of a streamed download. An error closes the connection.
+pub type PageBody = UnsyncBoxBody<Bytes, io::Error>;
+
 /// Web pages on the console's port.
 pub trait Pages: Send + Sync {
     /// Responds to a request. Must limit the length of its body, and the time to receive it.
-    fn respond(
-        &self,
-        request: Request<Incoming>,
-        peer: Peer,
-    ) -> BoxFuture<'_, Response<Full<Bytes>>>;
+    fn respond(&self, request: Request<Incoming>, peer: Peer) -> BoxFuture<'_, Response<PageBody>>;
 
     /// Performs a TLS handshake, and returns the version of TLS too. Fails without a certificate.
     fn accept_tls(
@@ -69,6 +69,11 @@ pub(super) struct MountedPages {
     pub(super) pages: Arc<dyn Pages>,
     pub(super) slots: Arc<Semaphore>,
     pub(super) slot_count: usize,
+}
+
+/// Converts a body that is complete in memory.
+pub fn page_body(body: Full<Bytes>) -> PageBody {
+    body.map_err(|never| match never {}).boxed_unsync()
 }
 
 /// Whether a path belongs to health checks, metrics, the admin API or the test controls, and so never to a page.

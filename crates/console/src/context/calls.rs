@@ -4,15 +4,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_admin::listener::LocalCall;
-use cairn_gateway::{CallError, ORIGIN_PARAMETER};
+use cairn_gateway::{CallError, ORIGIN_PARAMETER, ResponseBody};
 use cairn_identity_api::Service;
 use cairn_request_log::RequestRecord;
 use cairn_s3::xml::Element;
 use http::{Method, Request};
+use http_body_util::BodyExt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::link::encode_query;
+use crate::route::Audience;
 use crate::s3::Signing;
 use crate::{Context, PageError, S3Request, S3Response, text};
 
@@ -38,6 +40,23 @@ impl Context {
             Err(error) if error.is_not_found() && error.code() != "NoSuchBucket" => Ok(None),
             result => result.map(Some),
         }
+    }
+
+    /// Like `s3` for a GET, but returns the unread body, which may have any length.
+    pub(crate) async fn s3_stream(&self, request: S3Request) -> Result<ResponseBody, PageError> {
+        let request = self.signing()?.sign(request, "s3")?;
+        let gateway = &self.services().gateway;
+        let response = gateway.call_streaming(&self.browser, request).await;
+        let (head, body) = response.map_err(PageError::unavailable)?.into_parts();
+        if head.status.is_success() {
+            return Ok(body);
+        }
+        let body = body.collect().await.map_err(PageError::unavailable)?;
+        Err(PageError::of_response(S3Response {
+            status: head.status,
+            headers: head.headers,
+            body: body.to_bytes(),
+        }))
     }
 
     /// Returns a URL with which anybody can send the request, with its headers, as this person.
@@ -72,12 +91,12 @@ impl Context {
         action_result(action, &self.call(request).await?)
     }
 
-    /// Sends a GET to the admin API. Fails unless the person is an operator.
+    /// Sends a GET to the admin API. Needs an operator, unless the route's `Audience` allows the call.
     pub(crate) async fn admin_get<T: DeserializeOwned>(&self, path: &str) -> Result<T, PageError> {
         serde_json::from_str(&self.call_admin(path, None).await?).map_err(PageError::internal)
     }
 
-    /// Sends a POST to the admin API. Fails unless the person is an operator.
+    /// Sends a POST to the admin API. Needs an operator, unless the route's `Audience` allows the call.
     pub(crate) async fn admin<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -144,10 +163,13 @@ impl Context {
     }
 
     async fn call_admin(&self, path: &str, body: Option<Bytes>) -> Result<String, PageError> {
-        if !self.is_operator() {
-            return Err(PageError::denied().with_message(text::error::operator()));
-        }
+        self.require_audience(match (self.audience, &body) {
+            (Audience::Observer, None) | (Audience::Maintainer, _) => self.audience,
+            _ => Audience::Operator,
+        })?;
+        let identity = self.identity()?;
         let caller = RequestRecord {
+            principal: (!identity.is_root).then(|| identity.arn().to_owned()),
             access_key: Some(self.access_key().to_owned()),
             ..self.browser.record()
         };

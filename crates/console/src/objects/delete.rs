@@ -9,10 +9,11 @@ use http::StatusCode;
 
 use self::step::Progress;
 use super::item::Item;
-use super::listing::{Cursor, ENTRIES_MAX, Listing};
+use super::listing::{Cursor, ENTRIES_MAX};
 use super::location::{Folder, Object};
 use super::lock::{BYPASS_ACTION, BYPASS_FLAG};
 use super::rights::Rights;
+use super::selection;
 use crate::error::Failure;
 use crate::layout::{BucketTab, Layout};
 use crate::{Command, Context, Link, PageError, Response, format, text};
@@ -100,7 +101,7 @@ pub(super) async fn run(context: &Context) -> Result<Response, PageError> {
     if progress.refused > 0 {
         summary = format!("{summary} {}", text::deletion::refused(progress.refused));
     }
-    let is_finished = progress.position >= deletion.items.len();
+    let is_finished = progress.walk.is_finished(&deletion.items);
     if is_finished && progress.refused == 0 {
         return Ok(context.done(&deletion.origin(), summary, deletion.command()));
     }
@@ -127,17 +128,7 @@ pub(super) async fn run(context: &Context) -> Result<Response, PageError> {
 impl<'a> Deletion<'a> {
     fn of(context: &'a Context) -> Result<Self, PageError> {
         let folder = Folder::of(context)?;
-        let items: Option<Vec<_>> = context
-            .fields("item")
-            .into_iter()
-            .map(Item::parse)
-            .collect();
-        let items = items.filter(|items| (1..=ENTRIES_MAX).contains(&items.len()));
-        let items = items.ok_or_else(|| {
-            PageError::invalid(text::deletion::invalid_selection(format::count(
-                ENTRIES_MAX,
-            )))
-        })?;
+        let items = selection::items(context)?;
         Ok(Self {
             context,
             folder,
@@ -179,25 +170,8 @@ impl<'a> Deletion<'a> {
         Object::of(self.context).map_or_else(|_| self.folder.page(), |object| object.page())
     }
 
-    /// Returns the listing of everything that the deletion of a folder covers; `None` for other items.
-    fn contents(&'a self, item: &'a Item) -> Option<Listing<'a>> {
-        let Item::Folder {
-            prefix,
-            with_versions,
-        } = item
-        else {
-            return None;
-        };
-        Some(Listing {
-            bucket: &self.folder.bucket,
-            prefix,
-            with_versions: *with_versions,
-            is_recursive: true,
-        })
-    }
-
     async fn describe(&self, item: &Item) -> Result<String, PageError> {
-        let Some(listing) = self.contents(item) else {
+        let Some(listing) = item.contents(&self.folder.bucket) else {
             return Ok(item
                 .version()
                 .map(text::versions::named)

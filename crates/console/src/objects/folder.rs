@@ -4,13 +4,14 @@ use askama::Template;
 use http::{Method, StatusCode};
 
 use super::item::Item;
-use super::listing::{Cursor, ENTRIES_MAX, Entry, Listing};
-use super::location::{Folder, Object};
+use super::listing::{Cursor, ENTRIES_MAX, Entry, EntryPage, Listing};
+use super::location::{Folder, Object, is_plain_path};
+use super::order::{Order, SORTED_MAX};
 use super::rights::Rights;
 use crate::buckets::pins;
 use crate::layout::{BucketTab, Layout};
 use crate::response::{json, redirect};
-use crate::{Command, Context, Link, PageError, Response, format, link, text};
+use crate::{Context, Link, PageError, Response, format, link, text};
 
 /// Rows in the page itself, enough to fill a large screen. `assets/listing.js` fetches the others.
 const PAGE_LEN: usize = 60;
@@ -38,11 +39,17 @@ struct Row<'a> {
 }
 
 pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
-    let folder = &Folder::of(context)?;
+    let mut folder = Folder::of(context)?;
     let rights = &Rights::of(context, &folder.bucket).await?;
     let mut layout = Layout::bucket(&folder.bucket, BucketTab::Objects, folder.path());
-    let (rows, next, open_prefixes) = match rows(context, folder, rights, PAGE_LEN).await {
-        Ok((rows, next)) => (Some(rows), next, Vec::new()),
+    let listed = list(context, &mut folder, PAGE_LEN).await;
+    let folder = &folder;
+    let (rows, next, open_prefixes) = match listed {
+        Ok(page) => (
+            Some(rows(folder, rights, page.entries)),
+            page.next,
+            Vec::new(),
+        ),
         // The person may still be allowed to upload here, or to list a longer prefix.
         Err(error) if error.is_denied() => {
             layout = layout.status(StatusCode::FORBIDDEN);
@@ -64,9 +71,15 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
 
 /// Returns the markup of the rows after the cursor, and the link to the page that follows them.
 pub(super) async fn further_rows(context: &Context) -> Result<Response, PageError> {
-    let folder = Folder::of(context)?;
+    let mut folder = Folder::of(context)?;
     let rights = Rights::of(context, &folder.bucket).await?;
-    let (rows, next) = rows(context, &folder, &rights, ENTRIES_MAX).await?;
+    let EntryPage { entries, next } = list(context, &mut folder, ENTRIES_MAX).await?;
+    if folder.order != Order::of(context) {
+        return Err(PageError::conflict(text::order::too_many(format::count(
+            SORTED_MAX,
+        ))));
+    }
+    let rows = rows(&folder, &rights, entries);
     let mut rendered = Vec::with_capacity(rows.len());
     for row in rows {
         rendered.push(row.render()?);
@@ -88,10 +101,7 @@ pub(super) async fn find(context: &Context) -> Result<Response, PageError> {
 pub(super) async fn create(context: &Context) -> Result<Response, PageError> {
     let parent = Folder::of(context)?;
     let name = context.field("name").trim().trim_end_matches('/');
-    if name
-        .split('/')
-        .any(|segment| matches!(segment, "" | "." | ".."))
-    {
+    if !is_plain_path(name) {
         return Err(PageError::invalid(text::objects::invalid_folder()));
     }
     let object = Object::new(&parent.bucket, &format!("{}{name}/", parent.prefix))?;
@@ -111,30 +121,34 @@ pub(super) async fn create(context: &Context) -> Result<Response, PageError> {
     ))
 }
 
-async fn rows<'a>(
-    context: &Context,
-    folder: &'a Folder,
-    rights: &'a Rights<'a>,
-    len: usize,
-) -> Result<(Vec<Row<'a>>, Option<Cursor>), PageError> {
+/// Returns the entries after the cursor. Resets the order of a folder that is too large to sort.
+async fn list(context: &Context, folder: &mut Folder, len: usize) -> Result<EntryPage, PageError> {
     let listing = Listing {
         bucket: &folder.bucket,
         prefix: context.query("prefix"),
         with_versions: folder.with_versions,
         is_recursive: false,
     };
-    let mut page = listing.page(context, &Cursor::of(context), len).await?;
-    if !folder.with_versions {
-        // The empty object that represents the folder is not part of its contents.
-        page.entries
-            .retain(|entry| entry.key != folder.prefix || entry.size != Some(0));
+    let after = Cursor::of(context);
+    if folder.order != Order::Name
+        && let Some(page) = folder.order.page(context, &listing, &after, len).await?
+    {
+        return Ok(page);
     }
-    let rows = page.entries.into_iter().map(|entry| Row {
-        folder,
-        rights,
-        entry,
-    });
-    Ok((rows.collect(), page.next))
+    folder.order = Order::Name;
+    listing.page(context, &after, len).await
+}
+
+fn rows<'a>(folder: &'a Folder, rights: &'a Rights<'a>, entries: Vec<Entry>) -> Vec<Row<'a>> {
+    entries
+        .into_iter()
+        .filter(|entry| folder.with_versions || !entry.represents(folder))
+        .map(|entry| Row {
+            folder,
+            rights,
+            entry,
+        })
+        .collect()
 }
 
 impl FolderPage<'_> {
@@ -160,14 +174,42 @@ impl FolderPage<'_> {
         self.rights
             .in_folder("s3:DeleteObject", &self.folder.prefix)
             && !self.folder.with_versions
-            || self.rows.iter().flatten().any(|row| row.item().is_some())
+            || self.items().any(|item| self.rights.may_delete(&item))
     }
 
-    fn download_command(&self) -> Command {
-        self.context
-            .aws("s3 sync")
-            .arg(self.folder.uri())
-            .arg(&self.folder.bucket)
+    fn offers_archive(&self) -> bool {
+        !self.folder.with_versions
+            && self.rows.iter().flatten().next().is_some()
+            && self.rights.may_read_folder(&self.folder.prefix)
+    }
+
+    fn offers_reading(&self) -> bool {
+        self.offers_archive() || self.items().any(|item| self.rights.may_read(&item))
+    }
+
+    fn items(&self) -> impl Iterator<Item = Item> {
+        self.rows
+            .iter()
+            .flatten()
+            .map(|row| row.entry.item(self.folder.with_versions))
+    }
+
+    /// Returns the direction if the folder is sorted by the column of `order`.
+    fn direction(&self, order: Order) -> Option<&'static str> {
+        [order, order.reversed()]
+            .contains(&self.folder.order)
+            .then(|| self.folder.order.direction())
+    }
+
+    /// Returns the link that selects an order, or reverses it if it is selected.
+    fn sorted_by(&self, order: Order) -> Link {
+        let mut folder = self.folder.clone();
+        folder.order = if folder.order == order {
+            order.reversed()
+        } else {
+            order
+        };
+        folder.link_at("objects", self.context.query("prefix"))
     }
 }
 
@@ -188,9 +230,10 @@ impl Row<'_> {
         }
     }
 
-    /// Returns the value of the checkbox; `None` if the person may not delete the entry.
+    /// Returns the value of the checkbox; `None` if the person may neither read nor delete the entry.
     fn item(&self) -> Option<Item> {
-        Some(self.entry.item(self.folder.with_versions)).filter(|item| self.rights.may_delete(item))
+        Some(self.entry.item(self.folder.with_versions))
+            .filter(|item| self.rights.may_delete(item) || self.rights.may_read(item))
     }
 
     fn may_download(&self) -> bool {

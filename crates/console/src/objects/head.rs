@@ -106,6 +106,16 @@ impl Head {
         parse_http_date(self.get("x-amz-expiration")?.split('"').nth(1)?)
     }
 
+    /// Whether the bytes are in a cold tier. No header shows that, so the first byte is requested.
+    pub(super) async fn is_archived(&self, context: &Context, object: &Object) -> bool {
+        let first_byte = object.request(Method::GET).header("range", "bytes=0-0");
+        self.get("x-amz-storage-class").is_some()
+            && context
+                .s3(first_byte)
+                .await
+                .is_err_and(|error| error.code() == "InvalidObjectState")
+    }
+
     pub(super) fn is_being_retrieved(&self) -> bool {
         self.get("x-amz-restore") == Some("ongoing-request=\"true\"")
     }

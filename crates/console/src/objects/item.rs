@@ -2,9 +2,12 @@
 
 use std::fmt;
 
+use cairn_types::name::BucketName;
+
+use super::listing::Listing;
 use crate::link::{decode, encode_path};
 
-/// Object, version or folder that is selected for deletion.
+/// Object, version or folder that is selected for an action.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Item {
     Object {
@@ -47,6 +50,23 @@ impl Item {
             Self::Object { version, .. } => version.as_deref(),
             Self::Folder { .. } => None,
         }
+    }
+
+    /// Returns the listing of everything that a folder covers; `None` for other items.
+    pub(super) fn contents<'a>(&'a self, bucket: &'a BucketName) -> Option<Listing<'a>> {
+        let Self::Folder {
+            prefix,
+            with_versions,
+        } = self
+        else {
+            return None;
+        };
+        Some(Listing {
+            bucket,
+            prefix,
+            with_versions: *with_versions,
+            is_recursive: true,
+        })
     }
 
     /// Whether the deletion removes versions, and so cannot be undone in any bucket.

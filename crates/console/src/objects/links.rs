@@ -29,14 +29,16 @@ pub(super) async fn download(context: &Context) -> Result<Response, PageError> {
     let object = Object::of(context)?;
     // Without this check, the browser would show an error as S3's XML.
     Head::of(context, &object).await?;
-    let disposition = format!(
-        "attachment; filename*=UTF-8''{}",
-        link::encode(&object.label())
-    );
+    let disposition = attachment(&object.label());
     let request = object
         .request(Method::GET)
         .query("response-content-disposition", disposition);
     Ok(redirect(context.presign(&request, URL_LIFETIME)?))
+}
+
+/// Returns the `Content-Disposition` that saves a response under a name.
+pub(super) fn attachment(name: &str) -> String {
+    format!("attachment; filename*=UTF-8''{}", link::encode(name))
 }
 
 /// Shows the object's page with a new link. There is no redirect, so that no URL or cookie holds the signature.

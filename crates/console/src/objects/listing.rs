@@ -5,9 +5,10 @@ use cairn_s3::xml::Element;
 use cairn_types::name::BucketName;
 use cairn_types::time::Timestamp;
 use http::Method;
+use serde::{Deserialize, Serialize};
 
 use super::item::Item;
-use super::location::Object;
+use super::location::{Folder, Object};
 use crate::link::decode;
 use crate::{Context, Document, Link, PageError, S3Request, documents};
 
@@ -36,10 +37,12 @@ pub(super) struct Listing<'a> {
 }
 
 /// Position after which a listing continues. The default is the start.
-#[derive(Default)]
+#[derive(Default, Serialize, Deserialize)]
 pub(super) struct Cursor {
-    key: String,
-    version: String,
+    pub(super) key: String,
+    pub(super) version: String,
+    /// Place of the key in an order by size or time.
+    pub(super) rank: Option<u64>,
 }
 
 #[derive(Default)]
@@ -105,7 +108,11 @@ impl Listing<'_> {
             None => decode(&result.NextKeyMarker)?,
         };
         let version = result.NextVersionIdMarker;
-        let next = result.IsTruncated.then_some(Cursor { key, version });
+        let next = result.IsTruncated.then_some(Cursor {
+            key,
+            version,
+            rank: None,
+        });
         Ok(EntryPage { entries, next })
     }
 }
@@ -154,28 +161,54 @@ pub(super) async fn versions(
         .filter(|_| has_more)
         .and_then(|entry| entry.version.clone());
     let next = last.map(|version| Cursor {
-        key: key.to_owned(),
         version,
+        ..Cursor::after(key)
     });
     Ok(EntryPage { entries, next })
 }
 
 impl Cursor {
+    pub(super) fn after(key: &str) -> Self {
+        Self {
+            key: key.to_owned(),
+            ..Self::default()
+        }
+    }
+
     /// Returns the cursor in the query of the request.
     pub(super) fn of(context: &Context) -> Self {
         Self {
             key: context.query("after").to_owned(),
             version: context.query("after-version").to_owned(),
+            rank: context.query("after-rank").parse().ok(),
         }
     }
 
     pub(super) fn add_to(&self, link: Link) -> Link {
         link.with("after", &self.key)
             .with("after-version", &self.version)
+            .with_optional("after-rank", self.rank)
     }
 }
 
 impl Entry {
+    /// Returns the entry for a selected object or version, without its size and time.
+    pub(super) fn unlisted(item: &Item) -> Self {
+        Self {
+            key: item.path().to_owned(),
+            version: item.version().map(str::to_owned),
+            size: None,
+            modified: None,
+            is_latest: item.version().is_none(),
+            kind: EntryKind::Object,
+        }
+    }
+
+    /// Whether the entry is the empty object that stands for `folder`, and so no part of its contents.
+    pub(super) fn represents(&self, folder: &Folder) -> bool {
+        self.key == folder.prefix && self.size == Some(0)
+    }
+
     pub(super) fn is_folder(&self) -> bool {
         self.kind == EntryKind::Folder
     }

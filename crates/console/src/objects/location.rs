@@ -4,6 +4,7 @@ use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::version::NamedVersion;
 use http::Method;
 
+use super::order::Order;
 use crate::{Command, Context, Link, PageError, S3Request, format, text};
 
 /// View of the keys below a prefix.
@@ -14,6 +15,7 @@ pub(crate) struct Folder {
     pub(crate) prefix: String,
     /// Whether earlier versions and delete markers are shown.
     pub(super) with_versions: bool,
+    pub(super) order: Order,
 }
 
 /// The current object under a key, or one of the key's versions.
@@ -32,6 +34,7 @@ impl Folder {
             bucket,
             prefix,
             with_versions: false,
+            order: Order::Name,
         }
     }
 
@@ -43,6 +46,7 @@ impl Folder {
         }
         Ok(Self {
             with_versions: context.optional("versions").is_some(),
+            order: Order::of(context),
             ..Self::new(context.bucket()?, prefix)
         })
     }
@@ -61,15 +65,12 @@ impl Folder {
             .with("bucket", &self.bucket)
             .with("prefix", prefix)
             .with_optional("versions", self.with_versions.then_some("on"))
+            .with("sort", self.order.parameter())
     }
 
     /// Returns `bucket/prefix`.
     pub(crate) fn path(&self) -> String {
         format!("{}/{}", self.bucket, self.prefix)
-    }
-
-    pub(super) fn uri(&self) -> String {
-        format!("s3://{}", self.path())
     }
 
     /// Returns the part of a key that follows this folder.
@@ -177,6 +178,13 @@ impl Object {
             None => command,
         }
     }
+}
+
+/// Whether no segment of a typed path is empty, `.` or `..`.
+pub(super) fn is_plain_path(path: &str) -> bool {
+    !path
+        .split('/')
+        .any(|segment| matches!(segment, "" | "." | ".."))
 }
 
 #[cfg(test)]

@@ -1,15 +1,15 @@
 //! The page of an object or version.
 
 use askama::Template;
-use http::Method;
 
 use super::attributes::{self, Editor};
 use super::head::{Head, Lookup};
 use super::item::Item;
 use super::links::{self, ShareLink};
 use super::listing::{self, Cursor, Entry, EntryPage};
-use super::location::Object;
+use super::location::{Folder, Object};
 use super::lock::LockCard;
+use super::order::{Neighbors, Order};
 use super::restore::{self, COPY_LEN_MAX};
 use super::rights::Rights;
 use crate::layout::{BucketTab, Layout};
@@ -29,6 +29,8 @@ struct ObjectPage<'a> {
     /// Whether the page shows the current object, and a delete marker hides it.
     is_deleted: bool,
     versions: EntryPage,
+    folder: Folder,
+    neighbors: Neighbors,
     shared: Option<ShareLink>,
 }
 
@@ -76,6 +78,15 @@ pub(super) async fn render(
             Err(error)
         }
     };
+    let folder = Folder {
+        order: Order::of(context),
+        ..object.folder()
+    };
+    let mut neighbors = Neighbors::default();
+    if is_current && rights.may_open(&folder.prefix, false) {
+        // The page is useful without these links.
+        neighbors = Neighbors::of(context, object).await.unwrap_or_default();
+    }
     let page = ObjectPage {
         context,
         object,
@@ -84,6 +95,8 @@ pub(super) async fn render(
         listed,
         is_deleted,
         versions,
+        folder,
+        neighbors,
         shared,
     };
     layout.render(context, &page).await
@@ -96,14 +109,7 @@ impl<'a> Contents<'a> {
         object: &'a Object,
         head: Head,
     ) -> Result<Self, PageError> {
-        // No header shows whether a storage class is mapped to a cold tier.
-        let is_archived = head.get("x-amz-storage-class").is_some() && {
-            let first_byte = object.request(Method::GET).header("range", "bytes=0-0");
-            context
-                .s3(first_byte)
-                .await
-                .is_err_and(|error| error.code() == "InvalidObjectState")
-        };
+        let is_archived = head.is_archived(context, object).await;
         let may_rewrite = object.version.is_none()
             && !is_archived
             && head.size() <= COPY_LEN_MAX
@@ -138,6 +144,18 @@ impl ObjectPage<'_> {
         };
         let exists = self.contents.is_ok() || self.listed.is_some();
         (exists && self.rights.may_delete(&item)).then_some(item)
+    }
+
+    /// Returns the selection for renaming, moving and copying; `None` unless a readable current object is shown.
+    fn copied_item(&self) -> Option<Item> {
+        let is_readable = self
+            .contents
+            .as_ref()
+            .is_ok_and(|contents| !contents.is_archived);
+        (is_readable && self.object.version.is_none()).then(|| Item::Object {
+            key: self.object.key.as_str().to_owned(),
+            version: None,
+        })
     }
 
     fn version_item(&self, entry: &Entry) -> Option<Item> {

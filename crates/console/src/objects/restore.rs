@@ -14,6 +14,15 @@ pub(super) const COPY_LEN_MAX: u64 = 5 << 30;
 const UNDELETE_DEPTH: usize = 100;
 /// Days for which an object from a cold tier stays readable.
 pub(super) const RETRIEVAL_DAYS: u32 = 7;
+/// Headers for the storage class and the encryption, with their options in the AWS CLI.
+pub(super) const STORAGE_HEADERS: [(&str, &str); 3] = [
+    ("x-amz-storage-class", "--storage-class"),
+    ("x-amz-server-side-encryption", "--server-side-encryption"),
+    (
+        "x-amz-server-side-encryption-aws-kms-key-id",
+        "--ssekms-key-id",
+    ),
+];
 
 /// `CopyObject` of a version onto its own key, with the equivalent command line.
 pub(super) struct Rewrite {
@@ -42,14 +51,7 @@ impl Rewrite {
                 .command(context, "copy-object")
                 .option("--copy-source", path + &query),
         };
-        for (header, option) in [
-            ("x-amz-storage-class", "--storage-class"),
-            ("x-amz-server-side-encryption", "--server-side-encryption"),
-            (
-                "x-amz-server-side-encryption-aws-kms-key-id",
-                "--ssekms-key-id",
-            ),
-        ] {
+        for (header, option) in STORAGE_HEADERS {
             if let Some(value) = head.get(header) {
                 copy = copy.with(header, option, value);
             }

@@ -87,6 +87,19 @@ impl<'a> Rights<'a> {
         self.may_list(prefix, Some("/"), with_versions)
     }
 
+    /// Whether the person may download or copy an item. Versions are not offered.
+    pub(super) fn may_read(&self, item: &Item) -> bool {
+        !item.names_versions()
+            && match item {
+                Item::Object { key, .. } => self.on_key("s3:GetObject", key, None),
+                Item::Folder { prefix, .. } => self.may_read_folder(prefix),
+            }
+    }
+
+    pub(super) fn may_read_folder(&self, prefix: &str) -> bool {
+        self.may_list(prefix, None, false) && self.in_folder("s3:GetObject", prefix)
+    }
+
     pub(crate) fn may_delete(&self, item: &Item) -> bool {
         match item {
             Item::Object { key, version } => {

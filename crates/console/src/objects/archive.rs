@@ -1,0 +1,308 @@
+//! Download of a folder or a selection as one ZIP file.
+//!
+//! The objects are listed first, so the response has a `Content-Length`. After a later failure it ends short of
+//! that length and without the archive's directory, which a browser detects behind any proxy.
+
+mod names;
+mod zip;
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_admin::listener::PageBody;
+use cairn_gateway::ResponseBody;
+use cairn_types::name::BucketName;
+use flate2::Crc;
+use futures::future::try_join_all;
+use futures::stream;
+use http::{HeaderValue, Method, StatusCode, header};
+use http_body_util::{BodyExt, StreamBody};
+use hyper::body::{Body, Frame};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task::coop::consume_budget;
+
+use self::names::Names;
+use self::zip::Member;
+use super::head::Head;
+use super::item::Item;
+use super::links::attachment;
+use super::listing::{ENTRIES_MAX, Entry};
+use super::location::{Folder, Object};
+use super::rights::Rights;
+use super::selection::{self, Walk};
+use crate::{Context, PageError, Response, S3Request, format, response, text};
+
+/// Limits on the objects of an archive and on the bytes of their keys, which stay in memory for its directory.
+const MEMBERS_MAX: usize = 100_000;
+const KEYS_LEN_MAX: usize = 16 << 20;
+/// Archives that a process sends at a time: half of the fewest connections that browsers get.
+const ARCHIVES_MAX: usize = 8;
+/// Objects that are tried before the response begins, while a page can still show the reason for a failure.
+const PROBES_MAX: usize = 200;
+const PARALLEL_PROBES: usize = 16;
+/// Attempts to open an object while the cluster is unavailable or a rate limit applies.
+const ATTEMPTS_MAX: usize = 20;
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Limit on the archives in progress.
+pub(crate) struct ArchiveSlots(Arc<Semaphore>);
+
+/// Contents of a ZIP file. A response carries them as an extension, which the router turns into its body.
+pub(crate) struct Archive {
+    bucket: BucketName,
+    /// Keys with their members.
+    members: Vec<(String, Member)>,
+    /// Records after the directory.
+    end: Bytes,
+    _slot: OwnedSemaphorePermit,
+}
+
+/// Position in an archive that is being sent.
+struct Download {
+    context: Context,
+    archive: Arc<Archive>,
+    /// Rest of the current object, and the checksum of the bytes before.
+    reading: Option<(ResponseBody, Crc)>,
+    /// CRC-32 of each finished member.
+    checksums: Vec<u32>,
+    /// Number of records that have been sent after the last member.
+    records: usize,
+}
+
+/// Sends the selection in the form of a POST, and otherwise the whole folder.
+pub(super) async fn download(context: &Context) -> Result<Response, PageError> {
+    let folder = &Folder::of(context)?;
+    let items = if context.is_post() {
+        selection::current_items(context, folder)?
+    } else {
+        vec![Item::Folder {
+            prefix: folder.prefix.clone(),
+            with_versions: false,
+        }]
+    };
+    let slot = Arc::clone(&context.state().archive_slots.0)
+        .try_acquire_owned()
+        .map_err(|_| {
+            PageError::new(
+                StatusCode::TOO_MANY_REQUESTS,
+                text::archive::busy(ARCHIVES_MAX),
+            )
+        })?;
+    let entries = list(context, folder, &items).await?;
+    check_readable(context, &folder.bucket, &entries).await?;
+    let (mut names, mut members) = (Names::default(), Vec::with_capacity(entries.len()));
+    let (mut offset, mut directory_len) = (0, 0);
+    for entry in entries {
+        let len = entry.size.unwrap_or_default();
+        let member = Member {
+            name: names.assign(folder.relative(&entry.key), len),
+            modified: entry.modified.unwrap_or_else(|| context.now()),
+            len,
+            offset,
+        };
+        offset = member.end();
+        directory_len += member.directory_record(0).len() as u64;
+        members.push((entry.key, member));
+        consume_budget().await;
+    }
+    let end = zip::end(members.len() as u64, offset, directory_len);
+    let disposition = HeaderValue::try_from(attachment(&file_name(folder, &items)));
+    let mut response = response::with_type("application/zip", "");
+    let headers = response.headers_mut();
+    headers.insert(
+        header::CONTENT_LENGTH,
+        (offset + directory_len + end.len() as u64).into(),
+    );
+    headers.insert(
+        header::CONTENT_DISPOSITION,
+        disposition.map_err(PageError::internal)?,
+    );
+    // Otherwise nginx fills a temporary file, and then stops reading for longer than the write timeout.
+    headers.insert("x-accel-buffering", HeaderValue::from_static("no"));
+    let archive = Archive {
+        bucket: folder.bucket.clone(),
+        members,
+        end,
+        _slot: slot,
+    };
+    response.extensions_mut().insert(Arc::new(archive));
+    Ok(response)
+}
+
+impl Default for ArchiveSlots {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(ARCHIVES_MAX)))
+    }
+}
+
+impl Archive {
+    /// Returns a body that reads one object after the other as the person, no faster than it is sent.
+    pub(crate) fn into_body(self: Arc<Self>, context: Context) -> PageBody {
+        let download = Box::new(Download {
+            context,
+            archive: self,
+            reading: None,
+            checksums: Vec::new(),
+            records: 0,
+        });
+        let frames = stream::try_unfold(download, |mut download| async move {
+            consume_budget().await;
+            match download.next_bytes().await {
+                Ok(bytes) => Ok(bytes.map(|bytes| (Frame::data(bytes), download))),
+                Err(error) => {
+                    let Archive {
+                        bucket, members, ..
+                    } = &*download.archive;
+                    let key = members
+                        .get(download.checksums.len())
+                        .map(|(key, _)| format::name(key));
+                    tracing::warn!(%bucket, key, %error, "aborted a ZIP download");
+                    Err(error)
+                }
+            }
+        });
+        StreamBody::new(frames).boxed_unsync()
+    }
+}
+
+impl Download {
+    async fn next_bytes(&mut self) -> io::Result<Option<Bytes>> {
+        let Archive {
+            bucket,
+            members,
+            end,
+            ..
+        } = &*self.archive;
+        let Some((key, member)) = members.get(self.checksums.len()) else {
+            let index = self.records;
+            self.records += 1;
+            return Ok(match members.get(index).zip(self.checksums.get(index)) {
+                Some(((_, member), crc)) => Some(member.directory_record(*crc)),
+                None => (index == members.len()).then(|| end.clone()),
+            });
+        };
+        let Some((body, crc)) = &mut self.reading else {
+            let body = open(&self.context, bucket, key).await;
+            let body = body.map_err(|error| io::Error::other(error.to_string()))?;
+            if body.size_hint().exact() != Some(member.len) {
+                return Err(io::Error::other(
+                    "the object has changed since the download began",
+                ));
+            }
+            self.reading = Some((body, Crc::new()));
+            return Ok(Some(member.header()));
+        };
+        if let Some(frame) = body.frame().await {
+            let bytes = frame
+                .map_err(|error| io::Error::other(error.0))?
+                .into_data()
+                .unwrap_or_default();
+            crc.update(&bytes);
+            return Ok(Some(bytes));
+        }
+        if !body.is_end_stream() {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        let crc = crc.sum();
+        self.checksums.push(crc);
+        self.reading = None;
+        Ok(Some(member.descriptor(crc)))
+    }
+}
+
+async fn open(
+    context: &Context,
+    bucket: &BucketName,
+    key: &str,
+) -> Result<ResponseBody, PageError> {
+    let attempt = || context.s3_stream(S3Request::object(Method::GET, bucket, key));
+    for _ in 1..ATTEMPTS_MAX {
+        match attempt().await {
+            Err(error) if error.status() == StatusCode::SERVICE_UNAVAILABLE => {}
+            result => return result,
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+    attempt().await
+}
+
+/// Returns all objects of the items with their sizes, sorted by key.
+async fn list(context: &Context, folder: &Folder, items: &[Item]) -> Result<Vec<Entry>, PageError> {
+    let (mut walk, mut entries, mut keys_len) = (Walk::default(), Vec::new(), 0);
+    while !walk.is_finished(items) {
+        for mut entry in walk.next_batch(context, folder, items, ENTRIES_MAX).await? {
+            if entry.size.is_none() {
+                let head = Head::of(context, &Object::new(&folder.bucket, &entry.key)?).await;
+                let head = head.map_err(|error| unreadable(&entry.key, error))?;
+                (entry.size, entry.modified) = (Some(head.size()), head.modified());
+            }
+            if !entry.represents(folder) {
+                keys_len += entry.key.len();
+                entries.push(entry);
+            }
+        }
+        if entries.len() > MEMBERS_MAX || keys_len > KEYS_LEN_MAX {
+            let message =
+                text::archive::too_many(format::count(MEMBERS_MAX), format::size(KEYS_LEN_MAX));
+            return Err(PageError::invalid(message));
+        }
+    }
+    if entries.is_empty() {
+        return Err(PageError::not_found(text::archive::empty()));
+    }
+    entries.sort_unstable_by(|left, right| left.key.cmp(&right.key));
+    entries.dedup_by(|left, right| left.key == right.key);
+    Ok(entries)
+}
+
+/// Tries up to `PROBES_MAX` objects, first those that the policies alone do not let the person read.
+async fn check_readable(
+    context: &Context,
+    bucket: &BucketName,
+    entries: &[Entry],
+) -> Result<(), PageError> {
+    let rights = Rights::of(context, bucket).await?;
+    let mut probed = Vec::new();
+    for entry in entries {
+        if !rights.on_key("s3:GetObject", &entry.key, None) {
+            probed.push(entry);
+        }
+        consume_budget().await;
+    }
+    probed.extend(entries.iter().take(PROBES_MAX));
+    probed.truncate(PROBES_MAX);
+    for batch in probed.chunks(PARALLEL_PROBES) {
+        try_join_all(batch.iter().map(|entry| probe(context, bucket, &entry.key))).await?;
+    }
+    Ok(())
+}
+
+async fn probe(context: &Context, bucket: &BucketName, key: &str) -> Result<(), PageError> {
+    let object = Object::new(bucket, key)?;
+    match Head::of(context, &object).await {
+        Ok(head) if head.is_archived(context, &object).await => Err(unreadable(
+            key,
+            PageError::conflict(text::object::archived()),
+        )),
+        // A failure of the server may have passed when the object is read.
+        Err(error) if error.status().is_client_error() => Err(unreadable(key, error)),
+        _ => Ok(()),
+    }
+}
+
+fn unreadable(key: &str, error: PageError) -> PageError {
+    let message = text::archive::unreadable(format::name(key), &error);
+    error.with_message(message)
+}
+
+/// Names the archive after its only item, or else after the folder.
+fn file_name(folder: &Folder, items: &[Item]) -> String {
+    let path = match items {
+        [item] => item.path(),
+        _ => &folder.prefix,
+    };
+    let name = path.rsplit('/').find(|name| !name.is_empty());
+    format::name(name.unwrap_or(folder.bucket.as_str())) + ".zip"
+}
