@@ -17,6 +17,7 @@
 //! Source: AWS, "Policy evaluation logic" of the IAM user guide; "How Amazon S3 authorizes a request" of the
 //! S3 user guide.
 
+mod browsing;
 mod budget;
 mod decision;
 mod disclosure;
@@ -36,11 +37,14 @@ use crate::public_access::PublicAccessBlock;
 use crate::requester::Requester;
 use crate::resource::{Resource, ResourceKind};
 
+pub use browsing::may_browse;
 pub use budget::StepBudget;
 pub use decision::{AllowReason, Decision, DenyReason, PolicyStatement};
 pub use disclosure::{disclose, disclose_action};
 pub use replication::{is_granted_by_name, trusts_service};
-pub use services::{TrustCaller, TrustRequest, decide_action, decide_topic, decide_trust};
+pub use services::{
+    TrustCaller, TrustRequest, decide_action, decide_topic, decide_trust, may_operate,
+};
 
 use own_access::{OwnAccess, ResourceGrant};
 use request_keys::RequestKeys;

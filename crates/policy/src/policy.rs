@@ -288,6 +288,33 @@ impl Policy {
         }
     }
 
+    /// Returns the policy without the statements that make it public; `None` if there are none.
+    pub(crate) fn without_public_grants(&self) -> Option<Self> {
+        let private = self.statements.iter().filter(|one| !public::is_public(one));
+        self.is_public().then(|| Self {
+            id: None,
+            statements: private.cloned().collect(),
+            ..*self
+        })
+    }
+
+    /// Returns up to `limit` values of `s3:prefix` with which a statement might allow the request.
+    pub(crate) fn granted_prefixes(
+        &self,
+        request: &PolicyRequest<'_>,
+        limit: usize,
+    ) -> Vec<String> {
+        self.statements
+            .iter()
+            .filter(|one| one.effect == Effect::Allow && one.concerns(request).is_some())
+            .flat_map(|statement| &statement.conditions)
+            .filter(|condition| condition.key() == "s3:prefix")
+            .flat_map(condition::Condition::patterns)
+            .take(limit)
+            .filter_map(|pattern| pattern.example(request.context))
+            .collect()
+    }
+
     /// Returns the patterns of the objects that statements deny or except, with the values of variables.
     pub(crate) fn withheld_keys(&self, context: &dyn KeySource) -> impl Iterator<Item = String> {
         self.statements

@@ -19,6 +19,11 @@ impl Default for StepBudget {
 }
 
 impl StepBudget {
+    /// Creates the budget of one item that shares no steps with others.
+    pub(super) const fn of_item() -> Self {
+        Self(AtomicUsize::new(ITEM_STEPS))
+    }
+
     /// Adds the steps for items that are decided one by one, such as the keys of `DeleteObjects`.
     pub fn add_items(&self, count: usize) {
         self.0.fetch_add(count * ITEM_STEPS, Ordering::Relaxed);

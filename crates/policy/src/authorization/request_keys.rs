@@ -47,9 +47,18 @@ impl<'a> RequestKeys<'a> {
         policy: &Policy,
         budget: &StepBudget,
     ) -> Result<Evaluation, DenyReason> {
+        self.within(budget, |request| policy.evaluate(request))
+    }
+
+    /// Runs `work` on the request, and charges its steps to `budget`. Fails once the steps are used up.
+    pub(super) fn within<T>(
+        &self,
+        budget: &StepBudget,
+        work: impl FnOnce(&PolicyRequest<'_>) -> T,
+    ) -> Result<T, DenyReason> {
         let available = self.steps_left.get().min(budget.left());
         self.steps_left.set(available);
-        let evaluation = policy.evaluate(&PolicyRequest {
+        let result = work(&PolicyRequest {
             requester: self.request.requester,
             action: self.request.action,
             resource: self.request.resource,
@@ -58,7 +67,7 @@ impl<'a> RequestKeys<'a> {
         });
         budget.spend(available - self.steps_left.get());
         self.charge(1)
-            .then_some(evaluation)
+            .then_some(result)
             .ok_or(DenyReason::TooCostly)
     }
 

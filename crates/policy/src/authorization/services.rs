@@ -67,6 +67,20 @@ pub fn decide_action(
     own.and_then(|own| own.alone(is_owner)).into()
 }
 
+/// Whether an action on the cluster itself is allowed, and an identity policy of the default account grants it by a
+/// name that starts with `cairn:`. Neither `*` nor `NotAction` grants such an action, but both can deny it.
+pub fn may_operate(identity: &Identity, action: Action, context: &Context) -> bool {
+    let (requester, budget) = (Requester::Principal(identity), StepBudget::default());
+    let request = request_for(&requester, action, "*", context);
+    let keys = RequestKeys::for_iam(&request);
+    identity.account().is_default()
+        && identity.permissions().policies.iter().any(|named| {
+            let evaluation = keys.evaluate(&named.policy.naming("cairn:"), &budget);
+            matches!(evaluation, Ok(Evaluation::Allow(_)))
+        })
+        && decide_action(identity, action, "*", context).is_allowed()
+}
+
 /// Decides whether a caller may assume a role. The trust policy must allow the action, even for a root. If it
 /// names only the caller's account, or the role is in another account, the caller's policies must allow it too.
 pub fn decide_trust(trust: &TrustRequest<'_>) -> Decision {

@@ -95,16 +95,20 @@ impl Condition {
 
     /// Returns the tested key and the keys that the values use as variables.
     pub(super) fn keys(&self) -> impl Iterator<Item = &str> {
-        let patterns = self.operands.iter().flat_map(Operand::patterns);
-        std::iter::once(self.written_key.as_str()).chain(patterns.flat_map(Pattern::variables))
+        let variables = self.patterns().flat_map(Pattern::variables);
+        std::iter::once(self.written_key.as_str()).chain(variables)
+    }
+
+    /// Returns the patterns of the values that are texts or ARNs.
+    pub(super) fn patterns(&self) -> impl Iterator<Item = &Pattern> {
+        self.operands.iter().flat_map(Operand::patterns)
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        let patterns = self.operands.iter().flat_map(Operand::patterns);
         size_of::<Self>()
             + 2 * self.key.len()
             + self.operands.capacity() * size_of::<Operand>()
-            + patterns.map(Pattern::memory_bytes).sum::<usize>()
+            + self.patterns().map(Pattern::memory_bytes).sum::<usize>()
     }
 
     /// Makes variables work in all fields of the ARN values, not only in the last. Bucket policies do not get this,

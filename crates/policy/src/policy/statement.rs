@@ -261,6 +261,13 @@ impl Statement {
     /// Returns `None` if the statement does not apply to the request. Otherwise returns how its principal
     /// matches the requester.
     pub(super) fn applies(&self, request: &PolicyRequest<'_>) -> Option<PrincipalMatch> {
+        let mut conditions = self.conditions.iter();
+        self.concerns(request)
+            .filter(|_| conditions.all(|condition| condition.is_met(request.context)))
+    }
+
+    /// Like `applies`, but ignores the conditions.
+    pub(super) fn concerns(&self, request: &PolicyRequest<'_>) -> Option<PrincipalMatch> {
         if !request
             .context
             .charge(self.principals.names().len() + self.conditions.len())
@@ -268,13 +275,7 @@ impl Statement {
             return None;
         }
         let matched = self.principals.matches(request.requester, self.effect)?;
-        let applies = self.matches_action(request)
-            && self.matches_resource(request)
-            && self
-                .conditions
-                .iter()
-                .all(|condition| condition.is_met(request.context));
-        applies.then_some(matched)
+        (self.matches_action(request) && self.matches_resource(request)).then_some(matched)
     }
 
     fn matches_action(&self, request: &PolicyRequest<'_>) -> bool {
