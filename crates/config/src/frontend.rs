@@ -47,6 +47,9 @@ pub struct S3Section {
     pub block_public_access: bool,
     /// Whether the root user's list of buckets includes those of other owners. `cairn serve` turns this on.
     pub root_lists_all_buckets: bool,
+    /// Whether a user's list of buckets includes all that the user may use, also without `s3:ListAllMyBuckets`:
+    /// `on`, `off`, or `auto`, which is on in drop-in mode and after an import of identities.
+    pub list_usable_buckets: Switch,
     /// Whether MinIO's admin API and its stream of events are served: `on`, `off`, or `auto`, which serves them in
     /// drop-in mode and after an import of identities.
     pub minio_api: Switch,
@@ -118,6 +121,7 @@ impl Default for S3Section {
             signature_v2: Switch::Auto,
             block_public_access: false,
             root_lists_all_buckets: false,
+            list_usable_buckets: Switch::Auto,
             minio_api: Switch::Auto,
             tls_certificate_file: PathBuf::new(),
             tls_key_file: PathBuf::new(),

@@ -19,6 +19,7 @@ mod notification;
 mod permission_check;
 mod rights;
 mod upload_conditions;
+mod usable_buckets;
 
 use std::sync::Arc;
 
@@ -51,6 +52,7 @@ pub use explain::explain;
 pub(crate) use permission_check::PermissionCheck;
 pub use rights::BucketRights;
 pub(crate) use upload_conditions::completed_version;
+pub(crate) use usable_buckets::UsableBuckets;
 
 /// Object ownership that applies if a bucket has no ownership controls. New buckets in the AWS dialect do not
 /// use this default, because `CreateBucket` always stores ownership controls there.
@@ -228,12 +230,12 @@ impl Authorizer {
         Ok(())
     }
 
-    /// Authorizes a request for the service itself, such as `ListBuckets`. Allows anonymous callers to list
-    /// buckets if the dialect returns an empty list to them.
+    /// Authorizes a request for the service itself. Allows anonymous callers to list buckets if the dialect returns
+    /// an empty list to them. `ListBuckets` authorizes the other callers, because their lists depend on their rights.
     fn authorize_service(&self, caller: &RequestCaller, route: &Route) -> Result<(), ApiError> {
-        let is_anonymous_list =
-            caller.identity.is_none() && route.operation == Operation::ListBuckets;
-        if is_anonymous_list && self.dialect.lists_no_buckets_to_anonymous() {
+        if route.operation == Operation::ListBuckets
+            && (caller.identity.is_some() || self.dialect.lists_no_buckets_to_anonymous())
+        {
             return Ok(());
         }
         caller.authorize(

@@ -93,17 +93,14 @@ pub fn translate(text: &str) -> Result<Translation, TranslateError> {
     Ok(Translation { document, changes })
 }
 
-/// Reports the list of buckets that MinIO returns without the permission for it.
+/// Reports the buckets that Cairn lists for the sake of a folder, and MinIO does not.
 fn report_listings(grants: &[&Statement], changes: &mut Changes) {
-    let has = |action| grants.iter().any(|grant| grant.covers(action));
-    let has_everywhere = |action| {
-        let mut unlimited = grants.iter().filter(|grant| grant.conditions.is_empty());
-        unlimited.any(|grant| grant.covers(action) && grant.covers_server())
+    let is_for_folder = |grant: &&Statement| {
+        let mut conditions = grant.conditions.values();
+        grant.covers("s3:ListBucket") && conditions.any(|keys| keys.contains_key("s3:prefix"))
     };
-    if (has("s3:ListBucket") || has("s3:GetBucketLocation"))
-        && !has_everywhere("s3:ListAllMyBuckets")
-    {
-        changes.differs(actions::BUCKET_LIST);
+    if grants.iter().any(is_for_folder) {
+        changes.differs("the list of buckets also has those in which only a folder may be listed");
     }
 }
 

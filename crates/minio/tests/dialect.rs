@@ -22,7 +22,12 @@ Allow s3:ListBucket,s3:GetObject data/*
 - s3:GetObjectTagging data/a s3:ObjectCreationOperation=false
 - s3:ListBucket data2
 > added the bucket data
-> differs: the list of buckets
+
+Allow s3:ListBucket data StringLike s3:prefix home/*
+> differs: the list of buckets also has
+
+Deny s3:ListAllMyBuckets *
+> differs: the list of buckets is denied
 
 Deny s3:ListBucket,s3:DeleteObject data/*
 + s3:ListBucketVersions data

@@ -126,8 +126,9 @@ def move() -> dict[Path, dict[str, set[str]]]:
         import_all(f"../old-iam-info.zip --root-user {USER}", "unchanged")
         report = import_all(f"../complete.zip --root-user {USER} --replace", "unchanged", "replaced")
         after = decide_all()
-    # The only gain that may pass is 404 in place of 403, for somebody who can list the bucket.
-    differing = {name: (before[name] ^ after[name]) & (before[name] | {"get missing"}) for name in before}
+    # The only gains that may pass are for somebody who can list: 404 in place of 403, and the bucket's name.
+    gains = {"get missing", "list buckets"}
+    differing = {name: (before[name] ^ after[name]) & (before[name] | gains) for name in before}
     named = {name: differing[name] & announced(name, report) for name in before}
     counts = collections.Counter(request for requests in named.values() for request in requests)
     print(f"{len(before)} keys, {len(decisions.REQUESTS)} requests each; differences in the report: {dict(counts)}")

@@ -266,6 +266,18 @@ impl RequestCaller {
         }
     }
 
+    /// Decides an action on the service itself, without recording a denial.
+    pub(crate) fn decide_on_service(&self, action: Action) -> Decision {
+        self.decide(&IamRequest {
+            requester: &self.requester(),
+            action,
+            resource: Resource::Service,
+            bucket: None,
+            object: None,
+            context: &self.conditions(None, &Context::new()),
+        })
+    }
+
     /// Authorizes an action on a KMS key. Without `needs_grant`, only an explicit denial counts. `further` has
     /// the encryption context.
     ///

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairn_policy::authorization::{BucketFacts, Decision, decide};
+use cairn_policy::authorization::{BucketFacts, Decision, decide, may_operate};
 use cairn_policy::context::{Context, Value};
 use cairn_policy::policy::Policy;
 use cairn_policy::requester::Requester;
@@ -82,6 +82,11 @@ impl Gateway {
                 environment: self.browser_conditions(browser),
             })
         })
+    }
+
+    /// Whether the policies of `identity` grant an action on the cluster itself: see [`may_operate`].
+    pub fn may_operate(&self, browser: &Browser, identity: &Identity, action: Action) -> bool {
+        may_operate(identity, action, &self.browser_conditions(browser))
     }
 
     fn browser_conditions(&self, browser: &Browser) -> Context {

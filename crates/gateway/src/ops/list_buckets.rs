@@ -1,57 +1,103 @@
 //! `ListBuckets`.
 
+use cairn_policy::Resource;
+use cairn_policy::authorization::Decision;
+use cairn_policy::context::Context;
 use cairn_s3::input::{ListBucketsInput, requests_usage};
 use cairn_s3::output::{ListBucketsOutput, Owner, account_usage};
+use http::HeaderValue;
 
 use super::{OperationContext, OperationResult, with_index};
+use crate::api_error::ApiError;
+use crate::authorize::UsableBuckets;
+use crate::local_call::is_local;
 use crate::response_body::ResponseBody;
 
 /// Returns a page of the caller's buckets, sorted by name.
 pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
+    let config = &context.gateway.config;
     if requests_usage(&context.request()) {
         let quota = context.gateway.limits.quota_of(&context.signer()?.id);
+        require_permission(context)?;
         return Ok(account_usage(quota).map(ResponseBody::full));
     }
     let input = ListBucketsInput::parse(&context.request())?;
-    let region = &context.gateway.config.region;
+    let mut output = ListBucketsOutput {
+        input: &input,
+        dialect: config.dialect,
+        owner: Owner::anonymous(),
+        entries: &[],
+        truncated: false,
+        region: &config.region,
+    };
     let Ok(signer) = context.signer() else {
         // Anonymous callers are authorized only in a dialect that returns an empty list to them.
-        let output = ListBucketsOutput {
-            input: &input,
-            dialect: context.gateway.config.dialect,
-            owner: Owner::anonymous(),
-            entries: &[],
-            truncated: false,
-            region,
-        };
         return Ok(output.to_response().map(ResponseBody::full));
     };
+    let decision = context
+        .authorized
+        .caller
+        .decide_on_service(context.action());
+    let is_denied = matches!(&decision, Decision::Deny(reason) if reason.is_final());
+    let searches = !signer.is_root && !is_denied && lists_usable(context).await?;
+    let usable = if searches {
+        UsableBuckets::find(context, &input, decision.is_allowed()).await?
+    } else {
+        UsableBuckets::default()
+    };
+    let (after, prefix) = (&input.after, &input.prefix);
+    // As on MinIO, a client that may use no bucket at all is denied.
+    let has_none = usable.entries.is_empty() && after.is_empty() && prefix.is_empty();
+    if !searches || (has_none && !is_local(context.parts)) {
+        require_permission(context)?;
+    }
     let (owner, engine) = (signer.id.as_str(), context.engine());
     let buckets = engine.buckets();
-    let (after, prefix) = (&input.after, &input.prefix);
-    let mut page = if signer.is_root && context.gateway.config.root_lists_all_buckets {
+    let own = if signer.is_root && config.root_lists_all_buckets {
         buckets.list(after, prefix, input.limit).await?
     } else {
         buckets
             .list_owned(owner, after, prefix, input.limit)
             .await?
     };
+    let mut entries = usable.entries;
+    if decision.is_allowed() {
+        entries.extend(own.value.entries);
+        entries.sort_by(|left, right| left.name.cmp(&right.name));
+        output.truncated = own.value.truncated;
+    }
+    output.truncated |= entries.len() > input.limit as usize;
+    entries.truncate(input.limit as usize);
+    output.owner = Owner::from(signer);
     // All buckets are in one region; other regions have none.
     if input
         .region
         .as_ref()
-        .is_some_and(|requested| requested != region)
+        .is_none_or(|region| *region == config.region)
     {
-        page.value.entries.clear();
-        page.value.truncated = false;
+        output.entries = &entries;
     }
-    let output = ListBucketsOutput {
-        input: &input,
-        dialect: context.gateway.config.dialect,
-        owner: Owner::from(signer),
-        entries: &page.value.entries,
-        truncated: page.value.truncated,
-        region,
-    };
-    Ok(with_index(page.index, output.to_response()))
+    let mut response = with_index(own.index, output.to_response());
+    if usable.is_partial {
+        let value = HeaderValue::from_static("true");
+        response.headers_mut().insert("x-cairn-partial", value);
+    }
+    Ok(response)
+}
+
+/// Fails unless the caller may list all buckets of its account.
+fn require_permission(context: OperationContext<'_>) -> Result<(), ApiError> {
+    let caller = &context.authorized.caller;
+    caller.authorize(context.action(), Resource::Service, &Context::new())
+}
+
+/// Whether the list includes the buckets that the caller may use.
+async fn lists_usable(context: OperationContext<'_>) -> Result<bool, ApiError> {
+    let gateway = context.gateway;
+    Ok(match gateway.config.lists_usable_buckets {
+        _ if is_local(context.parts) => true,
+        Some(is_on) => is_on,
+        None if gateway.config.is_drop_in() => true,
+        None => cairn_minio::mapping::is_imported(&*gateway.identities.service.current().await?),
+    })
 }

@@ -76,8 +76,7 @@ const INCLUDED: [(&str, &str, &str); 12] = [
 /// Prefixes of actions that belong to other APIs on MinIO than on Cairn.
 const OTHER_SERVICES: [&str; 4] = ["kms:", "sts:", "s3express:", "s3tables:"];
 
-pub(super) const BUCKET_LIST: &str =
-    "the list of buckets needs s3:ListAllMyBuckets; without it, MinIO lists the accessible buckets";
+const BUCKET_LIST: &str = "the list of buckets is denied with s3:ListAllMyBuckets; MinIO still lists the accessible buckets";
 pub(super) const MISSING_OBJECT: &str =
     "404 for a missing object needs s3:ListBucket; on MinIO, it needs s3:GetObject";
 
