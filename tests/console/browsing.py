@@ -120,7 +120,7 @@ def notice(page: Page) -> Locator:
 
 def shown_command(page: Page) -> str:
     settle(page)
-    return page.locator("#notice").get_by_role("code").text_content() or ""
+    return page.locator("#notice code").text_content() or ""
 
 
 def page_findings(page: Page) -> list[str]:

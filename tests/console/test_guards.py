@@ -65,13 +65,6 @@ def test_no_route_shows_or_changes_anything_for_a_stranger(server: DevServer, s3
     assert s3.get_object_tagging(Bucket=bucket, Key="known")["TagSet"] == s3.get_bucket_tagging(Bucket=bucket)["TagSet"]
 
 
-def test_no_policy_makes_an_operator(server: DevServer) -> None:
-    visitor = Visitor(server, server.iam_user([{"Effect": "Allow", "Action": "*", "Resource": "*"}]))
-    statuses = {one.name: visitor.send(one.method, one.name).status for one in ROUTES if one.audience == "Operator"}
-    assert statuses.keys() >= {"cluster", "nodes", "disk", "activity", "change-cluster", "import", "start-import"}
-    assert set(statuses.values()) == {403}
-
-
 def test_every_response_has_the_exact_policy_and_no_cors(server: DevServer, s3: Any, bucket: str) -> None:
     policy = (
         "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' S3; media-src 'self' S3; "

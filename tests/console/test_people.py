@@ -57,7 +57,7 @@ def review(page: Page, document: dict[str, Any] | str) -> None:
 
 def new_key(page: Page) -> Person:
     expect(page.get_by_role("heading", name="New access key")).to_be_visible()
-    access_key, secret_key = page.get_by_role("definition").get_by_role("code").all_text_contents()
+    _, access_key, secret_key, *_ = page.get_by_role("definition").get_by_role("code").all_text_contents()
     return Person("", access_key, secret_key)
 
 
@@ -87,6 +87,7 @@ def post(page: Page, server: Server, url: str, **fields: str) -> int:
 def test_new_user_gets_rights_through_a_group(page: Page, server: Server, iam: Any, bucket: str) -> None:
     user, group = unique("dana"), unique("readers")
     create(page, "group", group)
+    expect(main(page)).not_to_contain_text("AmazonSQS")
     pick(page, "Policy", READ_ONLY, "Attach")
     create(page, "user", user)
     press(page, "Create key")
@@ -209,6 +210,8 @@ def test_only_allowed_changes_are_offered_and_others_are_refused(browsers: Brows
         ("delete-inline-policy", {"item": "rights"}),
         ("policy", {"name": "more", "document": json.dumps(reading("*")), "save": "on"}),
         ("suspend-user", {}),
+        ("revoke-access", {}),
+        ("add-person", {"name": unique("user")}),
         ("delete-identity", {}),
     ]:
         assert post(page, server, route + query, **fields) == 403, route

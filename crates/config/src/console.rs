@@ -16,6 +16,9 @@ pub struct ConsoleSection {
     pub address: SocketAddr,
     /// Whether gateways and `cairn dev` serve the web pages.
     pub pages: bool,
+    /// Whether policies of the default account can open the pages about the cluster, with `cairn:ViewCluster` and
+    /// `cairn:ChangeCluster`. Whoever may write policies there can then get these rights.
+    pub operator_policies: bool,
     /// URL at which browsers reach the pages; empty for the host that each request names.
     public_url: String,
     /// URL at which browsers reach the S3 API; empty for the host name of the page with the S3 port.
@@ -85,6 +88,7 @@ impl Default for ConsoleSection {
         Self {
             address: SocketAddr::from(([127, 0, 0, 1], 9001)),
             pages: true,
+            operator_policies: false,
             public_url: String::new(),
             s3_url: String::new(),
             metrics_token_file: PathBuf::new(),

@@ -1,7 +1,7 @@
 //! Access to a bucket: its readers, its policy, and a form that adds a person to the policy.
 
 mod give;
-mod grant;
+pub(crate) mod grant;
 pub(crate) mod meaning;
 pub(crate) mod own;
 mod patterns;
@@ -9,6 +9,7 @@ pub(crate) mod policy;
 mod principals;
 mod readers;
 pub(crate) mod shares;
+pub(crate) mod website;
 
 use askama::Template;
 
@@ -24,6 +25,7 @@ pub(crate) const ROUTES: &[Route] = routes![
     POST "access" SignedIn => submit | show,
     GET "give-access" SignedIn => give::show,
     POST "give-access" SignedIn => give::save | give::show,
+    POST "stop-sharing" SignedIn => shares::stop,
 ];
 
 #[derive(Template)]

@@ -16,15 +16,15 @@ use cairn_admin::listener::api::STATUS;
 use crate::{Context, PageError, Response, Route, response, routes, text};
 
 pub(crate) const ROUTES: &[Route] = routes![
-    GET "cluster" Operator => health::show,
-    GET "headline" Operator => send_headline,
-    GET "nodes" Operator => nodes::overview,
-    GET "node" Operator => nodes::node,
-    GET "disk" Operator => nodes::disk,
-    GET "placement-groups" Operator => placement::show,
-    GET "activity" Operator => activity::show,
-    GET "change-cluster" Operator => change::form,
-    POST "change-cluster" Operator => change::submit | change::form,
+    GET "cluster" Observer => health::show,
+    GET "headline" Observer => send_headline,
+    GET "nodes" Observer => nodes::overview,
+    GET "node" Observer => nodes::node,
+    GET "disk" Observer => nodes::disk,
+    GET "placement-groups" Observer => placement::show,
+    GET "activity" Observer => activity::show,
+    GET "change-cluster" Maintainer => change::form,
+    POST "change-cluster" Maintainer => change::submit | change::form,
 ];
 
 /// State of the cluster in a few words.
@@ -35,9 +35,9 @@ pub(crate) struct Headline {
     pub(crate) sentence: String,
 }
 
-/// Returns the result of the process's last check of the cluster without waiting; `None` except for operators.
+/// Returns the result of the process's last check of the cluster without waiting; `None` except for observers.
 pub(crate) fn headline(context: &Context) -> Option<Headline> {
-    if !context.is_operator() {
+    if !context.may_view_cluster() {
         return None;
     }
     Some(match context.services().admin.monitor.latest() {

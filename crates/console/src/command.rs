@@ -95,7 +95,8 @@ pub(crate) fn hyphenated(name: &str) -> String {
     words
 }
 
-fn quote(word: &str) -> String {
+/// Returns a text as one word of a shell.
+pub(crate) fn quote(word: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:,@%+".contains(&byte);
     if !word.is_empty() && word.bytes().all(is_plain) {
         word.to_owned()

@@ -14,6 +14,8 @@ pub struct Config {
     pub s3_port: u16,
     /// Whether `s3_port` requires TLS.
     pub s3_has_tls: bool,
+    /// Whether policies can open the pages about the cluster.
+    pub has_operator_policies: bool,
     /// Region in signatures.
     pub region: String,
     /// Distinguishes the cookies of clusters on one host, because browsers send cookies to all ports.

@@ -16,6 +16,7 @@ use http::request::Parts;
 use crate::error::sentence;
 use crate::link::Fields;
 use crate::notice::Notice;
+use crate::route::Audience;
 use crate::session::Session;
 use crate::{BaseUrl, Command, Link, PageError, Pages, Route, Services, response, sign_in, text};
 
@@ -32,6 +33,7 @@ pub(crate) struct Context {
     pages: Arc<Pages>,
     s3_url: BaseUrl,
     route: &'static str,
+    audience: Audience,
     query: Fields,
     form: Fields,
     is_failure_shown: AtomicBool,
@@ -57,6 +59,7 @@ impl Context {
             pages,
             s3_url,
             route: route.map_or("", |route| route.name),
+            audience: route.map_or(Audience::Anybody, |route| route.audience),
             query: Fields::default(),
             form: Fields::default(),
             is_failure_shown: AtomicBool::new(false),

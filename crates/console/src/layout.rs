@@ -175,7 +175,8 @@ impl Place {
             Self::Buckets | Self::Elsewhere => true,
             Self::People => people::is_offered(context).await,
             Self::MyKeys => people::offers_own_keys(context).await,
-            Self::Health | Self::Nodes | Self::Activity | Self::Imports => context.is_operator(),
+            Self::Health | Self::Nodes | Self::Activity => context.may_view_cluster(),
+            Self::Imports => context.is_operator(),
         }
     }
 }

@@ -3,6 +3,7 @@
 //! The pages call IAM with the person's own credentials. For users, operators call the admin API instead
 //! wherever it has the same function.
 
+mod add;
 mod call;
 mod check;
 mod editor;
@@ -13,15 +14,20 @@ mod list;
 mod managed;
 mod relations;
 mod results;
+mod revoke;
 mod users;
 
 use cairn_policy::Resource;
 
 use crate::{Context, Route, routes};
+pub(crate) use add::may_add;
 
 pub(crate) const ROUTES: &[Route] = routes![
     GET "people" SignedIn => list::show,
     POST "create-identity" SignedIn => identity::create | list::show,
+    GET "add-person" SignedIn => add::show,
+    POST "add-person" SignedIn => add::submit | add::show,
+    POST "revoke-access" SignedIn => revoke::submit | identity::show,
     GET "identity" SignedIn => identity::show,
     POST "delete-identity" SignedIn => identity::delete | identity::show,
     POST "edit-user" Operator => users::edit | identity::show,

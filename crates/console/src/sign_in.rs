@@ -4,13 +4,17 @@ mod failures;
 mod pending_forms;
 mod single_sign_on;
 
+use std::sync::Arc;
+
 use askama::Template;
+use cairn_identity::{DEFAULT_ACCOUNT, Signer, User};
 use cairn_request_log::RequestRecord;
 use http::StatusCode;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
 use crate::cookie::Cookie;
+use crate::error::in_time;
 use crate::layout::{Layout, Place};
 use crate::seal::random_token;
 use crate::session::{self, Session, SessionKey};
@@ -124,25 +128,52 @@ async fn submit(context: &Context) -> Result<Response, PageError> {
 }
 
 async fn with_key(context: &Context) -> Result<Session, PageError> {
-    let key = SessionKey::permanent(context.field("access_key").trim());
+    let name = context.field("access_key").trim();
     let (failures, client) = (&context.state().failures, context.browser.address());
-    failures.check(client, &key.id)?;
-    let signer = key.signer(context).await?;
+    failures.check(client, name)?;
+    let keys = named_keys(context, name).await?;
     // Concurrent attempts may have failed during the lookup.
-    failures.check(client, &key.id)?;
+    failures.check(client, name)?;
     let hash = |secret: &str| Sha256::digest(secret.trim());
     let typed = hash(context.field("secret_key"));
-    let signer = signer.filter(|signer| {
+    let found = keys.into_iter().find(|(_, signer)| {
         hash(signer.credential.secret.expose())
             .as_slice()
             .ct_eq(&typed)
             .into()
     });
-    let Some(signer) = signer else {
-        failures.record(client, &key.id);
+    let Some((key, signer)) = found else {
+        failures.record(client, name);
         return Err(PageError::denied().with_message(text::sign_in::wrong_key()));
     };
     Ok(Session::start(context, key, signer))
+}
+
+/// Returns the valid key with this id, or else those of the default account's user with this name. Keys with a name
+/// or limits are for programs, and too many to try.
+async fn named_keys(
+    context: &Context,
+    name: &str,
+) -> Result<Vec<(SessionKey, Arc<Signer>)>, PageError> {
+    let key = SessionKey::permanent(name);
+    if let Some(signer) = key.signer(context).await? {
+        return Ok(vec![(key, signer)]);
+    }
+    let directory = in_time(context.services().identities.current()).await?;
+    let mut keys = Vec::new();
+    // Each other spelling of the name would have its own count of failures.
+    if let Some(user) = directory.find::<User>(DEFAULT_ACCOUNT, name)
+        && user.entity.name == name
+    {
+        for stored in &user.keys {
+            if !user.key_terms.contains_key(&stored.id) {
+                let key = SessionKey::permanent(&stored.id);
+                let signer = key.signer(context).await?;
+                keys.extend(signer.map(|signer| (key, signer)));
+            }
+        }
+    }
+    Ok(keys)
 }
 
 /// Ends every kind of sign-in: records the result, and gives the browser its session.

@@ -18,7 +18,7 @@ use crate::peer::PING;
 /// Maximum length of a body whose fields are recorded, in bytes.
 const PARAMETERS_LEN_MAX: usize = 32 * 1024;
 
-/// The only caller that the admin API admits.
+/// The only caller that the admin API admits over the network.
 const ROOT: &str = "arn:aws:iam::000000000000:root";
 
 /// Call in progress. It is recorded when it is dropped, so also if the client disconnects before the response.
@@ -61,7 +61,7 @@ impl<'a> AuditedCall<'a> {
         mut caller: RequestRecord,
         body: &[u8],
     ) -> Option<Self> {
-        caller.principal = Some(ROOT.to_owned());
+        caller.principal.get_or_insert_with(|| ROOT.to_owned());
         Self::begin(log, endpoint, caller).inspect(|call| call.record.add_body(body))
     }
 
@@ -93,7 +93,7 @@ impl<'a> AuditedCall<'a> {
         record.sent_bytes = sent_bytes;
         if status.is_success() {
             // The test controls authenticate their callers themselves.
-            record.principal = Some(ROOT.to_owned());
+            record.principal.get_or_insert_with(|| ROOT.to_owned());
         }
         record.is_outcome_unknown = status == StatusCode::GATEWAY_TIMEOUT;
         if status == StatusCode::BAD_REQUEST {

@@ -18,12 +18,12 @@ pub struct LocalCall<'a> {
     pub body: Option<Bytes>,
     /// Log that records the call.
     pub audit: &'a AuditLog,
-    /// Record with the operator's address and access key.
+    /// Record with the operator's address and access key. Without a principal, the root user is recorded.
     pub caller: RequestRecord,
 }
 
 impl Admin {
-    /// Runs a call and returns its JSON. Checks no signature: the calling code must have authenticated the root key.
+    /// Runs a call and returns its JSON. Checks no signature: the calling code must have authorized the caller.
     ///
     /// # Errors
     /// Status and text, as over HTTP. After 504, the outcome is unknown.

@@ -26,6 +26,7 @@ struct GivePage<'a> {
     /// ARN and name of each person.
     choices: Vec<(String, String)>,
     may_publish: bool,
+    may_add_person: bool,
 }
 
 impl GivePage<'_> {
@@ -78,6 +79,7 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
             .map(|person| (person.arn(&directory), person.label()))
             .collect(),
         may_publish: !rights.iam_facts().public_access.block_public_policy,
+        may_add_person: crate::people::may_add(context).await,
     };
     layout.render(context, &page).await
 }

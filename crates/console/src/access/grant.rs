@@ -10,12 +10,15 @@ use crate::{PageError, pointer, text};
 /// Version of the policy language that has variables, and so can escape wildcards.
 const VERSION: &str = "2012-10-17";
 
-const WRITE_ACTIONS: [&str; 5] = [
+/// Actions of a person who may write. A rename is a copy, which reads and writes the tags.
+const WRITE_ACTIONS: [&str; 7] = [
     "s3:GetObject",
     "s3:PutObject",
     "s3:DeleteObject",
     "s3:AbortMultipartUpload",
     "s3:ListMultipartUploadParts",
+    "s3:GetObjectTagging",
+    "s3:PutObjectTagging",
 ];
 
 pub(super) struct Grant {
@@ -43,6 +46,14 @@ impl Grant {
                 allow(&principal, &actions, &format!("{bucket}/{pattern}")),
             ],
         }
+    }
+
+    /// Sets the `Sid` of the first statement.
+    pub(super) fn named(mut self, sid: &str) -> Self {
+        if let Some(statement) = self.statements.first_mut() {
+            set(statement, pointer!(Statement: Sid), sid.into());
+        }
+        self
     }
 
     /// Lets everybody read the objects under a prefix, but not list them.
@@ -76,6 +87,28 @@ impl Grant {
         set(&mut extended, STATEMENTS, all.collect());
         Ok(extended)
     }
+}
+
+/// Returns an identity policy with the rights of `Grant::personal`, and those that common clients need besides.
+pub(crate) fn identity_policy(bucket: &BucketName, prefix: &str, may_write: bool) -> Value {
+    let mut statements = Grant::personal(bucket, prefix, "", may_write).statements;
+    statements.push(allow(
+        &Value::Null,
+        &json!("s3:GetBucketLocation"),
+        bucket.as_str(),
+    ));
+    if may_write {
+        // Some releases of rclone send this ACL with each upload.
+        let path = format!("{bucket}/{}*", escape(prefix));
+        let mut private = allow(&Value::Null, &json!("s3:PutObjectAcl"), &path);
+        let condition = json!({"StringEquals": {"s3:x-amz-acl": "private"}});
+        set(&mut private, pointer!(Statement: Condition), condition);
+        statements.push(private);
+    }
+    for members in statements.iter_mut().filter_map(Value::as_object_mut) {
+        members.retain(|name, _| name != "Principal");
+    }
+    json!({"Version": VERSION, "Statement": statements})
 }
 
 fn allow(principal: &Value, actions: &Value, path: &str) -> Value {

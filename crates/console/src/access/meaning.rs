@@ -15,6 +15,9 @@ use crate::text::meaning as words;
 
 const ACTIONS: &[(&str, &str)] = &[
     ("*", words::anything()),
+    ("cairn:*", words::operate_cluster()),
+    ("cairn:ChangeCluster", words::change_cluster()),
+    ("cairn:ViewCluster", words::view_cluster()),
     ("iam:*", words::anything_in_iam()),
     ("s3:*", words::anything_in_s3()),
     ("s3:AbortMultipartUpload", words::abort_uploads()),

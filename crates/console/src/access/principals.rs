@@ -60,8 +60,13 @@ impl<'a> Principal<'a> {
     pub(super) fn is_named_in(self, statement: &Value, directory: &Directory) -> bool {
         named_in(statement)
             .iter()
-            .filter_map(|name| Principal::find(directory, DEFAULT_ACCOUNT, name))
-            .any(|named| named.entity().id == self.entity().id)
+            .any(|name| self.has_name(name, directory))
+    }
+
+    /// Whether an ARN or a canonical id in a bucket policy stands for this principal.
+    pub(super) fn has_name(self, name: &str, directory: &Directory) -> bool {
+        Principal::find(directory, DEFAULT_ACCOUNT, name)
+            .is_some_and(|named| named.entity().id == self.entity().id)
     }
 
     pub(super) fn is_account_root(self) -> bool {

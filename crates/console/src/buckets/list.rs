@@ -1,4 +1,4 @@
-//! The start page: one page of buckets with their counters.
+//! The start page: the endpoint, and one page of buckets with their counters.
 
 use std::time::Duration;
 
@@ -12,9 +12,10 @@ use futures::future::join_all;
 
 use super::pins;
 use crate::access::own;
+use crate::clients::Clients;
 use crate::layout::{Layout, Place};
 use crate::objects::{Folder, Rights};
-use crate::{Context, Link, PageError, Response, S3Request, documents, text};
+use crate::{Context, Link, PageError, Response, S3Request, documents, people, text};
 
 /// Buckets per page. Their details are queried concurrently.
 const PAGE_LEN: u32 = 50;
@@ -38,7 +39,10 @@ struct BucketsPage<'a> {
     pins: Vec<Folder>,
     rows: Vec<BucketRow>,
     next: Option<Link>,
-    may_list: bool,
+    clients: Clients,
+    /// Explanation of missing buckets.
+    warning: Option<&'static str>,
+    may_add_person: bool,
     may_create: bool,
 }
 
@@ -61,12 +65,21 @@ struct Details {
 pub(crate) struct Names {
     pub(crate) entries: Vec<(BucketName, Option<Timestamp>)>,
     pub(crate) is_truncated: bool,
+    /// Whether the gateway has left some buckets undecided.
+    pub(crate) is_partial: bool,
 }
 
 pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
     let search = context.query("search").trim().to_ascii_lowercase();
     let names = names(context, &search, context.query("after"), PAGE_LEN).await?;
-    let (may_list, names) = (names.is_some(), names.unwrap_or_default());
+    let warning = match &names {
+        Some(names) => names.is_partial.then_some(text::buckets::partial()),
+        None => Some(text::buckets::unlisted()),
+    };
+    let names = names.unwrap_or_default();
+    let first = names.entries.first().map(|(name, _)| name.as_str());
+    let may_create = may_create(context, &search).await?;
+    let clients = Clients::new(context, "ACCESS_KEY", "SECRET_KEY", first, may_create);
     let last = names.entries.last().filter(|_| names.is_truncated);
     let next = last.map(|(name, _)| Link::to("").with("search", &search).with("after", name));
     let rows = names
@@ -79,8 +92,10 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
         pins: pins::read(context),
         rows: join_all(rows).await,
         next,
-        may_list,
-        may_create: may_create(context, &search).await?,
+        clients,
+        warning,
+        may_add_person: people::may_add(context).await,
+        may_create,
     };
     Layout::new(Place::Buckets, text::buckets::title())
         .render(context, &page)
@@ -106,7 +121,7 @@ async fn may_create(context: &Context, search: &str) -> Result<bool, PageError> 
     Ok(false)
 }
 
-/// Returns a page of the buckets whose names begin with `search`; `None` if the person may not list buckets.
+/// Returns a page of the buckets whose names begin with `search`; `None` if a policy denies the list.
 pub(crate) async fn names(
     context: &Context,
     search: &str,
@@ -114,11 +129,11 @@ pub(crate) async fn names(
     len: u32,
 ) -> Result<Option<Names>, PageError> {
     if context.is_operator() {
-        names_of_all(context, search, after, len).await.map(Some)
-    } else if context.may("s3:ListAllMyBuckets", Resource::Service).await {
-        own_names(context, search, after, len).await.map(Some)
-    } else {
-        Ok(None)
+        return names_of_all(context, search, after, len).await.map(Some);
+    }
+    match usable_names(context, search, after, len).await {
+        Err(error) if error.is_denied() => Ok(None),
+        listed => listed.map(Some),
     }
 }
 
@@ -133,6 +148,7 @@ async fn names_of_all(
     let page = buckets.list(after, search, len).await?.value;
     Ok(Names {
         is_truncated: page.truncated,
+        is_partial: false,
         entries: page
             .entries
             .into_iter()
@@ -141,7 +157,8 @@ async fn names_of_all(
     })
 }
 
-async fn own_names(
+/// Calls `ListBuckets`, which always includes the buckets that the person may use if the console calls it.
+async fn usable_names(
     context: &Context,
     search: &str,
     after: &str,
@@ -151,7 +168,8 @@ async fn own_names(
         .query("prefix", search)
         .query("max-buckets", len)
         .query("continuation-token", list_token::encode(None, after));
-    let page: BucketListing = context.s3(request).await?.read()?;
+    let response = context.s3(request).await?;
+    let page: BucketListing = response.read()?;
     let entries = page.Buckets.Bucket.iter().map(|bucket| {
         let name = BucketName::parse(&bucket.Name).map_err(PageError::internal)?;
         Ok((name, bucket.CreationDate))
@@ -159,6 +177,7 @@ async fn own_names(
     Ok(Names {
         entries: entries.collect::<Result<_, PageError>>()?,
         is_truncated: page.ContinuationToken.is_some(),
+        is_partial: response.header("x-cairn-partial").is_some(),
     })
 }
 

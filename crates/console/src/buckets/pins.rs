@@ -1,6 +1,4 @@
 //! Pinned buckets and folders. A cookie stores them for each person of a browser.
-//!
-//! `ListBuckets` omits buckets that others have shared, so only a pin puts those on the start page.
 
 use cairn_types::name::BucketName;
 use sha2::{Digest, Sha256};

@@ -1,5 +1,7 @@
 //! Health page: the state of reads and writes, each problem with its explanation, redundancy and repair.
 
+use std::collections::BTreeSet;
+
 use askama::Template;
 use cairn_admin::ClusterStatus;
 use cairn_admin::status::{FindingKind, NodeState};
@@ -15,6 +17,7 @@ use crate::{Command, Context, PageError, Response, format, text};
 #[template(path = "cluster/health.html")]
 struct HealthPage<'a> {
     csrf: &'a str,
+    may_change: bool,
     status: &'a ClusterStatus,
     problems: Vec<Problem<'a>>,
     /// Problems that usually follow from one of `problems`. They are folded away.
@@ -87,6 +90,17 @@ impl HealthPage<'_> {
         ))
     }
 
+    /// Returns the erasure profiles that are in use.
+    fn profiles(&self) -> String {
+        let used = self
+            .status
+            .pools
+            .iter()
+            .filter(|pool| pool.placement_groups > 0);
+        let profiles: BTreeSet<_> = used.map(|pool| pool.profile.as_str()).collect();
+        Vec::from_iter(profiles).join(", ")
+    }
+
     fn effect_titles(&self) -> String {
         let titles: Vec<_> = self
             .effects
@@ -129,6 +143,7 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
         .partition(|problem| has_cause && problem.guide.rank == Rank::Effect);
     let page = HealthPage {
         csrf: context.csrf(),
+        may_change: context.may_change_cluster(),
         status,
         problems,
         effects,

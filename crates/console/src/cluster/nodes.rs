@@ -24,6 +24,7 @@ struct OverviewPage<'a> {
     nodes: Vec<&'a NodeStatus>,
     disks: Vec<&'a DiskStatus>,
     is_one_process: bool,
+    may_change: bool,
     command: Command,
 }
 
@@ -89,6 +90,7 @@ pub(super) async fn overview(context: &Context) -> Result<Response, PageError> {
     let page = OverviewPage {
         status,
         classes: classes.into_iter().map(DiskClass::new).collect(),
+        may_change: context.may_change_cluster(),
         is_one_process: nodes.iter().all(|node| node.address.is_empty()),
         nodes,
         disks,
@@ -111,7 +113,7 @@ pub(super) async fn node(context: &Context) -> Result<Response, PageError> {
         node,
         problems: problems::list(status, Some(Subject::Node(node))),
         meta_disk: meta_disks.find(|disk| node.role == NodeRole::Meta && disk.node == node.name),
-        actions: node_actions(status, node, &disks),
+        actions: node_actions(context, status, node, &disks),
         target: labels::node_target(status, node),
         disks,
     };
@@ -138,19 +140,27 @@ pub(super) async fn disk(context: &Context) -> Result<Response, PageError> {
         node,
         problems: problems::list(status, Some(Subject::Disk(disk))),
         scrub: scrubs.into_iter().find(|scrub| scrub.disk == id),
-        actions: offered(&[
-            (Action::ReplaceDisk, is_broken && is_node_up),
-            (Action::SetWeight, has_others && !is_broken),
-            (Action::Drain, has_others && !is_draining),
-            (Action::CancelDrain, is_draining),
-            (Action::RemoveDisk, has_others),
-        ]),
+        actions: offered(
+            context,
+            &[
+                (Action::ReplaceDisk, is_broken && is_node_up),
+                (Action::SetWeight, has_others && !is_broken),
+                (Action::Drain, has_others && !is_draining),
+                (Action::CancelDrain, is_draining),
+                (Action::RemoveDisk, has_others),
+            ],
+        ),
     };
     let layout = Layout::new(Place::Nodes, labels::disk_name(disk));
     layout.render(context, &page).await
 }
 
-fn node_actions(status: &ClusterStatus, node: &NodeStatus, disks: &[&DiskStatus]) -> Vec<Action> {
+fn node_actions(
+    context: &Context,
+    status: &ClusterStatus,
+    node: &NodeStatus,
+    disks: &[&DiskStatus],
+) -> Vec<Action> {
     let (is_process, is_up) = (!node.address.is_empty(), node.state == NodeState::Up);
     let draining = disks.iter().filter(|disk| is_draining(disk)).count();
     let is_voter = status
@@ -158,16 +168,22 @@ fn node_actions(status: &ClusterStatus, node: &NodeStatus, disks: &[&DiskStatus]
         .first()
         .is_some_and(|root| root.voters.contains(&node.name));
     match node.role {
-        NodeRole::Storage => offered(&[
-            (Action::AddDisk, is_up),
-            (Action::Drain, is_process && draining < disks.len()),
-            (Action::CancelDrain, draining > 0),
-            (Action::RemoveNode, is_process),
-        ]),
-        NodeRole::Meta => offered(&[
-            (Action::AddVoter, is_up && !is_voter),
-            (Action::RemoveNode, is_process),
-        ]),
+        NodeRole::Storage => offered(
+            context,
+            &[
+                (Action::AddDisk, is_up),
+                (Action::Drain, is_process && draining < disks.len()),
+                (Action::CancelDrain, draining > 0),
+                (Action::RemoveNode, is_process),
+            ],
+        ),
+        NodeRole::Meta => offered(
+            context,
+            &[
+                (Action::AddVoter, is_up && !is_voter),
+                (Action::RemoveNode, is_process),
+            ],
+        ),
         NodeRole::Gateway => Vec::new(),
     }
 }
@@ -176,7 +192,8 @@ fn is_draining(disk: &DiskStatus) -> bool {
     disk.condition == "draining"
 }
 
-fn offered(actions: &[(Action, bool)]) -> Vec<Action> {
-    let offered = actions.iter().filter(|(_, is_offered)| *is_offered);
+fn offered(context: &Context, actions: &[(Action, bool)]) -> Vec<Action> {
+    let may_change = context.may_change_cluster();
+    let offered = actions.iter().filter(|(_, applies)| may_change && *applies);
     offered.map(|(action, _)| *action).collect()
 }

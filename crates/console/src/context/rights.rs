@@ -9,12 +9,39 @@ use cairn_types::name::BucketName;
 use tokio::sync::OnceCell;
 
 use crate::error::in_time;
-use crate::{Context, PageError};
+use crate::route::Audience;
+use crate::{Context, PageError, text};
+
+const VIEW_CLUSTER: Action = Action::new("cairn:ViewCluster");
+const CHANGE_CLUSTER: Action = Action::new("cairn:ChangeCluster");
 
 /// Rules of the bucket in the query, which a page needs for each of its buttons.
 pub(super) type RightsCache = OnceCell<Result<Arc<BucketRights>, PageError>>;
 
 impl Context {
+    /// Fails unless the person belongs to an audience. Needs no metadata.
+    pub(crate) fn require_audience(&self, audience: Audience) -> Result<(), PageError> {
+        let message = match audience {
+            Audience::Observer | Audience::Maintainer if !self.may_view_cluster() => {
+                text::error::cluster(VIEW_CLUSTER)
+            }
+            Audience::Maintainer if !self.may_change_cluster() => {
+                text::error::cluster(CHANGE_CLUSTER)
+            }
+            Audience::Operator if !self.is_operator() => text::error::operator().to_owned(),
+            _ => return Ok(()),
+        };
+        Err(PageError::denied().with_message(message))
+    }
+
+    pub(crate) fn may_view_cluster(&self) -> bool {
+        self.may_operate(VIEW_CLUSTER)
+    }
+
+    pub(crate) fn may_change_cluster(&self) -> bool {
+        self.may_operate(CHANGE_CLUSTER)
+    }
+
     /// Whether a page should offer an action. `false` if the decision fails.
     pub(crate) async fn may(&self, action: &'static str, resource: Resource<'_>) -> bool {
         self.require(action, resource).await.is_ok()
@@ -60,6 +87,15 @@ impl Context {
         } else {
             read().await
         }
+    }
+
+    fn may_operate(&self, action: Action) -> bool {
+        let gateway = &self.services().gateway;
+        self.is_operator()
+            || (self.state().config.has_operator_policies
+                && self
+                    .identity()
+                    .is_ok_and(|identity| gateway.may_operate(&self.browser, identity, action)))
     }
 
     async fn authorize(

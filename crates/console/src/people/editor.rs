@@ -175,14 +175,8 @@ impl<'a> Editor<'a> {
         call.with("PolicyDocument", &document)
     }
 
-    /// Returns the draft as IAM stores it. IAM accepts characters beyond Latin-1 only as escapes.
     fn document(&self) -> String {
-        let escaped = |unit: u16| match u8::try_from(unit) {
-            Ok(byte) => char::from(byte).to_string(),
-            Err(_) => format!("\\u{unit:04x}"),
-        };
-        let compact = policy::compact(&self.draft);
-        compact.encode_utf16().map(escaped).collect()
+        for_iam(&self.draft)
     }
 
     fn difference(&self) -> Difference {
@@ -261,6 +255,16 @@ impl<'a> Target<'a> {
         };
         settings::json::pretty(&json!({"Version": "2012-10-17", "Statement": [statement]}))
     }
+}
+
+/// Returns a document as IAM stores it. IAM accepts characters beyond Latin-1 only as escapes.
+pub(super) fn for_iam(document: &str) -> String {
+    let escaped = |unit: u16| match u8::try_from(unit) {
+        Ok(byte) => char::from(byte).to_string(),
+        Err(_) => format!("\\u{unit:04x}"),
+    };
+    let compact = policy::compact(document);
+    compact.encode_utf16().map(escaped).collect()
 }
 
 pub(super) fn pretty(document: &str) -> String {

@@ -26,8 +26,9 @@ struct IdentityPage<'a> {
     trust: Option<Meaning>,
     keys: Option<Keys<'a>>,
     relations: Vec<Relation>,
-    shares: Option<Shares>,
+    shares: Option<Shares<'a>>,
     check: Option<Check<'a>>,
+    may_revoke: bool,
     may_delete: bool,
 }
 
@@ -63,6 +64,7 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
         user,
         boundary: boundary.map(|policy| Kind::Policy.named(&policy.PermissionsBoundaryArn)),
         trust: trust.as_deref().map(Meaning::of),
+        may_revoke: keys.as_ref().is_some_and(Keys::are_revocable),
         keys,
         relations,
         shares: Shares::find(context, arn).await?,

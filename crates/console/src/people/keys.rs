@@ -7,13 +7,17 @@ use cairn_s3::date::format_iso8601;
 use cairn_types::time::Timestamp;
 use serde_json::json;
 
+use super::add::Access;
 use super::call::Call;
 use super::editor::pretty;
 use super::kind::{Entity, Kind};
 use super::results::{CreatedKey, KeyUsage};
 use super::{identity, may, users};
+use crate::clients::Clients;
 use crate::layout::{Layout, Place};
 use crate::{Command, Context, Document, Link, PageError, Response, link, text};
+
+const LOOPBACK: [&str; 3] = ["//127.0.0.1:", "//localhost:", "//[::1]:"];
 
 #[derive(Template)]
 #[template(path = "people/keys.html")]
@@ -49,16 +53,29 @@ struct OwnKeysPage<'a> {
     keys: Option<Keys<'a>>,
 }
 
-/// Response to the POST that has created a key. The console stores the secret nowhere, not even in a notice,
-/// and the page makes no further call whose failure would lose it.
+/// New access key. The console stores the secret nowhere, not even in a notice.
+pub(super) struct Secret<'a> {
+    pub(super) holder: Entity<'a>,
+    pub(super) access_key: String,
+    pub(super) value: String,
+    /// `None` if the person has no command that does the same.
+    pub(super) command: Option<Command>,
+    /// Access that the holder has been given together with the key.
+    pub(super) access: Option<Access>,
+}
+
+/// Response to the POST that has created a key: a card to hand over. The page makes no further call whose failure
+/// would lose the secret.
 #[derive(Template)]
 #[template(path = "people/secret.html")]
-pub(super) struct Secret<'a> {
-    holder: Entity<'a>,
-    access_key: String,
-    value: String,
-    /// `None` if the person has no command that does the same.
-    command: Option<Command>,
+struct SecretPage<'a> {
+    context: &'a Context,
+    secret: &'a Secret<'a>,
+    title: &'a str,
+    console: String,
+    /// Whether the card is for another person, but its addresses work only on this machine.
+    is_local: bool,
+    clients: Clients,
 }
 
 impl<'a> Keys<'a> {
@@ -101,6 +118,12 @@ impl<'a> Keys<'a> {
         }))
     }
 
+    /// Whether there are keys, and the person may delete them and is not signed in with one of them.
+    pub(super) fn are_revocable(&self) -> bool {
+        let own = self.context.access_key();
+        self.may_delete && !self.rows.is_empty() && self.rows.iter().all(|key| key.id != own)
+    }
+
     /// Returns the keys of a user of another account, with the functions of the admin API.
     pub(super) fn of_foreign(context: &'a Context, user: &'a User) -> Self {
         let rows = user.keys.iter().map(|key| Key {
@@ -136,6 +159,7 @@ impl<'a> Secret<'a> {
             access_key: result.access_key.unwrap_or_default(),
             value: result.secret_key.unwrap_or_default(),
             command: Some(command),
+            access: None,
         }
     }
 
@@ -145,9 +169,35 @@ impl<'a> Secret<'a> {
         } else {
             Place::People
         };
-        Layout::new(place, text::access_keys::new_title())
-            .render(context, &self)
-            .await
+        let folder = self.access.as_ref().map(|access| &access.folder);
+        let (title, link, path) = match folder {
+            Some(folder) => (
+                text::give::result(self.holder.name),
+                folder.page(),
+                Some(folder.path()),
+            ),
+            None => (
+                text::access_keys::new_title().to_owned(),
+                Link::to(""),
+                None,
+            ),
+        };
+        let page = SecretPage {
+            context,
+            secret: &self,
+            title: &title,
+            console: context.absolute(&link),
+            is_local: folder.is_some()
+                && LOOPBACK.iter().any(|host| context.s3_url().contains(host)),
+            clients: Clients::new(
+                context,
+                &self.access_key,
+                &self.value,
+                path.as_deref(),
+                folder.is_none(),
+            ),
+        };
+        Layout::new(place, &title).render(context, &page).await
     }
 }
 
@@ -214,6 +264,7 @@ pub(super) async fn create(context: &Context) -> Result<Response, PageError> {
             access_key: key.AccessKeyId,
             value: key.SecretAccessKey,
             command: terms.is_empty().then(|| call.command(context)),
+            access: None,
         }
     };
     secret.show(context).await

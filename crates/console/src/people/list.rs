@@ -7,7 +7,7 @@ use cairn_types::time::Timestamp;
 use super::call::Call;
 use super::kind::{Kind, Words, action};
 use super::results::Record;
-use super::{may, users};
+use super::{may, may_add, users};
 use crate::layout::{Layout, Place};
 use crate::{Command, Context, Link, PageError, Response, format, text};
 
@@ -25,6 +25,7 @@ struct ListPage<'a> {
     previous: Option<Link>,
     next: Option<Link>,
     may_create: bool,
+    may_add_person: bool,
     command: Command,
 }
 
@@ -91,6 +92,7 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
         previous: (number > 1).then(|| link(number - 1)),
         next: (number < last).then(|| link(number + 1)),
         may_create: may(context, action!(kind, "Create"), &kind.arn(context, "*")).await,
+        may_add_person: kind == Kind::User && may_add(context).await,
         command,
     };
     Layout::new(Place::People, page.words.title)
@@ -110,7 +112,8 @@ async fn load(context: &Context, kind: Kind) -> Result<(Vec<Row>, Command), Page
     let call = Call::new(kind.words().list_action);
     let command = call.command(context);
     let members = call.list(context).await?.members(kind.words().members);
-    let rows = members.iter().map(|member| Row::of_member(kind, member));
+    let useful = members.iter().filter(|member| !member.is_useless());
+    let rows = useful.map(|member| Row::of_member(kind, member));
     Ok((rows.collect(), command))
 }
 

@@ -226,7 +226,10 @@ impl Source<'_> {
         let mut choices = Vec::new();
         for member in &(words.members)(listing).0 {
             let (entity, arn) = self.read(member);
-            if !present.contains(&arn) && self.may_change(addition, arn).await {
+            if !present.contains(&arn)
+                && !member.is_useless()
+                && self.may_change(addition, arn).await
+            {
                 // An account's policy may have the name of a built-in one.
                 let label = if entity.is_built_in() {
                     text::people::built_in_choice(entity.label())

@@ -58,6 +58,12 @@ impl Record {
         }
     }
 
+    /// Whether this is a built-in policy that nobody has, and that would allow nothing because Cairn serves no SQS.
+    pub(super) fn is_useless(&self) -> bool {
+        self.arn().starts_with("arn:aws:iam::aws:policy/AmazonSQS")
+            && self.AttachmentCount == Some(0)
+    }
+
     pub(super) fn arn(&self) -> &str {
         self.Arn.as_ref().unwrap_or(&self.PolicyArn)
     }
