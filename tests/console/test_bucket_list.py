@@ -43,9 +43,10 @@ def test_only_the_console_lists_usable_buckets_by_default(server: DevServer, buc
 def test_import_of_identities_turns_the_setting_on(start_server: Callable[..., DevServer], tmp_path: Path) -> None:
     server, ann = start_server(), Person("ann", "ann", "secret-of-ann")
     server.client("s3").create_bucket(Bucket="data")
-    files = {"policies": {}, "groups": {}, "group_mappings": {}, "svcaccts": {}}
+    files = {"groups": {}, "group_mappings": {}, "svcaccts": {}}
+    files["policies"] = {"data": {"Version": "2012-10-17", "Statement": [listing("data")]}}
     files["users"] = {"ann": {"secretKey": ann.secret_key, "status": "enabled"}}
-    files["user_mappings"] = {"ann": {"policy": "readonly"}}
+    files["user_mappings"] = {"ann": {"policy": "data"}}
     with ZipFile(tmp_path / "export.zip", "w") as export:
         for name, content in files.items():
             export.writestr(f"iam-assets/{name}.json", json.dumps(content))

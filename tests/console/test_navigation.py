@@ -163,6 +163,7 @@ def test_command_is_copied(page: Page, has_clipboard_api: bool) -> None:
         page.evaluate("delete Navigator.prototype.clipboard")
     create_bucket(page, unique("copied"))
     command = shown_command(page)
+    unfold(page, "Equivalent command")
     page.get_by_role("button", name="Copy the command").first.click()
     expect(page.get_by_text("Copied.", exact=True)).to_be_attached()
     page.get_by_label("Go to path").press("Control+V")
