@@ -35,8 +35,8 @@ const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
 const UNUSED_GRACE: Duration = Duration::from_millis(500);
 
 /// Timeout for writing to a client that does not read its response. Without it, such a client would hold one
-/// of the few connection slots forever.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+/// of the few connection slots forever. A download of the console has to outlast a pause of the network.
+const WRITE_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// First byte of a TLS handshake. No HTTP request begins with it.
 const TLS_HANDSHAKE: u8 = 0x16;
