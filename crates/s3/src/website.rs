@@ -133,6 +133,7 @@ impl Redirect {
                 Some((name, _)) if protocol != url.protocol => name,
                 _ => url.host,
             });
+        let host = host.trim_end_matches('/');
         let query = if own.contains(['?', '#']) {
             ""
         } else {

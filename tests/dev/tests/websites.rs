@@ -147,7 +147,7 @@ fn folders_errors_and_conditions_follow_each_change_of_the_settings() {
         ("//other.example", 302, "/.//other.example/"),
         ("/missing", 403, "<li>Code: AccessDenied</li>"),
         ("/private", 403, "AccessDenied"),
-        ("/private/", 403, "AccessDenied"),
+        ("/private/", 403, "<li>Key: private/index.html</li>"),
         ("/%ff", 400, "InvalidURI"),
         (&"/k".repeat(600), 400, "KeyTooLongError"),
     ]);
@@ -223,7 +223,7 @@ fn redirects_apply_in_their_order() {
         ),
         (
             "KeyPrefixEquals=app/ HttpErrorCodeReturnedEquals=403",
-            "HostName=example.com ReplaceKeyPrefixWith=#!/",
+            "HostName=example.com/ ReplaceKeyPrefixWith=#!/",
         ),
         (
             "KeyPrefixEquals=peek/",
@@ -352,6 +352,10 @@ fn invalid_configurations_leave_the_stored_one() {
             "limited to 50",
         ),
         (rule(""), "Redirect cannot be empty"),
+        (
+            rule("HttpRedirectCode=200 ReplaceKeyWith=/a"),
+            "leading slash",
+        ),
         (rule("Protocol=ftp"), "Invalid protocol"),
         (rule("HostName=https://example.com"), "without a protocol"),
         (rule("HttpRedirectCode=300"), "except 300"),

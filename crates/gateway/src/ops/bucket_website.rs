@@ -16,6 +16,11 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
     let website = context.read_document(body, parse_website).await?;
+    if context.gateway.config.websites.entrance.is_none() {
+        tracing::warn!(
+            "received a website configuration, but this process serves no websites: set website.address"
+        );
+    }
     bucket_settings::put_document(context, KIND, write_website(&website)).await
 }
 

@@ -44,7 +44,7 @@ impl Websites {
         BucketName::parse(name).map_err(|_| {
             S3Error::with_message(
                 Code::NoSuchBucket,
-                "A website needs a host name that is the name of its bucket, or begins with it",
+                "The host name of a website is the name of its bucket, alone or before one of website.domains",
             )
             .detail("BucketName", name)
         })

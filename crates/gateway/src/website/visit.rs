@@ -157,7 +157,13 @@ impl Visit<'_> {
             ..self.context
         })
         .await
-        .map_err(|error| error.with_resource(route))
+        .map_err(|mut error| {
+            // A missing page is usually forbidden, and its key shows the author what was looked for.
+            if error.code() == Code::AccessDenied {
+                error.s3_error = error.s3_error.detail("Key", key);
+            }
+            error.with_resource(route)
+        })
     }
 }
 

@@ -215,6 +215,8 @@ fn read_redirect(element: &Element) -> Result<Redirect, S3Error> {
         "HostName must be a name such as example.com, without a protocol."
     } else if redirect.is_rewrite() && (redirect.key.is_none() || fields.len() > 2) {
         "The code 200 needs ReplaceKeyWith or ReplaceKeyPrefixWith, and allows neither HostName nor Protocol."
+    } else if redirect.is_rewrite() && fields.iter().any(|field| field.text().starts_with('/')) {
+        "The code 200 needs a key without a leading slash."
     } else {
         return Ok(redirect);
     };

@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use cairn_gateway::{Certificate, Tls};
-use cairn_rpc::tls::Validity;
 use cairn_runtime::{SystemClock, Tasks};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 
 use super::watch::read_all;
 
-/// Names of a chain and its key, as Certbot, Kubernetes and MinIO choose them.
-const FILE_NAMES: [[&str; 2]; 3] = [
+/// Names of a chain and its key, as the manual, Certbot, Kubernetes and MinIO choose them.
+const FILE_NAMES: [[&str; 2]; 4] = [
+    ["certificate.pem", "key.pem"],
     ["fullchain.pem", "privkey.pem"],
     ["tls.crt", "tls.key"],
     ["public.crt", "private.key"],
@@ -103,7 +103,6 @@ async fn scan(directory: &Path, folders: &mut BTreeMap<PathBuf, Folder>, tls: &T
             .collect();
         // A forgotten certificate must not hide its successor.
         all.sort_by_key(|(_, expiry)| Reverse(*expiry));
-        tracing::info!(count = all.len(), "loaded the certificates of websites");
         tls.replace_with(Tls::by_host_name(
             all.into_iter().map(|(one, _)| one).collect(),
         ));
@@ -120,11 +119,19 @@ impl Folder {
         }
         let [chain, key] = &contents;
         let certificate = Certificate::parse(chain, key)?;
-        let first = CertificateDer::from_pem_slice(chain).ok();
-        let validity = first
-            .and_then(|der| Validity::of(&der))
-            .context("the certificate has no readable expiry time")?;
-        self.certificate = Some((certificate, validity.not_after.as_secs()));
+        let der = CertificateDer::from_pem_slice(chain)?;
+        let (_, first) = x509_parser::parse_x509_certificate(&der)?;
+        let names = first
+            .subject_alternative_name()?
+            .context("the certificate has no subjectAltName, so it is valid for no host name")?;
+        tracing::info!(?path, names = ?names.value.general_names, "loaded a certificate for websites");
+        let expiry = first
+            .validity()
+            .not_after
+            .timestamp()
+            .try_into()
+            .unwrap_or(0);
+        self.certificate = Some((certificate, expiry));
         self.contents = Some(contents);
         Ok(true)
     }
@@ -149,7 +156,7 @@ async fn read_files(folder: &Path) -> Result<[Vec<u8>; 2]> {
             return read_all(&[chain, key]).await;
         }
     }
-    bail!("the folder has no fullchain.pem, tls.crt or public.crt")
+    bail!("the folder has no certificate.pem, fullchain.pem, tls.crt or public.crt")
 }
 
 fn warn_once(path: &Path, result: Result<()>, logged: &mut Option<String>) {

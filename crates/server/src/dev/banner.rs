@@ -46,6 +46,8 @@ pub(super) fn print_summary(plan: &Plan, console: SocketAddr, status: &ClusterSt
                 .unwrap_or("CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY")
         ),
     ];
+    let sites = plan.config.website.entrance();
+    lines.extend(sites.map(|(protocol, port)| format!("Websites: {protocol} on port {port}")));
     lines.extend(
         safety_lines(status)
             .iter()
