@@ -147,7 +147,11 @@ def test_command_restores_the_listing_once_and_removes_no_version(server: DevSer
 
 
 def test_command_refuses_unclear_times_and_buckets_that_would_lose_versions(server: DevServer) -> None:
+    young = Files(server)
+    young.put("key")
     for name, to, code, message in (
+        (young.name, "1h", 1, "did not exist until"),
+        (f"{young.name}/key", "1h", 1, "no folder"),
         (Files(server, "").name, "1h", 1, "never had versioning"),
         (Files(server, "Suspended").name, "1h", 1, "suspended"),
         (Files(server).name, "2999-01-01T00:00Z", 1, "in the future"),

@@ -79,6 +79,9 @@ pub fn step<'a>(
                 "{time} is in the future: the server's time is {now}"
             )));
         }
+        if is_first {
+            check_plausible(&bucket, &rewind).await?;
+        }
         let mut step = Step {
             position,
             changes: Vec::new(),
@@ -103,6 +106,28 @@ pub(crate) async fn step_as_root(admin: &Admin, request: StepRequest) -> Result<
             ChangeError::Refused(error.message)
         }
     })
+}
+
+/// Refuses a mistyped folder, and a time that would only empty the bucket.
+async fn check_plausible(bucket: &Bucket<'_>, rewind: &Rewind) -> Result<(), RewindError> {
+    let first = history::page(bucket, rewind, "").await?.histories;
+    if first.is_empty() {
+        return Err(RewindError::refused(format!(
+            "there is no folder {}/{} with any versions",
+            rewind.bucket, rewind.prefix
+        )));
+    }
+    let created_ms = bucket.check_versioning().await?.bucket.created.as_millis();
+    // Imported versions and replicas can be older than their bucket.
+    if rewind.time_ms / 1000 < created_ms / 1000
+        && first.iter().all(|history| history.earlier.is_none())
+    {
+        return Err(RewindError::refused(format!(
+            "the bucket did not exist until {}",
+            Time(created_ms)
+        )));
+    }
+    Ok(())
 }
 
 /// Processes batches of keys until the step or the folder ends.

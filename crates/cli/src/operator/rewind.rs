@@ -18,7 +18,7 @@ use crate::text::write_stdout;
 /// Maximum length of each list in the JSON output.
 const LISTED_MAX: usize = 100_000;
 
-const DELETIONS_NOTE: &str = "The objects to delete did not exist then, or their versions of that time have been removed. --keep-new keeps them.";
+const DELETIONS_NOTE: &str = "The objects to delete did not exist then, or their versions of that time have been removed. --keep-new keeps them. After a rename or move, rewind the parent folder.";
 
 #[derive(Debug, Args)]
 pub(crate) struct RewindArguments {
