@@ -1,5 +1,6 @@
 """Renaming, moving and copying."""
 
+import json
 import os
 import re
 from typing import Any
@@ -80,6 +81,32 @@ def test_folder_is_renamed_and_its_file_moved_and_copied(page: Page, s3: Any, bu
     expect(notice(page)).to_have_text("Copied 1 object.")
     assert_kept(s3, bucket, f"new/sub/{name}", b"plan")
     assert_kept(s3, other, f"in/{name}", b"plan")
+
+
+def test_public_destination_needs_consent(page: Page, s3: Any, bucket: str) -> None:
+    put_all(s3, bucket, ["secret/plan"])
+    grant = {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": f"arn:aws:s3:::{bucket}/www/*"}
+    s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Statement": [grant]}))
+    page.goto(f"objects?bucket={bucket}")
+    page.get_by_label("Select secret/").check()
+    press(page, "Rename")
+    page.get_by_label("New name").fill("www")
+    page.keyboard.press("Enter")
+    expect(refusal(page)).to_contain_text("everybody could read")
+    assert stored_keys(s3, bucket) == ["secret/plan"]
+    page.get_by_label("Allow a public destination").check()
+    press(page, "Rename")
+    expect(notice(page)).to_have_text("Renamed 1 object.")
+
+
+def test_back_leads_from_the_form_to_its_folder(page: Page, s3: Any, bucket: str) -> None:
+    put_all(s3, bucket, ["a/f"])
+    page.goto(f"objects?bucket={bucket}")
+    page.get_by_label("Select a/").check()
+    press(page, "Rename")
+    expect(page.get_by_label("New name")).to_be_visible()
+    page.go_back()
+    expect(page.get_by_label("Select a/")).to_be_visible()
 
 
 def test_existing_object_is_replaced_only_on_request(server: Server, s3: Any, bucket: str) -> None:

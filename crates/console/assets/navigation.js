@@ -68,6 +68,8 @@ async function navigate(url, { body, scroll }) {
       if (body && !response.ok) warn(page.querySelector("[role=alert]")?.textContent ?? text("unknownOutcome"));
       return;
     }
+    // Back leads from the result of a form to the page that had the form.
+    if (body && response.ok && !response.redirected && !isResultOfForm) history.pushState({}, "");
     isResultOfForm = body !== undefined && !response.redirected;
     // After an upgrade of the server, the outcome of a form is still shown: a second request would not have it.
     const needsLoad = isSameSession(next) ? !body && !isSameBuild(next) : !isResultOfForm;

@@ -275,13 +275,21 @@ impl<'a> Job<'a> {
         self.sources.context.field("existing") == "replace"
     }
 
-    /// Rejects a missing bucket, invalid targets, and names that exist unless the person has decided about them.
+    /// Rejects a missing bucket, invalid targets, and taken or public ones unless the person has decided about them.
     async fn check(&self) -> Result<(), PageError> {
         let context = self.sources.context;
-        context.bucket_rights(&self.bucket).await?;
+        let rights = Rights::of(context, &self.bucket).await?;
         for item in &self.sources.items {
             let target = self.target(item.path())?;
             let key = target.key.as_str();
+            if !context.is_checked("publish")
+                && rights.publishes(key)
+                && !self.sources.rights.publishes(item.path())
+            {
+                return Err(PageError::conflict(text::copy::becomes_public(
+                    target.label(),
+                )));
+            }
             if !context.is_checked("existing")
                 && let Some(entry) = listing::first(context, &self.bucket, key).await?
                 && (entry.key == key || key.ends_with('/'))

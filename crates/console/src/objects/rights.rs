@@ -37,6 +37,21 @@ impl<'a> Rights<'a> {
         self.bucket.is_public()
     }
 
+    /// Whether everybody may read a key, or a key with an arbitrary name in a folder.
+    pub(super) fn publishes(&self, path: &str) -> bool {
+        let name = if path.ends_with('/') { "*" } else { "" };
+        ObjectKey::parse(&format!("{path}{name}")).is_ok_and(|key| {
+            self.bucket
+                .decide(
+                    None,
+                    Action::new("s3:GetObject"),
+                    Some(&key),
+                    &Conditions::new(),
+                )
+                .is_allowed()
+        })
+    }
+
     /// Whether versioning is enabled or suspended.
     pub(crate) fn has_versions(&self) -> bool {
         self.bucket.settings().versioning.is_some()
