@@ -297,11 +297,7 @@ mod tests {
             ("[s3]\ntrusted_proxies = 'lb'", &[], "10.0.0.0/8"),
             ("[s3]\nproxy_protocol = true", &[], "s3.trusted_proxies"),
             ("[website]\ntls_address = ':443'", &[], "HTTPS needs both"),
-            (
-                "[website]\ndomains = ['*.example.com']",
-                &[],
-                "website.domains",
-            ),
+            ("[website]\ndomains = ['a!b']", &[], "website.domains"),
             (
                 "[website]\nredirect_to_https = true",
                 &[],

@@ -64,12 +64,6 @@ impl WebsiteSection {
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         let [_, secure] = self.addresses()?;
         let has_certificates = !self.certificate_directory.as_os_str().is_empty();
-        let is_label = |label: &str| {
-            !label.is_empty()
-                && label
-                    .bytes()
-                    .all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
-        };
         let (setting, reason) = if secure.is_some() && !has_certificates {
             (
                 "website.tls_address",
@@ -79,15 +73,6 @@ impl WebsiteSection {
             (
                 "website.certificate_directory",
                 "is set, but website.tls_address is missing: HTTPS needs both",
-            )
-        } else if !self
-            .domains
-            .iter()
-            .all(|domain| domain.split('.').all(is_label))
-        {
-            (
-                "website.domains",
-                "must be a list of names such as sites.example.com, without a protocol, a port or `*`",
             )
         } else if !matches!(self.public_protocol.as_str(), "" | "http" | "https") {
             ("website.public_protocol", "must be http or https")
