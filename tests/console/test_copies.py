@@ -94,7 +94,7 @@ def test_public_destination_needs_consent(page: Page, s3: Any, bucket: str) -> N
     page.keyboard.press("Enter")
     expect(refusal(page)).to_contain_text("everybody could read")
     assert stored_keys(s3, bucket) == ["secret/plan"]
-    page.get_by_label("Allow a public destination").check()
+    page.get_by_label("Let these objects become public").check()
     press(page, "Rename")
     expect(notice(page)).to_have_text("Renamed 1 object.")
 
