@@ -52,7 +52,7 @@ def find_a_fault(page: Page, cluster: Cluster) -> None:
     save(page, "nodes")
     page.emulate_media(color_scheme="light")
     sentence.click()
-    for text in ("Waiting until", "no parity left"):
+    for text in ("Waiting until", "Further effects"):
         expect(page.get_by_text(text)).to_be_visible()
     save(page, "health")
 
