@@ -37,7 +37,7 @@ pub use job::{Comparison, Job, Phase, StoredSource, Throttle};
 pub use link::Link;
 pub use progress::{Pass, Problem, Progress, Tally};
 pub use reading::{Lookup, is_at_source};
-pub use source::{Server, USER_AGENT};
+pub use source::{INHERITED_HEADER, Server, USER_AGENT};
 pub use survey::Survey;
 pub use worker::Worker;
 

@@ -33,6 +33,8 @@ use crate::walk::PARALLEL_KEYS;
 
 /// `User-Agent` of all requests to a source.
 pub const USER_AGENT: &str = "cairn-import";
+/// Header with which Cairn marks a setting that a bucket has only from its cluster. An import leaves it out.
+pub const INHERITED_HEADER: &str = "x-cairn-inherited";
 const ATTEMPTS_MAX: usize = 5;
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(1));
 /// Maximum number of versions of one key, which are in memory together.
@@ -329,6 +331,15 @@ impl SourceVersion {
         }
         ForeignId::parse(&self.id)
             .or_else(|| ForeignId::parse(&format!("{:032x}", xxh3_128(self.id.as_bytes()))))
+    }
+
+    /// Returns the lowest order for a copy. The id of a Cairn contains its order, by which a listing continues after
+    /// the deletion of its marker.
+    pub(crate) fn order(&self) -> Order {
+        let second = Order::first_at(self.time)..Order::first_at(self.time.plus_millis(1000));
+        let own = VersionId::parse(&self.id).ok().map(VersionId::order);
+        own.filter(|order| second.contains(order))
+            .unwrap_or(second.start)
     }
 
     /// Returns the id to show while the version has no place here.

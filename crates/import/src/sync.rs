@@ -205,7 +205,7 @@ impl Link {
             .map(|copy| (copy.version.order(), *copy))
             .collect();
         for version in both.source.iter().rev() {
-            let order = Order::first_at(version.time).max(Order::new(newest.get() + 1));
+            let order = version.order().max(Order::new(newest.get() + 1));
             let placing = async {
                 if let Some(copy) = copies
                     .get(&version.name())

@@ -6,6 +6,7 @@ use cairn_s3::xml::encryption::{parse_encryption, write_encryption};
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::namespace::ENCRYPTION_VERSION;
 use cairn_types::settings::DocumentKind;
+use http::HeaderValue;
 
 use super::{OperationContext, OperationResult, bucket_settings, with_index};
 use crate::request_body::RequestBody;
@@ -26,7 +27,13 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
     } else if !rules.settings.documents.contains_key(&KIND) {
         return Err(Code::ServerSideEncryptionConfigurationNotFoundError.into());
     }
-    let response = setting(write_encryption(&configuration));
+    let mut response = setting(write_encryption(&configuration));
+    if !rules.settings.documents.contains_key(&KIND) {
+        response.headers_mut().insert(
+            cairn_import::INHERITED_HEADER,
+            HeaderValue::from_static("true"),
+        );
+    }
     Ok(with_index(current.index, response))
 }
 

@@ -125,6 +125,11 @@ impl<'a> Translation<'a> {
                 ),
                 _ => (format!("cannot be read at the source: {reason}"), true),
             },
+            Reading::Present(response, _)
+                if response.headers().contains_key(crate::INHERITED_HEADER) =>
+            {
+                return self.remove(setting);
+            }
             Reading::Present(response, root) => match self.carry(setting, response, root) {
                 Ok(()) => return,
                 // Without one of these settings, objects would have less protection than at the source.

@@ -3,8 +3,10 @@
 use std::process::Command;
 
 use cairn_dev_tests::body::Pattern;
+use cairn_dev_tests::request::Request;
 use cairn_dev_tests::server::{ACCESS_KEY, SECRET_KEY};
 use cairn_dev_tests::webhook::{self, Webhook};
+use cairn_dev_tests::xml;
 use serde_json::Value;
 
 use super::{
@@ -75,6 +77,33 @@ fn imported_history_stays_the_same_in_onward_replication() {
             );
         }
     }
+}
+
+#[test]
+fn import_keeps_the_place_of_a_deleted_marker_and_an_inherited_encryption() {
+    let (source, site) = (Site::alone("marker-source"), Site::alone("marker"));
+    let ids = [(); 4].map(|()| {
+        source
+            .ok(object("PUT", "key"))
+            .header("x-amz-version-id")
+            .unwrap()
+            .to_owned()
+    });
+    site.start_import(&source, [ACCESS_KEY, SECRET_KEY]);
+    site.import("switch");
+    site.import("finish");
+    site.ok(object("DELETE", "key").query("versionId", &ids[1]));
+    let bucket = || Request::new("GET", format!("/{BUCKET}"));
+    let rest = bucket()
+        .query("versions", "")
+        .query("key-marker", "key")
+        .query("version-id-marker", &ids[1]);
+    assert_eq!(xml::texts(&site.ok(rest).body, "VersionId"), ids[..1]);
+    assert_eq!(
+        site.ok(bucket().query("encryption", ""))
+            .header("x-cairn-inherited"),
+        Some("true")
+    );
 }
 
 #[test]
