@@ -102,6 +102,7 @@ impl UploadExpiry {
                 after_key,
                 after_upload,
                 limit: PAGE,
+                hides_imports: false,
             };
             let page = uploads.list(bucket, &query).await?.value;
             for upload in page.uploads {

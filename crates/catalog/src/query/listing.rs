@@ -108,11 +108,20 @@ pub(super) fn uploads<S: Store>(store: &S, query: &ListUploads) -> Result<DataVi
         cursor.seek(start.as_slice().max(&table))?;
     }
     while let Some((row_key, value)) = cursor.current().filter(|(key, _)| key.starts_with(&table)) {
+        let (upload, initiated) = key::data::parse_upload_entry(row_key)?;
+        if query.hides_imports && is_imported(store, &upload)? {
+            // An empty page would have no marker.
+            if page.last.is_empty() {
+                cursor.next()?;
+            } else {
+                page.end_if_over_budget(cursor.next())?;
+            }
+            continue;
+        }
         if page.is_full() {
             page.is_truncated = true;
             break;
         }
-        let (upload, initiated) = key::data::parse_upload_entry(row_key)?;
         if let Some(common) = filter.common_prefix(upload.key.as_str()) {
             let entries = key::data::upload_entry_prefix(query.bucket, common);
             page.add_common_prefix(common);
@@ -139,6 +148,16 @@ pub(super) fn uploads<S: Store>(store: &S, query: &ListUploads) -> Result<DataVi
         uploads: page.rows,
         common_prefixes: page.common_prefixes,
     })
+}
+
+fn is_imported<S: Store>(store: &S, upload: &UploadKey) -> Result<bool, StoreError> {
+    let Some(UploadRow::Open(info)) = record::get(store, &key::data::upload(upload))? else {
+        return Ok(false);
+    };
+    Ok(info
+        .settings
+        .replication
+        .is_some_and(|state| state.imported.is_some()))
 }
 
 /// Rows and common prefixes collected for a page.

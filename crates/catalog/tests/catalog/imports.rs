@@ -3,9 +3,10 @@
 use bytes::Bytes;
 use cairn_types::id::{Epoch, Order, VersionId};
 use cairn_types::import::{ForeignId, ImportMutation};
-use cairn_types::namespace::data::DeleteTarget;
+use cairn_types::namespace::data::{DeleteTarget, ListUploads};
 use cairn_types::namespace::feed::ConsumerKind;
 use cairn_types::namespace::{DataMutation, DataQuery, DataView, Refusal};
+use cairn_types::object::NewUpload;
 use cairn_types::replication::{Replica, ReplicatedChange, ReplicationState};
 use cairn_types::settings::{Document, DocumentKind, SettingChange};
 use cairn_types::time::Timestamp;
@@ -29,17 +30,21 @@ fn id(order: u64, name: &str) -> VersionId {
     VersionId::new(Order::new(order), 7).with_foreign(ForeignId::parse(name))
 }
 
-fn import(group: &mut Group, version: VersionId) -> MutationResult {
+fn imported(version: VersionId) -> Box<ReplicationState> {
     let imported = Some(Replica {
         version,
         last_modified: Timestamp::from_millis(1_000),
         etag: None,
     });
-    let mut object = inline(b"old");
-    object.settings.replication = Some(Box::new(ReplicationState {
+    Box::new(ReplicationState {
         imported,
         ..ReplicationState::default()
-    }));
+    })
+}
+
+fn import(group: &mut Group, version: VersionId) -> MutationResult {
+    let mut object = inline(b"old");
+    object.settings.replication = Some(imported(version));
     group.put("key", object)
 }
 
@@ -149,6 +154,46 @@ fn only_a_cancelled_import_without_adoptions_is_deleted_with_its_versions() {
         assert_eq!(
             fenced.err(),
             (!is_cancelled || is_adopted).then_some(Refusal::BucketNotEmpty)
+        );
+    }
+}
+
+#[test]
+fn hidden_uploads_leave_no_prefix_and_no_further_page() {
+    let mut group = importing();
+    adopt(&mut group, 0).unwrap();
+    for key in ["a/copy", "key", "z"] {
+        let mut upload = NewUpload::default();
+        upload.settings.replication = (key != "key").then(|| imported(id(1, UUID)));
+        group
+            .mutate(DataMutation::CreateUpload {
+                bucket: BUCKET,
+                key: object_key(key),
+                upload,
+            })
+            .unwrap();
+    }
+    for (hides_imports, expected) in [(true, (1, 0, false)), (false, (0, 1, true))] {
+        let page = group.query(DataQuery::Uploads(ListUploads {
+            bucket: BUCKET,
+            prefix: String::new(),
+            delimiter: "/".to_owned(),
+            after_key: String::new(),
+            after_upload: None,
+            limit: 1,
+            hides_imports,
+        }));
+        let Ok(DataView::Uploads {
+            uploads,
+            common_prefixes,
+            next,
+        }) = page
+        else {
+            panic!("{page:?}");
+        };
+        assert_eq!(
+            (uploads.len(), common_prefixes.len(), next.is_some()),
+            expected
         );
     }
 }

@@ -277,6 +277,7 @@ fn page_over_budget_equals_a_page_with_a_lower_limit_and_is_never_empty() {
             after_key: String::new(),
             after_upload: None,
             limit,
+            hides_imports: false,
         };
         [
             list("", "/", "", limit),

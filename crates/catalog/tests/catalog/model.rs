@@ -365,6 +365,7 @@ fn compare_listings(store: &BTreeStore, model: &Model, pages: &[PageRequest], sc
                 after_key: page.after.clone(),
                 after_upload: page.after_upload(script),
                 limit: page.limit,
+                hides_imports: false,
             };
             while let Some(expected) = model.list_uploads(&uploads) {
                 let answer = query_data(store, DataQuery::Uploads(uploads.clone()));

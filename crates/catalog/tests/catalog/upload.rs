@@ -321,6 +321,7 @@ fn listed_ids(group: &Group) -> Vec<UploadId> {
             after_key,
             after_upload,
             limit: 2,
+            hides_imports: false,
         }));
         let Ok(DataView::Uploads { uploads, next, .. }) = page else {
             panic!("{page:?}");

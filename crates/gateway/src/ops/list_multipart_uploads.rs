@@ -27,6 +27,8 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
             after_key: input.key_marker.clone(),
             after_upload: input.upload_marker,
             limit: input.limit,
+            // Clients would resume or abort them.
+            hides_imports: context.bucket_access()?.rules().import.is_some(),
         };
         check_marker(&engine, &bucket, &query).await?;
         Ok(engine.uploads().list(&bucket, &query).await?)

@@ -250,6 +250,7 @@ impl Link {
             after_key: String::new(),
             after_upload: None,
             limit: PAGE_LEN,
+            hides_imports: false,
         };
         loop {
             let page = uploads.list(&self.bucket, &query).await?.value;

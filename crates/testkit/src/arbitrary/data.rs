@@ -371,6 +371,7 @@ fn list_uploads() -> impl Strategy<Value = ListUploads> {
             after_key,
             after_upload,
             limit,
+            hides_imports: limit % 2 == 0,
         },
     )
 }

@@ -80,6 +80,7 @@ impl From<&ListUploads> for proto::ListUploads {
             delimiter: list.delimiter.clone(),
             after_key: list.after_key.clone(),
             after_upload: upload_id_bytes(list.after_upload),
+            hides_imports: list.hides_imports,
             limit: list.limit,
         }
     }
@@ -96,6 +97,7 @@ impl TryFrom<proto::ListUploads> for ListUploads {
             delimiter: message.delimiter,
             after_key: message.after_key,
             after_upload: upload_id(after_upload, message.after_upload)?,
+            hides_imports: message.hides_imports,
             limit: message.limit,
         })
     }

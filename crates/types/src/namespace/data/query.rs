@@ -195,4 +195,6 @@ pub struct ListUploads {
     pub after_upload: Option<UploadId>,
     /// Maximum number of uploads and common prefixes, 0 to 1,000.
     pub limit: u32,
+    /// Whether the uploads of an import are left out. Costs one more read for each upload.
+    pub hides_imports: bool,
 }

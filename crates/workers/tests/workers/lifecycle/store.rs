@@ -150,6 +150,7 @@ impl Store {
             after_key: String::new(),
             after_upload: None,
             limit: 1000,
+            hides_imports: false,
         };
         let page = self.uploads.list(&self.bucket, &query).await.unwrap();
         let uploads = page.value.uploads.into_iter();
