@@ -29,7 +29,7 @@ TEST_AS_ROOT := . .ci/environment; $(if $(AS_ROOT),sudo --preserve-env env "PATH
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-test build install uninstall run test bench races endurance fuzz conformance model clients fmt lint deny
 .PHONY: check cluster-test topologies docs testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test manual-test
-.PHONY: active-storage faults profile vault-test targets-test services-test minio-test import-test website-test console-test suites
+.PHONY: active-storage faults profile scale vault-test targets-test services-test minio-test import-test website-test console-test suites
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1\t\2/p' Makefile | expand -t 26
@@ -87,6 +87,16 @@ profile: $(BUILD_UNLESS_GIVEN) ## print where a server spends its CPU time (WORK
 	@.ci/setup profile
 	$(if $(findstring --warp,$(ARGS)),,$(CARGO) build --release $$LOCKED --workspace --bin cairn-bench)
 	$(TEST_AS_ROOT) tests/bench/tools/profile $(or $(WORK),put-64m) $(ARGS)
+
+scale: setup $(BUILD_UNLESS_GIVEN) ## measure hard disks (as root), a large cluster and a large bucket; takes hours (ARGS='disks|cluster|bucket|rows --help')
+ifeq ($(ARGS),)
+	code=0; for name in disks cluster rows bucket; do $(MAKE) scale ARGS=$$name || code=1; done; exit $$code
+else ifeq ($(firstword $(ARGS)),disks)
+	@.ci/setup scale
+	$(TEST_AS_ROOT) tests/scale/$(ARGS)
+else
+	$(call RUN,cairn-scale) $(ARGS)
+endif
 
 suites: $(BUILD_UNLESS_GIVEN) ## run all long suites against one binary; resumes (ONLY=a,b SKIP=a,b MINUTES= ARGS=--help)
 	@.ci/setup suites

@@ -23,12 +23,14 @@ HEALING_TIMEOUT_SECONDS = 900
 
 @dataclass(frozen=True, kw_only=True)
 class Shape:
-    """Size and settings of a cluster. All have two gateways and the profile 4+2."""
+    """Size and settings of a cluster. All have two gateways."""
 
     meta_nodes: int = 3
     nodes: int = 6
     disks_per_node: int = 1
     disk_bytes: int = 8 * GIB
+    disk_type: type[Disk] = Disk
+    profile: str = "4+2"
     settings: dict[str, object] = field(default_factory=dict)
 
 
@@ -51,8 +53,8 @@ class Cluster:
             self.disks[name] = [Disk(self.directory / name, META_DISK_BYTES)]
         for _ in range(self.shape.nodes):
             self.add_disks()
-        size = [f"--storage={self.shape.nodes}", f"--disks={self.shape.disks_per_node}", "--profile=4+2"]
-        size.append(f"--meta={self.shape.meta_nodes}")
+        size = [f"--storage={self.shape.nodes}", f"--disks={self.shape.disks_per_node}"]
+        size += [f"--meta={self.shape.meta_nodes}", f"--profile={self.shape.profile}"]
         self.script("up", *size, *(f"--set={key}={value}" for key, value in self.shape.settings.items()))
         create = self.gateways()[0].request
         wait_until(lambda: create("PUT").status in (200, 409), "the bucket exists", timeout_seconds=60)
@@ -72,7 +74,7 @@ class Cluster:
         """Creates the disks of one more storage node, and returns its name."""
         name = f"storage-{sum(name.startswith('storage') for name in self.disks) + 1}"
         paths = (self.directory / name / f"disk-{number + 1}" for number in range(self.shape.disks_per_node))
-        self.disks[name] = [Disk(path, self.shape.disk_bytes) for path in paths]
+        self.disks[name] = [self.shape.disk_type(path, self.shape.disk_bytes) for path in paths]
         return name
 
     def add_node(self) -> str:

@@ -82,6 +82,7 @@ SUITES = [
     Suite("deploy", "make deploy-test", 90, needs_root=True),
     Suite("helm", "make helm-test", 120, needs_root=True),
     Suite("fuzz", "make fuzz", 60),
+    Suite("scale", "make scale", 300, needs_root=True),
     Suite("endurance", "make endurance", 210, needs_root=True),
 ]
 
