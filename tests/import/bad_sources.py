@@ -328,6 +328,16 @@ def late_bucket(source: Client, proxy: Proxy, cairn: Cairn) -> None:
 
 
 @scenario
+def hidden_buckets(_source: Client, proxy: Proxy, cairn: Cairn) -> None:
+    """the source refuses the list of its buckets at the end"""
+    cairn.run("start", proxy.s3)
+    cairn.run("switch")
+    proxy.fault = lambda exchange: None if exchange.path else exchange.fail(403, "AccessDenied")
+    (warning,) = cairn.run("finish")["warnings"]
+    assert "no further buckets" in warning, warning
+
+
+@scenario
 def cancel_and_limit(source: Client, proxy: Proxy, cairn: Cairn) -> None:
     """a cancelled import leaves nothing, and the next one keeps to its limit"""
     cairn.run("start", proxy.s3)

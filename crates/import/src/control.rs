@@ -131,19 +131,19 @@ impl Control {
             let left_behind = if ends_all {
                 self.left_behind(&names).await?
             } else {
-                Vec::new()
+                Imports::default()
             };
             let mut imports = for_each(names, |bucket| self.change_bucket(bucket, action)).await;
-            imports.refused.extend(left_behind);
+            imports.refused.extend(left_behind.refused);
+            imports.warnings = left_behind.warnings;
             Ok(imports)
         })
     }
 
-    /// Returns the buckets at the sources of running imports that are not among `imported`.
-    async fn left_behind(
-        &self,
-        imported: &BTreeSet<String>,
-    ) -> Result<Vec<RefusedBucket>, ImportError> {
+    /// Refuses the buckets at the sources of running imports that are not among `imported`, and warns of each source
+    /// that does not list its buckets.
+    async fn left_behind(&self, imported: &BTreeSet<String>) -> Result<Imports, ImportError> {
+        let mut result = Imports::default();
         let (mut seen, mut names) = (BTreeSet::new(), BTreeSet::new());
         let mut all = self.importer.engine.buckets().all_settings(None);
         while let Some(one) = all.try_next().await? {
@@ -156,18 +156,25 @@ impl Control {
             {
                 let server = secret::connect(&self.importer.keys, &source).await?;
                 // An import needs no permission for this list, and each bucket reports a source that is down.
-                names.extend(plan::buckets(&server).await.unwrap_or_default());
+                match plan::buckets(&server).await {
+                    Ok(buckets) => names.extend(buckets),
+                    Err(error) => result.warnings.push(format!(
+                        "check by hand that {} has no further buckets: {error}",
+                        source.url
+                    )),
+                }
             }
         }
         let reason =
             "only the source has this bucket's objects: `cairn admin import start` adds it";
-        Ok(names
+        result.refused = names
             .difference(imported)
             .map(|bucket| RefusedBucket {
                 bucket: bucket.clone(),
                 reason: reason.to_owned(),
             })
-            .collect())
+            .collect();
+        Ok(result)
     }
 
     /// Connects to a source, and returns the named buckets, or all that it has.

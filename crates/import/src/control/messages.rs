@@ -123,6 +123,9 @@ pub struct Imports {
     pub buckets: Vec<ImportStatus>,
     /// Buckets for which the request has failed.
     pub refused: Vec<RefusedBucket>,
+    /// Checks that could not be made.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// Bucket for which a request has failed.

@@ -128,7 +128,9 @@ impl<'a> Translation<'a> {
             Reading::Present(response, _)
                 if response.headers().contains_key(crate::INHERITED_HEADER) =>
             {
-                return self.remove(setting);
+                self.remove(setting);
+                let text = "the source encrypts by its cluster's default; new objects here follow `encryption.enabled`";
+                (text.to_owned(), false)
             }
             Reading::Present(response, root) => match self.carry(setting, response, root) {
                 Ok(()) => return,

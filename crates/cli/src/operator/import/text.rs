@@ -105,13 +105,17 @@ pub(super) fn notes(imports: &Imports) -> String {
     fmt::from_fn(write).to_string()
 }
 
-/// Returns a line for each refused bucket.
+/// Returns a line for each refused bucket and each warning.
 pub(super) fn refusals(imports: &Imports) -> String {
     let lines = imports
         .refused
         .iter()
         .map(|one| printable(&format!("{}: refused: {}", one.bucket, one.reason)) + "\n");
-    lines.collect()
+    let warnings = imports
+        .warnings
+        .iter()
+        .map(|text| printable(&format!("warning: {text}")) + "\n");
+    lines.chain(warnings).collect()
 }
 
 /// Describes the current work of an import in one line.
