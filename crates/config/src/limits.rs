@@ -20,6 +20,11 @@ impl Config {
                 "0 to 65536",
             ),
             (
+                self.engine.small_limit_bytes <= 1_048_576,
+                "engine.small_limit_bytes",
+                "0 to 1048576",
+            ),
+            (
                 self.engine.budget_bytes == 0 || self.engine.budget_bytes >= BUDGET_BYTES_MIN,
                 "engine.budget_bytes",
                 "0, or 33554432 (32 MiB) or more",
@@ -29,6 +34,16 @@ impl Config {
                     && self.pool.cell_len_bytes.is_multiple_of(CELL_ALIGN),
                 "pool.cell_len_bytes",
                 "a multiple of 64, from 64 to 1048576",
+            ),
+            (
+                self.meta.memory_bytes == 0 || self.meta.memory_bytes >= 32 << 20,
+                "meta.memory_bytes",
+                "0, or 33554432 (32 MiB) or more",
+            ),
+            (
+                matches!(self.meta.compaction_threads, 0 | 2..=64),
+                "meta.compaction_threads",
+                "0, or 2 to 64",
             ),
             (
                 self.meta.snapshot_entries >= 10,
@@ -67,8 +82,31 @@ impl Config {
             ),
         ]
         .into_iter()
+        .chain(self.storage_ranges())
         .chain(self.active_storage_ranges())
         .chain(self.request_log_ranges())
+    }
+
+    /// Continues `ranges` for the section `[storage]`.
+    fn storage_ranges(&self) -> [(bool, &'static str, &'static str); 3] {
+        let section = &self.storage;
+        [
+            (
+                matches!(section.index_cache_bytes, 0 | 8_388_608..),
+                "storage.index_cache_bytes",
+                "0, or 8388608 (8 MiB) or more",
+            ),
+            (
+                matches!(section.open_files, 0 | 160..),
+                "storage.open_files",
+                "0, or 160 or more",
+            ),
+            (
+                matches!(section.disk_threads, 0 | 3..=64),
+                "storage.disk_threads",
+                "0, or 3 to 64",
+            ),
+        ]
     }
 
     /// Continues `ranges` for the section `[active_storage]`.

@@ -11,13 +11,19 @@ use crate::Period;
 pub struct MetaSection {
     /// Data directory of `cairn meta`.
     pub directory: PathBuf,
-    /// Number of data groups over which buckets are spread, 1 to 1,000. Fixed when the cluster is created.
+    /// Number of data groups over which buckets are spread, 1 to 1,000. Read when the cluster is created.
     pub data_groups: u16,
     /// Number of log entries after which a group takes a snapshot, 10 or more.
     pub snapshot_entries: u64,
     /// Bytes of log that a metadata node keeps for nodes that have fallen behind. Nodes that need older
     /// entries receive snapshots instead.
     pub log_bytes: u64,
+    /// Memory in bytes for the caches and write buffers of all copies of the metadata in the process, 33,554,432
+    /// (32 MiB) or more. 0 means a share of the machine's or the container's memory.
+    pub memory_bytes: u64,
+    /// Number of threads that write and compact the metadata's files, 2 to 64. 0 means half of the cores, from 2
+    /// to 8.
+    pub compaction_threads: u16,
     /// Election timeout in milliseconds, 600 to 4,000. A node that has no leader starts an election after
     /// this time at the latest.
     pub election_timeout_ms: u64,
@@ -41,6 +47,15 @@ pub struct StorageSection {
     pub read_grace_ms: u64,
     /// Time within which all data on a disk is read and verified once. 0 means only on request.
     pub scrub_period: Period,
+    /// Existing directory on an SSD for the indexes of the disks. Without the setting, each index is on its disk. A start
+    /// moves the indexes.
+    pub index_directory: PathBuf,
+    /// Cache of all indexes in bytes, 8,388,608 (8 MiB) or more. 0 means a sixteenth of the memory.
+    pub index_cache_bytes: u64,
+    /// Maximum number of open files per disk, 160 or more. 0 means as many as the limit of open files allows.
+    pub open_files: usize,
+    /// Threads that read each disk, 3 to 64. 0 means the cores per disk, but 3 to 8.
+    pub disk_threads: usize,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -48,6 +63,9 @@ pub struct StorageSection {
 pub struct EngineSection {
     /// Maximum size in bytes of objects that are stored inside their metadata record, 0 to 65,536.
     pub inline_limit_bytes: u32,
+    /// Maximum size in bytes of objects and parts that get only two data shards, up to 1,048,576; 0 for none. They
+    /// are read from two disks, but take twice their size with the profile 4+2, and three times with 8+4.
+    pub small_limit_bytes: u64,
     /// Memory in bytes for object data in flight, 33,554,432 (32 MiB) or more. 0 means a quarter of the
     /// process's memory limit, but at least 32 MiB and at most 512 MiB.
     pub budget_bytes: u64,
@@ -75,6 +93,8 @@ impl Default for MetaSection {
             data_groups: 8,
             snapshot_entries: 10_000,
             log_bytes: 256 * 1024 * 1024,
+            memory_bytes: 0,
+            compaction_threads: 0,
             scrub_period: super::Period::from_secs(14 * 86_400),
             election_timeout_ms: 600,
         }
@@ -89,6 +109,10 @@ impl Default for StorageSection {
             disk_classes: Vec::new(),
             replace_lost: false,
             read_grace_ms: 30_000,
+            index_directory: PathBuf::new(),
+            index_cache_bytes: 0,
+            open_files: 0,
+            disk_threads: 0,
             scrub_period: Period::from_secs(14 * 86_400),
         }
     }
@@ -98,6 +122,7 @@ impl Default for EngineSection {
     fn default() -> Self {
         Self {
             inline_limit_bytes: 16 * 1024,
+            small_limit_bytes: cairn_engine::Config::default().narrow_len_max,
             budget_bytes: 0,
             spool_directory: cairn_engine::Config::default().spool_directory,
         }

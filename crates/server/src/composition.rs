@@ -191,9 +191,13 @@ impl Roles {
         remotes: &Remotes,
     ) -> Result<()> {
         let (all, tasks) = (Arc::new(|_| true), &self.client_tasks);
-        let activity = self
-            .clients
-            .start_workers(config, self.engine.clone(), remotes, all, tasks);
+        let activity = self.clients.start_workers(
+            config,
+            self.clients.recoder(self.engine.clone()),
+            remotes,
+            all,
+            tasks,
+        );
         if let Some(schedule) = Schedule::new(&config.backup, self, secrets, activity)? {
             tasks.spawn_essential("back up everything", schedule.run());
         }
@@ -227,8 +231,7 @@ async fn open_storage(
     storage_config.label_new = present.map(Directory::disk_path).collect();
     storage_config.subdirectory = DISK;
     DEV.name.clone_into(&mut storage_config.node_name);
-    storage_config.read_grace = Duration::from_millis(config.storage.read_grace_ms);
-    storage_config.scrub_period = config.storage.scrub_period.get();
+    apply_storage_settings(config, &mut storage_config);
     storage_config.leave_free = directories.space_for_metadata();
     storage_config.memory.clone_from(&directories.memory);
     let clock = Arc::clone(&context.clock);
@@ -238,6 +241,17 @@ async fn open_storage(
         Storage::open(&storage_config, NODE, cluster, clock, &tasks, &metrics)
     });
     Ok(opening.await.context("open the disks")??)
+}
+
+/// Copies the settings that a single server and a storage node have in common.
+pub(crate) fn apply_storage_settings(config: &Config, storage: &mut StorageConfig) {
+    let section = &config.storage;
+    storage.read_grace = Duration::from_millis(section.read_grace_ms);
+    storage.scrub_period = section.scrub_period.get();
+    storage.index_directory.clone_from(&section.index_directory);
+    storage.index_cache_bytes = section.index_cache_bytes;
+    storage.open_files = section.open_files;
+    storage.disk_threads = section.disk_threads;
 }
 
 /// Serves the disks to the other roles of this process.

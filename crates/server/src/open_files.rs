@@ -8,10 +8,10 @@
 
 use rustix::process::{Resource, getrlimit, setrlimit};
 
-/// Maximum number of open files per disk: 128 segments, 32 tables of its index, and a few others.
+/// Open files per disk, without `spare_files`: 128 segments, 32 tables of its index, and a few others.
 const PER_DISK: u64 = 192;
 
-/// Maximum number of open files per metadata replica: 256 tables, and its logs and locks.
+/// Open files per metadata replica, without `further_tables`: 256 tables, and its logs and locks.
 const PER_REPLICA: u64 = 288;
 
 /// Other open files of the process: standard streams, pollers, listeners, and connections to the console.
@@ -63,7 +63,12 @@ pub(crate) fn connections(
     wanted: usize,
 ) -> Result<usize, TooFewFiles> {
     check(limit, reserved, CONNECTIONS_MIN.min(wanted as u64))?;
-    let unreserved = limit.saturating_sub(total(reserved));
+    let mut unreserved = limit.saturating_sub(total(reserved));
+    if reserved.replicas > 0 {
+        let rest =
+            unreserved.saturating_sub(further_tables(limit) + cairn_storage::spare_files(limit));
+        unreserved = rest.max(unreserved.min(CONNECTIONS_MIN));
+    }
     // If only the minimum is left, browsers use the spare descriptors of `PER_PROCESS`.
     let available = unreserved.saturating_sub(browser_connections(limit) as u64);
     let available = available.max(unreserved.min(CONNECTIONS_MIN));
@@ -84,6 +89,16 @@ pub(crate) fn browser_connections(limit: u64) -> usize {
     usize::try_from(limit / 64)
         .unwrap_or(usize::MAX)
         .clamp(16, 512)
+}
+
+/// Returns the number of tables that each of at most `replicas` metadata replicas may keep open.
+pub(crate) fn tables_per_replica(limit: u64, replicas: usize) -> u64 {
+    256 + further_tables(limit) / replicas as u64
+}
+
+/// Returns the number of tables that all replicas together may keep open beyond `PER_REPLICA`.
+fn further_tables(limit: u64) -> u64 {
+    limit.saturating_sub(16_384) / 4
 }
 
 /// Checks that `limit` leaves room for a number of connections.

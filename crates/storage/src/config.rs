@@ -50,6 +50,14 @@ pub struct StorageConfig {
     /// If this is set, all disks are new and keep their contents in this memory. Their directories receive no
     /// files, `leave_free` is ignored, and `read_grace` is at most three seconds.
     pub memory: Option<Memory>,
+    /// Existing directory on another medium for the indexes of all disks; empty to keep each index on its disk.
+    pub index_directory: PathBuf,
+    /// Size of the cache of all indexes; 0 for a sixteenth of the memory.
+    pub index_cache_bytes: u64,
+    /// Maximum number of open segments and tables per disk; 0 for as many as the process can spare.
+    pub open_files: usize,
+    /// Number of threads per disk for reads; 0 to follow the number of cores.
+    pub disk_threads: usize,
 }
 
 impl StorageConfig {
@@ -69,6 +77,10 @@ impl StorageConfig {
             read_grace: Duration::from_secs(30),
             leave_free: BTreeMap::new(),
             memory: None,
+            index_directory: PathBuf::new(),
+            index_cache_bytes: 0,
+            open_files: 0,
+            disk_threads: 0,
         }
     }
 

@@ -7,7 +7,10 @@ use std::fmt::Debug;
 use std::io;
 use std::path::Path;
 
+use cairn_types::id::DiskId;
+
 mod direct;
+pub(crate) mod index_location;
 pub(crate) mod memory;
 pub mod posix;
 
@@ -173,6 +176,15 @@ pub trait Disk: Send + Sync + Debug + 'static {
     /// Any I/O error.
     fn read_scratch(&self, _len: usize) -> io::Result<Vec<u8>> {
         Ok(self.read_file(PROBE_FILE)?.unwrap_or_default())
+    }
+
+    /// Moves the index of the disk `id` into `directory`, or onto the disk, unless it is there. Call this once, before
+    /// `index_dir`.
+    ///
+    /// # Errors
+    /// The index is missing or in use, or any I/O error.
+    fn place_index(&self, _id: DiskId, _directory: Option<&Path>) -> io::Result<()> {
+        Ok(())
     }
 
     /// Returns the directory of the index. If the index is lost, it can be rebuilt from the segments.

@@ -19,15 +19,26 @@ use std::path::Path;
 use cairn_runtime::RwLock;
 use cairn_types::id::BlobId;
 use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, Cache, DB, DBCompressionType, DBRecoveryMode,
-    Direction, Env, ErrorKind, IteratorMode, LogLevel, Options, ReadOptions, WriteBatch,
+    BlockBasedIndexType, BlockBasedOptions, DB, DBCompressionType, DBRecoveryMode, Env, ErrorKind,
+    LogLevel, Options, ReadOptions, WriteBatch,
 };
 
+mod digests;
+mod live_bytes;
+mod pools;
 pub mod rows;
 
+use crate::resources::DiskResources;
+pub(crate) use live_bytes::LiveBytes;
+use pools::PoolClaim;
 use rows::{CounterRow, GarbageRow, SegmentRow, ShardRow, key};
 
 const MIB: usize = 1 << 20;
+
+/// Name of an empty file that marks the index as damaged. Opening reads too little to find the damage again.
+const DAMAGE_FILE: &str = "DAMAGED";
+
+type RowVisitor<'a> = dyn FnMut(&[u8], &[u8]) -> Option<bool> + 'a;
 
 /// The index cannot be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -85,15 +96,19 @@ pub struct Index {
     db: RwLock<Option<DB>>,
     /// Whether the files are on a disk. RocksDB rejects a sync of files in memory.
     is_durable: bool,
+    digests: digests::Digests,
+    resources: DiskResources,
+    /// Dropped after `db`, which waits for its jobs. An index in memory cannot hang, and has no claim.
+    _threads: Option<PoolClaim>,
 }
 
 /// Changes that are applied atomically.
 #[derive(Default)]
-pub struct Batch(WriteBatch);
+pub struct Batch(WriteBatch, digests::Terms);
 
 impl Clone for Batch {
     fn clone(&self) -> Self {
-        Self(WriteBatch::from_data(self.0.data()))
+        Self(WriteBatch::from_data(self.0.data()), self.1.clone())
     }
 }
 
@@ -109,9 +124,20 @@ impl Index {
     /// # Errors
     /// The index is damaged or open in another process, or the disk failed.
     pub fn open(dir: &Path) -> Result<Self, IndexError> {
+        Self::open_with(dir, &DiskResources::default())
+    }
+
+    pub(crate) fn open_with(dir: &Path, resources: &DiskResources) -> Result<Self, IndexError> {
+        if dir.join(DAMAGE_FILE).exists() {
+            return Err(IndexError::Damaged);
+        }
+        let threads = PoolClaim::new()?;
         Ok(Self {
-            db: RwLock::new(Some(DB::open(&options()?, dir)?)),
+            db: RwLock::new(Some(DB::open(&options(resources)?, dir)?)),
             is_durable: true,
+            digests: digests::Digests::default(),
+            resources: resources.clone(),
+            _threads: Some(threads),
         })
     }
 
@@ -120,11 +146,15 @@ impl Index {
     /// # Errors
     /// `dir` cannot be created.
     pub fn in_memory(dir: &Path) -> Result<Self, IndexError> {
-        let mut options = options()?;
+        let resources = DiskResources::default();
+        let mut options = options(&resources)?;
         options.set_env(&Env::mem_env()?);
         Ok(Self {
             db: RwLock::new(Some(DB::open(&options, dir)?)),
             is_durable: false,
+            digests: digests::Digests::default(),
+            resources,
+            _threads: None,
         })
     }
 
@@ -137,8 +167,9 @@ impl Index {
         if !self.is_durable {
             return Ok(());
         }
-        let options = options()?;
+        let options = options(&self.resources)?;
         let mut slot = self.db.write();
+        self.digests.clear();
         let old = slot.take().ok_or(IndexError::Lost)?;
         let (dir, changes) = (old.path().to_owned(), old.latest_sequence_number());
         drop(old);
@@ -184,11 +215,12 @@ impl Index {
     /// The index cannot be read.
     pub fn shards_of(&self, blob: BlobId) -> Result<Vec<(u8, ShardRow)>, IndexError> {
         let mut shards = Vec::new();
-        self.visit_shards(blob, 0, |found, shard, row| {
-            if found == blob {
-                shards.push((shard, row));
-            }
-            found == blob
+        // The bound keeps RocksDB from stepping over the deleted rows that follow.
+        let mut read = ReadOptions::default();
+        read.set_iterate_upper_bound([key::shard(blob, u8::MAX), vec![0]].concat());
+        self.iterate(read, &key::shard(blob, 0), &mut |key, value| {
+            shards.push((key::parse_shard(key)?.1, ShardRow::decode(value)?));
+            Some(true)
         })?;
         Ok(shards)
     }
@@ -209,6 +241,30 @@ impl Index {
             let (blob, shard) = key::parse_shard(key)?;
             Some(visit(blob, shard, ShardRow::decode(value)?))
         })
+    }
+
+    /// Like `visit_shards`, for many rows: reads far ahead, and evicts nothing from the cache.
+    pub(crate) fn scan_shards(
+        &self,
+        first: (BlobId, u8),
+        visit: &mut dyn FnMut(BlobId, u8, ShardRow) -> bool,
+    ) -> Result<(), IndexError> {
+        let mut read = ReadOptions::default();
+        read.set_iterate_upper_bound([key::SHARD + 1]);
+        read.fill_cache(false);
+        read.set_readahead_size(MIB);
+        self.iterate(read, &key::shard(first.0, first.1), &mut |key, value| {
+            let (blob, shard) = key::parse_shard(key)?;
+            Some(visit(blob, shard, ShardRow::decode(value)?))
+        })
+    }
+
+    /// Returns roughly the number of rows, from the size of the tables; 0 after an error.
+    pub(crate) fn estimated_rows(&self) -> u64 {
+        /// Bytes of a shard with one cell in a compressed table.
+        const ROW_LEN: u64 = 48;
+        let len = self.with_db(|db| Ok(db.property_int_value("rocksdb.live-sst-files-size")?));
+        len.ok().flatten().unwrap_or(0) / ROW_LEN
     }
 
     /// Returns up to `limit` garbage rows, oldest first. Only cells that became garbage at one of
@@ -263,7 +319,7 @@ impl Index {
     /// # Errors
     /// The index cannot be written; the changes may or may not have been applied.
     pub fn write(&self, batch: Batch) -> Result<(), IndexError> {
-        self.with_db(|db| Ok(db.write(batch.0)?))
+        self.with_db(|db| self.digests.write(db, batch))
     }
 
     /// Makes all changes so far durable.
@@ -303,7 +359,16 @@ impl Index {
 
     fn with_db<T>(&self, call: impl FnOnce(&DB) -> Result<T, IndexError>) -> Result<T, IndexError> {
         let db = self.db.read();
-        call(db.as_ref().ok_or(IndexError::Lost)?)
+        let db = db.as_ref().ok_or(IndexError::Lost)?;
+        call(db).inspect_err(|error| self.record_damage(db, error))
+    }
+
+    /// Makes the next opening rebuild the index, if the error is damage.
+    fn record_damage(&self, db: &DB, error: &IndexError) {
+        if self.is_durable && error.is_damage() {
+            // Without the file, the damage is found and recorded again after the next opening.
+            let _ = File::create(db.path().join(DAMAGE_FILE));
+        }
     }
 
     /// Visits key and value of the rows of one kind from `start` on. `visit` returns whether to continue, or
@@ -315,16 +380,26 @@ impl Index {
         mut visit: impl FnMut(&[u8], &[u8]) -> Option<bool>,
     ) -> Result<(), IndexError> {
         let mut read = ReadOptions::default();
+        read.set_iterate_upper_bound([kind + 1]);
+        self.iterate(read, start, &mut visit)
+    }
+
+    fn iterate(
+        &self,
+        mut read: ReadOptions,
+        start: &[u8],
+        visit: &mut RowVisitor<'_>,
+    ) -> Result<(), IndexError> {
         read.set_verify_checksums(true);
-        read.set_iterate_upper_bound(vec![kind + 1]);
         self.with_db(|db| {
-            for item in db.iterator_opt(IteratorMode::From(start, Direction::Forward), read) {
-                let (key, value) = item?;
-                if !visit(&key, &value).ok_or(IndexError::Damaged)? {
-                    break;
-                }
+            let mut rows = db.raw_iterator_opt(read);
+            rows.seek(start);
+            while let Some((key, value)) = rows.item()
+                && visit(key, value).ok_or(IndexError::Damaged)?
+            {
+                rows.next();
             }
-            Ok(())
+            Ok(rows.status()?)
         })
     }
 }
@@ -333,11 +408,14 @@ impl Batch {
     /// Adds or replaces a shard.
     pub fn put_shard(&mut self, blob: BlobId, shard: u8, row: &ShardRow) {
         self.0.put(key::shard(blob, shard), row.encode());
+        self.1
+            .insert((blob, shard), digests::term((blob, shard), row));
     }
 
     /// Deletes the row of a shard whose space was freed.
     pub fn delete_shard(&mut self, blob: BlobId, shard: u8) {
         self.0.delete(key::shard(blob, shard));
+        self.1.insert((blob, shard), 0);
     }
 
     /// Adds a garbage row, which lists cells whose space is to be freed.
@@ -381,17 +459,20 @@ impl Batch {
     }
 }
 
-/// RocksDB options for a small index: a few MiB of memory per disk, and files without preallocated space.
-fn options() -> Result<Options, IndexError> {
+/// Returns the options of RocksDB. Beside the cache, an index takes up to 8 MiB for writes.
+fn options(resources: &DiskResources) -> Result<Options, IndexError> {
     // By default, RocksDB preallocates 4 MiB each for its log and its manifest. That is more than a small
     // store needs for all its objects.
     let mut options = Options::default().get_options_from_string("allow_fallocate=false")?;
     let mut table = BlockBasedOptions::default();
-    table.set_block_cache(&Cache::new_lru_cache(8 * MIB));
+    table.set_block_cache(&resources.cache);
+    // A hard disk reads these blocks as fast as the usual 4 KiB, and fills the cache with fewer seeks.
+    table.set_block_size(16 << 10);
+    table.set_metadata_block_size(32 << 10);
     table.set_bloom_filter(10.0, false);
     table.set_cache_index_and_filter_blocks(true);
     // Partition RocksDB's index and filter blocks, because those of a whole table file would not fit into
-    // this small cache.
+    // a small cache. The cache prefers them to rows, so that a lookup reads at most one block.
     table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
     table.set_partition_filters(true);
     table.set_pin_top_level_index_and_filter(true);
@@ -405,7 +486,9 @@ fn options() -> Result<Options, IndexError> {
     options.set_write_buffer_size(4 * MIB);
     options.set_max_write_buffer_number(2);
     options.set_target_file_size_base(16 * 1024 * 1024);
-    options.set_max_open_files(32);
+    options.set_max_open_files(i32::try_from(resources.open_tables()).unwrap_or(i32::MAX));
+    options.set_skip_stats_update_on_db_open(true);
+    // This allows one flush and one compaction, as `pools` assumes.
     options.set_max_background_jobs(1);
     options.set_compression_type(DBCompressionType::Lz4);
     options.set_keep_log_file_num(2);

@@ -24,6 +24,7 @@
 //! rejects all further changes, because they would be computed from rows that lack that batch.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, MutexGuard, Weak};
 
@@ -33,7 +34,7 @@ use cairn_types::id::{BlobId, Epoch, PlacementGroupId};
 
 use crate::epochs::EpochTable;
 use crate::index::rows::{CellLocation, CounterRow, GarbageRow, ShardRow};
-use crate::index::{Batch, Index, IndexError};
+use crate::index::{Batch, Index, IndexError, LiveBytes};
 
 mod change;
 mod usage;
@@ -102,6 +103,8 @@ struct Backlog {
     unwritten: Option<Batch>,
     /// Abandoned write attempts with their sequence numbers.
     abandoned: Vec<(u64, Attempt)>,
+    /// Whether a batch has failed for good, so that the live bytes in memory no longer match the rows.
+    has_lost_batch: bool,
 }
 
 /// State in memory that changes together with the index.
@@ -109,6 +112,8 @@ struct Backlog {
 pub struct LedgerState {
     /// Space usage by segment.
     pub usage: SpaceUsage,
+    /// Stored form of the live bytes in `usage`. It also covers segments whose files are missing.
+    pub(crate) live_bytes: LiveBytes,
     /// Epochs that were set by `AdvanceEpoch`.
     pub advanced_epochs: EpochTable,
     /// Sequence number and segment number that were assigned last.
@@ -159,6 +164,7 @@ impl LedgerState {
     pub fn new(usage: SpaceUsage, advanced_epochs: EpochTable, counters: CounterRow) -> Self {
         Self {
             usage,
+            live_bytes: LiveBytes::default(),
             advanced_epochs,
             counters,
             attempts: BTreeMap::new(),
@@ -356,7 +362,7 @@ impl Ledger {
                 return Ok(());
             }
             change.discard_attempt(&mut state, sequence, attempt);
-            change.finish(&state);
+            change.finish(&mut state);
         }
         self.write(&mut backlog, change.into_batch())
     }
@@ -398,7 +404,7 @@ impl Ledger {
                 .iter()
                 .map(|sequence| change.commit_attempt(&mut state, *sequence))
                 .collect();
-            change.finish(&state);
+            change.finish(&mut state);
             answers
         };
         self.write(&mut backlog, change.into_batch())?;
@@ -443,7 +449,7 @@ impl Ledger {
             for row in rows {
                 change.forget(&mut state, row);
             }
-            change.finish(&state);
+            change.finish(&mut state);
         }
         self.write(&mut backlog, change.into_batch())
     }
@@ -477,7 +483,7 @@ impl Ledger {
                 // Without the row, recovery finds the seal in the segment.
                 return Ok(());
             }
-            change.finish(&state);
+            change.finish(&mut state);
         }
         self.write(&mut backlog, change.into_batch())
     }
@@ -488,9 +494,34 @@ impl Ledger {
         self.lock_state().usage.empty_segments()
     }
 
-    /// Returns the sealed segments that have no uncommitted cells, in ascending order.
-    pub fn sealed_segments(&self) -> Vec<SealedSegment> {
-        self.lock_state().usage.sealed_segments()
+    /// See [`SpaceUsage::take_changed`].
+    pub fn take_changed_segments(&self, limit: usize) -> Vec<u32> {
+        self.lock_state().usage.take_changed(limit)
+    }
+
+    /// See [`SpaceUsage::sample`].
+    pub fn sample_segments(&self, first: u32, count: usize) -> Vec<u32> {
+        self.lock_state().usage.sample(first, count)
+    }
+
+    /// Returns the sequence number that was assigned last.
+    pub fn last_sequence(&self) -> u64 {
+        self.lock_state().counters.sequence
+    }
+
+    /// Like [`Index::garbage`], but does not step over the deleted rows of earlier times.
+    ///
+    /// # Errors
+    /// The index cannot be read.
+    pub fn garbage(
+        &self,
+        times: &RangeInclusive<u64>,
+        limit: usize,
+    ) -> Result<Vec<GarbageRow>, IndexError> {
+        let first = self.lock_state().usage.first_garbage_time(times.clone());
+        first.map_or(Ok(Vec::new()), |first| {
+            self.index.garbage(first..=*times.end(), limit)
+        })
     }
 
     /// Returns a segment if it is sealed and has no uncommitted cells.
@@ -532,7 +563,7 @@ impl Ledger {
         {
             let mut state = self.lock_state();
             change.forget_segment(&mut state, segment);
-            change.finish(&state);
+            change.finish(&mut state);
         }
         self.write(&mut backlog, change.into_batch())
     }
@@ -612,7 +643,7 @@ impl Ledger {
             for (sequence, attempt) in backlog.abandoned.drain(..) {
                 change.discard_attempt(&mut state, sequence, attempt);
             }
-            change.finish(&state);
+            change.finish(&mut state);
         }
         self.write(&mut backlog, change.into_batch())?;
         self.is_stalled.store(false, Ordering::SeqCst);
@@ -621,12 +652,19 @@ impl Ledger {
 
     /// Writes a batch. If there is no space for it, keeps the batch and stalls.
     fn write(&self, backlog: &mut Backlog, batch: Batch) -> Result<(), IndexError> {
-        self.index.write(batch.clone()).inspect_err(|error| {
-            if error.is_full() {
-                backlog.unwritten = Some(batch);
-                self.stall();
-            }
-        })
+        if backlog.has_lost_batch {
+            return self.index.write(batch);
+        }
+        self.index
+            .write_stamped(batch.clone())
+            .inspect_err(|error| {
+                if error.is_full() {
+                    backlog.unwritten = Some(batch);
+                    self.stall();
+                } else {
+                    backlog.has_lost_batch = true;
+                }
+            })
     }
 
     /// Takes the lock for a change, unless the ledger is stalled.

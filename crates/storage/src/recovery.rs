@@ -1,6 +1,6 @@
 //! Recovery of the index when a disk is opened.
 //!
-//! Normally, recovery scans only the end of each segment, which holds the records that the index does not
+//! Normally, recovery scans only the ends of the open segments, which hold the records that the index does not
 //! cover yet. If the index is missing or incomplete, all segments are scanned from the start. The same rules
 //! apply in both cases:
 //!
@@ -24,9 +24,10 @@ use cairn_types::id::{BlobId, Epoch};
 use crate::disk::Disk;
 use crate::epochs::{self, EpochTable, EpochTableError};
 use crate::index::rows::{CellLocation, CounterRow, GarbageRow, SegmentRow, ShardRow};
-use crate::index::{Batch, Index, IndexError};
+use crate::index::{Batch, Index, IndexError, LiveBytes};
 use crate::ledger::{Ledger, LedgerState, SpaceUsage};
 use crate::record::{HEADER_LEN, Header, RECORD_LEN_MAX, RecordKind, Seed};
+use crate::resources::DiskResources;
 use crate::scan::{ScanRange, ScanSummary, ScannedRecord, is_sealed, scan};
 
 /// Maximum length in bytes of the unsynced end of a segment. Everything before this end is durable.
@@ -34,6 +35,9 @@ const UNSYNCED_LEN_MAX: u64 = 64 << 20;
 
 /// Number of rows per write while the index is rebuilt.
 const BATCH_LEN: usize = 4096;
+
+/// Number of shards that are read in any case. So a small index is verified, and rebuilt at once if it is damaged.
+const VERIFIED_ROWS: usize = 16_384;
 
 /// Reason why a disk cannot be opened.
 #[derive(Debug, thiserror::Error)]
@@ -66,6 +70,10 @@ pub struct RecoveredDisk {
 pub struct RecoveryReport {
     /// Whether the index was rebuilt from the segments.
     pub rebuilt: bool,
+    /// Whether all rows were read, because the index had no valid sums of live bytes.
+    pub recounted: bool,
+    /// Whether sums of live bytes counted as valid, but were wrong. That is a bug.
+    pub miscounted: bool,
     /// Number of records that were read.
     pub records: u64,
     /// Number of shards that were added to the index.
@@ -80,12 +88,14 @@ pub struct RecoveryReport {
 /// A missing, incomplete or damaged index is rebuilt; other errors are returned.
 /// `segment_len_bytes` and `writers` determine which segments will be appended to.
 ///
-/// Cost: one pass over the index, and a scan of the unindexed end of each segment.
+/// Cost: the names and rows of the segments, the garbage rows, and a scan of the unindexed ends of open segments.
+/// After an earlier release or an interrupted recovery, also one pass over the index.
 ///
 /// # Errors
 /// See [`RecoveryError`].
-pub fn recover(
+pub(crate) fn recover(
     disk: &dyn Disk,
+    resources: &DiskResources,
     seed: Seed,
     segment_len_bytes: u64,
     writers: usize,
@@ -100,7 +110,7 @@ pub fn recover(
         recovery.resolve()?;
         recovery.finish(advanced.clone(), segment_len_bytes, writers)
     };
-    let damage = match open_complete(disk) {
+    let damage = match open_complete(disk, resources) {
         Ok(None) => None,
         Ok(Some((index, indexed))) => match catch_up(index, indexed) {
             Err(RecoveryError::Index(error)) if error.is_damage() => Some(error),
@@ -114,7 +124,7 @@ pub fn recover(
     if let Some(error) = damage {
         tracing::warn!(%error, "rebuilding the damaged index of a disk");
     }
-    let (index, indexed) = create_index(disk)?;
+    let (index, indexed) = create_index(disk, resources)?;
     catch_up(index, indexed)
 }
 
@@ -126,20 +136,28 @@ struct IndexedState {
     segments: BTreeMap<u32, SegmentRow>,
     counters: CounterRow,
     garbage: Vec<GarbageRow>,
+    live_bytes: LiveBytes,
+    /// Whether `live_bytes` is valid.
+    is_stamped: bool,
 }
 
 /// Opens the index; returns `None` if it does not exist or was never completed.
-fn open_complete(disk: &dyn Disk) -> Result<Option<(Index, IndexedState)>, IndexError> {
+fn open_complete(
+    disk: &dyn Disk,
+    resources: &DiskResources,
+) -> Result<Option<(Index, IndexedState)>, IndexError> {
     // Opening a missing index would create an empty one, which takes several syncs and is then replaced.
     if disk.is_in_memory() || matches!(disk.index_dir().try_exists(), Ok(false)) {
         return Ok(None);
     }
-    let index = Index::open(disk.index_dir())?;
+    let index = Index::open_with(disk.index_dir(), resources)?;
     if !index.is_complete()? {
         return Ok(None);
     }
     let indexed = IndexedState {
         complete: true,
+        live_bytes: LiveBytes::load(&index)?,
+        is_stamped: index.is_stamped()?,
         segments: index.segments()?,
         counters: index.counters()?,
         garbage: index.garbage(0..=u64::MAX, usize::MAX)?,
@@ -147,7 +165,10 @@ fn open_complete(disk: &dyn Disk) -> Result<Option<(Index, IndexedState)>, Index
     Ok(Some((index, indexed)))
 }
 
-fn create_index(disk: &dyn Disk) -> Result<(Index, IndexedState), RecoveryError> {
+fn create_index(
+    disk: &dyn Disk,
+    resources: &DiskResources,
+) -> Result<(Index, IndexedState), RecoveryError> {
     if disk.is_in_memory() {
         return Ok((Index::in_memory(disk.index_dir())?, IndexedState::default()));
     }
@@ -155,7 +176,10 @@ fn create_index(disk: &dyn Disk) -> Result<(Index, IndexedState), RecoveryError>
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error.into()),
         _ => {}
     }
-    Ok((Index::open(disk.index_dir())?, IndexedState::default()))
+    Ok((
+        Index::open_with(disk.index_dir(), resources)?,
+        IndexedState::default(),
+    ))
 }
 
 struct Recovery<'a> {
@@ -236,7 +260,10 @@ impl<'a> Recovery<'a> {
         let mut segments = BTreeMap::new();
         for segment in disk.segments()? {
             let row = indexed.segments.get(&segment);
-            let len = disk.segment_len(segment)?;
+            let len = match row {
+                Some(row) if row.is_final => u64::from(row.indexed_up_to),
+                _ => disk.segment_len(segment)?,
+            };
             let from = row.map_or(0, |row| u64::from(row.indexed_up_to)).min(len);
             let sealed = match row {
                 Some(row) => row.sealed,
@@ -396,6 +423,9 @@ impl<'a> Recovery<'a> {
             self.mark_garbage(blob, shard, &row, 0, None);
             return Ok(());
         }
+        self.indexed
+            .live_bytes
+            .replace(existing.as_ref(), Some(&row));
         if let Some(old) = existing.filter(|old| old.removed_at.is_none()) {
             self.mark_garbage(blob, shard, &old, 0, None);
         }
@@ -449,6 +479,7 @@ impl<'a> Recovery<'a> {
             for (shard, mut row) in self.index.shards_of(blob)? {
                 if row.removed_at.is_none() && row.sequence < sequence {
                     self.mark_garbage(blob, shard, &row, removed_at, Some(segment));
+                    self.indexed.live_bytes.replace(Some(&row), None);
                     row.removed_at = Some(removed_at);
                     self.batch.put_shard(blob, shard, &row);
                 }
@@ -492,6 +523,7 @@ impl<'a> Recovery<'a> {
         segment_len_bytes: u64,
         writers: usize,
     ) -> Result<RecoveredDisk, RecoveryError> {
+        self.check_live_bytes()?;
         let mut open = Vec::new();
         let mut usage = SpaceUsage::default();
         let numbers: Vec<u32> = self.segments.keys().rev().copied().collect();
@@ -515,11 +547,14 @@ impl<'a> Recovery<'a> {
                 tail.sealed = true;
             }
             usage.add_segment(number);
+            usage.add_live_bytes(number, self.indexed.live_bytes.get(number));
             usage.set_synced(number, tail.end);
             if tail.sealed {
                 usage.seal(number);
             }
-            if let Some(row) = usage.segment_row(number) {
+            if let Some(row) = usage.segment_row(number)
+                && self.indexed.segments.get(&number) != Some(&row)
+            {
                 self.batch.put_segment(number, row);
             }
         }
@@ -527,30 +562,40 @@ impl<'a> Recovery<'a> {
         for number in gone.filter(|number| !self.segments.contains_key(number)) {
             self.batch.delete_segment(*number);
         }
-        self.batch.put_counters(self.indexed.counters);
-        self.batch.mark_complete();
-        self.index.write(self.batch)?;
-        count_rows(&mut usage, &self.index)?;
-        let state = LedgerState::new(usage, advanced, self.indexed.counters);
+        self.indexed.live_bytes.store(&mut self.batch);
+        // An unchanged index is not written, because each restart would add a table, and cause compactions.
+        if !self.batch.is_empty() || self.report.records > 0 || !self.index.is_stamped()? {
+            self.batch.put_counters(self.indexed.counters);
+            self.batch.mark_complete();
+            self.index.write_stamped(self.batch)?;
+        }
+        for row in self.index.garbage(0..=u64::MAX, usize::MAX)? {
+            usage.add_live(&row.cells);
+            usage.move_to_garbage(&row);
+        }
+        let mut state = LedgerState::new(usage, advanced, self.indexed.counters);
+        state.live_bytes = self.indexed.live_bytes;
         Ok(RecoveredDisk {
             ledger: Ledger::new(self.index, state),
             open,
             report: self.report,
         })
     }
-}
 
-/// Adds all shards and garbage to the space usage. Reads every row, so that damage to the index is found now.
-fn count_rows(usage: &mut SpaceUsage, index: &Index) -> Result<(), IndexError> {
-    index.visit_shards(BlobId::from_bits(0), 0, |_, _, row| {
-        if row.removed_at.is_none() {
-            usage.add_live(&row.cells);
+    /// Counts the live bytes anew if the stored sums are not valid, or the index is small.
+    fn check_live_bytes(&mut self) -> Result<(), IndexError> {
+        let report = &mut self.report;
+        report.recounted = self.indexed.complete && !self.indexed.is_stamped;
+        let limit = if report.recounted {
+            usize::MAX
+        } else {
+            VERIFIED_ROWS
+        };
+        report.miscounted =
+            self.indexed.live_bytes.recount(&self.index, limit)? && !report.recounted;
+        if report.miscounted {
+            tracing::error!("corrected the live bytes in the index of a disk");
         }
-        true
-    })?;
-    for row in index.garbage(0..=u64::MAX, usize::MAX)? {
-        usage.add_live(&row.cells);
-        usage.move_to_garbage(&row);
+        Ok(())
     }
-    Ok(())
 }

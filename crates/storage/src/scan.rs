@@ -11,6 +11,9 @@ use crate::record::{HEADER_LEN, Header, RecordKind, Seed, TABLE_LEN_MAX};
 /// to waste much when only the header of a large record is needed.
 const WINDOW_LEN: usize = 64 * 1024;
 
+/// Like `WINDOW_LEN`, after a cell of less than an eighth of this length, because more of them probably follow.
+const LONG_WINDOW_LEN: usize = 2 << 20;
+
 const ALIGN: u64 = 64;
 
 /// Length in bytes of the blocks that are skipped if they cannot be read.
@@ -95,6 +98,8 @@ pub fn scan_before(
         segment: range.segment,
         segment_len: len,
         reads_medium: false,
+        read_len: WINDOW_LEN,
+        has_failed: false,
         start: 0,
         bytes: Vec::new(),
         torn_cells: Vec::new(),
@@ -160,6 +165,10 @@ struct Window<'a> {
     segment_len: u64,
     /// Whether `bytes` and further reads bypass the page cache.
     reads_medium: bool,
+    /// Minimum length of the next read.
+    read_len: usize,
+    /// Whether a read has met an unreadable block, which long reads would meet again and again.
+    has_failed: bool,
     start: u64,
     bytes: Vec<u8>,
     torn_cells: Vec<u64>,
@@ -193,6 +202,10 @@ impl Window<'_> {
             self.torn_cells.push(at);
             return Ok(None);
         }
+        if header.kind.is_cell() {
+            let is_long = header.data_len() < LONG_WINDOW_LEN / 8 && !self.has_failed;
+            self.read_len = if is_long { LONG_WINDOW_LEN } else { WINDOW_LEN };
+        }
         Ok(Some((header, table)))
     }
 
@@ -213,9 +226,12 @@ impl Window<'_> {
         let skip = if let Some(skip) = is_inside(self) {
             skip
         } else {
-            self.bytes = match self.read(at, len.max(WINDOW_LEN)) {
+            self.bytes = match self.read(at, len.max(self.read_len)) {
                 // The unreadable block may lie in data that is not needed, so read only the needed bytes.
-                Err(error) if is_unreadable(&error) => self.read(at, len)?,
+                Err(error) if is_unreadable(&error) => {
+                    (self.has_failed, self.read_len) = (true, WINDOW_LEN);
+                    self.read(at, len)?
+                }
                 read => read?,
             };
             self.start = at;

@@ -16,8 +16,10 @@ use crate::label::Label;
 use crate::ledger::{Ledger, Purpose, SpaceTotals, WriteConflict};
 use crate::record::{CELL_LEN_MAX, Seed};
 use crate::recovery::{RecoveryError, RecoveryReport, recover};
+use crate::resources::DiskResources;
 use crate::threads::{DiskThreads, ThreadsClosed};
 
+mod batches;
 mod collector;
 mod compaction;
 mod damage;
@@ -33,6 +35,7 @@ mod ranges;
 mod reader;
 mod recent_reads;
 mod scrub;
+mod sweep;
 mod write_probe;
 mod writer;
 
@@ -43,7 +46,9 @@ pub(crate) use pacing::{FULL_SHARE, PAUSE_MAX};
 pub(crate) use ranges::{RangeBytes, frames_of};
 pub use reader::{CellFrames, CellSlice, LocatedShard, ReadError};
 pub use scrub::ScrubSettings;
+pub use sweep::SourceCell;
 
+use collector::GarbageQueue;
 use compaction::Compaction;
 use damage::DamagedCells;
 use grace::WriteSamples;
@@ -61,12 +66,12 @@ use writer::{CellRecord, Command, Failure, SegmentWriter};
 /// while the other syncs.
 const WRITERS: usize = 2;
 
-/// Number of threads per disk for reads and other blocking calls.
-const THREADS: usize = 3;
-
 /// Maximum number of blobs that a writer removes in one step. All tombstones of a step must fit into one
 /// segment. These take 1 MiB, and the smallest segment has 4 MiB.
 const REMOVAL_BLOBS_MAX: usize = 16_384;
+
+/// Number of blobs from which a removal reads their rows before it occupies a writer.
+const PREFETCH_BLOBS_MIN: usize = 16;
 
 /// Maximum number of blobs that are pinned at the same time.
 const PINS_MAX: usize = 100_000;
@@ -123,8 +128,8 @@ pub struct Shards {
     writers: Vec<SegmentWriter>,
     threads: DiskThreads,
     range_readers: RangeReaders,
-    compaction: tokio::sync::Mutex<Compaction>,
-    pacing: Pacing,
+    compaction: Arc<tokio::sync::Mutex<Compaction>>,
+    batch_reads: batches::BatchReads,
     /// Locked while a step of the drop of a placement group runs.
     drop_step: tokio::sync::Mutex<()>,
 }
@@ -145,6 +150,9 @@ pub(crate) struct Core {
     probe_shards: ProbeShards,
     recent_reads: RecentReads,
     scrub: Scrub,
+    pacing: Pacing,
+    /// Locked during a round of the collector.
+    garbage: Mutex<GarbageQueue>,
     /// Time when the disk was opened, in milliseconds of the monotonic clock.
     opened_at: u64,
     space: Mutex<Space>,
@@ -168,14 +176,34 @@ impl Shards {
         clock: SharedClock,
         metrics: &Metrics,
     ) -> Result<(Self, RecoveryReport), RecoveryError> {
+        Self::open_with(
+            disk,
+            label,
+            read_grace,
+            clock,
+            metrics,
+            &DiskResources::default(),
+        )
+    }
+
+    pub(crate) fn open_with(
+        disk: Arc<dyn Disk>,
+        label: Label,
+        read_grace: Duration,
+        clock: SharedClock,
+        metrics: &Metrics,
+        resources: &DiskResources,
+    ) -> Result<(Self, RecoveryReport), RecoveryError> {
         let seed = label.seed;
-        let recovered = recover(&*disk, seed, label.segment_len_bytes, WRITERS)?;
+        let recovered = recover(&*disk, resources, seed, label.segment_len_bytes, WRITERS)?;
         let space = disk.space()?;
         let opened_at = millis(clock.monotonic());
         let disk_metrics = DiskMetrics::new(metrics, &label);
         let core = Arc::new(Core {
             damaged: DamagedCells::load(&*disk, label.disk, metrics),
-            scrub: Scrub::load(&*disk, opened_at),
+            scrub: Scrub::load(&*disk, opened_at, resources.scrub_bytes),
+            pacing: Pacing::default(),
+            garbage: Mutex::default(),
             disk,
             label,
             seed,
@@ -199,15 +227,15 @@ impl Shards {
         let writers = (0..WRITERS)
             .map(|_| SegmentWriter::start(Arc::clone(&core), open.next()))
             .collect::<Result<_, _>>()?;
-        let threads = DiskThreads::new("disk-read", THREADS)?;
+        let threads = DiskThreads::new("disk-read", resources.threads)?;
         Ok((
             Self {
                 core,
                 writers,
                 threads,
                 range_readers: RangeReaders::default(),
-                compaction: tokio::sync::Mutex::default(),
-                pacing: Pacing::default(),
+                compaction: Arc::default(),
+                batch_reads: batches::BatchReads::default(),
                 drop_step: tokio::sync::Mutex::default(),
             },
             recovered.report,
@@ -313,6 +341,11 @@ impl Shards {
             .min_by_key(|writer| writer.load())
             .expect("there is at least one writer");
         for batch in blobs.chunks(REMOVAL_BLOBS_MAX) {
+            if batch.len() >= PREFETCH_BLOBS_MIN {
+                let (core, blobs) = (Arc::clone(&self.core), batch.to_vec());
+                let prefetching = self.threads.run(move || core.prefetch_rows(blobs));
+                prefetching.await.map_err(OutOfService::from)?;
+            }
             writer.remove(batch.to_vec()).await?;
         }
         Ok(())
@@ -359,7 +392,9 @@ impl Shards {
     /// The disk is out of service.
     pub async fn collect(&self) -> Result<usize, OutOfService> {
         let core = Arc::clone(&self.core);
-        self.threads.run(move || collector::collect(&core)).await?
+        self.threads
+            .run(move || collector::collect(&core).map(|round| round.freed_rows))
+            .await?
     }
 
     /// Measures the disk and returns its current status.
@@ -513,6 +548,15 @@ impl Core {
             totals: self.ledger.totals(),
             damaged_cells: self.damaged.count(),
         })
+    }
+
+    /// Brings the rows of blobs into the cache, so that no write waits while a removal seeks them.
+    fn prefetch_rows(&self, mut blobs: Vec<BlobId>) {
+        blobs.sort_unstable();
+        // The removal meets and reports the same error.
+        let _ = blobs
+            .iter()
+            .try_for_each(|blob| self.ledger.index().shards_of(*blob).map(drop));
     }
 
     fn update_gauges(&self, space: Space) {

@@ -16,7 +16,8 @@ use crate::disk::posix::DirectoryError;
 use crate::disk_list::DiskList;
 use crate::intake::Intake;
 use crate::label::LabelError;
-use crate::shards::OutOfService;
+use crate::resources::DiskResources;
+use crate::shards::{FULL_SHARE, OutOfService};
 
 mod changes;
 mod opening;
@@ -117,6 +118,19 @@ pub enum OpenError {
         /// Configured directory.
         path: PathBuf,
     },
+    /// The directory for the indexes is missing or unsuitable.
+    #[error(
+        "storage.index_directory: {0} must be an existing, writable directory outside the disks; is it mounted?"
+    )]
+    IndexDirectory(PathBuf),
+    /// The index of a disk is on another medium, and is not found there.
+    #[error("{path}: the disk cannot be opened")]
+    IndexMissing {
+        /// Directory of the disk.
+        path: PathBuf,
+        /// Place of the index, and the remedy.
+        source: std::io::Error,
+    },
     /// The file system is too small.
     #[error(
         "{path}: the file system has only {capacity_bytes} bytes, a disk needs at least 512 MiB"
@@ -162,7 +176,7 @@ struct NodeDisks {
     opener: DiskOpener,
     /// One slot per directory that was configured or added.
     slots: Mutex<Vec<Arc<DiskSlot>>>,
-    /// Source of the scrub's controls. It is set once the disks are watched.
+    /// Source of the controls of background work. It is set once the disks are watched.
     topology: OnceLock<TopologyCache>,
     /// Locked while a disk is added or retired.
     list: tokio::sync::Mutex<DiskList>,
@@ -195,6 +209,8 @@ impl Storage {
         let config = config.clone().adapted_to_memory();
         let read_grace = config.read_grace;
         let opener = DiskOpener {
+            index_directory: opening::index_directory(&config)?,
+            resources: DiskResources::of_process(&config),
             node,
             cluster,
             config,
@@ -313,15 +329,18 @@ impl Storage {
     }
 
     fn start_collecting(&self, slot: &Arc<DiskSlot>) {
-        let slot = Arc::clone(slot);
+        let (slot, disks) = (Arc::clone(slot), Arc::clone(&self.disks));
         self.tasks.spawn_essential("disk-collect", async move {
             loop {
                 tokio::time::sleep(COLLECT_INTERVAL).await;
                 let Ok(shards) = slot.shards() else {
                     continue;
                 };
+                let share = disks.topology.get().map_or(FULL_SHARE, |topology| {
+                    topology.current().controls().repair_share_percent
+                });
                 // Errors can be ignored here, because they were logged when they occurred.
-                let _ = shards.reclaim().await;
+                let _ = shards.reclaim(share).await;
             }
         });
     }

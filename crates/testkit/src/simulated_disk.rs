@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
+use cairn_runtime::ManualClock;
 use cairn_storage::disk::{Disk, SegmentFile, Space};
 
 /// Unit in which a disk writes: a power cut can tear longer writes at these boundaries.
@@ -43,6 +45,30 @@ struct MediumState {
     files: BTreeMap<String, Vec<u8>>,
     faults: Faults,
     mutations: u64,
+    cost: Cost,
+    /// Segment and offset at which the last transfer ended.
+    head: (u32, u64),
+    clock: Option<Arc<ManualClock>>,
+}
+
+/// Work that a hard disk without a cache would have done for the segments and the probes.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub struct Cost {
+    /// Reads and writes that did not begin where the last one ended.
+    pub seeks: u64,
+    /// Bytes that were read or written.
+    pub bytes: u64,
+    /// Number of syncs.
+    pub syncs: u64,
+    /// Segments that were listed, or whose size was requested.
+    pub lookups: u64,
+}
+
+impl Cost {
+    /// Returns the time with 8 ms for a seek or a sync, and 150 MB/s.
+    pub fn time(&self) -> Duration {
+        Duration::from_micros((self.seeks + self.syncs) * 8000 + self.bytes / 150)
+    }
 }
 
 /// Faults to simulate.
@@ -104,6 +130,16 @@ impl SimulatedDisk {
         self.lock().mutations
     }
 
+    /// Returns the work since the last call.
+    pub fn take_cost(&self) -> Cost {
+        std::mem::take(&mut self.lock().cost)
+    }
+
+    /// Makes all further work advance a clock by its time.
+    pub fn drive(&self, clock: Arc<ManualClock>) {
+        self.lock().clock = Some(clock);
+    }
+
     /// Flips one bit of a segment, in both its current and its synced contents.
     pub fn flip(&self, segment: u32, offset: usize, bit: u8) {
         let mut state = self.lock();
@@ -161,10 +197,10 @@ impl Medium {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn read_state<T>(&self, read: impl FnOnce(&MediumState) -> io::Result<T>) -> io::Result<T> {
-        let state = self.lock();
+    fn read_state<T>(&self, read: impl FnOnce(&mut MediumState) -> io::Result<T>) -> io::Result<T> {
+        let mut state = self.lock();
         state.check_power()?;
-        read(&state)
+        read(&mut state)
     }
 
     fn modify<T>(&self, change: impl FnOnce(&mut MediumState) -> io::Result<T>) -> io::Result<T> {
@@ -180,6 +216,7 @@ impl Medium {
         assert!(!panics, "simulated panic of a write");
         self.modify(|state| {
             let bytes = parts.concat();
+            state.transfer(segment, offset, bytes.len());
             if state.used_bytes() + u64::try_from(bytes.len()).unwrap_or(u64::MAX) > capacity_bytes
             {
                 return Err(io::ErrorKind::StorageFull.into());
@@ -197,6 +234,7 @@ impl Medium {
     fn sync(&self, segment: u32) -> io::Result<()> {
         self.modify(|state| {
             let fails = state.faults.sync_fails;
+            state.charge(|cost| cost.syncs += 1);
             let segment = state.segment_mut(segment)?;
             if fails {
                 segment.unsynced.clear();
@@ -238,6 +276,22 @@ impl Segment {
 }
 
 impl MediumState {
+    fn charge(&mut self, add: impl FnOnce(&mut Cost)) {
+        let before = self.cost.time();
+        add(&mut self.cost);
+        if let Some(clock) = &self.clock {
+            clock.advance(self.cost.time().saturating_sub(before));
+        }
+    }
+
+    fn transfer(&mut self, segment: u32, offset: u64, len: usize) {
+        let head = std::mem::replace(&mut self.head, (segment, offset + len as u64));
+        self.charge(|cost| {
+            cost.seeks += u64::from(head != (segment, offset));
+            cost.bytes += len as u64;
+        });
+    }
+
     fn check_power(&self) -> io::Result<()> {
         match self.faults.power_off_after {
             Some(limit) if self.mutations >= limit => Err(io::Error::other("no power")),
@@ -274,6 +328,7 @@ impl Disk for SimulatedDisk {
     fn segments(&self) -> io::Result<Vec<u32>> {
         self.medium.read_state(|state| {
             state.check_files()?;
+            state.cost.lookups += state.segments.len() as u64;
             Ok(state.segments.keys().copied().collect())
         })
     }
@@ -308,6 +363,7 @@ impl Disk for SimulatedDisk {
 
     fn segment_len(&self, segment: u32) -> io::Result<u64> {
         self.medium.read_state(|state| {
+            state.cost.lookups += 1;
             let len = state.segment(segment)?.current.len();
             Ok(u64::try_from(len).unwrap_or(u64::MAX))
         })
@@ -316,6 +372,7 @@ impl Disk for SimulatedDisk {
     /// Counts blocks of zeros as holes.
     fn allocated_bytes(&self, segment: u32) -> io::Result<u64> {
         self.medium.read_state(|state| {
+            state.cost.lookups += 1;
             let blocks = state.segment(segment)?.current.chunks(HOLE.len());
             let used = blocks.filter(|block| !HOLE.starts_with(block)).count();
             Ok(u64::try_from(used * HOLE.len()).unwrap_or(u64::MAX))
@@ -337,12 +394,10 @@ impl Disk for SimulatedDisk {
                 return Err(rustix::io::Errno::IO.into());
             }
             let bytes = &state.segment(segment)?.current;
-            Ok(bytes
-                .iter()
-                .skip(index(offset))
-                .take(len)
-                .copied()
-                .collect())
+            let range = index(offset)..index(end).min(bytes.len());
+            let bytes = bytes.get(range).unwrap_or_default().to_vec();
+            state.transfer(segment, offset, bytes.len());
+            Ok(bytes)
         })
     }
 
@@ -416,6 +471,16 @@ impl Disk for SimulatedDisk {
                 available_bytes: capacity_bytes.saturating_sub(state.used_bytes()),
             })
         })
+    }
+
+    fn probe_sync(&self) -> io::Result<()> {
+        self.lock().charge(|cost| cost.syncs += 1);
+        self.probe_read()
+    }
+
+    fn probe_read(&self) -> io::Result<()> {
+        self.lock().transfer(u32::MAX, 0, HOLE.len());
+        Ok(())
     }
 
     fn index_dir(&self) -> &Path {

@@ -18,9 +18,11 @@ use tonic::{Code, Request, Status};
 
 use super::{DiskSummary, ShardClient};
 
-/// Latency up to which a disk never becomes slow. It is above that of a healthy hard disk, so that hard disks
-/// and SSDs can be mixed.
+/// Latency up to which a disk never becomes slow.
 const SLOW_MIN: Duration = Duration::from_millis(30);
+
+/// Like `SLOW_MIN`, for a hard disk. Its probe may wait for a dozen seeks while the other disks are idle, or are SSDs.
+const HARD_DISK_SLOW_MIN: Duration = Duration::from_millis(300);
 
 /// Factor by which a disk's latency must exceed the median of the other disks for the disk to become slow.
 const SLOW_FACTOR: u32 = 5;
@@ -33,7 +35,7 @@ const ADD_TIMEOUT: Duration = Duration::from_mins(1);
 
 type DisksStub = DisksClient<InterceptedService<Channel, CallerIdentity>>;
 
-/// Time that one operation took in the last few probes of a disk. All disks get the same probe, so the times
+/// Time that one operation took in the last few probes of a disk. All disks get the same operations, so the times
 /// are comparable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Latency {
@@ -50,6 +52,8 @@ pub struct DiskLatency {
     pub sync: Latency,
     /// Latency of reading one block from the medium.
     pub read: Latency,
+    /// Whether even the fastest sync took as long as on a hard disk.
+    pub is_hard_disk: bool,
 }
 
 /// Progress of the scrub of one disk.
@@ -69,6 +73,8 @@ pub struct ScrubProgress {
     pub finished: Option<Timestamp>,
     /// Value of `Controls::scrub_requested` when the last complete pass began.
     pub served_request: Option<Timestamp>,
+    /// Recent rate of the scrub without its pauses; 0 until it is measured.
+    pub read_bytes_per_second: u64,
 }
 
 /// Disk that a node has brought into service.
@@ -92,16 +98,23 @@ pub enum AddDiskError {
 }
 
 impl Latency {
-    /// Latency below which a slow disk is healthy again, whatever the latency of the other disks.
-    pub const RECOVERED: Duration = Duration::from_millis(20);
+    /// Returns the latency below which a slow disk is healthy again, whatever the latency of the other disks.
+    pub const fn recovered(is_hard_disk: bool) -> Duration {
+        Duration::from_millis(if is_hard_disk { 200 } else { 20 })
+    }
 
     /// Returns whether the latency is far above `usual`. A disk becomes slow only if all its recent probes
     /// were, and recovers only if none was.
-    fn is_slow(self, usual: Duration, was_slow: bool) -> bool {
+    fn is_slow(self, usual: Duration, was_slow: bool, is_hard_disk: bool) -> bool {
         if was_slow {
-            self.highest >= Self::RECOVERED.max(usual * STILL_SLOW_FACTOR)
+            self.highest >= Self::recovered(is_hard_disk).max(usual * STILL_SLOW_FACTOR)
         } else {
-            self.lowest > SLOW_MIN.max(usual * SLOW_FACTOR)
+            let min = if is_hard_disk {
+                HARD_DISK_SLOW_MIN
+            } else {
+                SLOW_MIN
+            };
+            self.lowest > min.max(usual * SLOW_FACTOR)
         }
     }
 }
@@ -115,18 +128,24 @@ pub fn slow_disks(
     disks: &[(DiskId, DiskLatency)],
     was_slow: impl Fn(DiskId) -> bool,
 ) -> BTreeMap<DiskId, String> {
-    let reads: Vec<_> = disks.iter().map(|(id, one)| (*id, one.read)).collect();
-    let syncs: Vec<_> = disks.iter().map(|(id, one)| (*id, one.sync)).collect();
+    let reads: Vec<_> = disks
+        .iter()
+        .map(|(id, one)| (*id, one.read, one.is_hard_disk))
+        .collect();
+    let syncs: Vec<_> = disks
+        .iter()
+        .map(|(id, one)| (*id, one.sync, one.is_hard_disk))
+        .collect();
     let mut slow = BTreeMap::new();
     for (operation, mut latencies) in [("read", reads), ("sync", syncs)] {
-        latencies.sort_by_key(|(_, latency)| latency.highest);
-        for (rank, (disk, latency)) in latencies.iter().enumerate() {
+        latencies.sort_by_key(|(_, latency, _)| latency.highest);
+        for (rank, (disk, latency, is_hard_disk)) in latencies.iter().enumerate() {
             // Position of the upper median among the other disks.
             let middle = (latencies.len() - 1) / 2;
-            let Some((_, median)) = latencies.get(middle + usize::from(rank <= middle)) else {
+            let Some((_, median, _)) = latencies.get(middle + usize::from(rank <= middle)) else {
                 continue;
             };
-            if latency.is_slow(median.highest, was_slow(*disk)) {
+            if latency.is_slow(median.highest, was_slow(*disk), *is_hard_disk) {
                 let (own, usual) = (latency.highest.as_millis(), median.highest.as_millis() + 1);
                 let reason = format!(
                     "a {operation} takes up to {own} ms, but less than {usual} ms on most other disks"
@@ -240,6 +259,7 @@ impl From<proto::DiskLatency> for DiskLatency {
         Self {
             sync: latency(message.lowest_sync_us, message.highest_sync_us),
             read: latency(message.lowest_read_us, message.highest_read_us),
+            is_hard_disk: message.is_hard_disk,
         }
     }
 }
@@ -252,6 +272,7 @@ impl From<DiskLatency> for proto::DiskLatency {
             highest_sync_us: micros(latency.sync.highest),
             lowest_read_us: micros(latency.read.lowest),
             highest_read_us: micros(latency.read.highest),
+            is_hard_disk: latency.is_hard_disk,
         }
     }
 }
@@ -264,6 +285,7 @@ impl From<proto::ScrubProgress> for ScrubProgress {
             is_unconfirmed: message.is_unconfirmed,
             verified_bytes: message.verified_bytes,
             damaged_cells: message.damaged_cells,
+            read_bytes_per_second: message.read_bytes_per_second,
             finished: message.finished_ms.map(Timestamp::from_millis),
             served_request: message.served_request_ms.map(Timestamp::from_millis),
         }
@@ -278,6 +300,7 @@ impl From<ScrubProgress> for proto::ScrubProgress {
             is_unconfirmed: progress.is_unconfirmed,
             verified_bytes: progress.verified_bytes,
             damaged_cells: progress.damaged_cells,
+            read_bytes_per_second: progress.read_bytes_per_second,
             finished_ms: progress.finished.map(Timestamp::as_millis),
             served_request_ms: progress.served_request.map(Timestamp::as_millis),
         }
@@ -294,7 +317,10 @@ mod tests {
     #[test]
     fn only_a_disk_far_from_the_others_is_slow() {
         const FAST: Millis = (1, 2);
-        let cases: [(&str, &[Millis], bool, &[u128]); 11] = [
+        let cases: [(&str, &[Millis], bool, &[u128]); 14] = [
+            ("HDD, busy", &[(90, 400), FAST, FAST], false, &[]),
+            ("HDD, failing", &[(400, 900), FAST, FAST], false, &[0]),
+            ("HDD, recovered", &[(25, 90), FAST, FAST], true, &[]),
             ("20 IOPS", &[(50, 60), FAST, FAST], false, &[0]),
             ("two disks", &[FAST, (50, 60)], false, &[1]),
             (
@@ -329,7 +355,15 @@ mod tests {
         for (name, syncs, was_slow, expected) in cases {
             let disks = (0..).zip(syncs).map(|(id, sync)| {
                 let (sync, read) = (latency(*sync), latency(FAST));
-                (DiskId::new(id), DiskLatency { sync, read })
+                let is_hard_disk = id == 0 && name.starts_with("HDD");
+                (
+                    DiskId::new(id),
+                    DiskLatency {
+                        sync,
+                        read,
+                        is_hard_disk,
+                    },
+                )
             });
             let slow = slow_disks(&disks.collect::<Vec<_>>(), |_| was_slow);
             let slow: Vec<u128> = slow.keys().map(|disk| disk.get()).collect();

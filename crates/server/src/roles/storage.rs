@@ -207,8 +207,7 @@ async fn open(
     let contents = DirectoryContents::read(&section.directories, LABEL_TIMEOUT).await;
     let registered = RegisteredDisks::of(&topology.current(), node);
     let mut config = contents.select(&section.directories, &registered, section.replace_lost);
-    config.read_grace = Duration::from_millis(section.read_grace_ms);
-    config.scrub_period = section.scrub_period.get();
+    crate::composition::apply_storage_settings(&process.config, &mut config);
     config.node_name.clone_from(&process.config.node.name);
     config.opens_in_background = true;
     config.label_timeout = LABEL_TIMEOUT;

@@ -103,16 +103,24 @@ impl DirectAppender {
 /// Like `read_at`, but bypasses the page cache if the file system supports that.
 pub(super) fn read(buffers: &Buffers, path: &Path, offset: u64, len: usize) -> io::Result<Vec<u8>> {
     let skip = within_block(offset);
-    let read = buffers.with((skip + len).next_multiple_of(BLOCK_LEN), |blocks| {
+    let blocks_len = (skip + len).next_multiple_of(BLOCK_LEN);
+    let read = buffers.with(blocks_len.min(buffers::HUGE_PAGE_LEN), |buffer| {
         let file = open(path, OFlags::RDONLY)?;
-        let read = rustix::io::retry_on_intr(|| {
-            rustix::io::pread(&file, &mut *blocks, offset - skip as u64)
-        })?;
-        Ok(blocks
-            .split_at(read)
-            .0
-            .get(skip..skip + len)
-            .map(<[u8]>::to_vec))
+        let mut bytes = Vec::with_capacity(len);
+        for done in (0..blocks_len).step_by(buffers::HUGE_PAGE_LEN) {
+            let part_len = buffer.len().min(blocks_len - done);
+            let (part, at) = (
+                buffer.split_at_mut(part_len).0,
+                offset - skip as u64 + done as u64,
+            );
+            let read = rustix::io::retry_on_intr(|| rustix::io::pread(&file, &mut *part, at))?;
+            let wanted = skip.saturating_sub(done)..part_len.min(skip + len - done);
+            let Some(wanted) = part.split_at(read).0.get(wanted) else {
+                return Ok(None);
+            };
+            bytes.extend_from_slice(wanted);
+        }
+        Ok(Some(bytes))
     });
     match read {
         Ok(Some(bytes)) => Ok(bytes),
@@ -150,6 +158,17 @@ mod tests {
     use proptest::{prop_oneof, proptest};
 
     use super::*;
+
+    #[test]
+    fn read_may_be_longer_than_a_buffer() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let content = (0..=250).collect::<Vec<u8>>().repeat(20_000);
+        std::fs::write(file.path(), &content).unwrap();
+        for (from, len) in [(0, 4 << 20), (4160, 2 << 20), (64, content.len() - 64)] {
+            let bytes = read(&Buffers::default(), file.path(), from as u64, len).unwrap();
+            assert!(bytes == content[from..from + len]);
+        }
+    }
 
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(40))]

@@ -10,6 +10,7 @@
 //! segments/00000001.seg  shards; see `record`
 //! meta-backup/           pieces of the metadata's backup; see `backup`
 //! index/                 RocksDB; see `index`
+//! index-location         path of the index if it is on another medium; see `index_location`
 //! ```
 
 use std::cell::RefCell;
@@ -18,18 +19,20 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSlice, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use cairn_runtime::Mutex;
+use cairn_types::id::DiskId;
 use rustix::buffer::spare_capacity;
 use rustix::fs::{Advice, FallocateFlags, FlockOperation, Mode, OFlags, StatVfsMountFlags};
 use rustix::io::Errno;
 
 use super::direct::{self, BLOCK_LEN, Buffers, DirectAppender};
+use super::index_location::{Folder, INDEX, IndexLocation};
 use super::{Disk, PROBE_FILE, SegmentFile, Space, is_full};
 
-/// Maximum number of segment files that are kept open, not counting the files that the segment writers hold.
+/// Default number of segment files that are kept open, not counting the files that the segment writers hold.
 const OPEN_FILES_MAX: usize = 128;
 
 /// Type number of tmpfs, from statfs(2).
@@ -56,12 +59,15 @@ pub struct PosixDisk {
     dir: PathBuf,
     segments_dir: PathBuf,
     index_dir: PathBuf,
+    /// Place of the index if it is not in `index_dir`.
+    index_folder: OnceLock<Folder>,
     /// Whether space is preallocated for segments. It is not on a tmpfs, where that would only waste memory.
     preallocates: bool,
     /// Whether long writes, and long reads of rarely read cells, bypass the page cache.
     has_direct_io: bool,
     buffers: Buffers,
     open_files: Mutex<OpenFiles>,
+    pub(crate) open_files_max: usize,
     /// Whether the last attempt to create a file found no room. A file system without free inodes has free bytes.
     refuses_files: AtomicBool,
     /// Holds the lock on the directory while the disk is open.
@@ -126,7 +132,9 @@ impl PosixDisk {
         Self {
             dir: dir.to_owned(),
             segments_dir: dir.join("segments"),
-            index_dir: dir.join("index"),
+            index_dir: dir.join(INDEX),
+            index_folder: OnceLock::new(),
+            open_files_max: OPEN_FILES_MAX,
             preallocates: !is_on_tmpfs(dir),
             has_direct_io: direct::is_suitable(dir),
             buffers: Buffers::default(),
@@ -214,8 +222,11 @@ impl PosixDisk {
             Err(error) if error.kind() == io::ErrorKind::ReadOnlyFilesystem => File::open(&path)?,
             opened => opened?,
         };
+        // Readers request all that they need at once, and the next bytes belong to another object. Reading ahead
+        // would cost a further seek. The advice is optional for a file system.
+        let _ = rustix::fs::fadvise(&file, 0, None, Advice::Random);
         let file = Arc::new(file);
-        open.keep(segment, Arc::clone(&file));
+        open.keep(segment, Arc::clone(&file), self.open_files_max);
         Ok(file)
     }
 }
@@ -241,8 +252,8 @@ pub(crate) fn space_of(dir: &Path) -> io::Result<Space> {
 }
 
 impl OpenFiles {
-    fn keep(&mut self, segment: u32, file: Arc<File>) {
-        if self.by_segment.len() >= OPEN_FILES_MAX {
+    fn keep(&mut self, segment: u32, file: Arc<File>, limit: usize) {
+        if self.by_segment.len() >= limit {
             let oldest = self
                 .by_segment
                 .iter()
@@ -397,8 +408,22 @@ impl Disk for PosixDisk {
         )
     }
 
+    fn place_index(&self, id: DiskId, wanted: Option<&Path>) -> io::Result<()> {
+        let location = IndexLocation {
+            disk: self,
+            id,
+            dir: &self.dir,
+            wanted,
+        };
+        if let Some(folder) = location.settle()? {
+            self.index_folder.get_or_init(|| folder);
+        }
+        Ok(())
+    }
+
     fn index_dir(&self) -> &Path {
-        &self.index_dir
+        let folder = self.index_folder.get();
+        folder.map_or(&self.index_dir, |folder| &folder.index_dir)
     }
 }
 

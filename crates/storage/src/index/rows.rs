@@ -10,7 +10,7 @@ use crate::record::record_len;
 const VERSION: u8 = 1;
 
 /// Location of a cell on the disk.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CellLocation {
     /// Number of the segment.
     pub segment: u32,
@@ -47,6 +47,14 @@ pub struct ShardRow {
 }
 
 impl ShardRow {
+    /// Returns the locations of the cells in stripe order, or none if the shard was removed.
+    pub(crate) fn live_cells(&self) -> &[CellLocation] {
+        match self.removed_at {
+            None => &self.cells,
+            Some(_) => &[],
+        }
+    }
+
     /// Total length of the data of all cells in bytes.
     pub fn stored_bytes(&self) -> u64 {
         self.cells.iter().map(|cell| u64::from(cell.data_len)).sum()
@@ -78,6 +86,9 @@ pub struct SegmentRow {
     pub indexed_up_to: u32,
     /// Whether the segment is closed for writing.
     pub sealed: bool,
+    /// Whether the segment is sealed and all its records are indexed, so that recovery need not look at it. Earlier
+    /// releases ignore this last byte of the row, and do not write it.
+    pub is_final: bool,
 }
 
 /// Sequence number and segment number that were assigned last on the disk.
@@ -101,6 +112,10 @@ pub mod key {
     pub const GARBAGE: u8 = b'd';
     /// First byte of the keys of segments.
     pub const SEGMENT: u8 = b'g';
+    /// First byte of the keys of the live bytes of segments.
+    pub const LIVE_BYTES: u8 = b'l';
+    /// Key of the stamp that makes the live bytes valid.
+    pub const STAMP: &[u8] = b"m";
     /// Key of the counters.
     pub const COUNTERS: &[u8] = b"n";
     /// Key that marks the index as complete.
@@ -134,6 +149,13 @@ pub mod key {
     /// Returns the key of a segment's row: `g` and the segment number.
     pub fn segment(segment: u32) -> Vec<u8> {
         let mut key = vec![SEGMENT];
+        key.put_u32(segment);
+        key
+    }
+
+    /// Returns the key of a segment's live bytes: `l` and the segment number.
+    pub fn live_bytes(segment: u32) -> Vec<u8> {
+        let mut key = vec![LIVE_BYTES];
         key.put_u32(segment);
         key
     }
@@ -223,6 +245,7 @@ impl SegmentRow {
     pub fn encode(&self) -> Vec<u8> {
         let mut value = vec![VERSION, u8::from(self.sealed)];
         value.put_u32_le(self.indexed_up_to);
+        value.put_u8(u8::from(self.is_final));
         value
     }
 
@@ -234,6 +257,7 @@ impl SegmentRow {
         Some(Self {
             sealed: value.try_get_u8().ok()? == 1,
             indexed_up_to: value.try_get_u32_le().ok()?,
+            is_final: value == [1],
         })
     }
 }
@@ -326,6 +350,7 @@ mod tests {
         let segment = SegmentRow {
             indexed_up_to: 77,
             sealed: true,
+            is_final: true,
         };
         assert_eq!(SegmentRow::decode(&segment.encode()), Some(segment));
         let counters = CounterRow {

@@ -70,7 +70,7 @@ impl Change {
                         cells: row.cells.clone(),
                     },
                 );
-                self.put(*blob, shard, Some(row));
+                self.put(state, *blob, shard, Some(row));
             }
         }
     }
@@ -126,7 +126,7 @@ impl Change {
             root,
             cells: attempt.cells,
         };
-        self.put(blob, shard, Some(row));
+        self.put(state, blob, shard, Some(row));
         Ok(())
     }
 
@@ -160,7 +160,7 @@ impl Change {
         let existing = self.shards.get(&(row.blob, row.shard));
         let existing = existing.and_then(Option::as_ref);
         if existing.is_some_and(|existing| existing.sequence == row.sequence) {
-            self.put(row.blob, row.shard, None);
+            self.put(state, row.blob, row.shard, None);
         }
         self.batch.delete_garbage(row);
         state.usage.remove_garbage(row);
@@ -173,7 +173,8 @@ impl Change {
     }
 
     /// Adds all changed rows to the batch.
-    pub(super) fn finish(&mut self, state: &LedgerState) {
+    pub(super) fn finish(&mut self, state: &mut LedgerState) {
+        state.live_bytes.store(&mut self.batch);
         for key in &self.changed {
             match self.shards.get(key).and_then(Option::as_ref) {
                 Some(row) => self.batch.put_shard(key.0, key.1, row),
@@ -193,7 +194,12 @@ impl Change {
         self.batch
     }
 
-    fn put(&mut self, blob: BlobId, shard: u8, row: Option<ShardRow>) {
+    fn put(&mut self, state: &mut LedgerState, blob: BlobId, shard: u8, row: Option<ShardRow>) {
+        let old = self
+            .shards
+            .get(&(blob, shard))
+            .expect("rows are loaded before they are changed");
+        state.live_bytes.replace(old.as_ref(), row.as_ref());
         self.shards.insert((blob, shard), row);
         self.changed.insert((blob, shard));
     }

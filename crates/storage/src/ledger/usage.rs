@@ -1,6 +1,7 @@
 //! Space usage by segment: bytes of live cells and of garbage, and cells of uncommitted attempts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use crate::index::rows::{CellLocation, GarbageRow, SegmentRow};
 
@@ -20,15 +21,25 @@ pub struct SealedSegment {
     pub segment: u32,
     /// Bytes of live cells and of garbage.
     pub stored_bytes: u64,
+    /// Length of the segment in bytes, with its holes.
+    pub len: u64,
     /// Whether a tombstone in the segment is still needed. Once this is false, it stays false.
     pub has_tombstones: bool,
 }
 
-/// Space usage of all segments of a disk.
+/// Space usage of all segments of a disk. Periodic work looks only at the segments that have changed.
 #[derive(Debug, Default)]
 pub struct SpaceUsage {
     segments: BTreeMap<u32, SegmentUsage>,
     totals: SpaceTotals,
+    /// Segments that are not sealed.
+    open: BTreeSet<u32>,
+    /// Segments that have changed since `take_changed`.
+    changed: BTreeSet<u32>,
+    /// Segments that have changed since `empty_segments`, or were empty then.
+    maybe_empty: BTreeSet<u32>,
+    /// Number of garbage rows by their time.
+    garbage_times: BTreeMap<u64, u64>,
 }
 
 #[derive(Debug, Default)]
@@ -49,6 +60,7 @@ impl SegmentUsage {
         (self.sealed && self.pending.is_empty()).then_some(SealedSegment {
             segment,
             stored_bytes: self.live_bytes + self.garbage_bytes,
+            len: self.synced,
             has_tombstones: self.tombstones > 0,
         })
     }
@@ -58,11 +70,14 @@ impl SpaceUsage {
     /// Adds an empty segment.
     pub fn add_segment(&mut self, segment: u32) {
         self.segments.entry(segment).or_default();
+        self.open.insert(segment);
     }
 
     /// Removes a segment that was deleted.
     pub fn remove_segment(&mut self, segment: u32) {
         self.segments.remove(&segment);
+        self.open.remove(&segment);
+        self.changed.insert(segment);
     }
 
     /// Records that the segment is durable up to `end`.
@@ -74,7 +89,8 @@ impl SpaceUsage {
 
     /// Marks a segment as closed for writing.
     pub fn seal(&mut self, segment: u32) {
-        if let Some(segment) = self.segments.get_mut(&segment) {
+        self.open.remove(&segment);
+        if let Some(segment) = self.change(segment) {
             segment.sealed = true;
         }
     }
@@ -89,7 +105,7 @@ impl SpaceUsage {
     /// Stops tracking the cells of a write attempt that was committed or discarded.
     pub fn remove_uncommitted(&mut self, sequence: u64, cells: &[CellLocation]) {
         for cell in cells {
-            if let Some(segment) = self.segments.get_mut(&cell.segment) {
+            if let Some(segment) = self.change(cell.segment) {
                 segment.pending.remove(&sequence);
             }
         }
@@ -98,17 +114,23 @@ impl SpaceUsage {
     /// Counts cells as live.
     pub fn add_live(&mut self, cells: &[CellLocation]) {
         for cell in cells {
-            if let Some(segment) = self.segments.get_mut(&cell.segment) {
-                segment.live_bytes += cell.record_len();
-                self.totals.live_bytes += cell.record_len();
-            }
+            self.add_live_bytes(cell.segment, cell.record_len());
+        }
+    }
+
+    /// Counts bytes of a segment as live.
+    pub fn add_live_bytes(&mut self, segment: u32, len: u64) {
+        if let Some(segment) = self.change(segment) {
+            segment.live_bytes += len;
+            self.totals.live_bytes += len;
         }
     }
 
     /// Counts these cells as garbage instead of live.
     pub fn move_to_garbage(&mut self, row: &GarbageRow) {
+        *self.garbage_times.entry(row.since).or_default() += 1;
         for cell in &row.cells {
-            if let Some(segment) = self.segments.get_mut(&cell.segment) {
+            if let Some(segment) = self.change(cell.segment) {
                 let len = cell.record_len();
                 segment.live_bytes = segment.live_bytes.saturating_sub(len);
                 segment.garbage_bytes += len;
@@ -123,8 +145,11 @@ impl SpaceUsage {
 
     /// Removes cells whose space was freed.
     pub fn remove_garbage(&mut self, row: &GarbageRow) {
+        if let Some(count @ 2..) = self.garbage_times.remove(&row.since) {
+            self.garbage_times.insert(row.since, count - 1);
+        }
         for cell in &row.cells {
-            if let Some(segment) = self.segments.get_mut(&cell.segment) {
+            if let Some(segment) = self.change(cell.segment) {
                 let len = cell.record_len();
                 segment.garbage_bytes = segment.garbage_bytes.saturating_sub(len);
                 self.totals.garbage_bytes = self.totals.garbage_bytes.saturating_sub(len);
@@ -137,17 +162,40 @@ impl SpaceUsage {
 
     /// Returns the sealed segments that can be deleted, because none of their cells or tombstones is needed
     /// any more.
-    pub fn empty_segments(&self) -> Vec<u32> {
-        let sealed = self.sealed_segments().into_iter();
-        let empty = sealed.filter(|sealed| sealed.stored_bytes == 0 && !sealed.has_tombstones);
-        empty.map(|sealed| sealed.segment).collect()
+    pub fn empty_segments(&mut self) -> Vec<u32> {
+        self.maybe_empty.retain(|segment| {
+            let sealed = self
+                .segments
+                .get(segment)
+                .and_then(|usage| usage.as_sealed(*segment));
+            sealed.is_some_and(|sealed| sealed.stored_bytes == 0 && !sealed.has_tombstones)
+        });
+        self.maybe_empty.iter().copied().collect()
     }
 
-    /// Returns the sealed segments that have no uncommitted cells, in ascending order.
-    pub fn sealed_segments(&self) -> Vec<SealedSegment> {
-        let segments = self.segments.iter();
-        let sealed = segments.filter_map(|(segment, usage)| usage.as_sealed(*segment));
-        sealed.collect()
+    /// Returns up to `limit` segments that have changed or were removed since they were last returned.
+    pub fn take_changed(&mut self, limit: usize) -> Vec<u32> {
+        std::iter::from_fn(|| self.changed.pop_first())
+            .take(limit)
+            .collect()
+    }
+
+    /// Returns the open segments, and then `count` segments from `first` on, continuing with the lowest.
+    pub fn sample(&self, first: u32, count: usize) -> Vec<u32> {
+        let rotated = self
+            .segments
+            .range(first..)
+            .chain(self.segments.range(..first));
+        let rotated = rotated.map(|(segment, _)| segment).take(count);
+        self.open.iter().chain(rotated).copied().collect()
+    }
+
+    /// Returns the earliest of these times that a garbage row has.
+    pub fn first_garbage_time(&self, times: RangeInclusive<u64>) -> Option<u64> {
+        self.garbage_times
+            .range(times)
+            .next()
+            .map(|(time, _)| *time)
     }
 
     /// Returns a segment if it is sealed and has no uncommitted cells.
@@ -172,6 +220,7 @@ impl SpaceUsage {
         Some(SegmentRow {
             indexed_up_to: pending.min(synced),
             sealed: segment.sealed,
+            is_final: segment.sealed && segment.pending.is_empty(),
         })
     }
 
@@ -181,6 +230,12 @@ impl SpaceUsage {
     }
 
     fn tombstone(&mut self, row: &GarbageRow) -> Option<&mut SegmentUsage> {
-        self.segments.get_mut(&row.tombstone_segment?)
+        self.change(row.tombstone_segment?)
+    }
+
+    fn change(&mut self, segment: u32) -> Option<&mut SegmentUsage> {
+        self.changed.insert(segment);
+        self.maybe_empty.insert(segment);
+        self.segments.get_mut(&segment)
     }
 }

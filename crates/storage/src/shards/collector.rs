@@ -1,18 +1,27 @@
 //! Garbage collector: frees the space of cells that are no longer needed.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::ops::Range;
 use std::ops::RangeInclusive;
 
+use super::sweep::read_joined;
 use super::{Core, OutOfService, damage, exhaustion};
 use crate::disk::is_full;
 use crate::index::rows::{CellLocation, GarbageRow};
 use crate::record::{HEADER_LEN, Header, RecordKind, Seed, TABLE_LEN_MAX};
 
-/// Maximum number of garbage rows that one collection round processes. More rows are fetched only if all of
-/// these belong to pinned blobs. A round syncs each changed segment once.
-const ROUND_LEN: usize = 256;
+/// Number of garbage rows that are fetched at once, and sorted by their places on the disk. More rows are fetched
+/// only if all of these belong to pinned blobs.
+const QUEUE_LEN: usize = 4096;
+
+/// Maximum number of distant places of the disk at which the rows of a round begin. Each costs a hard disk a few
+/// seeks, and the collector pauses only between rounds.
+const ROUND_PLACES: usize = 64;
+
+/// Longest gap in bytes between two headers that is read instead of skipped. It spans a small cell, but the data of
+/// long cells is not read just to be deleted.
+const GAP_LEN_MAX: u64 = 128 << 10;
 
 /// Maximum number of cells per collection round, unless a single garbage row has more. Reading the cell
 /// headers takes time, and a long round would be slow to notice newly pinned blobs.
@@ -32,6 +41,36 @@ pub(super) struct RecordRun {
     pub(super) end: u64,
 }
 
+/// Oldest garbage rows, in the order in which they are freed.
+#[derive(Debug, Default)]
+pub(super) struct GarbageQueue {
+    rows: Vec<GarbageRow>,
+    /// Whether the index may have had further rows that were due.
+    is_partial: bool,
+}
+
+/// Result of a round.
+#[derive(Debug, Default)]
+pub(super) struct Round {
+    /// Number of write attempts whose cells were freed.
+    pub(super) freed_rows: usize,
+    pub(super) has_more: bool,
+}
+
+/// Valid headers by segment and offset; `None` where the disk has none.
+type Headers = BTreeMap<(u32, u64), Option<Header>>;
+
+impl From<CellLocation> for RecordRun {
+    fn from(cell: CellLocation) -> Self {
+        let start = u64::from(cell.offset);
+        Self {
+            segment: cell.segment,
+            start,
+            end: start + cell.record_len(),
+        }
+    }
+}
+
 impl RecordRun {
     /// Adds a run to `runs`, and merges it with the last one if they touch. Runs must be added in order.
     pub(super) fn append(runs: &mut Vec<Self>, run: Self) {
@@ -49,7 +88,7 @@ impl RecordRun {
     }
 }
 
-/// Runs one round of garbage collection and returns the number of write attempts whose cells were freed.
+/// Runs one round of garbage collection. It syncs each changed segment once.
 ///
 /// The steps happen in this order:
 ///
@@ -62,7 +101,8 @@ impl RecordRun {
 ///
 /// After a crash, rows may still exist although their cells are dead. They are processed again. This is safe,
 /// because a range is only changed if it still holds exactly the cell that the row names.
-pub(super) fn collect(core: &Core) -> Result<usize, OutOfService> {
+pub(super) fn collect(core: &Core) -> Result<Round, OutOfService> {
+    let mut queue = core.garbage.lock();
     core.check_in_service()?;
     let space = core
         .measure()
@@ -72,11 +112,9 @@ pub(super) fn collect(core: &Core) -> Result<usize, OutOfService> {
     damage::save(core);
     exhaustion::resume(core)?;
     if core.check_writable().is_err() {
-        return Ok(0);
+        return Ok(Round::default());
     }
-    let mut rows = collectable_rows(core, ROUND_LEN)?;
-    rows.truncate(round_len(&rows));
-    let rows = forget(core, &free_rows(core, rows)?)?;
+    let round = queue.free_next(core)?;
     let empty = core.ledger.empty_segments();
     if !empty.is_empty() {
         // Sync the index before deleting the segments. Otherwise a crash could restore an older index in
@@ -95,12 +133,36 @@ pub(super) fn collect(core: &Core) -> Result<usize, OutOfService> {
             .forget_segment(*segment)
             .map_err(|error| core.handle_index_error(&error))?;
     }
-    if rows > 0 || !empty.is_empty() {
+    if round.freed_rows > 0 || !empty.is_empty() {
         // Measure the free space again, so that a disk that was full accepts new writes.
         core.measure()
             .map_err(|error| core.take_out_of_service("measure disk space", &error))?;
     }
-    Ok(rows)
+    Ok(round)
+}
+
+impl GarbageQueue {
+    fn free_next(&mut self, core: &Core) -> Result<Round, OutOfService> {
+        let mut rows = std::mem::take(&mut self.rows);
+        if rows.is_empty() {
+            rows = collectable_rows(core, QUEUE_LEN)?;
+            self.is_partial = rows.len() > QUEUE_LEN / 2;
+            // Superseded cells stay first, because the tombstone of their successors must outlive them.
+            rows.sort_unstable_by_key(|row| (row.since > 0, row.cells.first().copied()));
+        }
+        let count = round_len(&rows).min(rows.len());
+        let later = rows.split_off(count);
+        let freed_rows = forget(core, &free_rows(core, rows)?)?;
+        let has_more = freed_rows > 0 && (self.is_partial || !later.is_empty());
+        // For the same reason, no row overtakes one that was left out.
+        if freed_rows == count {
+            self.rows = later;
+        }
+        Ok(Round {
+            freed_rows,
+            has_more,
+        })
+    }
 }
 
 /// Frees the cells of these rows, unless their blobs are pinned. Returns the rows that were processed.
@@ -108,7 +170,8 @@ pub(super) fn free_rows(
     core: &Core,
     rows: Vec<GarbageRow>,
 ) -> Result<Vec<GarbageRow>, OutOfService> {
-    let cells = existing_cells(core, &rows)?;
+    let headers = read_headers(core, &rows);
+    let cells = existing_cells(core, &headers, &rows)?;
     // Reading the headers took time: skip blobs that were pinned meanwhile.
     let now = core.monotonic();
     let (rows, cells): (Vec<_>, Vec<_>) = rows
@@ -116,7 +179,7 @@ pub(super) fn free_rows(
         .zip(cells)
         .filter(|(row, _)| !core.ledger.is_pinned(row.blob, now))
         .unzip();
-    let runs = merge_adjacent(core, cells.concat())?;
+    let runs = merge_adjacent(core, &headers, cells.concat())?;
     if runs.is_empty() {
         return Ok(rows);
     }
@@ -184,8 +247,7 @@ fn unused_rows(
     loop {
         let mut rows = core
             .ledger
-            .index()
-            .garbage(times.clone(), limit)
+            .garbage(times, limit)
             .map_err(|error| core.handle_index_error(&error))?;
         let is_last = rows.len() < limit;
         rows.retain(|row| !core.ledger.is_pinned(row.blob, now));
@@ -201,37 +263,59 @@ fn unused_rows(
 /// Returns how many of `rows` fit into one round. This is at least one, even if the first row exceeds
 /// `ROUND_CELLS`.
 fn round_len(rows: &[GarbageRow]) -> usize {
-    let mut cells = 0;
+    let (mut cells, mut places, mut place) = (0, 0, None::<RecordRun>);
     let fitting = rows.iter().take_while(|row| {
         cells += row.cells.len();
-        cells <= ROUND_CELLS
+        if let Some(first) = row.cells.first().map(|cell| RecordRun::from(*cell))
+            && !place
+                .as_mut()
+                .is_some_and(|place| place.join(first, GAP_LEN_MAX))
+        {
+            (places, place) = (places + 1, Some(first));
+        }
+        cells <= ROUND_CELLS && places <= ROUND_PLACES
     });
     fitting.count().max(1)
 }
 
+/// Reads the headers of the cells and of the records after them, in the order of the disk. Leaves out those that
+/// cannot be read in full length.
+fn read_headers(core: &Core, rows: &[GarbageRow]) -> Headers {
+    const LEN: usize = HEADER_LEN + TABLE_LEN_MAX;
+    let mut headers = Headers::new();
+    for cell in rows.iter().flat_map(|row| &row.cells) {
+        let run = RecordRun::from(*cell);
+        headers.extend([run.start, run.end].map(|offset| ((run.segment, offset), None)));
+    }
+    let range = |&(segment, start): &(u32, u64)| RecordRun {
+        segment,
+        start,
+        end: start + LEN as u64,
+    };
+    let ranges: Vec<RecordRun> = headers.keys().map(range).collect();
+    let read = |segment, offset, len| core.disk.read(segment, offset, len);
+    let mut contents = read_joined(&ranges, GAP_LEN_MAX, &read);
+    headers.retain(|(segment, _), header| {
+        let bytes = contents.next().unwrap_or_default();
+        *header = verify_header(core.seed, *segment, &bytes);
+        header.is_some() || bytes.len() == LEN
+    });
+    headers
+}
+
 /// Returns, for each garbage row, the cells that still exist on the disk. Unreadable cells are omitted, so
 /// their space is not freed.
-fn existing_cells(core: &Core, rows: &[GarbageRow]) -> Result<Vec<Vec<RecordRun>>, OutOfService> {
-    if rows.is_empty() {
-        return Ok(Vec::new());
-    }
-    let segments = core.disk.segments();
-    let segments = segments.map_err(|error| core.handle_io_error("list segments", &error))?;
-    let existing: BTreeSet<u32> = segments.into_iter().collect();
+fn existing_cells(
+    core: &Core,
+    headers: &Headers,
+    rows: &[GarbageRow],
+) -> Result<Vec<Vec<RecordRun>>, OutOfService> {
     let mut located = Vec::with_capacity(rows.len());
     for row in rows {
         let mut found = Vec::new();
         for (stripe, cell) in (0..).zip(&row.cells) {
-            if cell.data_len > 0
-                && existing.contains(&cell.segment)
-                && contains_cell(core, row, stripe, *cell)?
-            {
-                let start = u64::from(cell.offset);
-                found.push(RecordRun {
-                    segment: cell.segment,
-                    start,
-                    end: start + cell.record_len(),
-                });
+            if cell.data_len > 0 && contains_cell(core, headers, row, stripe, *cell)? {
+                found.push(RecordRun::from(*cell));
             }
         }
         located.push(found);
@@ -240,7 +324,11 @@ fn existing_cells(core: &Core, rows: &[GarbageRow]) -> Result<Vec<Vec<RecordRun>
 }
 
 /// Merges adjacent cells into runs.
-fn merge_adjacent(core: &Core, mut cells: Vec<RecordRun>) -> Result<Vec<RecordRun>, OutOfService> {
+fn merge_adjacent(
+    core: &Core,
+    headers: &Headers,
+    mut cells: Vec<RecordRun>,
+) -> Result<Vec<RecordRun>, OutOfService> {
     cells.sort_by_key(|run| (run.segment, run.start));
     let mut adjacent = Vec::new();
     for cell in cells {
@@ -249,7 +337,7 @@ fn merge_adjacent(core: &Core, mut cells: Vec<RecordRun>) -> Result<Vec<RecordRu
     let mut joined = Vec::new();
     for mut run in adjacent {
         // Include dead records that follow, so that the blocks they share with the run are freed too.
-        while let Some(header) = header_at(core, run.segment, run.end)?
+        while let Some(header) = header_at(core, headers, run.segment, run.end)?
             && header.kind == RecordKind::Dead
         {
             run.end += header.record_len();
@@ -299,11 +387,12 @@ pub(super) fn free_space(core: &Core, runs: &[RecordRun]) -> std::io::Result<()>
 /// Returns whether the location still holds exactly this cell. After a crash it may hold another record.
 fn contains_cell(
     core: &Core,
+    headers: &Headers,
     row: &GarbageRow,
     stripe: u32,
     cell: CellLocation,
 ) -> Result<bool, OutOfService> {
-    let header = header_at(core, cell.segment, u64::from(cell.offset))?;
+    let header = header_at(core, headers, cell.segment, u64::from(cell.offset))?;
     Ok(header.is_some_and(|header| {
         header.kind.is_cell()
             && header.blob == row.blob
@@ -314,7 +403,15 @@ fn contains_cell(
     }))
 }
 
-fn header_at(core: &Core, segment: u32, offset: u64) -> Result<Option<Header>, OutOfService> {
+fn header_at(
+    core: &Core,
+    headers: &Headers,
+    segment: u32,
+    offset: u64,
+) -> Result<Option<Header>, OutOfService> {
+    if let Some(header) = headers.get(&(segment, offset)) {
+        return Ok(*header);
+    }
     match core.disk.read(segment, offset, HEADER_LEN + TABLE_LEN_MAX) {
         Ok(bytes) => Ok(verify_header(core.seed, segment, &bytes)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),

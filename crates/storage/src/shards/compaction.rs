@@ -11,15 +11,16 @@
 //! 3. Trim: merges dead records again.
 //!
 //! Compaction never deletes a segment; the collector does that once no cell or tombstone in it is needed. No
-//! state is stored: after a restart, the waste of all segments is measured again.
+//! state is stored: after a restart, the segments with dead records are measured again.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::ErrorKind;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::join_all;
 
-use super::{CellSlice, Core, OutOfService, Shards, WriteError};
+use super::{CellSlice, Core, FULL_SHARE, OutOfService, Shards, WriteError, collector};
 use crate::ledger::{Purpose, SealedSegment};
 
 mod survey;
@@ -27,7 +28,7 @@ mod survey;
 use survey::{LiveShard, Survey};
 
 /// Time in milliseconds that one call of `reclaim` spends on compaction. Calls are a second apart, so
-/// compaction takes about a fifth of the disk's time.
+/// compaction takes at most a fifth of the disk's time.
 const ROUND_MS: u64 = 250;
 
 /// Like [`ROUND_MS`], while less than a tenth of the disk is free.
@@ -56,11 +57,18 @@ const RETRY_INTERVAL_MS: u64 = 600_000;
 /// Maximum number of segments that one step measures.
 const MEASUREMENTS_MAX: usize = 256;
 
+/// Interval at which a pause checks whether space has become scarce.
+const PAUSE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
 /// Progress of the compaction of one disk.
 #[derive(Debug, Default)]
 pub(super) struct Compaction {
     segments: BTreeMap<u32, Measurement>,
     phase: Option<Phase>,
+    /// Segments to measure again, each with the time from which that is due, in the order of these times.
+    retries: VecDeque<(u64, u32)>,
+    /// Whether no segment is worth a pass, and none has been measured since that was found.
+    is_idle: bool,
 }
 
 /// Space of a sealed segment. It is measured again when the stored bytes have changed.
@@ -96,17 +104,54 @@ enum MoveError {
 
 impl Shards {
     /// Frees the space of all garbage whose grace period has ended, and then compacts for a limited time. Call
-    /// it once per second.
+    /// it again a second after it has returned. Keeps to the disk's budget of `share_percent`, unless space is scarce.
     ///
     /// # Errors
     /// The disk is out of service.
-    pub async fn reclaim(self: &Arc<Self>) -> Result<(), OutOfService> {
-        while self.collect().await? > 0 {}
+    pub async fn reclaim(self: &Arc<Self>, share_percent: u8) -> Result<(), OutOfService> {
+        let share = || {
+            if self.core.is_space_scarce() {
+                FULL_SHARE
+            } else {
+                share_percent
+            }
+        };
+        loop {
+            let (core, share) = (Arc::clone(&self.core), share());
+            let collecting = self.threads.run(move || {
+                let operation = core.begin_background();
+                collector::collect(&core).map(|round| (round, operation.finish(share)))
+            });
+            let (round, pause) = collecting.await??;
+            if round.freed_rows > 0 {
+                self.pause(pause).await;
+            }
+            if !round.has_more {
+                break;
+            }
+        }
         let space = self.core.last_space();
         let is_urgent = space.available_bytes < space.capacity_bytes / 10;
         let end = self.core.monotonic() + if is_urgent { URGENT_ROUND_MS } else { ROUND_MS };
+        // Waiting for a thread, only to find nothing to do, must not use up the budget.
+        if self.compaction.lock().await.phase.is_none() && !self.compact().await? {
+            return Ok(());
+        }
+        let operation = self.core.begin_background();
         while self.compact().await? && self.core.monotonic() < end {}
+        let pause = operation.finish_throttled(share());
+        self.pause(pause.saturating_sub(Duration::from_secs(1)))
+            .await;
         Ok(())
+    }
+
+    /// Waits for this time, or until space is scarce.
+    async fn pause(&self, mut time: Duration) {
+        while !time.is_zero() && !self.core.is_space_scarce() {
+            tokio::time::sleep(time.min(PAUSE_CHECK_INTERVAL)).await;
+            time = time.saturating_sub(PAUSE_CHECK_INTERVAL);
+            self.core.sample_writes();
+        }
     }
 
     /// Runs one step of compaction, which reads or copies a few MiB or one shard. Returns whether more steps
@@ -118,7 +163,7 @@ impl Shards {
         if self.core.check_writable().is_err() {
             return self.core.check_in_service().map(|()| false);
         }
-        let mut compaction = self.compaction.lock().await;
+        let mut compaction = Arc::clone(&self.compaction).lock_owned().await;
         if let Some(Phase::Move { segment, shards }) = &mut compaction.phase {
             let segment = *segment;
             let is_writable = self.move_batch(shards).await?;
@@ -128,11 +173,8 @@ impl Shards {
             // Without room, the round ends. The pass goes on later, so that other segments get their turn.
             return Ok(is_writable);
         }
-        let (core, mut state) = (Arc::clone(&self.core), std::mem::take(&mut *compaction));
-        let step = move || (state.step(&core), state);
-        let (has_more, state) = self.threads.run(step).await?;
-        *compaction = state;
-        has_more
+        let core = Arc::clone(&self.core);
+        self.threads.run(move || compaction.step(&core)).await?
     }
 
     /// Moves the first of `shards` and frees their old cells. Returns `false` if the disk had no room.
@@ -148,7 +190,13 @@ impl Shards {
         let count = fitting.count().max(1).min(shards.len());
         let batch: Vec<LiveShard> = shards.drain(..count).collect();
         let moves = join_all(batch.iter().map(|shard| self.move_shard(shard))).await;
-        while self.collect().await? > 0 {}
+        // The old cells are first in line. Other garbage is left to `reclaim`, which pauses between rounds.
+        let mut unfreed = moves.iter().filter(|moved| moved.is_ok()).count();
+        while unfreed > 0
+            && let freed @ 1.. = self.collect().await?
+        {
+            unfreed = unfreed.saturating_sub(freed);
+        }
         Ok(!moves.contains(&Err(MoveError::Unwritable)))
     }
 
@@ -161,12 +209,7 @@ impl Shards {
         };
         let mut writer = self.begin_attempt(live.blob, live.shard, live.epoch, purpose)?;
         for stripe in 0..live.stripe_count {
-            let slice = CellSlice {
-                stripe,
-                first_frame: 0,
-                frame_count: 0,
-            };
-            let cell = self.read(located.clone(), slice).await;
+            let cell = self.read(located.clone(), CellSlice::whole(stripe)).await;
             let cell = cell.map_err(|_| MoveError::Skipped)?;
             writer.write_cell(stripe, cell.data, cell.hashes).await?;
         }
@@ -193,7 +236,13 @@ impl Compaction {
                 if !self.measure_changed(core)? {
                     return Ok(true);
                 }
-                self.worst_segment().map(Survey::new).map(Phase::Survey)
+                let worst = if self.is_idle {
+                    None
+                } else {
+                    self.worst_segment()
+                };
+                self.is_idle = worst.is_none();
+                worst.map(Survey::new).map(Phase::Survey)
             }
             Some(Phase::Survey(mut survey)) => Some(if survey.advance(core)? {
                 Phase::Survey(survey)
@@ -204,7 +253,9 @@ impl Compaction {
                 if !survey.advance(core)? {
                     if let Some(measured) = self.measure_again(core, survey.segment())? {
                         measured.kept_bytes = measured.waste_bytes();
-                        measured.kept_until = core.monotonic() + RETRY_INTERVAL_MS;
+                        let until = core.monotonic() + RETRY_INTERVAL_MS;
+                        measured.kept_until = until;
+                        self.retries.push_back((until, survey.segment()));
                     }
                     return Ok(true);
                 }
@@ -247,39 +298,40 @@ impl Compaction {
 
     /// Measures the segments that have changed. Returns `false` if some are left for the next step.
     fn measure_changed(&mut self, core: &Core) -> Result<bool, OutOfService> {
-        let sealed = core.ledger.sealed_segments();
-        let exists = |segment: &u32| {
-            sealed
-                .binary_search_by_key(segment, |one| one.segment)
-                .is_ok()
-        };
         let now = core.monotonic();
-        self.segments.retain(|segment, known| {
-            exists(segment) && (known.kept_bytes == 0 || now < known.kept_until)
-        });
-        let mut count = 0;
-        for one in &sealed {
-            let known = self.segments.get(&one.segment);
-            let content = known.map(|known| (known.stored_bytes, known.has_tombstones));
-            if content == Some((one.stored_bytes, one.has_tombstones)) {
-                continue;
+        let mut changed = core.ledger.take_changed_segments(MEASUREMENTS_MAX);
+        let is_done = changed.len() < MEASUREMENTS_MAX;
+        let due = self.retries.partition_point(|(time, _)| *time <= now);
+        for (_, segment) in self.retries.drain(..due) {
+            if self
+                .segments
+                .get(&segment)
+                .is_some_and(|known| known.kept_until <= now)
+            {
+                self.segments.remove(&segment);
             }
-            if count == MEASUREMENTS_MAX {
-                return Ok(false);
-            }
-            count += 1;
-            self.measure(core, *one)?;
+            changed.push(segment);
         }
-        Ok(true)
+        let mut result = Ok(is_done);
+        for segment in changed {
+            if let Err(error) = self.measure_again(core, segment) {
+                self.retries.push_front((0, segment));
+                result = Err(error);
+            }
+        }
+        result
     }
 
-    /// Measures one segment; returns `None` if it was deleted.
+    /// Measures one segment; returns `None` if it was deleted, or is still written to.
     fn measure_again(
         &mut self,
         core: &Core,
         segment: u32,
     ) -> Result<Option<&mut Measurement>, OutOfService> {
         let sealed = core.ledger.sealed_segment(segment);
+        if sealed.is_some() || self.segments.remove(&segment).is_some() {
+            self.is_idle = false;
+        }
         sealed.map(|sealed| self.measure(core, sealed)).transpose()
     }
 
@@ -288,7 +340,14 @@ impl Compaction {
         core: &Core,
         sealed: SealedSegment,
     ) -> Result<&mut Measurement, OutOfService> {
-        let allocated_bytes = match core.disk.allocated_bytes(sealed.segment) {
+        // With so few dead records, the holes do not matter, and are not worth a seek.
+        let is_dense = sealed.len.saturating_sub(sealed.stored_bytes) <= sealed.len / 64;
+        let measured = if is_dense {
+            Ok(sealed.len)
+        } else {
+            core.disk.allocated_bytes(sealed.segment)
+        };
+        let allocated_bytes = match measured {
             Err(error) if error.kind() == ErrorKind::NotFound => 0,
             measured => {
                 measured.map_err(|error| core.handle_io_error("measure segment", &error))?

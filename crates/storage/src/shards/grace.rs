@@ -80,6 +80,15 @@ impl Core {
         }
     }
 
+    /// Returns whether freeing space must not wait for the disk's budget: less than a tenth of the disk is free, or
+    /// less than twice the garbage.
+    pub(super) fn is_space_scarce(&self) -> bool {
+        let space = self.last_space();
+        let free_bytes = space.available_bytes.saturating_sub(self.reserve_bytes());
+        space.available_bytes < space.capacity_bytes / 10
+            || free_bytes / 2 < self.ledger.totals().garbage_bytes
+    }
+
     /// Returns whether readers have had time to renew the pins that they held before the disk was opened.
     /// This time is shortened only when the disk is nearly full.
     pub(super) fn is_repin_grace_over(&self) -> bool {

@@ -36,6 +36,10 @@ const AREA_LEN: u64 = 1 << 20;
 /// It stays full until twice as much is free.
 const FULL_BELOW_BYTES: u64 = 16 << 20;
 
+/// Number of segments whose files a check looks for, beside the open ones. The segments of a full disk of 20 TB all
+/// have their turn within 15 minutes.
+const CHECKED_SEGMENTS: usize = 64;
+
 /// Text of the error `EROFS`. RocksDB passes on the text, but not the error number.
 const READ_ONLY_TEXT: &str = "Read-only file system";
 
@@ -54,6 +58,8 @@ pub(super) struct Faults {
     bad_areas: Mutex<BTreeMap<(u32, u64), u64>>,
     /// Segments of the index whose files were missing in the last check, with the number of such checks.
     missing_segments: Mutex<BTreeMap<u32, u32>>,
+    /// First segment that the next check looks for.
+    next_segment: AtomicU32,
 }
 
 impl Shards {
@@ -90,13 +96,13 @@ impl Shards {
         outage.map(|(_, reason)| reason.as_str())
     }
 
-    /// Checks that the label is unchanged, that the file system is writable and that the segment files exist,
+    /// Checks that the label is unchanged, that the file system is writable and that some segment files exist,
     /// and measures the latency if that is due. Lists the cells of vanished segments as damaged. Returns only
     /// when the disk has responded.
     ///
     /// # Errors
     /// The disk is out of service.
-    pub(crate) async fn check(&self) -> Result<(), OutOfService> {
+    pub async fn check(&self) -> Result<(), OutOfService> {
         let core = Arc::clone(&self.core);
         let mut checking = std::pin::pin!(self.threads.run(move || core.check()));
         let silent_intervals = &self.core.faults.silent_intervals;
@@ -235,10 +241,32 @@ impl Core {
         if self.disk.is_read_only() {
             self.serve_only_reads("the file system is read-only".to_owned());
         }
-        let vanished = self.find_vanished_segments()?;
+        let vanished = if self.may_lack_segments() {
+            self.find_vanished_segments()?
+        } else {
+            BTreeSet::new()
+        };
         damage::forget_superseded(self);
         self.probe_if_due();
         Ok(vanished)
+    }
+
+    /// Looks for the files of a few segments, and returns whether all files must be compared with the index.
+    fn may_lack_segments(&self) -> bool {
+        let next = &self.faults.next_segment;
+        let sample = self
+            .ledger
+            .sample_segments(next.load(Ordering::Relaxed), CHECKED_SEGMENTS);
+        let Some(last) = sample.last() else {
+            // Only a listing shows whether the empty directory exists.
+            return true;
+        };
+        next.store(last.wrapping_add(1), Ordering::Relaxed);
+        let missing = self.faults.missing_segments.lock();
+        let has_changed = |segment: &u32| {
+            self.disk.allocated_bytes(*segment).is_err() != missing.contains_key(segment)
+        };
+        missing.values().any(|checks| *checks == 1) || sample.iter().any(has_changed)
     }
 
     /// Compares the files with the index. A segment counts when it is missing for the second time, because

@@ -90,21 +90,10 @@ impl Shards {
         let core = Arc::clone(&self.core);
         let read = move || {
             let located = reader::locate(&core, blob, shard)?;
-            let row = core.ledger.index().shard(blob, shard);
-            let row = row.map_err(|error| core.handle_index_error(&error))?;
-            // If cells were lost before the index was rebuilt, the root of the row lacks their hashes.
-            let may_match = row.is_some_and(|row| {
-                row.root == root || row.cells.iter().any(|cell| cell.data_len == 0)
-            });
-            if !may_match {
+            if !located.may_have_root(root) {
                 return Err(ReadError::Missing);
             }
-            let slice = CellSlice {
-                stripe,
-                first_frame: 0,
-                frame_count: 0,
-            };
-            reader::read(&core, &located, slice)
+            reader::read(&core, &located, CellSlice::whole(stripe))
         };
         self.threads.run(read).await?
     }

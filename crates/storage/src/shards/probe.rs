@@ -1,10 +1,11 @@
-//! Measurement of a disk's latency with a probe: a few small syncs and reads, the same on every disk.
+//! Measurement of a disk's latency with a probe: a few small syncs and reads.
 //!
 //! The times of real requests are of no use for this. They depend on the size of a request and on the page
 //! cache, and a disk that is avoided because it is slow would have none to show that it has recovered.
 
 use std::collections::VecDeque;
 use std::io;
+use std::ops::Range;
 use std::sync::MutexGuard;
 use std::time::Duration;
 
@@ -24,6 +25,13 @@ const READS: u32 = 16;
 /// Time after which no further sync, or no further read, is added to a probe.
 const SERIES_TIMEOUT: Duration = Duration::from_millis(400);
 
+/// Time of the fastest sync that marks a hard disk: it waits for the platter at least once. The kernel's flag
+/// `rotational` is wrong for many virtual disks.
+const HARD_DISK_SYNC: Range<Duration> = Duration::from_millis(4)..Duration::from_millis(40);
+
+/// Time in milliseconds between the probes of a hard disk. Each has only one sync and one read.
+const HARD_DISK_INTERVAL_MS: u64 = 15_000;
+
 /// Results of the latest probes.
 #[derive(Debug, Default)]
 pub(super) struct Probes(Mutex<ProbeHistory>);
@@ -34,6 +42,17 @@ struct ProbeHistory {
     times: VecDeque<(Duration, Duration)>,
     /// Bytes that clients had read and written by the last probe.
     traffic_bytes: u64,
+    /// Time of the fastest sync since the disk was opened.
+    fastest_sync: Option<Duration>,
+    /// End of the last probe, in milliseconds of the monotonic clock.
+    probed_at: u64,
+}
+
+impl ProbeHistory {
+    fn is_hard_disk(&self) -> bool {
+        self.fastest_sync
+            .is_some_and(|time| HARD_DISK_SYNC.contains(&time))
+    }
 }
 
 impl Probes {
@@ -62,6 +81,7 @@ impl Shards {
         Some(DiskLatency {
             sync: of(|times| times.0)?,
             read: of(|times| times.1)?,
+            is_hard_disk: history.is_hard_disk(),
         })
     }
 }
@@ -71,17 +91,23 @@ impl Core {
     /// disk is left alone. Blocks.
     pub(super) fn probe_if_due(&self) {
         let traffic_bytes = self.metrics.read_bytes.get() + self.metrics.written_bytes.get();
-        let is_due = {
+        let (is_due, is_hard_disk) = {
             let mut history = self.probes.lock();
+            let is_hard_disk = history.is_hard_disk();
+            if is_hard_disk && self.monotonic() < history.probed_at + HARD_DISK_INTERVAL_MS {
+                return;
+            }
             let earlier_bytes = std::mem::replace(&mut history.traffic_bytes, traffic_bytes);
             let mut times = history.times.iter();
-            earlier_bytes != traffic_bytes
-                || times.any(|(sync, read)| *sync.max(read) >= Latency::RECOVERED)
+            let was_slow =
+                times.any(|(sync, read)| *sync.max(read) >= Latency::recovered(is_hard_disk));
+            (earlier_bytes != traffic_bytes || was_slow, is_hard_disk)
         };
+        let (syncs, reads) = if is_hard_disk { (1, 1) } else { (SYNCS, READS) };
         if !is_due || self.check_not_read_only().is_err() {
             return;
         }
-        let sync = match self.time_series(SYNCS, || self.disk.probe_sync()) {
+        let (sync, fastest) = match self.time_series(syncs, || self.disk.probe_sync()) {
             Ok(time) => time,
             Err(error) => {
                 self.handle_write_error("sync the probe file", &error);
@@ -89,7 +115,7 @@ impl Core {
             }
         };
         // A bad sector under the probe file does not make the disk fail.
-        let Ok(read) = self.time_series(READS, || self.disk.probe_read()) else {
+        let Ok((read, _)) = self.time_series(reads, || self.disk.probe_read()) else {
             return;
         };
         self.metrics.probe_sync.set(gauge_value(sync.as_micros()));
@@ -99,21 +125,28 @@ impl Core {
             history.times.pop_front();
         }
         history.times.push_back((sync, read));
+        history.fastest_sync = Some(
+            history
+                .fastest_sync
+                .map_or(fastest, |known| known.min(fastest)),
+        );
+        history.probed_at = self.monotonic();
     }
 
-    /// Runs an operation up to `count` times, and returns its mean time.
+    /// Runs an operation up to `count` times, and returns its mean and its shortest time.
     fn time_series(
         &self,
         count: u32,
         operation: impl Fn() -> io::Result<()>,
-    ) -> io::Result<Duration> {
+    ) -> io::Result<(Duration, Duration)> {
         let start = self.clock.monotonic();
-        let (mut done, mut elapsed) = (0, Duration::ZERO);
+        let (mut done, mut elapsed, mut shortest) = (0, Duration::ZERO, Duration::MAX);
         while done < count && elapsed < SERIES_TIMEOUT {
             operation()?;
             done += 1;
-            elapsed = self.clock.monotonic().saturating_sub(start);
+            let time = self.clock.monotonic().saturating_sub(start + elapsed);
+            (elapsed, shortest) = (elapsed + time, shortest.min(time));
         }
-        Ok(elapsed / done)
+        Ok((elapsed / done, shortest))
     }
 }

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_erasure::frame::{FRAME_LEN, verify_frames};
+use cairn_erasure::frame::{FRAME_LEN, HASH_LEN, verify_frames};
 use cairn_types::id::BlobId;
 
 use super::damage::CellId;
@@ -111,21 +111,34 @@ impl Cause {
     ];
 }
 
+impl CellSlice {
+    pub(super) const fn whole(stripe: u32) -> Self {
+        Self {
+            stripe,
+            first_frame: 0,
+            frame_count: 0,
+        }
+    }
+}
+
 impl LocatedShard {
     pub(super) fn new(blob: BlobId, shard: u8, row: ShardRow) -> Self {
         let row = Arc::new(row);
         Self { blob, shard, row }
     }
 
-    /// Returns the locations of the cells in stripe order, or none if the shard was removed.
-    pub(super) fn live_cells(&self) -> &[CellLocation] {
-        match self.row.removed_at {
-            None => &self.row.cells,
-            Some(_) => &[],
-        }
+    pub(super) fn location(&self, stripe: u32) -> Result<CellLocation, ReadError> {
+        let location = self.row.cells.get(stripe as usize);
+        location.copied().ok_or(ReadError::OutOfRange)
     }
 
-    fn cell(&self, stripe: u32) -> CellId {
+    /// Returns whether the shard can have this root hash. If cells were lost before the index was rebuilt, the root
+    /// of the row lacks their hashes.
+    pub(super) fn may_have_root(&self, root: [u8; HASH_LEN]) -> bool {
+        self.row.root == root || self.row.cells.iter().any(|cell| cell.data_len == 0)
+    }
+
+    pub(super) fn cell(&self, stripe: u32) -> CellId {
         CellId {
             blob: self.blob,
             shard: self.shard,
@@ -165,18 +178,35 @@ pub(super) fn read(
     read_as(Finder::Read, core, located, slice)
 }
 
-/// Verifies a whole cell as it is on the medium, and leaves the page cache as it is.
-pub(super) fn verify_on_medium(
+/// Verifies a whole cell as it is on the medium, and leaves the page cache as it is. A removed shard counts as
+/// missing.
+pub(super) fn verify_on_medium(core: &Core, cell: CellId) -> Result<(), ReadError> {
+    let located = locate(core, cell.blob, cell.shard)?;
+    if located.row.removed_at.is_some() {
+        return Err(ReadError::Missing);
+    }
+    read_as(Finder::Scrub, core, &located, CellSlice::whole(cell.stripe)).map(drop)
+}
+
+/// Returns the whole cell if `record` is its intact record. Records no damage.
+pub(super) fn verify_record(
     core: &Core,
-    located: &LocatedShard,
-    stripe: u32,
-) -> Result<(), ReadError> {
-    let slice = CellSlice {
-        stripe,
+    cell: CellId,
+    location: CellLocation,
+    record: &Bytes,
+) -> Option<CellFrames> {
+    let hashes = ExpectedCell { cell, location }.table(core, record)?;
+    let start = HEADER_LEN + hashes.len();
+    let data = record.slice_ref(record.get(start..start + location.data_len as usize)?);
+    verify_frames(cell.blob, cell.stripe, cell.shard, 0, &data, &hashes).ok()?;
+    core.damaged.remove(cell);
+    Some(CellFrames {
+        stripe: cell.stripe,
         first_frame: 0,
-        frame_count: 0,
-    };
-    read_as(Finder::Scrub, core, located, slice).map(drop)
+        data,
+        hashes,
+        cell_len: location.data_len,
+    })
 }
 
 /// Reads and verifies frames of one cell, and records damage.
@@ -192,8 +222,7 @@ fn read_as(
     core.check_in_service()?;
     let mut located = located.clone();
     for _ in 0..LOOKUP_ATTEMPTS {
-        let index = usize::try_from(slice.stripe).map_err(|_| ReadError::OutOfRange)?;
-        let location = *located.row.cells.get(index).ok_or(ReadError::OutOfRange)?;
+        let location = located.location(slice.stripe)?;
         if location.data_len == 0 {
             // The cell was missing when the index was rebuilt.
             return Err(classify_mismatch(
@@ -259,7 +288,7 @@ fn classify_mismatch(
     }
     let cell = located.cell(stripe);
     if !core.damaged.contains(cell) {
-        scrub::record_damage(core, cell);
+        scrub::record_damage(core, cell, located.location(stripe).ok());
     }
     if core.damaged.insert(cell) {
         core.metrics.count_damage(finder, cause);
@@ -356,9 +385,8 @@ impl DataRange {
         };
         let stripe = self.slice.stripe;
         let expected = ExpectedCell {
-            located,
+            cell: located.cell(stripe),
             location,
-            stripe,
         };
         let data_start = HEADER_LEN + expected.table_len();
         let offset = u64::from(location.offset);
@@ -397,13 +425,12 @@ impl DataRange {
 }
 
 /// Cell that the record at `location` must contain.
-struct ExpectedCell<'a> {
-    located: &'a LocatedShard,
+struct ExpectedCell {
+    cell: CellId,
     location: CellLocation,
-    stripe: u32,
 }
 
-impl ExpectedCell<'_> {
+impl ExpectedCell {
     fn table_len(&self) -> usize {
         let cell_len = usize::try_from(self.location.data_len).expect("32 bits fit");
         cell_len.div_ceil(FRAME_LEN) * 16
@@ -414,17 +441,17 @@ impl ExpectedCell<'_> {
         let table = subslice(bytes, HEADER_LEN, HEADER_LEN + self.table_len());
         let header = Header::parse(bytes)?.verify(core.seed, self.location.segment, &table)?;
         let is_right = header.kind.is_cell()
-            && header.blob == self.located.blob
-            && header.shard == self.located.shard
-            && header.stripe == self.stripe
+            && header.blob == self.cell.blob
+            && header.shard == self.cell.shard
+            && header.stripe == self.cell.stripe
             && header.data_len == self.location.data_len
-            && header.sequence == self.located.row.sequence;
+            && header.sequence == self.cell.sequence;
         is_right.then_some(table)
     }
 }
 
 /// Returns the bytes in the given range. The range is clamped to the length of `bytes`.
-fn subslice(bytes: &Bytes, from: usize, to: usize) -> Bytes {
+pub(super) fn subslice(bytes: &Bytes, from: usize, to: usize) -> Bytes {
     let to = to.min(bytes.len());
     bytes.slice(from.min(to)..to)
 }

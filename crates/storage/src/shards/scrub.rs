@@ -1,8 +1,10 @@
 //! Scrub: reads every cell of every live shard from the medium, and verifies its header and its frames.
 //!
-//! A pass follows the index, so it also finds cells whose segment is short or missing. Damaged cells go into
-//! the disk's list of damaged cells, from which repair rewrites their shards.
+//! A pass takes its cells from the index, so it also finds those whose segment is short or missing, and reads them in
+//! the order of the disk. Damaged cells go into the disk's list of damaged cells, from which repair rewrites their
+//! shards.
 
+mod plan;
 mod schedule;
 
 use std::collections::BTreeSet;
@@ -11,13 +13,12 @@ use std::time::Duration;
 
 use cairn_client::shards::ScrubProgress;
 use cairn_runtime::Mutex;
-use cairn_types::id::BlobId;
 use cairn_types::time::Timestamp;
 
+use self::plan::Plan;
 use self::schedule::{CellPosition, PassRecord};
 use super::damage::CellId;
-use super::reader::{self, LocatedShard};
-use super::{Core, OutOfService, ReadError, Shards, millis};
+use super::{Core, OutOfService, Shards, millis};
 use crate::disk::Disk;
 use crate::index::rows::CellLocation;
 
@@ -25,13 +26,14 @@ use crate::index::rows::CellLocation;
 const FILE_NAME: &str = "scrub";
 
 /// Number of bytes after which a step reads no further cell. Reads of clients may have to wait for a step.
-const STEP_LEN: u64 = 1 << 20;
+const STEP_LEN: u64 = super::sweep::READ_LEN;
 
 /// Maximum number of cells in a step.
-const STEP_CELLS: usize = 16;
+const STEP_CELLS: usize = 512;
 
-/// Maximum number of rows that a step visits.
-const STEP_ROWS: usize = 1024;
+/// Bytes from which the rate of reading is reported, and beyond which earlier steps lose half of their weight.
+const RATE_LEN_MIN: u64 = 16 << 20;
+const RATE_LEN_MAX: u64 = 4 << 30;
 
 /// Pause when no step is due.
 const IDLE_INTERVAL: Duration = Duration::from_millis(500);
@@ -50,7 +52,7 @@ pub struct ScrubSettings {
     /// Latest request for an immediate pass. The value is only compared with earlier ones, never with the
     /// node's clock.
     pub requested: Option<Timestamp>,
-    /// Highest share of the disk's time that the scrub may use, 1 to 100.
+    /// Highest share of the disk's time that the scrub and other background work may use, 1 to 100.
     pub share_percent: u8,
 }
 
@@ -60,6 +62,8 @@ pub(super) struct Scrub {
     state: Mutex<ScrubState>,
     /// Locked while the file is replaced; locked before `state`.
     file: Mutex<()>,
+    /// Maximum memory of a plan.
+    plan_bytes: usize,
 }
 
 #[derive(Debug)]
@@ -69,18 +73,17 @@ struct ScrubState {
     saved: PassRecord,
     /// Time of the last attempt to write the file, in milliseconds of the monotonic clock.
     saved_at: u64,
-}
-
-/// Cells that one step verifies.
-struct Step {
-    cells: Vec<(LocatedShard, u32, CellLocation)>,
-    /// Position of the next step; `None` at the end of the index.
-    next: Option<CellPosition>,
+    /// Cells from the position on. A step takes the plan while it runs.
+    plan: Option<Plan>,
+    /// Last sequence number of the disk when the plan began. The plan may lack later writes.
+    planned_sequence: Option<u64>,
+    /// Bytes that recent steps have verified, and the time that they took.
+    recent: (u64, Duration),
 }
 
 impl Scrub {
     /// Reads the position of a disk's scrub. Without a readable file, the scrub starts anew. Blocks.
-    pub(super) fn load(disk: &dyn Disk, opened_at: u64) -> Self {
+    pub(super) fn load(disk: &dyn Disk, opened_at: u64, plan_bytes: usize) -> Self {
         let content = disk.read_file(FILE_NAME).ok().flatten();
         let record = content.and_then(|content| PassRecord::decode(&content));
         let record = record.unwrap_or_default();
@@ -89,8 +92,12 @@ impl Scrub {
                 record,
                 saved: record,
                 saved_at: opened_at,
+                plan: None,
+                planned_sequence: None,
+                recent: (0, Duration::ZERO),
             }),
             file: Mutex::new(()),
+            plan_bytes,
         }
     }
 
@@ -113,8 +120,10 @@ impl Shards {
             millis(start) < core.opened_at + millis(START_GRACE.min(settings.period));
         let (position, is_save_due) = {
             let mut state = core.scrub.lock();
-            let record = &mut state.record;
-            record.begin_if_due(settings, now);
+            if state.record.begin_if_due(settings, now) {
+                (state.plan, state.planned_sequence) = (None, None);
+            }
+            let record = &state.record;
             let is_overdue = record.is_overdue(settings.period, now);
             core.metrics.scrub_overdue.set(is_overdue.into());
             let is_due = record.is_urgent()
@@ -132,17 +141,21 @@ impl Shards {
         let Some(position) = position.filter(|_| core.damaged.has_room(STEP_CELLS)) else {
             return Ok(IDLE_INTERVAL);
         };
-        let busy = self.threads.run(move || advance(&core, position)).await??;
-        let share = u32::from(settings.share_percent.clamp(1, 100));
-        Ok(busy * (100 - share) / share)
+        let step = move || advance(&core, position, settings.share_percent);
+        self.threads.run(step).await?
     }
 
     /// Returns the progress of the scrub, without its period. Does not block.
     pub fn scrub_progress(&self) -> ScrubProgress {
         let state = self.core.scrub.lock();
         let record = &state.record;
+        let (len, time) = state.recent;
+        let rate = (len * 1000)
+            .checked_div(millis(time))
+            .filter(|_| len >= RATE_LEN_MIN);
         ScrubProgress {
             period: None,
+            read_bytes_per_second: rate.unwrap_or(0),
             is_running: record.position.is_some(),
             is_unconfirmed: record.is_unconfirmed(),
             verified_bytes: record.verified_bytes,
@@ -155,89 +168,55 @@ impl Shards {
     /// Verifies the cells in these segments at once, apart from the passes. Cost: one pass over the index.
     pub(super) async fn scrub_segments(&self, segments: BTreeSet<u32>) -> Result<(), OutOfService> {
         let segments = Arc::new(segments);
-        let mut next = Some(CellPosition::FIRST);
+        let (mut next, mut plan) = (Some(CellPosition::FIRST), None);
         while let Some(position) = next
             && self.core.damaged.has_room(STEP_CELLS)
         {
             let (core, segments) = (Arc::clone(&self.core), Arc::clone(&segments));
             let verifying = self.threads.run(move || {
-                let step = Step::plan(&core, position, |cell| segments.contains(&cell.segment))?;
-                step.verify(&core).map(|_| step.next)
+                let plan = plan.unwrap_or_else(|| Plan::new(&core, position));
+                plan.step(&core, &|segment| segments.contains(&segment))
             });
-            next = verifying.await??;
+            let step = verifying.await??;
+            (next, plan) = (step.next, step.plan);
         }
         Ok(())
     }
 }
 
-impl Step {
-    /// Selects the next cells of live shards from `from` on, among those that `is_wanted` accepts.
-    fn plan(
-        core: &Core,
-        from: CellPosition,
-        is_wanted: impl Fn(&CellLocation) -> bool,
-    ) -> Result<Self, OutOfService> {
-        core.check_in_service()?;
-        let (mut cells, mut next) = (Vec::new(), None);
-        let (mut rows, mut len) = (0, 0);
-        let mut visit = |blob: BlobId, shard: u8, row| {
-            let located = LocatedShard::new(blob, shard, row);
-            let is_resumed = (blob, shard) == (from.blob, from.shard);
-            let first = if is_resumed { from.stripe } else { 0 };
-            let at = |stripe| CellPosition {
-                blob,
-                shard,
-                stripe,
-            };
-            rows += 1;
-            if rows > STEP_ROWS {
-                next = Some(at(first));
-                return false;
-            }
-            for (stripe, cell) in (0..).zip(located.live_cells()) {
-                if stripe < first || !is_wanted(cell) {
-                    continue;
-                }
-                if len >= STEP_LEN || cells.len() == STEP_CELLS {
-                    next = Some(at(stripe));
-                    return false;
-                }
-                len += cell.record_len();
-                cells.push((located.clone(), stripe, *cell));
-            }
-            true
-        };
-        let index = core.ledger.index();
-        let visited = index.visit_shards(from.blob, from.shard, &mut visit);
-        visited.map_err(|error| core.handle_index_error(&error))?;
-        Ok(Self { cells, next })
-    }
-
-    /// Verifies the cells, and returns the number of damaged ones.
-    fn verify(&self, core: &Core) -> Result<u64, OutOfService> {
-        let mut damaged = 0;
-        for (located, stripe, _) in &self.cells {
-            match reader::verify_on_medium(core, located, *stripe) {
-                Err(ReadError::Damaged { .. }) => damaged += 1,
-                Err(ReadError::OutOfService(reason)) => return Err(OutOfService(reason)),
-                // The other errors mean that the shard was removed or replaced meanwhile.
-                Ok(()) | Err(ReadError::Missing | ReadError::OutOfRange) => {}
-            }
-        }
-        Ok(damaged)
-    }
-}
-
-/// Runs one step of the pass, and returns the time that it took. Blocks.
-fn advance(core: &Core, position: CellPosition) -> Result<Duration, OutOfService> {
-    let start = core.clock.monotonic();
-    let step = Step::plan(core, position, |_| true)?;
-    let damaged = step.verify(core)?;
-    let len: u64 = step.cells.iter().map(|(.., cell)| cell.record_len()).sum();
-    core.metrics.scrubbed_bytes.inc_by(len);
+/// Runs one step of the pass, and returns the pause after it. Blocks.
+fn advance(
+    core: &Core,
+    position: CellPosition,
+    share_percent: u8,
+) -> Result<Duration, OutOfService> {
+    let operation = core.begin_background();
+    let plan = core.scrub.lock().plan.take();
+    let plan = plan.unwrap_or_else(|| {
+        let sequence = core.ledger.last_sequence();
+        core.scrub.lock().planned_sequence = Some(sequence);
+        Plan::new(core, position)
+    });
+    let step = plan.step(core, &|_| true)?;
+    core.metrics.scrubbed_bytes.inc_by(step.verified_bytes);
     let record = {
         let mut state = core.scrub.lock();
-        state.record.advance(step.next, len, damaged, core.now());
+        let (len, time) = (
+            state.recent.0 + step.verified_bytes,
+            state.recent.1 + operation.elapsed(),
+        );
+        state.recent = if len > RATE_LEN_MAX {
+            (len / 2, time / 2)
+        } else {
+            (len, time)
+        };
+        state.plan = step.plan;
+        state.record.advance(
+            step.next,
+            step.verified_bytes,
+            step.damaged_cells,
+            core.now(),
+        );
         state.record
     };
     if step.next.is_none() {
@@ -245,24 +224,25 @@ fn advance(core: &Core, position: CellPosition) -> Result<Duration, OutOfService
         tracing::info!(disk = %core.label.disk, bytes, damaged_cells, "finished a pass of the scrub");
         save(core);
     }
-    Ok(core.clock.monotonic().saturating_sub(start))
+    Ok(operation.finish_throttled(share_percent))
 }
 
 /// Calls for a confirming pass because of a cell that is about to be listed as damaged. Blocks.
 ///
 /// The call is durable before the cell is listed. Otherwise a crash after the cell's repair would leave no trace
 /// of the damage. So the first read that finds damage waits for a sync.
-pub(super) fn record_damage(core: &Core, cell: CellId) {
+pub(super) fn record_damage(core: &Core, cell: CellId, location: Option<CellLocation>) {
     let file = core.scrub.file.lock();
     let has_changed = {
-        let record = &mut core.scrub.lock().record;
-        let before = *record;
-        record.record_damage(CellPosition {
-            blob: cell.blob,
-            shard: cell.shard,
-            stripe: cell.stripe,
-        });
-        *record != before
+        let mut state = core.scrub.lock();
+        let before = state.record;
+        let is_planned = state
+            .planned_sequence
+            .is_none_or(|last| cell.sequence <= last);
+        state
+            .record
+            .record_damage(location.filter(|_| is_planned).map(CellPosition::from));
+        state.record != before
     };
     if has_changed {
         write_file(core, &file);

@@ -30,7 +30,7 @@ async fn busy_disk_is_in_service_and_hanging_disk_is_not() {
     let status = shards.status().await.unwrap();
     // Block all threads, and queue one more job.
     let (mut gates, mut jobs) = (Vec::new(), Vec::new());
-    for _ in 0..=THREADS {
+    for _ in 0..=crate::resources::THREADS_MIN {
         let (gate, closed) = std::sync::mpsc::channel::<()>();
         gates.push(gate);
         jobs.push(shards.threads.run(move || closed.recv().is_err()));

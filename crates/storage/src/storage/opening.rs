@@ -1,6 +1,6 @@
 //! Opening of the disks of a node: first all labels, then the indexes.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
@@ -11,11 +11,14 @@ use cairn_types::id::{ClusterId, DiskId, NodeId};
 use super::{DiskInfo, DiskSlot, OpenError, SlotState};
 use crate::config::StorageConfig;
 use crate::disk::Disk;
+use crate::disk::index_location::IndexLocation;
 use crate::disk::memory::MemoryDisk;
 use crate::disk::posix::{self, DirectoryError, PosixDisk};
 use crate::identity::run_on_each;
 use crate::label::{self, Label, LabelError, segment_len_bytes};
 use crate::record::Seed;
+use crate::recovery::RecoveryError;
+use crate::resources::DiskResources;
 use crate::shards::Shards;
 
 /// Minimum size of a file system in bytes. A disk must have 512 MiB, but this check accepts less, because the
@@ -28,6 +31,9 @@ pub(super) struct DiskOpener {
     pub(super) node: NodeId,
     pub(super) cluster: ClusterId,
     pub(super) config: StorageConfig,
+    /// Canonical path of the configured directory for the indexes.
+    pub(super) index_directory: Option<PathBuf>,
+    pub(super) resources: DiskResources,
     pub(super) clock: SharedClock,
     pub(super) metrics: Metrics,
 }
@@ -178,13 +184,20 @@ impl DiskOpener {
         if slot.advance(reading).is_err() {
             return;
         }
-        let opened = Shards::open(
-            disk.disk,
-            label,
-            self.config.read_grace,
-            Arc::clone(&self.clock),
-            &self.metrics,
-        );
+        let placed = disk
+            .disk
+            .place_index(label.disk, self.index_directory.as_deref());
+        let opened = placed.map_err(RecoveryError::from).and_then(|()| {
+            let (grace, clock) = (self.config.read_grace, Arc::clone(&self.clock));
+            Shards::open_with(
+                disk.disk,
+                label,
+                grace,
+                clock,
+                &self.metrics,
+                &self.resources,
+            )
+        });
         let state = match opened {
             Ok((shards, report)) => {
                 if let Some(bytes) = self.config.leave_free.get(&slot.path) {
@@ -237,13 +250,22 @@ impl DiskOpener {
             path: path.to_owned(),
             source,
         };
-        let disk = PosixDisk::open(path).map_err(|error| match error {
+        let mut disk = PosixDisk::open(path).map_err(|error| match error {
             DirectoryError::Io(error) if error.kind() == std::io::ErrorKind::NotFound => {
                 let path = path.to_owned();
                 OpenError::Absent { path }
             }
             other => unusable(other),
         })?;
+        disk.open_files_max = self.resources.open_segments();
+        let wanted = self.index_directory.as_deref();
+        if let Some(wanted) = wanted
+            && path
+                .canonicalize()
+                .is_ok_and(|path| wanted.starts_with(path))
+        {
+            return Err(OpenError::IndexDirectory(wanted.to_owned()));
+        }
         let content = disk
             .read_file(label::FILE_NAME)
             .map_err(|error| unusable(error.into()))?;
@@ -255,6 +277,19 @@ impl DiskOpener {
             }
             Some(content) => self.check_label(path, &content)?,
         };
+        let location = IndexLocation {
+            disk: &disk,
+            id: label.disk,
+            dir: path,
+            wanted,
+        };
+        location.find().map_err(|source| match source.kind() {
+            std::io::ErrorKind::NotFound => OpenError::IndexMissing {
+                path: path.to_owned(),
+                source,
+            },
+            _ => unusable(source.into()),
+        })?;
         disk.create_segments_dir()
             .map_err(|error| unusable(error.into()))?;
         let capacity_bytes = disk.space().map_or(0, |space| space.capacity_bytes);
@@ -320,6 +355,22 @@ impl DiskOpener {
             segment_len_bytes: segment_len_bytes(capacity_bytes),
         }
     }
+}
+
+/// Checks the configured directory for the indexes, and returns its canonical path. The directory is not created,
+/// because that would hide a medium that is not mounted.
+pub(super) fn index_directory(config: &StorageConfig) -> Result<Option<PathBuf>, OpenError> {
+    let named = &config.index_directory;
+    if named.as_os_str().is_empty() || config.memory.is_some() {
+        return Ok(None);
+    }
+    let usable = named.canonicalize().ok().filter(|path| {
+        let is_writable = rustix::fs::access(path, rustix::fs::Access::WRITE_OK).is_ok();
+        is_writable && path.is_dir() && !path.to_string_lossy().contains('\n')
+    });
+    usable
+        .map(Some)
+        .ok_or_else(|| OpenError::IndexDirectory(named.clone()))
 }
 
 /// Checks that a directory can become a new disk, and returns the size of its file system in bytes.

@@ -20,7 +20,7 @@ fn open(disk: &Arc<SimulatedDisk>) -> Store {
     open_with_segments(disk, 128 << 10)
 }
 
-fn open_with_segments(disk: &Arc<SimulatedDisk>, segment_len_bytes: u64) -> Store {
+pub(crate) fn open_with_segments(disk: &Arc<SimulatedDisk>, segment_len_bytes: u64) -> Store {
     let label = Label {
         segment_len_bytes,
         ..label()
@@ -28,7 +28,9 @@ fn open_with_segments(disk: &Arc<SimulatedDisk>, segment_len_bytes: u64) -> Stor
     let clock = ManualClock::new(Timestamp::from_millis(1_000_000));
     let metrics = Metrics::new();
     let opened = Shards::open(disk.clone(), label, GRACE, clock.clone(), &metrics);
-    let shards = Arc::new(opened.unwrap().0);
+    let (shards, report) = opened.unwrap();
+    assert!(!report.miscounted);
+    let shards = Arc::new(shards);
     Store {
         shards,
         clock,

@@ -657,7 +657,10 @@ async fn disk_with_100_000_shards_opens_without_reading_their_records() {
     store.close();
     let (disk, clock) = (SpaciousDisk::open(dir.path()), SystemClock::shared());
     let (shards, report) = Shards::open(disk, label(), GRACE, clock, &Metrics::new()).unwrap();
-    assert!(!report.rebuilt && report.records < 1000, "{report:?}");
+    assert!(
+        !report.rebuilt && !report.recounted && report.records < 1000,
+        "{report:?}"
+    );
     shards.close();
     drop(shards);
     let store = Store::open_dir(dir.path());

@@ -40,11 +40,9 @@ async fn pass_continues_after_a_restart_and_finds_a_short_segment() {
             .unwrap();
     }
     let live_bytes = store.shards.status().await.unwrap().totals.live_bytes;
-    for _ in 0..2 {
-        store.shards.scrub(REQUESTED).await.unwrap();
-    }
+    store.shards.scrub(REQUESTED).await.unwrap();
     let before = store.shards.scrub_progress();
-    assert_eq!(before.verified_bytes, live_bytes / 6);
+    assert_eq!(before.verified_bytes, live_bytes / 3);
     store.close();
 
     let store = Store::open_dir(dir.path());

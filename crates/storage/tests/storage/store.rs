@@ -57,7 +57,8 @@ impl Store {
         let now = u64::try_from(now.as_millis()).unwrap();
         let clock = ManualClock::new(Timestamp::from_millis(now));
         let metrics = Metrics::new();
-        let (shards, _) = Shards::open(disk, label(), GRACE, clock.clone(), &metrics)?;
+        let (shards, report) = Shards::open(disk, label(), GRACE, clock.clone(), &metrics)?;
+        assert!(!report.miscounted);
         Ok(Self {
             shards: Arc::new(shards),
             clock,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use cairn_runtime::Mutex;
 use memmap2::{Advice, MmapMut};
 
-const HUGE_PAGE_LEN: usize = 2 * 1024 * 1024;
+pub(super) const HUGE_PAGE_LEN: usize = 2 * 1024 * 1024;
 
 /// Length in bytes from which a buffer lies on a huge page.
 const LONG_LEN_MIN: usize = 128 * 1024;

@@ -9,35 +9,45 @@
 use std::time::Duration;
 
 use bytes::{Buf, BufMut};
-use cairn_types::id::BlobId;
 use cairn_types::time::Timestamp;
 
 use super::{STEP_LEN, ScrubSettings, millis};
+use crate::index::rows::CellLocation;
 
 const MAGIC: &[u8; 8] = b"CScrub01";
 
 /// Length in bytes of the fields in the file.
-const FIELDS_LEN: usize = 1 + 16 + 1 + 4 + 6 * 8;
+const FIELDS_LEN: usize = 1 + 2 * 4 + UNUSED_LEN + 6 * 8;
+const UNUSED_LEN: usize = 13;
 
 /// Bits of the flags in the file.
 const IS_RUNNING: u8 = 1;
 const IS_CONFIRMING: u8 = 2;
 const IS_CONFIRMATION_DUE: u8 = 4;
+const IS_IN_DISK_ORDER: u8 = 8;
 
-/// Cell in the order of the index.
+/// Cell in the order of the disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct CellPosition {
-    pub(super) blob: BlobId,
-    pub(super) shard: u8,
-    pub(super) stripe: u32,
+    segment: u32,
+    offset: u32,
 }
 
 impl CellPosition {
     pub(super) const FIRST: Self = Self {
-        blob: BlobId::from_bits(0),
-        shard: 0,
-        stripe: 0,
+        segment: 0,
+        offset: 0,
     };
+}
+
+impl From<CellLocation> for CellPosition {
+    fn from(
+        CellLocation {
+            segment, offset, ..
+        }: CellLocation,
+    ) -> Self {
+        Self { segment, offset }
+    }
 }
 
 /// Running or last pass. Times are in milliseconds since 1970.
@@ -45,8 +55,11 @@ impl CellPosition {
 /// In the file, numbers are little endian, and 0 stands for an absent time:
 ///
 /// ```text
-/// CScrub01 | flags (u8), blob (u128), shard (u8), stripe (u32) | the other fields in order (u64) | CRC-32C
+/// CScrub01 | flags (u8), segment (u32), offset (u32), 13 zeros | the other fields in order (u64) | CRC-32C
 /// ```
+///
+/// Earlier releases have a blob id in place of the position, and lack the flag `IS_IN_DISK_ORDER`. To them, a position
+/// lies before all blobs. So an upgrade or a downgrade repeats the running pass.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct PassRecord {
     /// Next cell to verify; `None` between passes.
@@ -68,8 +81,8 @@ pub(super) struct PassRecord {
 
 impl PassRecord {
     /// Begins a pass if the last one began long enough ago. A new request begins one in any case, and so does
-    /// damage, unless a pass is running at full speed.
-    pub(super) fn begin_if_due(&mut self, settings: ScrubSettings, now: u64) {
+    /// damage, unless a pass is running at full speed. Returns whether a pass has begun.
+    pub(super) fn begin_if_due(&mut self, settings: ScrubSettings, now: u64) -> bool {
         // A clock that was set back must not postpone the scrub.
         self.started_ms = self.started_ms.map(|started| started.min(now));
         let request_ms = settings.requested.map(Timestamp::as_millis);
@@ -81,7 +94,8 @@ impl PassRecord {
                 .elapsed_ms(now)
                 .is_none_or(|elapsed| elapsed >= cycle_ms);
         let must_confirm = self.is_confirmation_due && !self.is_urgent();
-        if is_due || must_confirm || request_ms != self.request_ms {
+        let begins = is_due || must_confirm || request_ms != self.request_ms;
+        if begins {
             *self = Self {
                 position: Some(CellPosition::FIRST),
                 is_confirming: self.is_unconfirmed(),
@@ -93,6 +107,7 @@ impl PassRecord {
                 ..*self
             };
         }
+        begins
     }
 
     /// Returns whether a pass runs at full speed, because it is a confirming one or an operator waits for it.
@@ -105,9 +120,9 @@ impl PassRecord {
         self.is_confirming || self.is_confirmation_due
     }
 
-    /// Records damage of a cell that was not known to be damaged.
-    pub(super) fn record_damage(&mut self, cell: CellPosition) {
-        if self.is_urgent() && self.position.is_some_and(|next| next <= cell) {
+    /// Records damage of a cell that was not known to be damaged; `None` for one that the pass may leave out.
+    pub(super) fn record_damage(&mut self, cell: Option<CellPosition>) {
+        if self.is_urgent() && self.position.is_some_and(|next| Some(next) <= cell) {
             self.is_confirming = true;
         } else {
             self.is_confirmation_due = true;
@@ -145,13 +160,14 @@ impl PassRecord {
         let mut bytes = MAGIC.to_vec();
         let flag = |bit, is_set| if is_set { bit } else { 0 };
         bytes.put_u8(
-            flag(IS_RUNNING, self.position.is_some())
+            IS_IN_DISK_ORDER
+                | flag(IS_RUNNING, self.position.is_some())
                 | flag(IS_CONFIRMING, self.is_confirming)
                 | flag(IS_CONFIRMATION_DUE, self.is_confirmation_due),
         );
-        bytes.put_u128_le(position.blob.get());
-        bytes.put_u8(position.shard);
-        bytes.put_u32_le(position.stripe);
+        bytes.put_u32_le(position.segment);
+        bytes.put_u32_le(position.offset);
+        bytes.put_bytes(0, UNUSED_LEN);
         bytes.put_u64_le(self.started_ms.unwrap_or(0));
         bytes.put_u64_le(self.request_ms.unwrap_or(0));
         bytes.put_u64_le(self.verified_bytes);
@@ -172,11 +188,11 @@ impl PassRecord {
         let time = |millis: u64| (millis > 0).then_some(millis);
         let flags = fields.get_u8();
         let position = CellPosition {
-            blob: BlobId::from_bits(fields.get_u128_le()),
-            shard: fields.get_u8(),
-            stripe: fields.get_u32_le(),
+            segment: fields.get_u32_le(),
+            offset: fields.get_u32_le(),
         };
-        Some(Self {
+        fields.advance(UNUSED_LEN);
+        let mut record = Self {
             position: (flags & IS_RUNNING != 0).then_some(position),
             is_confirming: flags & IS_CONFIRMING != 0,
             is_confirmation_due: flags & IS_CONFIRMATION_DUE != 0,
@@ -186,7 +202,12 @@ impl PassRecord {
             damaged_cells: fields.get_u64_le(),
             finished_ms: time(fields.get_u64_le()),
             served_request_ms: time(fields.get_u64_le()),
-        })
+        };
+        if flags & IS_IN_DISK_ORDER == 0 && record.position.is_some() {
+            record.position = Some(CellPosition::FIRST);
+            (record.verified_bytes, record.damaged_cells) = (0, 0);
+        }
+        Some(record)
     }
 
     fn elapsed_ms(&self, now: u64) -> Option<u64> {
@@ -213,10 +234,10 @@ mod tests {
             record.begin_if_due(SETTINGS, now);
             let is_behind = record.is_behind(SETTINGS.period, now, STEPS as u64 * STEP_LEN);
             if let Some(position) = record.position.filter(|_| is_behind) {
-                let step = position.stripe as usize;
+                let step = position.offset as usize;
                 times[step].push(now);
-                let stripe = position.stripe + 1;
-                let next = (step + 1 < STEPS).then_some(CellPosition { stripe, ..position });
+                let offset = position.offset + 1;
+                let next = (step + 1 < STEPS).then_some(CellPosition { offset, ..position });
                 record.advance(next, STEP_LEN, 0, now);
             }
             assert!(!record.is_overdue(SETTINGS.period, now));
@@ -225,6 +246,18 @@ mod tests {
         for (step, times) in (1..).zip(times) {
             assert_eq!(times[..3], [1, 901, 1801].map(|start| start + 20 * step));
         }
+    }
+
+    #[test]
+    fn confirming_pass_of_an_earlier_release_starts_over() {
+        let mut content = [MAGIC, &[IS_RUNNING | IS_CONFIRMING][..], &[7; 69]].concat();
+        content.put_u32_le(crc32c::crc32c(&content));
+        let record = PassRecord::decode(&content).unwrap();
+        assert_eq!(
+            (record.position, record.verified_bytes),
+            (Some(CellPosition::FIRST), 0)
+        );
+        assert!(record.is_unconfirmed());
     }
 
     #[test]
@@ -246,8 +279,8 @@ mod tests {
 
     #[test]
     fn damage_causes_another_pass_unless_a_pass_at_full_speed_has_yet_to_reach_it() {
-        let at = |stripe| CellPosition {
-            stripe,
+        let at = |offset| CellPosition {
+            offset,
             ..CellPosition::FIRST
         };
         let requested = Some(Timestamp::from_millis(7));
@@ -263,10 +296,10 @@ mod tests {
                 ..SETTINGS
             };
             let mut record = PassRecord::default();
-            for stripe in damaged {
+            for offset in damaged {
                 record.begin_if_due(settings, 1);
                 record.advance(Some(at(5)), STEP_LEN, 0, 1);
-                record.record_damage(at(*stripe));
+                record.record_damage(Some(at(*offset)));
             }
             let mut passes = 0;
             while record.is_unconfirmed() {

@@ -1,0 +1,89 @@
+//! The indexes of the disks on another medium: the setting is added, forgotten and changed, and the medium is lost.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use cairn_dev_tests::body::Pattern;
+use cairn_dev_tests::scratch::Scratch;
+use cairn_dev_tests::server::{Options, Server, run_until_exit};
+
+use crate::fixture::{BUCKET, KIB, runtime};
+
+#[test]
+fn index_follows_the_setting_and_is_never_used_when_outdated() {
+    let (scratch, runtime) = (Scratch::new("index-directory"), runtime());
+    let plain = Options::new(&scratch, scratch.disks(1));
+    let disk = plain.disks[0].join("disk");
+    let [ssd, outdated, remounted] =
+        ["ssd", "outdated", "remounted"].map(|name| scratch.path().join(name));
+    let at = |path: &Path| {
+        plain
+            .clone()
+            .env("CAIRN_STORAGE_INDEX_DIRECTORY", path.to_str().unwrap())
+    };
+    let copy = |from: &Path, to: &Path| {
+        assert!(
+            Command::new("cp")
+                .arg("-r")
+                .args([from, to])
+                .status()
+                .unwrap()
+                .success()
+        );
+    };
+    let places = |path: &Path| {
+        (
+            disk.join("index").exists(),
+            fs::read_dir(path).unwrap().count(),
+        )
+    };
+    let refusal = |options: &Options| {
+        run_until_exit(options, Duration::from_secs(30))
+            .unwrap()
+            .stderr
+    };
+    let mut keys = Vec::new();
+    // Adds an object, reads all, and kills the server.
+    let mut serve = |options: &Options| {
+        let server = Server::start(options);
+        let (client, key) = (server.client(), keys.len().to_string());
+        let body = |key: &str| Pattern::of(key, 0, 100 * KIB).bytes();
+        runtime.block_on(client.create_bucket(BUCKET)).unwrap();
+        runtime
+            .block_on(client.put(BUCKET, &key, body(&key)))
+            .unwrap();
+        keys.push(key);
+        for key in &keys {
+            assert!(runtime.block_on(client.get(BUCKET, key)).unwrap().body == body(key));
+        }
+        assert_eq!(server.error_lines(), Vec::<String>::new());
+        server.kill();
+    };
+
+    serve(&plain);
+    assert!(refusal(&at(&ssd)).contains("must be an existing"));
+    fs::create_dir(&ssd).unwrap();
+    serve(&at(&ssd));
+    assert_eq!(places(&ssd), (false, 1));
+    serve(&plain);
+    assert_eq!(places(&ssd), (true, 0));
+    serve(&at(&ssd));
+
+    copy(&ssd, &outdated);
+    copy(&ssd, &remounted);
+    fs::remove_dir_all(&ssd).unwrap();
+    fs::create_dir(&ssd).unwrap();
+    for options in [&at(&ssd), &plain] {
+        assert!(refusal(options).contains("mount that medium"));
+    }
+    assert_eq!(places(&ssd), (false, 0));
+    serve(&at(&remounted));
+
+    fs::remove_dir_all(&remounted).unwrap();
+    assert!(refusal(&at(&outdated)).contains("disk/index-location"));
+    fs::remove_file(disk.join("index-location")).unwrap();
+    serve(&at(&outdated));
+    assert_eq!(places(&outdated), (false, 1));
+}
