@@ -4,21 +4,27 @@
 //! [`reports`] has the records in which the coordinator publishes its results. Nothing here changes a disk.
 //!
 //! The plans that the workers share with the admin API are here too: [`planning`] of pools, [`placement`] of
-//! members that move, [`retirement`] of surplus groups, [`conversion`] of blobs, and the mapping of
+//! members that move, [`filling`] and [`retirement`] of groups, [`conversion`] of blobs, and the mapping of
 //! [`storage_classes`].
 
+mod comparison;
 pub mod conversion;
+pub mod filling;
 mod listing;
+mod pass;
 pub mod placement;
 pub mod planning;
 mod presence;
 pub mod reports;
 pub mod retirement;
 mod scan;
+pub mod schedule;
 pub mod storage_classes;
 mod survey;
 mod tally;
 
+pub use comparison::Comparison;
+pub use pass::{PASS_RECORD, Pass};
 pub use presence::{BlobSurvey, Presence, ShardSurvey};
 pub use reports::{Census, RepairReport};
 pub use scan::{GroupScan, Page};

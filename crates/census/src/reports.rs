@@ -1,10 +1,14 @@
 //! Results that the coordinator publishes as JSON in work records of the root group. Releases may add fields,
 //! so every field has a default.
 
+mod rounded;
+
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+
+pub use rounded::RoundedGroups;
 
 /// Name of the work record that holds the [`Census`] of the last periodic pass.
 pub const CENSUS_RECORD: &str = "census";
@@ -13,7 +17,7 @@ pub const CENSUS_RECORD: &str = "census";
 pub const REPAIR_RECORD: &str = "repair";
 
 /// Maximum length of a work record in bytes.
-const MAX_RECORD_LEN: usize = 256 * 1024;
+pub(crate) const MAX_RECORD_LEN: usize = 256 * 1024;
 
 /// Maximum number of gone disks in the record of repair; 50 bytes each.
 const MAX_RECORDED_GRACES: usize = 2000;
@@ -46,8 +50,14 @@ pub struct Census {
     pub topology_epoch: u64,
     /// Buckets by name. The work record has only the 100 buckets that are worst off, and none that is whole.
     pub buckets: Vec<BucketCensus>,
-    /// Placement groups that have blobs, by id. The work record has room for the largest 2,000 at least.
+    /// Placement groups that have blobs, by id. The work record has room for 2,000, or 25,000 rounded ones.
     pub placement_groups: Vec<GroupCensus>,
+    /// Further placement groups in a work record. [`Census::from_record`] moves them to `placement_groups`.
+    #[serde(skip_serializing_if = "RoundedGroups::is_empty")]
+    pub rounded_groups: RoundedGroups,
+    /// Whether `placement_groups` lacks groups that have blobs, because the work record had no room for them.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_abridged: bool,
 }
 
 /// Versions and parts by their redundancy. Each counts once, by its worst stripe.
@@ -93,7 +103,7 @@ pub struct GroupCensus {
     pub short_blobs: u64,
     /// Largest number of shards that one blob has lost.
     pub most_lost: usize,
-    /// Bytes that one member holds if it has all its shards.
+    /// Bytes that a member holds on average if it has all its shards.
     pub member_bytes: u64,
 }
 
@@ -111,6 +121,9 @@ pub struct RepairReport {
     pub done_bytes: u64,
     /// Last measured rate of written bytes, also after the work has ended; 0 if none was measured.
     pub bytes_per_second: u64,
+    /// Rate of the last rebuild, divided by its [`parallelism`](crate::schedule::parallelism); 0 if none was
+    /// measured.
+    pub member_bytes_per_second: u64,
     /// Number of members that are still being filled from their sources.
     pub open_moves: u64,
     /// Reasons why some work cannot be done without an operator.
@@ -187,21 +200,32 @@ impl Census {
         });
         census.buckets.truncate(MAX_RECORDED_BUCKETS);
         census.buckets.sort_by(|a, b| a.bucket.cmp(&b.bucket));
+        let mut ranked = std::mem::take(&mut census.placement_groups);
+        ranked.sort_by_key(|group| std::cmp::Reverse((group.most_lost, group.member_bytes)));
+        let mut exact_len = ranked.len();
         loop {
+            let (exact, rest) = ranked.split_at(exact_len);
+            census.placement_groups = by_id(exact.to_vec());
+            census.rounded_groups = RoundedGroups::new(by_id(rest.to_vec()).iter());
             let record = encode(&census);
             if record.len() <= MAX_RECORD_LEN {
                 return record;
             }
-            let groups = &mut census.placement_groups;
-            groups.sort_by_key(|group| std::cmp::Reverse(group.member_bytes));
-            groups.truncate(groups.len() * 15 / 16);
-            groups.sort_by_key(|group| group.group);
+            if exact_len == 0 {
+                ranked.truncate(ranked.len() * 3 / 4);
+                census.is_abridged = true;
+            }
+            exact_len /= 4;
         }
     }
 
     /// Decodes a work record; `None` if it is not valid.
     pub fn from_record(record: &[u8]) -> Option<Self> {
-        serde_json::from_slice(record).ok()
+        let mut census: Self = serde_json::from_slice(record).ok()?;
+        let mut groups = std::mem::take(&mut census.rounded_groups).expand();
+        groups.append(&mut census.placement_groups);
+        census.placement_groups = by_id(groups);
+        Some(census)
     }
 }
 
@@ -226,7 +250,12 @@ impl RepairReport {
     }
 }
 
-fn encode(report: &impl Serialize) -> Bytes {
+fn by_id(mut groups: Vec<GroupCensus>) -> Vec<GroupCensus> {
+    groups.sort_by_key(|group| group.group);
+    groups
+}
+
+pub(crate) fn encode(report: &impl Serialize) -> Bytes {
     let json = serde_json::to_vec(report);
     json.expect("a report has only strings for keys").into()
 }
@@ -245,14 +274,14 @@ mod tests {
             bucket: format!("{number:063}"),
             counts: short(number),
         });
-        let groups = (0..20_000).map(|group| GroupCensus {
-            most_lost: 0,
+        let groups = (0..25_000).map(|group| GroupCensus {
+            most_lost: usize::from(group % 10 == 0),
             group,
             blobs: 100_000_000,
-            short_blobs: 100_000_000,
-            member_bytes: (1 << 42) + u64::from(group),
+            short_blobs: 100_000_000 * u64::from(group % 10 == 0),
+            member_bytes: u64::from(group).pow(3),
         });
-        let census = Census {
+        let mut census = Census {
             counts: short(7),
             buckets: buckets.collect(),
             placement_groups: groups.collect(),
@@ -263,6 +292,23 @@ mod tests {
         let stored = Census::from_record(&record).unwrap();
         assert_eq!(stored.counts, census.counts);
         assert_eq!(stored.buckets.last(), census.buckets.last());
-        assert!(stored.placement_groups.len() >= 2000);
+        assert_eq!(
+            (stored.placement_groups.len(), stored.is_abridged),
+            (25_000, false)
+        );
+        for (read, exact) in stored.placement_groups.iter().zip(&census.placement_groups) {
+            assert_eq!((read.group, read.most_lost), (exact.group, exact.most_lost));
+            assert!(read.member_bytes.abs_diff(exact.member_bytes) <= exact.member_bytes / 32);
+            assert!(read.short_blobs.abs_diff(exact.short_blobs) <= exact.short_blobs / 32);
+        }
+
+        for group in &mut census.placement_groups {
+            group.group *= 2;
+        }
+        assert!(
+            Census::from_record(&census.to_record())
+                .unwrap()
+                .is_abridged
+        );
     }
 }

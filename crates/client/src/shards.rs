@@ -4,6 +4,7 @@
 //! bytes: this client never inspects them, and does no erasure coding.
 
 mod compute;
+mod digests;
 mod disks;
 mod error;
 mod health;
@@ -42,7 +43,10 @@ pub use disks::{
 pub use error::{ShardError, ShardErrorKind};
 use health::KnownDisks;
 pub use reader::{FrameStream, Frames, ShardList, Slice};
-pub use repair::{Rebuild, Rebuilt, RootedShard, SourceCell};
+pub use repair::{
+    BATCH_LEN_MAX, BATCH_SHARDS_MAX, Rebuild, Rebuilt, RootedShard, SOURCE_CELLS_LEN_MAX,
+    SourceCell, WantedCell, batch_len,
+};
 pub use writer::{Cell, CellSender, ShardHeader};
 
 type NodeStub = StorageClient<InterceptedService<Channel, CallerIdentity>>;
@@ -320,13 +324,46 @@ impl ShardClient {
         after: Option<BlobId>,
         placement_group: Option<PlacementGroupId>,
     ) -> BoxFuture<'_, Result<ShardList, ShardError>> {
+        let request = ListBlobsRequest {
+            disk: id_bytes(disk),
+            after: after.as_ref().map(blob_bytes).unwrap_or_default(),
+            placement_group: placement_group.map_or(0, PlacementGroupId::get),
+            by_placement_group: placement_group.is_some(),
+            skipped_groups: Vec::new(),
+        };
+        self.start_list(disk, request)
+    }
+
+    /// Returns the first shards after the blob `after` in placement groups of which the disk is no member; none at
+    /// the end of the list. A node of an older release also returns shards of the other groups.
+    ///
+    /// # Errors
+    /// When the disk did not return its list.
+    pub async fn list_other_groups(
+        &self,
+        layout: &Layout,
+        disk: DiskId,
+        after: Option<BlobId>,
+    ) -> Result<Vec<ShardSummary>, ShardError> {
+        let request = ListBlobsRequest {
+            disk: id_bytes(disk),
+            after: after.as_ref().map(blob_bytes).unwrap_or_default(),
+            skipped_groups: layout
+                .groups_on(disk)
+                .map(|(group, _)| group.id.get())
+                .collect(),
+            ..ListBlobsRequest::default()
+        };
+        let mut list = self.start_list(disk, request).await?;
+        Ok(list.next().await?.unwrap_or_default())
+    }
+
+    fn start_list(
+        &self,
+        disk: DiskId,
+        request: ListBlobsRequest,
+    ) -> BoxFuture<'_, Result<ShardList, ShardError>> {
         Box::pin(async move {
-            let request = Request::new(ListBlobsRequest {
-                disk: id_bytes(disk),
-                after: after.as_ref().map(blob_bytes).unwrap_or_default(),
-                placement_group: placement_group.map_or(0, PlacementGroupId::get),
-                by_placement_group: placement_group.is_some(),
-            });
             let mut stub = self.stub_of(disk)?;
             let reply = tokio::time::timeout(SMALL_REQUEST_TIMEOUT, stub.list_blobs(request))
                 .await

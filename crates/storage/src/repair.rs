@@ -1,9 +1,10 @@
-//! Rebuilds a shard on a disk of this node, one stripe at a time.
+//! Rebuilds a shard on a disk of this node, one stripe at a time. `batch` rebuilds many small ones.
 //!
 //! Every cell that is read is verified by its frame hashes. The new shard replaces the old one only if its
 //! root is the expected one, so a rebuild never makes a shard worse. If the blob is removed meanwhile, the
 //! rebuild fails or leaves an orphan.
 
+mod batch;
 mod sources;
 
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_client::ShardClient;
-use cairn_client::shards::{Rebuilt, RootedShard};
+use cairn_client::shards::{BATCH_LEN_MAX, Rebuilt, RootedShard};
 use cairn_erasure::ShardRoot;
 use cairn_runtime::metrics::Counter;
 use cairn_runtime::{Metrics, timer_now};
@@ -23,11 +24,13 @@ use crate::shards::{FULL_SHARE, OutOfService, ShardSummary, ShardWriter, Shards,
 use sources::Sources;
 pub(crate) use sources::{Place, Source};
 
-/// Bytes that all rebuilds of a node hold in cells that are being read and decoded.
-const MEMORY_LEN: usize = 64 << 20;
+/// Limits of the bytes that all rebuilds of a node hold in cells that are being read and decoded. Between them,
+/// rebuilds get a 128th of the machine's memory.
+const MEMORY_LEN_MIN: usize = 2 * BATCH_LEN_MAX;
+const MEMORY_LEN_MAX: usize = 1 << 30;
 
-/// Number of stripes that are read at the same time for one node. It matters for small cells only.
-const STRIPES_MAX: usize = 256;
+/// Least memory that a stripe outside a batch counts for. It bounds the number of small reads.
+const STRIPE_LEN_MIN: usize = 256 << 10;
 
 /// Time after which a single step on the target disk ends the rebuild.
 const STEP_TIMEOUT: Duration = Duration::from_mins(1);
@@ -40,7 +43,7 @@ const THROTTLED_SYNC_LEN: u64 = 4 << 20;
 pub struct Repair {
     peers: Option<ShardClient>,
     share_percent: Box<dyn Fn() -> u8 + Send + Sync>,
-    /// One permit for each byte of `MEMORY_LEN`. A rebuild holds none while it pauses.
+    /// One permit for each byte of memory. A rebuild holds none while it pauses.
     memory: Semaphore,
     read_bytes: Counter,
     written_bytes: Counter,
@@ -58,7 +61,17 @@ pub(crate) struct Order {
     pub(crate) cell_len: usize,
     /// Erasure profile; `None` if the blob is not committed.
     pub(crate) profile: Option<Profile>,
+    /// Shard number of each cell of a stripe; empty if the blob is not committed.
+    pub(crate) shards: Vec<u8>,
     pub(crate) is_urgent: bool,
+}
+
+/// Rebuild that has turned out to be necessary.
+struct Attempt<'a> {
+    order: &'a Order,
+    cause: Cause,
+    sources: Sources<'a>,
+    writer: ShardWriter,
 }
 
 /// Reason why a shard was not rebuilt.
@@ -98,10 +111,12 @@ impl Repair {
         for cause in Cause::ALL {
             cause.counter(metrics);
         }
+        let memory_len = usize::try_from(cairn_runtime::process::memory_bytes() / 128);
+        let memory_len = memory_len.unwrap_or(MEMORY_LEN_MAX);
         Self {
             peers,
             share_percent: Box::new(share_percent),
-            memory: Semaphore::new(MEMORY_LEN),
+            memory: Semaphore::new(memory_len.clamp(MEMORY_LEN_MIN, MEMORY_LEN_MAX)),
             read_bytes: metrics.counter("cairn_repair_read_bytes_total", &[]),
             written_bytes: metrics.counter("cairn_repair_written_bytes_total", &[]),
             metrics: metrics.clone(),
@@ -114,27 +129,43 @@ impl Repair {
         order: &Order,
         sources: Vec<Source>,
     ) -> Result<Rebuilt, RebuildError> {
-        let RootedShard { shard, root, .. } = order.target;
-        let own = in_time(order.disk.summary(order.blob, shard)).await??;
-        let Some(cause) = Cause::of(order, own.as_ref()) else {
+        let Some(mut attempt) = self.begin(order, sources).await? else {
             return Ok(Rebuilt::default());
         };
-        // Without a commit, nothing shows that this root is the right one, so no other shard is replaced.
-        let writer = match order.profile {
-            Some(_) => (order.disk).begin_replacement(order.blob, shard, order.epoch, root)?,
-            None => order.disk.begin(order.blob, shard, order.epoch)?,
-        };
-        let mut sources = Sources::new(self, order, own, sources);
-        let (written_bytes, pause) = self.write_shard(order, &mut sources, writer).await?;
-        let is_moved = cause == Cause::Missing && sources.has_copied();
-        let cause = if is_moved { Cause::Moved } else { cause };
-        cause.counter(&self.metrics).inc();
+        let sources = &mut attempt.sources;
+        let (written_bytes, pause) = self.write_shard(order, sources, attempt.writer).await?;
+        attempt.cause.given(sources).counter(&self.metrics).inc();
         // A small shard has no other pause, and the caller would send the next order at once.
         take_pause(pause).await;
         Ok(Rebuilt {
             read_bytes: sources.read_bytes(),
             written_bytes,
         })
+    }
+
+    /// Starts to write the target; `None` if the disk's own shard stays as it is.
+    async fn begin<'a>(
+        &'a self,
+        order: &'a Order,
+        sources: Vec<Source>,
+    ) -> Result<Option<Attempt<'a>>, RebuildError> {
+        let RootedShard { shard, root, .. } = order.target;
+        let own = in_time(order.disk.summary(order.blob, shard)).await??;
+        let Some(cause) = Cause::of(order, own.as_ref()) else {
+            return Ok(None);
+        };
+        // Without a commit, nothing shows that this root is the right one, so no other shard is replaced.
+        let writer = match order.profile {
+            Some(_) => (order.disk).begin_replacement(order.blob, shard, order.epoch, root)?,
+            None => order.disk.begin(order.blob, shard, order.epoch)?,
+        };
+        let sources = Sources::new(self, order, own, sources);
+        Ok(Some(Attempt {
+            order,
+            cause,
+            sources,
+            writer,
+        }))
     }
 
     /// Writes all cells and finishes the shard. Returns their length, and the pause that is still due.
@@ -219,6 +250,18 @@ impl std::fmt::Debug for Repair {
     }
 }
 
+impl Order {
+    /// Returns the position of a shard's cell in a stripe; `None` if the blob has no such shard.
+    pub(crate) fn cell_of(&self, shard: u8) -> Option<usize> {
+        self.shards.iter().position(|other| *other == shard)
+    }
+
+    /// Returns the memory for one stripe: the `k` cells that are read, and the one that is decoded.
+    pub(crate) fn stripe_len(&self) -> usize {
+        self.profile.map_or(1, |coded| coded.k() + 1) * self.cell_len
+    }
+}
+
 impl Cause {
     const ALL: [Self; 4] = [Self::Missing, Self::Damaged, Self::Different, Self::Moved];
 
@@ -235,6 +278,14 @@ impl Cause {
             (false, _) if order.profile.is_none() => None,
             (false, true) => Some(Self::Different),
             (_, false) => Some(Self::Damaged),
+        }
+    }
+
+    /// Returns the cause once the origin of the cells is known.
+    fn given(self, sources: &Sources<'_>) -> Self {
+        match self {
+            Self::Missing if sources.has_copied() => Self::Moved,
+            other => other,
         }
     }
 
@@ -269,11 +320,9 @@ async fn queue(
     Ok(())
 }
 
-/// Returns the memory for one stripe: the `k` cells that are read, and the one that is decoded.
 fn memory_len(order: &Order) -> u32 {
-    let cells = order.profile.map_or(1, |coded| coded.k() + 1);
-    let len = (cells * order.cell_len).clamp(MEMORY_LEN / STRIPES_MAX, MEMORY_LEN);
-    u32::try_from(len).expect("at most MEMORY_LEN")
+    let len = order.stripe_len().clamp(STRIPE_LEN_MIN, MEMORY_LEN_MIN);
+    u32::try_from(len).expect("at most MEMORY_LEN_MIN")
 }
 
 async fn take_pause(pause: Duration) {

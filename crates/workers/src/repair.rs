@@ -6,7 +6,7 @@
 //! - `degraded` reads the blobs that were committed without some shards.
 //! - `damaged` reads the damage that reads and the scrub have found.
 //! - `census` compares all metadata with all disks. It puts the placement groups that need work into the
-//!   `queue`, which runs a `pass` over each of them.
+//!   `queue`, which runs a `pass` over each of them. New members first get a `sweep`.
 //!
 //! All of them call `restore`, which makes the storage nodes fetch or decode the shards. No shard passes
 //! through this process.
@@ -19,28 +19,22 @@ mod pass;
 mod progress;
 mod queue;
 mod restore;
+mod sweep;
+mod transfer;
 
 use cairn_census::BlobSurvey;
+pub(crate) use cairn_census::schedule::Urgency;
 
 use crate::coordinator::Term;
 pub(crate) use admission::Admission;
 pub(crate) use census::CensusState;
 pub(crate) use progress::Progress;
 pub(crate) use queue::Queue;
-pub(crate) use restore::{Transfer, by_data_group, transfer};
+pub(crate) use restore::by_data_group;
+pub(crate) use transfer::{Transfer, transfer, transfer_uncommitted};
 
 /// Ratio of the pause after a search that achieved nothing to the duration of the search.
 pub(crate) const PAUSE_PER_SEARCH_TIME: u32 = 10;
-
-/// Rank of work. Less is more urgent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub(crate) enum Urgency {
-    /// Shards are lost, and this many more can be lost without a loss of data.
-    Spare(usize),
-    /// No shard is lost.
-    #[default]
-    Whole,
-}
 
 /// Shards that are still to be written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -51,27 +45,13 @@ struct Backlog {
     urgency: Urgency,
 }
 
-impl Urgency {
-    /// Returns the urgency if `lost` shards are lost of a profile with `parity` parity shards.
-    fn new(lost: usize, parity: usize) -> Self {
-        match lost {
-            0 => Self::Whole,
-            _ => Self::Spare(parity.saturating_sub(lost)),
-        }
-    }
-
-    fn of(blob: &BlobSurvey) -> Self {
-        Self::new(blob.lost(), blob.entry.extent.profile.m())
-    }
-}
-
 impl Backlog {
     /// Adds one shard of a blob.
     fn add(&mut self, blob: &BlobSurvey) {
         self.merge(Self {
             shards: 1,
             bytes: blob.shard_len(),
-            urgency: Urgency::of(blob),
+            urgency: urgency_of(blob),
         });
     }
 
@@ -80,6 +60,10 @@ impl Backlog {
         self.bytes += other.bytes;
         self.urgency = self.urgency.min(other.urgency);
     }
+}
+
+fn urgency_of(blob: &BlobSurvey) -> Urgency {
+    Urgency::new(blob.lost(), blob.entry.extent.profile.m())
 }
 
 /// Runs all parts of repair, forever.

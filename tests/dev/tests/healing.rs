@@ -19,23 +19,64 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 #[test]
 fn replaced_directories_are_filled_and_leave_the_status() {
     let (_scratch, options) = six_disks("healing-replaced");
-    let (server, objects) = start_with_objects(&options, MIB);
+    let (server, objects) = start_with_objects(&options, 6 * MIB);
     let server = replace(server, &options, [0, 5]);
     wait_until_healed(&server, 6);
 
-    // Every read now needs both new disks.
+    // Reads now need the new disks.
     let server = replace(server, &options, [1, 2]);
     runtime().block_on(check_all(&server.client(), &objects));
+}
+
+#[test]
+fn small_objects_of_all_groups_are_rebuilt_together_and_give_a_rate() {
+    let (_scratch, options) = six_disks("healing-batches");
+    let (runtime, server) = (runtime(), Server::start(&options));
+    let (client, buckets) = (server.client(), ["one", "two", "three"]);
+    for bucket in buckets {
+        let created = runtime.block_on(client.create_bucket(bucket));
+        assert_eq!(created.unwrap().status, 200);
+    }
+    let objects = || (0..120_u8).zip(buckets.into_iter().cycle());
+    for (number, bucket) in objects() {
+        let (key, body) = (number.to_string(), vec![number; 200_000]);
+        let put = runtime.block_on(client.put(bucket, &key, body.into()));
+        assert_eq!(put.unwrap().status, 200);
+    }
+    let server = replace(server, &options, [0]);
+    wait_until_healed(&server, 6);
+    let metrics = server.scrape();
+    let calls = |method| metrics.count("cairn_rpc_requests_total", &[("method", method)]);
+    let shards = metrics.count("cairn_repair_rebuilt_shards_total", &[]);
+    // Usually one call does it all. On a busy machine, the groups may start one by one.
+    assert!(
+        (1..shards / 4).contains(&calls("RebuildShards")),
+        "{shards}"
+    );
+
+    let what_if = format!(
+        "what-if lose {}",
+        run(&server, "disks", 0)[0]["disk"].as_str().unwrap()
+    );
+    let has_estimate = || {
+        let report = run(&server, &what_if, 0);
+        report["expected_rate"]["measured_by"] == "rebuild" && report["expected_seconds"].is_u64()
+    };
+    assert!(wait::until(TIMEOUT, has_estimate));
+
+    let server = replace(server, &options, [1, 2]);
+    for (number, bucket) in objects() {
+        let get = runtime.block_on(server.client().get(bucket, &number.to_string()));
+        assert!(get.unwrap().body == vec![number; 200_000]);
+    }
 }
 
 #[test]
 fn cells_that_reads_find_damaged_are_rewritten() {
     let (_scratch, options) = six_disks("healing-damaged");
     let (server, objects) = start_with_objects(&options, 100 * KIB);
-    assert_eq!(
-        flip_in_records(&options.disks[0], None, 1_000),
-        objects.len()
-    );
+    // A third of the objects have a data shard on this disk.
+    assert!(flip_in_records(&options.disks[0], None, 1_000) > 0);
     runtime().block_on(check_all(&server.client(), &objects));
     let count = |name, labels| server.scrape().count(name, labels);
     let are_rewritten = || {
@@ -80,7 +121,7 @@ fn damage_that_reads_find_leads_to_the_repair_of_parity_too() {
     wait_until_healed(&server, 6);
     let found = server.scrape().count("cairn_disk_damage_found_total", &[]);
     assert_eq!(found, flipped);
-    // Every read now needs the shard on the first disk, whether that is data or parity.
+    // Reads now need the shards on the first disk, whether those are data or parity.
     read_all(&replace(server, &options, [4, 5]));
 }
 
@@ -108,8 +149,12 @@ fn start_with_objects(options: &Options, len_max: u64) -> (Server, Vec<TestObjec
     (server, objects)
 }
 
-/// Restarts the server without the shards of two directories.
-pub(crate) fn replace(server: Server, options: &Options, lost: [usize; 2]) -> Server {
+/// Restarts the server without the shards of some directories.
+pub(crate) fn replace(
+    server: Server,
+    options: &Options,
+    lost: impl IntoIterator<Item = usize>,
+) -> Server {
     assert!(server.terminate(TIMEOUT).success());
     for at in lost {
         fs::remove_dir_all(options.disks[at].join("disk")).unwrap();

@@ -22,6 +22,8 @@ pub(crate) struct Outlook {
     /// Disks that have just reported to be in service, and the groups' sizes from the last periodic census.
     pub(crate) usage: Usage,
     pub(crate) report: RepairReport,
+    /// Bytes per second at which the scrub reads each disk, where that was measured.
+    pub(crate) read_rates: Vec<(DiskId, u64)>,
 }
 
 /// Planned move of a member of a placement group, in the format of `--json`.
@@ -57,10 +59,17 @@ impl ClusterManager {
         );
         let summaries = described.into_iter().flatten().flatten().flatten();
         let in_service = summaries.filter(|summary| summary.out_of_service.is_none());
+        let in_service: Vec<_> = in_service.collect();
+        let read_rates = in_service.iter().filter_map(|summary| {
+            let rate = summary.scrub.read_bytes_per_second;
+            (rate > 0).then_some((summary.disk, rate))
+        });
+        let read_rates = read_rates.collect();
         let census = census?.and_then(|record| Census::from_record(&record));
         let sizes = census.unwrap_or_default().member_bytes().into_iter();
         let usage = Usage {
             disks: in_service
+                .into_iter()
                 .map(|summary| (summary.disk, DiskUsage::from(&summary)))
                 .collect(),
             groups: sizes
@@ -72,6 +81,7 @@ impl ClusterManager {
             layout,
             usage,
             report: report.unwrap_or_default(),
+            read_rates,
         })
     }
 }

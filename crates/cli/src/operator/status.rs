@@ -291,6 +291,8 @@ fn repair_line(repair: &RepairStatus) -> String {
     if let Some(seconds) = repair.seconds_left {
         let rate = Size(report.bytes_per_second);
         parts.push(format!("done in about {} at {rate}/s", Seconds(seconds)));
+    } else if report.pending_shards > 0 && report.bytes_per_second == 0 {
+        parts.push("no rate measured yet".to_owned());
     }
     if !report.stuck.is_empty() {
         parts.push("waiting for an operator".to_owned());

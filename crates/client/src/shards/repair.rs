@@ -1,5 +1,5 @@
 //! Requests that make a storage node rebuild, copy and drop shards. Only metadata nodes may send them, except
-//! for `read_source_cell`.
+//! for the reads of source cells.
 //!
 //! A rebuild can fail because of its sources. So a failure counts against the disk's health only if the disk
 //! is full, or if the disk or its node is unavailable.
@@ -13,6 +13,7 @@ use cairn_rpc::proto::storage::repair_client::RepairClient;
 use cairn_types::id::{BlobId, DiskId, Epoch, PlacementGroupId};
 use cairn_types::object::Extent;
 use futures::future::BoxFuture;
+use futures::{StreamExt, stream};
 use tonic::{Code, Response, Status, Streaming};
 
 use super::{
@@ -22,6 +23,18 @@ use super::{
 
 /// Time without a message after which a node counts as stalled. A working node sends one per second.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Maximum number of shards in a batch.
+pub const BATCH_SHARDS_MAX: usize = 512;
+
+/// Maximum sum of [`batch_len`] over a batch.
+pub const BATCH_LEN_MAX: usize = 48 << 20;
+
+/// Maximum length in bytes of the cells of one `read_source_cells`, so that the reply fits into a message.
+pub const SOURCE_CELLS_LEN_MAX: usize = 3 << 20;
+
+/// Number of calls at the same time if a node takes no batch. They share their syncs.
+const SINGLE_CALLS: usize = 8;
 
 /// Order to restore one shard of a committed blob.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,6 +74,19 @@ pub struct RootedShard {
     pub root: [u8; 16],
 }
 
+/// Cell of the first stripe of a shard, which a rebuild needs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct WantedCell {
+    /// Blob of the shard.
+    pub blob: BlobId,
+    /// Number of the shard in the blob, from 0.
+    pub shard: u8,
+    /// Root that the shard must have.
+    pub root: [u8; 16],
+    /// Upper limit of the cell's length in bytes.
+    pub cell_len: usize,
+}
+
 /// Whole cell that was read for a rebuild.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SourceCell {
@@ -93,6 +119,37 @@ impl ShardClient {
                 reason: "the extent is invalid, or has no such shard".to_owned(),
             })?;
             self.send_rebuild(rebuild.disk, request).await
+        })
+    }
+
+    /// Like `rebuild_shard` for each order. Orders for one disk that fit into a batch take one call, one sweep of
+    /// each source and one sync. Other orders, and those for a node of an earlier release, are sent one by one.
+    pub fn rebuild_shards<'a>(
+        &'a self,
+        orders: &'a [Rebuild],
+    ) -> BoxFuture<'a, Vec<Result<Rebuilt, ShardError>>> {
+        Box::pin(async move {
+            if let [first, _, ..] = orders
+                && let Some(shards) = orders.iter().map(rebuild_request).collect()
+            {
+                match self.send_batch(first.disk, shards).await {
+                    Ok(outcomes) => return outcomes,
+                    Err(error) if error.kind == ShardErrorKind::Malformed => {}
+                    Err(error) => return vec![Err(error); orders.len()],
+                }
+            }
+            let calls: Vec<_> = orders.iter().map(|one| self.rebuild_shard(one)).collect();
+            let mut calls = stream::iter(calls).buffered(SINGLE_CALLS);
+            let mut outcomes = Vec::new();
+            while let Some(outcome) = calls.next().await {
+                // Each further call to a silent node would wait for its timeout.
+                if matches!(&outcome, Err(error) if *error == ShardError::late(error.disk)) {
+                    outcomes.resize(orders.len(), outcome);
+                    break;
+                }
+                outcomes.push(outcome);
+            }
+            outcomes
         })
     }
 
@@ -201,13 +258,69 @@ impl ShardClient {
                 self.health.record_failure(disk);
                 return Err(ShardError::late(disk));
             };
-            let reply = self.record_reply(disk, reply)?;
-            Ok(SourceCell {
-                data: reply.data,
-                frame_hashes: reply.frame_hashes,
-                pause: Duration::from_micros(reply.pause_us.into()),
-            })
+            self.record_reply(disk, reply).map(source_cell)
         })
+    }
+
+    /// Like `read_source_cell` for many cells of one disk, which reads them in the order of their positions. A
+    /// cell that is missing or damaged has no data.
+    ///
+    /// # Errors
+    /// When the disk does not reply; `Malformed` beyond the limits of a batch, or if its node runs an earlier
+    /// release.
+    pub fn read_source_cells<'a>(
+        &'a self,
+        disk: DiskId,
+        cells: &'a [WantedCell],
+        share_percent: u8,
+    ) -> BoxFuture<'a, Result<Vec<SourceCell>, ShardError>> {
+        let cells = cells.iter().map(|cell| proto::WantedCell {
+            blob: blob_bytes(&cell.blob),
+            shard: cell.shard.into(),
+            root: Bytes::copy_from_slice(&cell.root),
+            cell_len: u32::try_from(cell.cell_len).unwrap_or(u32::MAX),
+        });
+        let request = proto::ReadSourceCellsRequest {
+            disk: id_bytes(disk),
+            cells: cells.collect(),
+            share_percent: share_percent.into(),
+        };
+        Box::pin(async move {
+            let (channel, caller) = self.route_to(disk)?;
+            let mut stub = PeerReadsClient::with_interceptor(channel, caller);
+            let call = stub.read_source_cells(request);
+            let cells = self
+                .await_repair(disk, call, |message| Some(message.cells))
+                .await;
+            if matches!(&cells, Err(error) if error.kind == ShardErrorKind::Unknown) {
+                self.health.record_failure(disk);
+            }
+            Ok(cells?.into_iter().map(source_cell).collect())
+        })
+    }
+
+    async fn send_batch(
+        &self,
+        disk: DiskId,
+        shards: Vec<proto::RebuildShardRequest>,
+    ) -> Result<Vec<Result<Rebuilt, ShardError>>, ShardError> {
+        let (channel, caller) = self.route_to(disk)?;
+        let (mut stub, count) = (
+            RepairClient::with_interceptor(channel, caller),
+            shards.len(),
+        );
+        let call = stub.rebuild_shards(proto::RebuildShardsRequest { shards });
+        let outcomes = self
+            .await_repair(disk, call, |message| Some(message.outcomes))
+            .await?;
+        if outcomes.len() != count {
+            return Err(ShardError::malformed(disk, "wrong number of results"));
+        }
+        let outcomes = outcomes.into_iter().map(|outcome| match outcome.result {
+            Some(result) => Ok(rebuilt(result)),
+            None => Err(self.repair_error(disk, &Status::new(outcome.code.into(), outcome.reason))),
+        });
+        Ok(outcomes.collect())
     }
 
     async fn send_rebuild(
@@ -219,14 +332,10 @@ impl ShardClient {
         let mut stub = RepairClient::with_interceptor(channel, caller);
         let call = stub.rebuild_shard(request);
         let reply = self.await_repair(disk, call, |message| message.result);
-        let reply = reply.await?;
-        Ok(Rebuilt {
-            read_bytes: reply.read_bytes,
-            written_bytes: reply.written_bytes,
-        })
+        reply.await.map(rebuilt)
     }
 
-    /// Makes a call, reads its stream to the end, and returns the result that one of the messages has.
+    /// Makes a call, reads its stream to the end, and returns the last result that a message has.
     async fn await_repair<M, R>(
         &self,
         disk: DiskId,
@@ -248,10 +357,48 @@ impl ShardClient {
     ) -> Result<T, ShardError> {
         let reply = tokio::time::timeout(SILENCE_TIMEOUT, reply).await;
         let reply = reply.map_err(|_| ShardError::late(disk))?;
-        reply.map_err(|status| match status.code() {
-            Code::Unavailable | Code::ResourceExhausted => self.record_failure(disk, &status),
-            _ => ShardError::from_status(disk, &status),
-        })
+        reply.map_err(|status| self.repair_error(disk, &status))
+    }
+
+    fn repair_error(&self, disk: DiskId, status: &Status) -> ShardError {
+        match status.code() {
+            Code::Unavailable | Code::ResourceExhausted => self.record_failure(disk, status),
+            _ => ShardError::from_status(disk, status),
+        }
+    }
+}
+
+/// Returns the bytes that a storage node holds while it rebuilds a shard of the blob in a batch; `None` if the
+/// blob has several stripes, and so needs a call of its own.
+pub fn batch_len(extent: &Extent) -> Option<usize> {
+    let (stripe_count, cell_len) = shape(extent)?;
+    (stripe_count == 1).then(|| (extent.profile.k() + 1) * cell_len as usize)
+}
+
+/// Returns the number of stripes, and an upper limit of the length of each cell.
+fn shape(extent: &Extent) -> Option<(u32, u32)> {
+    let k = extent.profile.k() as u64;
+    let stripe_len = Some(k * u64::from(extent.cell_len)).filter(|len| *len > 0)?;
+    // A cell is padded to a multiple of 64 bytes.
+    let short_cell_len = extent.stored_len.div_ceil(k).saturating_add(63);
+    Some((
+        u32::try_from(extent.stored_len.div_ceil(stripe_len)).ok()?,
+        u32::try_from(short_cell_len.min(extent.cell_len.into())).ok()?,
+    ))
+}
+
+fn rebuilt(message: proto::RebuiltShard) -> Rebuilt {
+    Rebuilt {
+        read_bytes: message.read_bytes,
+        written_bytes: message.written_bytes,
+    }
+}
+
+fn source_cell(message: proto::ReadSourceCellResponse) -> SourceCell {
+    SourceCell {
+        data: message.data,
+        frame_hashes: message.frame_hashes,
+        pause: Duration::from_micros(message.pause_us.into()),
     }
 }
 
@@ -259,23 +406,21 @@ fn rebuild_request(rebuild: &Rebuild) -> Option<proto::RebuildShardRequest> {
     let extent = &rebuild.extent;
     let rooted = |(shard, disk): &(u8, DiskId)| {
         let (shard, disk) = (*shard, *disk);
-        let root = *extent.roots.get(usize::from(shard))?;
+        let root = extent.root_of(shard)?;
         Some(shard_message(RootedShard { disk, shard, root }))
     };
-    let k = u32::try_from(extent.profile.k()).ok()?;
-    let stripe_len = Some(u64::from(k) * u64::from(extent.cell_len)).filter(|len| *len > 0)?;
-    // A cell is padded to a multiple of 64 bytes.
-    let short_cell_len = extent.stored_len.div_ceil(k.into()).saturating_add(63);
+    let (stripe_count, cell_len) = shape(extent)?;
     Some(proto::RebuildShardRequest {
         blob: blob_bytes(&extent.blob),
         target: Some(rooted(&(rebuild.shard, rebuild.disk))?),
         epoch: rebuild.epoch.get(),
-        stripe_count: u32::try_from(extent.stored_len.div_ceil(stripe_len)).ok()?,
-        cell_len: u32::try_from(short_cell_len.min(extent.cell_len.into())).ok()?,
+        stripe_count,
+        cell_len,
         coding: Some(proto::Coding {
-            k,
+            k: u32::try_from(extent.profile.k()).ok()?,
             m: u32::try_from(extent.profile.m()).ok()?,
             erasure_code: extent.erasure_code.into(),
+            narrow_shards: extent.narrow_shards.clone().into(),
         }),
         sources: rebuild.sources.iter().map(rooted).collect::<Option<_>>()?,
         is_urgent: rebuild.is_urgent,

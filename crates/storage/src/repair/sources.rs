@@ -10,7 +10,6 @@ use cairn_client::shards::{RootedShard, SourceCell};
 use cairn_erasure::codec::restore_cell;
 use cairn_erasure::frame::{frame_hashes, verify_frames};
 use cairn_runtime::timer_now;
-use cairn_types::cluster::Profile;
 use futures::future::join_all;
 use tokio::time::Instant;
 
@@ -27,6 +26,7 @@ pub(crate) struct Source {
 }
 
 /// Location of a source's disk.
+#[derive(Clone)]
 pub(crate) enum Place {
     Local(Arc<Shards>),
     /// The disk belongs to this node, but is not open. Contains the reason.
@@ -52,6 +52,8 @@ struct Candidate {
     damaged_stripes: Vec<u32>,
     /// Whether the shard or its disk was unavailable, so that the source is read only if no other is left.
     has_failed: bool,
+    /// Unverified cell of the only stripe that a batch has read, or the reason why the disk is unreachable.
+    supplied: Option<Result<SourceCell, String>>,
 }
 
 /// Reason why a source returned no cell.
@@ -77,6 +79,7 @@ impl<'a> Sources<'a> {
             },
             damaged_stripes: own.damaged_stripes,
             has_failed: false,
+            supplied: None,
         });
         let peers = repair.peers.as_ref();
         let others = sources.into_iter();
@@ -84,6 +87,7 @@ impl<'a> Sources<'a> {
         let others = others.map(|source| Candidate {
             has_failed: peers.is_some_and(|peers| !peers.is_readable(source.shard.disk)),
             damaged_stripes: Vec::new(),
+            supplied: None,
             source,
         });
         Self {
@@ -125,11 +129,30 @@ impl<'a> Sources<'a> {
         self.resume_at = self.resume_at.max(timer_now() + pause.min(PAUSE_MAX));
     }
 
+    /// Returns the sources that `cell` reads for the first stripe unless one fails, with their positions.
+    pub(super) fn first_choice(&self) -> impl Iterator<Item = (usize, &Source)> {
+        let cells = vec![None; self.order.shards.len()];
+        let chosen = self
+            .choose(&self.intact_in(0), &cells, false)
+            .into_iter()
+            .flatten();
+        chosen.filter_map(|at| Some((at, &self.candidates.get(at)?.source)))
+    }
+
+    /// Stores the result of a read from the source at a position. A cell without data is read again, which
+    /// shows the cause.
+    pub(super) fn supply(&mut self, at: usize, read: Result<SourceCell, String>) {
+        if let Some(candidate) = self.candidates.get_mut(at)
+            && !read.as_ref().is_ok_and(|cell| cell.data.is_empty())
+        {
+            candidate.supplied = Some(read);
+        }
+    }
+
     /// Returns the target's cell of a stripe, with its frame hashes.
     pub(super) async fn cell(&mut self, stripe: u32) -> Result<(Bytes, Bytes), RebuildError> {
-        let is_intact = |candidate: &Candidate| !candidate.damaged_stripes.contains(&stripe);
-        let mut is_untried: Vec<bool> = self.candidates.iter().map(is_intact).collect();
-        let mut cells = vec![None; self.order.profile.map_or(0, Profile::width)];
+        let mut is_untried = self.intact_in(stripe);
+        let mut cells = vec![None; self.order.shards.len()];
         let mut error = RebuildError::TooFewCells(stripe);
         while !self.is_decodable(&cells) {
             let chosen = self.choose(&is_untried, &cells, false);
@@ -137,7 +160,7 @@ impl<'a> Sources<'a> {
                 return Err(error);
             };
             let sources = chosen.iter().filter_map(|at| self.candidates.get(*at));
-            let results = join_all(sources.map(|one| self.read(&one.source, stripe))).await;
+            let results = join_all(sources.map(|one| self.read(one, stripe))).await;
             for (at, result) in chosen.into_iter().zip(results) {
                 let tried = self.candidates.get_mut(at).zip(is_untried.get_mut(at));
                 let (candidate, is_untried) = tried.expect("`choose` returns positions of sources");
@@ -151,7 +174,8 @@ impl<'a> Sources<'a> {
                             self.has_copied = true;
                             return Ok((cell.data, cell.frame_hashes));
                         }
-                        if let Some(place) = cells.get_mut(usize::from(shard)) {
+                        let index = self.order.cell_of(shard);
+                        if let Some(place) = index.and_then(|index| cells.get_mut(index)) {
                             *place = Some(cell.data);
                         }
                     }
@@ -163,6 +187,12 @@ impl<'a> Sources<'a> {
             }
         }
         self.decode(stripe, cells).await
+    }
+
+    /// Returns for each source whether its cell of a stripe has no known damage.
+    fn intact_in(&self, stripe: u32) -> Vec<bool> {
+        let is_intact = |candidate: &Candidate| !candidate.damaged_stripes.contains(&stripe);
+        self.candidates.iter().map(is_intact).collect()
     }
 
     fn record_read(&mut self, cell: &SourceCell) {
@@ -196,7 +226,8 @@ impl<'a> Sources<'a> {
         let needed = self.order.profile?.k() - cells.iter().flatten().count();
         let mut is_lacking: Vec<bool> = cells.iter().map(Option::is_none).collect();
         let is_first = |(_, shard): &(usize, u8)| {
-            let is_lacking = is_lacking.get_mut(usize::from(*shard));
+            let index = self.order.cell_of(*shard);
+            let is_lacking = index.and_then(|index| is_lacking.get_mut(index));
             is_lacking.is_some_and(std::mem::take)
         };
         let chosen = shards().filter(is_first).map(|(at, _)| at);
@@ -205,14 +236,22 @@ impl<'a> Sources<'a> {
     }
 
     /// Reads a whole cell and verifies it.
-    async fn read(&self, source: &Source, stripe: u32) -> Result<SourceCell, Failure> {
-        let cell = match &source.place {
-            Place::Local(disk) => self.read_local(disk, source.shard, stripe).await?,
-            Place::Closed(reason) => return Err(Failure::Unreachable(reason.clone())),
-            Place::Remote => self.read_remote(source.shard, stripe).await?,
+    async fn read(&self, candidate: &Candidate, stripe: u32) -> Result<SourceCell, Failure> {
+        let source = &candidate.source;
+        let cell = match (&candidate.supplied, &source.place) {
+            (Some(read), _) => read.clone().map_err(Failure::Unreachable)?,
+            (None, Place::Local(disk)) => self.read_local(disk, source.shard, stripe).await?,
+            (None, Place::Closed(reason)) => return Err(Failure::Unreachable(reason.clone())),
+            (None, Place::Remote) => self.read_remote(source.shard, stripe).await?,
         };
         if !(1..=self.order.cell_len).contains(&cell.data.len()) {
             return Err(Failure::DamagedCell);
+        }
+        if matches!(source.place, Place::Remote) {
+            // Hashing a cell takes less time than receiving it did, so it stays on this thread.
+            let (blob, shard) = (self.order.blob, source.shard.shard);
+            verify_frames(blob, stripe, shard, 0, &cell.data, &cell.frame_hashes)
+                .map_err(|_| Failure::DamagedCell)?;
         }
         Ok(cell)
     }
@@ -247,25 +286,14 @@ impl<'a> Sources<'a> {
         };
         let (blob, share_percent) = (self.order.blob, self.repair.share_for(self.order));
         let reading = peers.read_source_cell(blob, source, stripe, share_percent);
-        let cell = reading.await.map_err(|error| match error.kind {
+        reading.await.map_err(|error| match error.kind {
             ShardErrorKind::Damaged => Failure::DamagedCell,
             ShardErrorKind::Missing | ShardErrorKind::Malformed => Failure::MissingShard,
             ShardErrorKind::Full
             | ShardErrorKind::Stale
             | ShardErrorKind::Unavailable
             | ShardErrorKind::Unknown => Failure::Unreachable(error.to_string()),
-        })?;
-        // Hashing a cell takes less time than receiving it did, so it stays on this thread.
-        let verified = verify_frames(
-            blob,
-            stripe,
-            source.shard,
-            0,
-            &cell.data,
-            &cell.frame_hashes,
-        );
-        verified.map_err(|_| Failure::DamagedCell)?;
-        Ok(cell)
+        })
     }
 
     /// Computes the target's cell from `k` others, and hashes its frames.
@@ -276,8 +304,9 @@ impl<'a> Sources<'a> {
     ) -> Result<(Bytes, Bytes), RebuildError> {
         let (blob, shard) = (self.order.blob, self.order.target.shard);
         let profile = self.order.profile.expect("`is_decodable` needs a profile");
+        let index = self.order.cell_of(shard).expect("checked on arrival");
         let decoding = tokio::task::spawn_blocking(move || {
-            let cell = restore_cell(profile, &cells, shard.into()).ok()?;
+            let cell = restore_cell(profile, &cells, index).ok()?;
             let hashes = frame_hashes(blob, stripe, shard, &cell);
             Some((cell, hashes))
         });

@@ -56,12 +56,20 @@ impl Storage {
 #[tonic::async_trait]
 impl PeerReads for StorageService {
     type ReadPeerShardStream = ResponseStream<proto::ReadShardResponse>;
+    type ReadSourceCellsStream = ResponseStream<proto::ReadSourceCellsResponse>;
 
     async fn read_peer_shard(
         &self,
         request: Request<proto::ReadShardRequest>,
     ) -> Result<Response<Self::ReadPeerShardStream>, Status> {
         proto::storage_server::Storage::read_shard(self, request).await
+    }
+
+    async fn read_source_cells(
+        &self,
+        request: Request<proto::ReadSourceCellsRequest>,
+    ) -> Result<Response<Self::ReadSourceCellsStream>, Status> {
+        self.read_for_batch(request.get_ref())
     }
 
     async fn read_source_cell(

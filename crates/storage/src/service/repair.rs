@@ -3,7 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::shards::RootedShard;
+use cairn_client::shards::{
+    BATCH_LEN_MAX, BATCH_SHARDS_MAX, Rebuilt, RootedShard, SOURCE_CELLS_LEN_MAX, SourceCell,
+    WantedCell,
+};
 use cairn_erasure::CELL_LEN_MAX;
 use cairn_erasure::codec::REED_SOLOMON;
 use cairn_erasure::geometry::STRIPES_MAX;
@@ -50,37 +53,51 @@ impl Storage {
 #[tonic::async_trait]
 impl proto::repair_server::Repair for RepairService {
     type RebuildShardStream = ResponseStream<proto::RebuildShardResponse>;
+    type RebuildShardsStream = ResponseStream<proto::RebuildShardsResponse>;
     type DropPlacementGroupStream = ResponseStream<proto::DropPlacementGroupResponse>;
 
     async fn rebuild_shard(
         &self,
         request: Request<proto::RebuildShardRequest>,
     ) -> Result<Response<Self::RebuildShardStream>, Status> {
-        let storage = &self.disks.storage;
-        // A rebuild does not count as a write in flight: a stop must not wait for a throttled one.
-        if storage.intake().is_stopping() {
-            return Err(Status::unavailable("the node is stopping"));
-        }
-        let request = request.into_inner();
-        let order = self.order(&request)?;
-        let sources = request.sources.iter();
-        let sources = sources.map(|source| self.source(&order, source));
-        let sources = sources.collect::<Result<_, _>>()?;
+        let (order, sources) = self.accept(request.get_ref())?;
         let repair = Arc::clone(&self.repair);
         let work = async move {
-            let rebuilt = repair.rebuild(&order, sources).await?;
-            let result = Some(proto::RebuiltShard {
-                read_bytes: rebuilt.read_bytes,
-                written_bytes: rebuilt.written_bytes,
-            });
+            let result = Some(rebuilt_message(repair.rebuild(&order, sources).await?));
             Ok(proto::RebuildShardResponse { result })
         };
-        Ok(respond(
-            storage.tasks(),
-            "rebuild",
-            HEARTBEAT_INTERVAL,
-            work,
-        ))
+        let tasks = self.disks.storage.tasks();
+        Ok(respond(tasks, "rebuild", HEARTBEAT_INTERVAL, work))
+    }
+
+    async fn rebuild_shards(
+        &self,
+        request: Request<proto::RebuildShardsRequest>,
+    ) -> Result<Response<Self::RebuildShardsStream>, Status> {
+        let accepted = request.get_ref().shards.iter().map(|one| self.accept(one));
+        let (orders, sources): (Vec<Order>, Vec<_>) = accepted.collect::<Result<_, _>>()?;
+        let disk = Arc::clone(&required(orders.first())?.disk);
+        let fits = |order: &Order| {
+            Arc::ptr_eq(&order.disk, &disk) && order.stripe_count == 1 && !order.blob.is_probe()
+        };
+        if orders.len() > BATCH_SHARDS_MAX
+            || !orders.iter().all(fits)
+            || orders.iter().map(Order::stripe_len).sum::<usize>() > BATCH_LEN_MAX
+        {
+            return Err(Status::invalid_argument(
+                "the shards do not fit into one batch",
+            ));
+        }
+        let tasks = self.disks.storage.tasks();
+        let (repair, read_tasks) = (Arc::clone(&self.repair), tasks.clone());
+        let work = async move {
+            let results = repair
+                .rebuild_batch(&disk, &orders, sources, &read_tasks)
+                .await?;
+            let outcomes = results.into_iter().map(outcome_message).collect();
+            Ok(proto::RebuildShardsResponse { outcomes })
+        };
+        Ok(respond(tasks, "rebuild", HEARTBEAT_INTERVAL, work))
     }
 
     async fn list_damaged(
@@ -121,13 +138,31 @@ impl proto::repair_server::Repair for RepairService {
 }
 
 impl RepairService {
+    fn accept(&self, request: &proto::RebuildShardRequest) -> Result<(Order, Vec<Source>), Status> {
+        // A rebuild does not count as a write in flight: a stop must not wait for a throttled one.
+        if self.disks.storage.intake().is_stopping() {
+            return Err(Status::unavailable("the node is stopping"));
+        }
+        let order = self.order(request)?;
+        let sources = request.sources.iter();
+        let sources = sources.map(|source| self.source(&order, source));
+        let sources = sources.collect::<Result<_, _>>()?;
+        Ok((order, sources))
+    }
+
     fn order(&self, request: &proto::RebuildShardRequest) -> Result<Order, Status> {
         let message = required(request.target.as_ref())?;
         let target = rooted_shard(message)?;
-        let profile = request.coding.map(profile).transpose()?;
+        let profile = request.coding.as_ref().map(profile).transpose()?;
+        let width = profile.map_or(0, Profile::width);
+        let shards: Vec<u8> = match &request.coding {
+            Some(coding) if !coding.narrow_shards.is_empty() => coding.narrow_shards.to_vec(),
+            _ => (0..=u8::MAX).take(width).collect(),
+        };
         let is_valid = (1..=STRIPES_MAX).contains(&request.stripe_count)
             && request.sources.len() <= SOURCES_MAX
-            && profile.is_none_or(|profile| usize::from(target.shard) < profile.width());
+            && shards.len() == width
+            && (profile.is_none() || shards.contains(&target.shard));
         if !is_valid {
             return Err(Status::invalid_argument(
                 "the shard index, or the number of stripes or sources, is out of range",
@@ -141,6 +176,7 @@ impl RepairService {
             stripe_count: request.stripe_count,
             cell_len: request.cell_len.min(CELL_LEN_MAX) as usize,
             profile,
+            shards,
             is_urgent: request.is_urgent,
         })
     }
@@ -148,7 +184,7 @@ impl RepairService {
     fn source(&self, order: &Order, message: &proto::RootedShard) -> Result<Source, Status> {
         let shard = rooted_shard(message)?;
         let is_valid = match order.profile {
-            Some(profile) => usize::from(shard.shard) < profile.width(),
+            Some(_) => order.cell_of(shard.shard).is_some(),
             None => shard.shard == order.target.shard,
         };
         if !is_valid {
@@ -179,18 +215,41 @@ impl StorageService {
         let message = required(request.source)?;
         let (shards, source) = (self.shards(&message.disk)?, rooted_shard(&message)?);
         let blob = blob(&request.blob)?;
-        let share_percent = u8::try_from(request.share_percent).ok();
-        let share_percent = share_percent
-            .filter(|share| (1..=FULL_SHARE).contains(share))
-            .ok_or_else(|| Status::invalid_argument("the share must be 1 to 100"))?;
+        let share_percent = share(request.share_percent)?;
         let reading = shards.read_source(blob, source.shard, source.root, request.stripe);
         let (frames, pause) = shards.paced(share_percent, reading).await;
         let frames = frames.map_err(|error| read_status(&error))?;
-        Ok(proto::ReadSourceCellResponse {
+        Ok(cell_message(SourceCell {
             data: frames.data,
             frame_hashes: frames.hashes,
-            pause_us: u32::try_from(pause.as_micros()).unwrap_or(u32::MAX),
-        })
+            pause,
+        }))
+    }
+
+    /// Serves `PeerReads.ReadSourceCells`.
+    pub(super) fn read_for_batch(
+        &self,
+        request: &proto::ReadSourceCellsRequest,
+    ) -> Result<Response<ResponseStream<proto::ReadSourceCellsResponse>>, Status> {
+        let (shards, share_percent) = (self.shards(&request.disk)?, share(request.share_percent)?);
+        let cells = request.cells.iter().map(wanted_cell);
+        let cells: Vec<WantedCell> = cells.collect::<Result<_, _>>()?;
+        if !(1..=BATCH_SHARDS_MAX).contains(&cells.len())
+            || cells.iter().map(|cell| cell.cell_len).sum::<usize>() > SOURCE_CELLS_LEN_MAX
+        {
+            return Err(Status::invalid_argument(
+                "the cells do not fit into one batch",
+            ));
+        }
+        let tasks = self.storage.tasks();
+        let read_tasks = tasks.clone();
+        let work = async move {
+            let cells = shards.read_batch(cells, share_percent, &read_tasks).await;
+            let cells = cells.map_err(|error| out_of_service_status(&error))?;
+            let cells = cells.into_iter().map(cell_message).collect();
+            Ok(proto::ReadSourceCellsResponse { cells })
+        };
+        Ok(respond(tasks, "read sources", HEARTBEAT_INTERVAL, work))
     }
 }
 
@@ -209,6 +268,48 @@ impl From<RebuildError> for Status {
     }
 }
 
+fn rebuilt_message(rebuilt: Rebuilt) -> proto::RebuiltShard {
+    proto::RebuiltShard {
+        read_bytes: rebuilt.read_bytes,
+        written_bytes: rebuilt.written_bytes,
+    }
+}
+
+fn outcome_message(result: Result<Rebuilt, RebuildError>) -> proto::ShardOutcome {
+    let mut outcome = proto::ShardOutcome::default();
+    match result.map_err(Status::from) {
+        Ok(rebuilt) => outcome.result = Some(rebuilt_message(rebuilt)),
+        Err(status) => {
+            (outcome.code, outcome.reason) = (status.code().into(), status.message().into());
+        }
+    }
+    outcome
+}
+
+fn cell_message(cell: SourceCell) -> proto::ReadSourceCellResponse {
+    proto::ReadSourceCellResponse {
+        data: cell.data,
+        frame_hashes: cell.frame_hashes,
+        pause_us: u32::try_from(cell.pause.as_micros()).unwrap_or(u32::MAX),
+    }
+}
+
+fn share(percent: u32) -> Result<u8, Status> {
+    let percent = u8::try_from(percent).ok();
+    percent
+        .filter(|share| (1..=FULL_SHARE).contains(share))
+        .ok_or_else(|| Status::invalid_argument("the share must be 1 to 100"))
+}
+
+fn wanted_cell(message: &proto::WantedCell) -> Result<WantedCell, Status> {
+    Ok(WantedCell {
+        blob: blob(&message.blob)?,
+        shard: shard_index(message.shard)?,
+        root: to_u128("root", &message.root)?.to_be_bytes(),
+        cell_len: message.cell_len.min(CELL_LEN_MAX) as usize,
+    })
+}
+
 fn rooted_shard(message: &proto::RootedShard) -> Result<RootedShard, Status> {
     Ok(RootedShard {
         disk: disk(&message.disk)?,
@@ -217,10 +318,10 @@ fn rooted_shard(message: &proto::RootedShard) -> Result<RootedShard, Status> {
     })
 }
 
-fn profile(coding: proto::Coding) -> Result<Profile, Status> {
+fn profile(coding: &proto::Coding) -> Result<Profile, Status> {
     let counts = u8::try_from(coding.k).ok().zip(u8::try_from(coding.m).ok());
     counts
         .filter(|_| coding.erasure_code == u32::from(REED_SOLOMON))
-        .and_then(|(k, m)| Profile::new(k, m).ok())
+        .and_then(|(k, m)| Profile::of_blob(k, m).ok())
         .ok_or_else(|| Status::invalid_argument("unknown erasure code or profile"))
 }

@@ -87,6 +87,11 @@ pub(crate) enum Command {
         permit: OwnedSemaphorePermit,
         reply: Reply,
     },
+    /// Commands that are executed without a sync between them.
+    Together {
+        commands: Vec<Command>,
+        permit: OwnedSemaphorePermit,
+    },
     Abandon {
         sequence: u64,
     },
@@ -190,6 +195,29 @@ impl SegmentWriter {
             reply,
         });
         answer.await.map_err(|_| closed_error())?
+    }
+
+    /// Queues the ends of several attempts, each given as for `finish`, so that they share one sync. Returns the
+    /// channels of their results. The caller bounds the length of the cells.
+    pub(crate) async fn finish_all(
+        &self,
+        attempts: Vec<(u64, CellRecord, [u8; HASH_LEN])>,
+    ) -> Vec<oneshot::Receiver<Result<(), WriteError>>> {
+        let (replies, answers): (Vec<_>, _) = attempts.iter().map(|_| oneshot::channel()).unzip();
+        let len = attempts.iter().map(|(_, last, _)| last.data.len()).sum();
+        if let Ok(mut permit) = self.permit(len).await {
+            let attempts = attempts.into_iter().zip(replies);
+            let commands = attempts.map(|((sequence, last, root), reply)| Command::Finish {
+                sequence,
+                last,
+                root,
+                permit: permit.split(0).expect("no permits are taken"),
+                reply,
+            });
+            let commands = commands.collect();
+            self.send(Command::Together { commands, permit });
+        }
+        answers
     }
 
     pub(crate) async fn remove(&self, blobs: Vec<BlobId>) -> Result<(), WriteError> {
@@ -334,6 +362,12 @@ impl WriterThread {
                         // Ignore a send error: the caller may have been cancelled.
                         let _ = reply.send(Err(error));
                     }
+                }
+                permit.num_permits()
+            }
+            Command::Together { commands, permit } => {
+                for command in commands {
+                    self.execute(command);
                 }
                 permit.num_permits()
             }

@@ -1,5 +1,7 @@
 //! Rebuilds, copies and drops of shards on real disks over gRPC.
 
+mod batches;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
@@ -26,6 +28,7 @@ use futures::future::join_all;
 use crate::compute::{files, row};
 use crate::service::messages;
 use crate::shard::{TestShard, blob};
+use batches::Without;
 
 const GROUP: PlacementGroupId = PlacementGroupId::new(1);
 const CELL_LEN: u32 = 4096;
@@ -53,7 +56,8 @@ struct Coded {
 impl Coded {
     /// Encodes a blob whose last stripe is short.
     fn new(blob: BlobId, profile: &str, stripe_count: u32) -> Self {
-        let profile = Profile::parse(profile).unwrap();
+        let (k, m) = profile.split_once('+').unwrap();
+        let profile = Profile::of_blob(k.parse().unwrap(), m.parse().unwrap()).unwrap();
         let len = u64::from(stripe_count * CELL_LEN) * profile.k() as u64 - 1000;
         let geometry = Geometry::new(profile, CELL_LEN, len).unwrap();
         let numbers = (0..).take(profile.width());
@@ -80,6 +84,7 @@ impl Coded {
             erasure_code: codec::REED_SOLOMON,
             codec: 0,
             cipher: 0,
+            narrow_shards: Vec::new(),
             roots: shards.iter().map(TestShard::root).collect(),
             missing_shards: Vec::new(),
         };
@@ -99,6 +104,11 @@ impl Coded {
 
 impl Cluster {
     fn start() -> Self {
+        Self::start_without(&[])
+    }
+
+    /// Starts nodes that lack the calls with these names, like those of an earlier release.
+    fn start_without(unknown_calls: &'static [&'static str]) -> Self {
         let (directory, tasks) = (tempfile::tempdir().unwrap(), Tasks::new());
         let metrics = Metrics::new();
         let open = |node: u64| {
@@ -116,8 +126,8 @@ impl Cluster {
             let repair = Repair::new(Some(client(&nodes, &connectors)), share, &metrics);
             let router = Services::new(&metrics)
                 .add_service(storage.service())
-                .add_service(storage.repair_service(repair))
-                .add_service(storage.peer_service());
+                .add_service(Without(unknown_calls, storage.repair_service(repair)))
+                .add_service(Without(unknown_calls, storage.peer_service()));
             tasks.spawn("serve", async move {
                 router.serve(incoming).await;
             });

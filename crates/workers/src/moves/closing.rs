@@ -22,10 +22,10 @@ use cairn_types::id::{DiskId, Epoch};
 use cairn_types::namespace::MaintenanceMutation;
 use futures::future::join_all;
 
-use super::{is_given_up, is_lost};
+use super::is_given_up;
 use crate::backup;
 use crate::coordinator::{StepError, Term};
-use crate::repair::{Transfer, transfer};
+use crate::repair::transfer_uncommitted;
 
 /// Moves of one placement group that have passed all steps so far, by the index of their member.
 #[derive(Debug, Default)]
@@ -72,7 +72,7 @@ impl FencedMoves {
                 && !intact.contains(&(fenced.member, listed.blob, listed.shard))
             {
                 let is_required = fenced.required.contains(disk);
-                let copy = transfer(term, group, Transfer::Uncommitted(*disk, listed));
+                let copy = transfer_uncommitted(term, group, *disk, listed);
                 copies.push(async move { (listed.shard, is_required, copy.await) });
             }
         }
@@ -166,7 +166,9 @@ async fn fence_move(
         .is_some_and(|pool| pool.profile.m() > 0);
     let mut required = Vec::new();
     for &source in &open.sources {
-        if is_lost(term, layout, source) || (has_parity && is_given_up(term, layout, source)) {
+        if term.situation(layout).is_lost(source)
+            || (has_parity && is_given_up(term, layout, source))
+        {
             continue;
         }
         if !term.disks.is_readable(source) {

@@ -11,7 +11,6 @@ use cairn_client::shards::ShardSummary;
 use cairn_client::topology::Layout;
 use cairn_types::cluster::{DiskHealth, PlacementGroup};
 use cairn_types::id::{BlobId, DiskId, PlacementGroupId};
-use futures::future::join_all;
 use futures::{StreamExt, stream};
 
 use crate::coordinator::{StepError, Term};
@@ -34,7 +33,7 @@ pub(crate) async fn search_disks(term: &Term<'_>) {
     searches.collect::<()>().await;
 }
 
-/// Reads about one page of each placement group that the disk has shards of.
+/// Reads about one page of each placement group that the disk has shards of without being a member.
 async fn search_disk(term: &Term<'_>, disk: DiskId) -> Result<(), ShardError> {
     let layout = term.topology.current();
     let is_foreign = |group: PlacementGroupId| {
@@ -42,7 +41,7 @@ async fn search_disk(term: &Term<'_>, disk: DiskId) -> Result<(), ShardError> {
     };
     let mut after = None;
     while may_clear(term, disk) {
-        let page = next_page(term, disk, after, None).await?;
+        let page = term.shards.list_other_groups(&layout, disk, after).await?;
         let Some(last) = page.last().map(|listed| listed.blob) else {
             break;
         };
@@ -202,17 +201,17 @@ async fn save_or_condemn(
     let mut copies = Vec::new();
     for listed in unique {
         if let Some(extent) = extents.get(&listed.blob)
-            && extent.roots.get(usize::from(listed.shard)) == Some(&listed.root)
+            && extent.root_of(listed.shard) == Some(listed.root)
         {
-            let order = Transfer::Committed {
+            copies.push(Transfer {
+                group,
                 extent,
                 shard: listed.shard,
                 sources: vec![(listed.shard, disk)],
                 urgency: Urgency::Whole,
-            };
-            copies.push(transfer(term, group, order));
+            });
         }
     }
-    let results = join_all(copies).await;
+    let results = transfer(term, &copies).await;
     Ok(results.iter().all(|result| *result == Ok(true)))
 }

@@ -9,14 +9,14 @@ use tokio::sync::{Notify, oneshot};
 
 use super::Urgency;
 
-/// Number of small shards that are rebuilt on one disk at the same time. They share their syncs.
+/// Number of small calls that write to one disk at the same time. They share their syncs.
 const SLOTS_PER_DISK: u64 = 32;
 
-/// A shard takes one more slot for each this many bytes, up to `SLOTS_PER_SHARD_MAX`.
+/// A call takes one more slot for each this many bytes, up to `SLOTS_PER_CALL_MAX`.
 const BYTES_PER_SLOT: u64 = 256 * 1024;
 
-/// Slots of a large shard. Four at a time keep a disk busy.
-const SLOTS_PER_SHARD_MAX: u64 = 8;
+/// Slots of a large shard or batch. Four at a time keep a disk busy.
+const SLOTS_PER_CALL_MAX: u64 = 8;
 
 /// Admission of rebuilds to disks.
 #[derive(Debug, Default)]
@@ -42,18 +42,18 @@ pub(super) struct Slots {
     count: u64,
 }
 
-/// Exclusive right to rebuild one shard, until this value is dropped.
+/// Exclusive right to rebuild some shards, until this value is dropped.
 #[derive(Debug)]
 pub(super) struct ShardClaim<'a> {
     admission: &'a Admission,
-    shard: (BlobId, u8),
+    shards: Vec<(BlobId, u8)>,
 }
 
 impl Admission {
-    /// Waits until a shard of `len_bytes` may be written to a disk. Cancel safe.
+    /// Waits until shards of `len_bytes` may be written to a disk. Cancel safe.
     pub(super) async fn admit(&self, disk: DiskId, urgency: Urgency, len_bytes: u64) -> Slots {
         let disk = Arc::clone(self.disks.lock().entry(disk).or_default());
-        let count = (1 + len_bytes / BYTES_PER_SLOT).min(SLOTS_PER_SHARD_MAX);
+        let count = (1 + len_bytes / BYTES_PER_SLOT).min(SLOTS_PER_CALL_MAX);
         let (sender, admitted) = oneshot::channel();
         {
             let mut slots = disk.lock();
@@ -67,14 +67,17 @@ impl Admission {
             .expect("`disk` keeps the sender until it sends")
     }
 
-    /// Waits until no other rebuild of the shard runs. Cancel safe.
-    pub(super) async fn claim(&self, blob: BlobId, shard: u8) -> ShardClaim<'_> {
-        let shard = (blob, shard);
+    /// Waits until no other rebuild of any of the shards runs. Cancel safe.
+    pub(super) async fn claim(&self, shards: Vec<(BlobId, u8)>) -> ShardClaim<'_> {
         loop {
             let has_ended = self.has_ended.notified();
-            if self.running.lock().insert(shard) {
-                let admission = self;
-                return ShardClaim { admission, shard };
+            {
+                let mut running = self.running.lock();
+                if !shards.iter().any(|shard| running.contains(shard)) {
+                    running.extend(&shards);
+                    let admission = self;
+                    return ShardClaim { admission, shards };
+                }
             }
             has_ended.await;
         }
@@ -92,7 +95,9 @@ impl Drop for Slots {
 
 impl Drop for ShardClaim<'_> {
     fn drop(&mut self) {
-        self.admission.running.lock().remove(&self.shard);
+        for shard in &self.shards {
+            self.admission.running.lock().remove(shard);
+        }
         self.admission.has_ended.notify_waiters();
     }
 }
@@ -147,9 +152,9 @@ mod tests {
     fn shard_is_claimed_once_at_a_time() {
         let admission = Admission::default();
         let blob = BlobId::from_bits(1);
-        let first = admission.claim(blob, 0).now_or_never().unwrap();
-        assert!(admission.claim(blob, 1).now_or_never().is_some());
-        let mut second = pin!(admission.claim(blob, 0));
+        let first = admission.claim(vec![(blob, 0)]).now_or_never().unwrap();
+        assert!(admission.claim(vec![(blob, 1)]).now_or_never().is_some());
+        let mut second = pin!(admission.claim(vec![(blob, 1), (blob, 0)]));
         assert!(second.as_mut().now_or_never().is_none());
         drop(first);
         assert!(second.now_or_never().is_some());

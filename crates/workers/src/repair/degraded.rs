@@ -5,7 +5,8 @@ use std::time::Duration;
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{BlobId, GroupId};
 use cairn_types::namespace::data::BlobEntry;
-use futures::future::join_all;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 
 use super::PAUSE_PER_SEARCH_TIME;
 use super::restore::survey_and_restore;
@@ -21,13 +22,26 @@ const PAGE_LEN: u32 = 500;
 /// Repairs the degraded blobs of all data groups, forever. Slow disks have searches of their own, so that
 /// shards on other disks never wait for them.
 pub(super) async fn run(term: &Term<'_>) {
-    let groups = term.topology.current().topology().data_groups.clone();
-    let mut searches = Vec::new();
-    for group in groups {
-        searches.push(keep_repairing(term, group, DiskHealth::In));
-        searches.push(keep_repairing(term, group, DiskHealth::Slow));
+    let (mut searches, mut known) = (FuturesUnordered::new(), 0);
+    loop {
+        // The list of data groups only grows.
+        for &group in term
+            .topology
+            .current()
+            .topology()
+            .data_groups
+            .iter()
+            .skip(known)
+        {
+            searches.push(keep_repairing(term, group, DiskHealth::In));
+            searches.push(keep_repairing(term, group, DiskHealth::Slow));
+        }
+        known = searches.len() / 2;
+        tokio::select! {
+            Some(()) = searches.next() => {}
+            () = tokio::time::sleep(SEARCH_INTERVAL) => {}
+        }
     }
-    join_all(searches).await;
 }
 
 /// Repairs the degraded blobs of a data group on the disks that have this health.

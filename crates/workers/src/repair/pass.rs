@@ -16,6 +16,9 @@ use crate::coordinator::{StepError, Term};
 use crate::moves::closing::FencedMoves;
 use crate::moves::stale;
 
+/// Number of blobs per query. Hundreds of passes may run, each with about 3 MiB of memory.
+const PAGE_LEN: u32 = 500;
+
 /// Input of a pass.
 #[derive(Debug)]
 pub(super) struct Assignment {
@@ -102,6 +105,10 @@ async fn work_on(
     let Some(scan) = scan(term, layout, group, &mut fenced).await? else {
         return Ok(PassResult::unfinished(Sequel::At(term.now())));
     };
+    // The scan has not seen the blobs of a data group that was added after `layout`.
+    if term.topology.refresh().await?.topology().data_groups != layout.topology().data_groups {
+        return Ok(PassResult::unfinished(Sequel::At(term.now())));
+    }
     let has_moves = !layout.moves_of(group.id).is_empty();
     let backup_obstacle = fenced.require_backup(term, layout).await;
     let has_closed = fenced.close(term, group, &scan.short_members).await?;
@@ -158,9 +165,10 @@ async fn scan(
         moves.is_empty() || is_moving(disk) || term.disks.health(disk) != Some(DiskHealth::Slow)
     };
     let mut result = ScanResult::default();
-    let mut scan = term.surveyor.scan(Arc::clone(layout), group.id);
+    let scan = term.surveyor.scan(Arc::clone(layout), group.id);
+    let mut scan = scan.with_page_len(PAGE_LEN);
     while let Some(page) = scan.next_page().await? {
-        let restoration = restore(term, group, &page.blobs, &is_selected).await?;
+        let restoration = restore(term, layout, &page.blobs, &is_selected).await?;
         fenced
             .copy_uncommitted(term, group, &page.unreferenced)
             .await;

@@ -23,6 +23,8 @@ const MEASURABLE_BYTES: u64 = 4 << 20;
 pub(crate) struct Progress {
     /// Number and bytes of written shards.
     written: Mutex<(u64, u64)>,
+    /// Highest parallelism of the running rebuilds; 0 if none has run.
+    parallelism: Mutex<u64>,
     /// One obstacle for each blocked placement group.
     obstacles: Mutex<Vec<Obstacle>>,
 }
@@ -36,6 +38,11 @@ impl Progress {
         let (shards, bytes) = &mut *self.written.lock();
         *shards += 1;
         *bytes += len_bytes;
+    }
+
+    pub(super) fn record_rebuilds(&self, parallelism: u64) {
+        let mut highest = self.parallelism.lock();
+        *highest = parallelism.max(*highest);
     }
 
     pub(crate) fn set_obstacles(&self, obstacles: Vec<Obstacle>) {
@@ -70,11 +77,11 @@ pub(super) async fn run(term: &Term<'_>) {
     };
     let mut report = stored.clone().unwrap_or_default();
     let mut published = stored;
-    let mut window = RateWindow::default();
+    let mut windows = <[RateWindow; 2]>::default();
     let mut reported_at = term.now();
     loop {
         tokio::time::sleep(REPORT_INTERVAL).await;
-        update(term, &mut report, &mut window, term.since(reported_at));
+        update(term, &mut report, &mut windows, term.since(reported_at));
         reported_at = term.now();
         if published.as_ref() == Some(&report) {
             continue;
@@ -88,7 +95,12 @@ pub(super) async fn run(term: &Term<'_>) {
     }
 }
 
-fn update(term: &Term<'_>, report: &mut RepairReport, window: &mut RateWindow, elapsed: Duration) {
+fn update(
+    term: &Term<'_>,
+    report: &mut RepairReport,
+    [window, member_window]: &mut [RateWindow; 2],
+    elapsed: Duration,
+) {
     let (shards, bytes) = std::mem::take(&mut *term.progress.written.lock());
     let backlog = term.queue.backlog();
     let open_moves = term.topology.current().topology().maintenance.moves.len() as u64;
@@ -99,6 +111,14 @@ fn update(term: &Term<'_>, report: &mut RepairReport, window: &mut RateWindow, e
         report.bytes_per_second = rate.unwrap_or(report.bytes_per_second);
     } else {
         *window = RateWindow::default();
+    }
+    let parallelism = std::mem::take(&mut *term.progress.parallelism.lock());
+    if let Some(member_bytes) = bytes.checked_div(parallelism) {
+        let rate = member_window.add(member_bytes, elapsed);
+        let rate = rate.filter(|_| report.done_bytes + bytes >= MEASURABLE_BYTES);
+        report.member_bytes_per_second = rate.unwrap_or(report.member_bytes_per_second);
+    } else {
+        *member_window = RateWindow::default();
     }
     (report.done_shards, report.done_bytes) = if is_busy {
         (report.done_shards + shards, report.done_bytes + bytes)

@@ -1,27 +1,28 @@
-//! Placement groups that need work, and the order in which they get a pass.
+//! Placement groups that need work, and the order in which they get a sweep or a pass.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_census::Census;
 use cairn_census::reports::Obstacle;
+use cairn_census::schedule::{self, Job, Load};
 use cairn_client::topology::Layout;
 use cairn_runtime::{Backoff, Mutex};
-use cairn_types::cluster::PlacementGroup;
+use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{DiskId, Epoch, PlacementGroupId};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 
 use super::pass::{self, Assignment, PassResult, Sequel};
-use super::{Backlog, Urgency};
+use super::{Backlog, Urgency, sweep};
 use crate::coordinator::Term;
 
 /// Interval at which the queue is checked for passes that are due.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Number of passes that run at the same time. As many again may start if they are more urgent than one of
-/// the running passes.
-const CONCURRENCY: usize = 16;
+/// Time without a new move after which sweeps start, so that the groups of a lost disk start together.
+const OPENING_GRACE: Duration = Duration::from_millis(400);
 
 /// Time after a change of a placement group until its disks are fenced, and until a former member loses its
 /// copy. Gateways refresh the topology every two seconds, so their requests do not fail because of either.
@@ -32,15 +33,22 @@ const PERSISTENT_FAILURE_INTERVAL: Duration = Duration::from_secs(8);
 
 /// Work of placement groups. A group without work has no entry.
 #[derive(Debug, Default)]
-pub(crate) struct Queue(Mutex<BTreeMap<PlacementGroupId, GroupWork>>);
+pub(crate) struct Queue {
+    groups: Mutex<BTreeMap<PlacementGroupId, GroupWork>>,
+    load: Mutex<Arc<Load>>,
+}
 
 /// Work of one placement group. Times are on the monotonic clock.
 #[derive(Debug, Default)]
 struct GroupWork {
     /// Time of the next pass; `None` if a pass is running and no further one is needed so far.
     due: Option<Duration>,
-    /// Urgency of the running pass.
-    running: Option<Urgency>,
+    /// Running sweep or pass.
+    running: Option<Job>,
+    /// New members whose sweep is complete.
+    swept: Vec<DiskId>,
+    /// Number of open moves.
+    move_count: usize,
     backoff: Backoff,
     backlog: Backlog,
     /// Disks that have shards of the group, although they are neither member nor source.
@@ -53,7 +61,7 @@ struct GroupWork {
 impl Queue {
     /// Records the restorable shards that the census has found in a group.
     pub(super) fn record_backlog(&self, group: PlacementGroupId, backlog: Backlog, now: Duration) {
-        let mut groups = self.0.lock();
+        let mut groups = self.groups.lock();
         if backlog.shards > 0 || groups.contains_key(&group) {
             let work = groups.entry(group).or_default();
             work.backlog = backlog;
@@ -65,7 +73,7 @@ impl Queue {
 
     /// Records that a disk has shards of a group, although it is neither member nor source.
     pub(crate) fn record_stale_copy(&self, group: PlacementGroupId, disk: DiskId, now: Duration) {
-        let mut groups = self.0.lock();
+        let mut groups = self.groups.lock();
         let work = groups.entry(group).or_default();
         if !work.stale_copies.contains(&disk) {
             work.stale_copies.push(disk);
@@ -75,27 +83,41 @@ impl Queue {
 
     /// Records that a stale copy needs no more work.
     pub(crate) fn forget_stale_copy(&self, group: PlacementGroupId, disk: DiskId) {
-        if let Some(work) = self.0.lock().get_mut(&group) {
+        if let Some(work) = self.groups.lock().get_mut(&group) {
             work.stale_copies.retain(|other| *other != disk);
         }
     }
 
     /// Records that a shard of the group was written.
     pub(super) fn record_shard(&self, group: PlacementGroupId, len_bytes: u64) {
-        if let Some(GroupWork { backlog, .. }) = self.0.lock().get_mut(&group) {
+        if let Some(GroupWork { backlog, .. }) = self.groups.lock().get_mut(&group) {
             backlog.shards = backlog.shards.saturating_sub(1);
             backlog.bytes = backlog.bytes.saturating_sub(len_bytes);
         }
     }
 
+    /// Returns the use of the disks by the running sweeps and passes.
+    pub(super) fn load(&self) -> Arc<Load> {
+        Arc::clone(&self.load.lock())
+    }
+
+    /// Makes a group due whose sweep has ended.
+    pub(super) fn finish_sweep(&self, group: PlacementGroupId, is_complete: bool, now: Duration) {
+        if let Some(work) = self.groups.lock().get_mut(&group) {
+            let job = work.running.take().filter(|_| is_complete);
+            work.swept = job.map(|job| job.targets).unwrap_or_default();
+            work.due = Some(now);
+        }
+    }
+
     pub(crate) fn has_work(&self, group: PlacementGroupId) -> bool {
-        self.0.lock().contains_key(&group)
+        self.groups.lock().contains_key(&group)
     }
 
     /// Returns the backlog of all groups together.
     pub(super) fn backlog(&self) -> Backlog {
         let mut sum = Backlog::default();
-        let groups = self.0.lock();
+        let groups = self.groups.lock();
         for work in groups.values().filter(|work| work.backlog.shards > 0) {
             sum.merge(work.backlog);
         }
@@ -109,15 +131,21 @@ impl Queue {
 
     /// Returns the obstacle of each group that has one.
     pub(super) fn obstacles(&self) -> Vec<Obstacle> {
-        let groups = self.0.lock();
+        let groups = self.groups.lock();
         let obstacles = groups.values().filter_map(|work| work.obstacle.clone());
         obstacles.collect()
     }
 
     /// Adds the groups with open moves, and makes groups that have changed due. If `have_disks_changed`, all
     /// groups become due.
-    fn follow(&self, layout: &Layout, have_disks_changed: bool, now: Duration) {
-        let mut groups = self.0.lock();
+    fn follow(
+        &self,
+        layout: &Layout,
+        census: Option<&Census>,
+        have_disks_changed: bool,
+        now: Duration,
+    ) {
+        let mut groups = self.groups.lock();
         for open in &layout.topology().maintenance.moves {
             groups.entry(open.group).or_default();
         }
@@ -128,6 +156,7 @@ impl Queue {
             let has_changed = work.noticed.is_none_or(|(epoch, _)| epoch != group.epoch);
             if has_changed {
                 work.noticed = Some((group.epoch, now + NOTICE_GRACE));
+                work.follow_moves(*id, layout.moves_of(*id).len(), census);
             }
             if has_changed || have_disks_changed {
                 work.due = Some(now);
@@ -137,45 +166,66 @@ impl Queue {
         });
     }
 
-    /// Marks the passes that may start now as running, and returns them.
-    fn start_due(&self, term: &Term<'_>, layout: &Layout) -> Vec<Assignment> {
-        let (mut groups, now) = (self.0.lock(), term.now());
-        let mut running: Vec<Urgency> = groups.values().filter_map(|work| work.running).collect();
+    /// Marks the passes and the sweeps that may start now as running, and returns them.
+    fn start_due(&self, term: &Term<'_>, layout: &Layout) -> (Vec<Assignment>, Vec<Job>) {
+        let (mut groups, now) = (self.groups.lock(), term.now());
+        let mut running: Vec<Job> = groups
+            .values()
+            .filter_map(|work| work.running.clone())
+            .collect();
+        let moving = groups.values().filter(|work| work.move_count > 0);
+        let mut notices = moving.filter_map(|work| work.noticed);
+        let are_moves_opening = notices.any(|(_, at)| now + NOTICE_GRACE < at + OPENING_GRACE);
         let mut due = Vec::new();
-        for (id, work) in groups.iter_mut() {
+        for (id, work) in groups.iter() {
             // A pass that has nothing to restore would only find that it is too early for the rest.
             let is_early = work.noticed.is_some_and(|(_, at)| now < at)
-                && work.backlog.shards == 0
-                && layout.moves_of(*id).is_empty();
+                && match work.move_count {
+                    0 => work.backlog.shards == 0,
+                    _ => are_moves_opening,
+                };
             if let Some(at) = work
                 .due
                 .filter(|at| *at <= now && !is_early && work.running.is_none())
                 && let Some(group) = layout.placement_group(*id)
             {
-                let urgency = work.backlog.urgency.min(urgency_of(term, layout, group));
-                due.push((urgency, at, group, work));
+                let mut job = Job::new(layout, group, &|disk| term.disks.is_readable(disk));
+                job.urgency = job.urgency.min(work.backlog.urgency);
+                due.push((at, job));
             }
         }
-        due.sort_by_key(|(urgency, at, ..)| (*urgency, *at));
-        let mut assignments = Vec::new();
-        for (urgency, _, group, work) in due {
-            let may_overtake = running.iter().any(|other| urgency < *other);
-            if running.len() >= CONCURRENCY * (1 + usize::from(may_overtake)) {
-                break;
+        due.sort_unstable_by_key(|(at, job)| (*at, job.group));
+        let due: Vec<Job> = due.into_iter().map(|(_, job)| job).collect();
+        let (mut passes, mut sweeps) = (Vec::new(), Vec::new());
+        for job in schedule::start(&running, &due) {
+            let started = groups
+                .get_mut(&job.group)
+                .zip(layout.placement_group(job.group));
+            let (work, group) = started.expect("the job was made from these");
+            let mut unswept = job.targets.iter().filter(|disk| !work.swept.contains(disk));
+            if unswept.any(|disk| sweep::takes_shards(term, *disk)) {
+                sweeps.push(job.clone());
+            } else {
+                passes.push(Assignment {
+                    group: group.clone(),
+                    noticed_at: work.noticed.map_or(now, |(_, at)| at),
+                    stale_copies: work.stale_copies.clone(),
+                });
             }
-            running.push(urgency);
-            (work.due, work.running) = (None, Some(urgency));
-            assignments.push(Assignment {
-                group: group.clone(),
-                noticed_at: work.noticed.map_or(now, |(_, at)| at),
-                stale_copies: work.stale_copies.clone(),
-            });
+            (work.due, work.running) = (None, Some(job.clone()));
+            running.push(job);
         }
-        assignments
+        *self.load.lock() = Arc::new(Load::new(&running));
+        running.retain(Job::is_rebuild);
+        if !running.is_empty() {
+            term.progress
+                .record_rebuilds(schedule::parallelism(&running));
+        }
+        (passes, sweeps)
     }
 
     fn finish(&self, group: PlacementGroupId, result: PassResult, now: Duration) {
-        let mut groups = self.0.lock();
+        let mut groups = self.groups.lock();
         let work = groups.entry(group).or_default();
         work.running = None;
         work.backlog = result.backlog.unwrap_or(work.backlog);
@@ -202,29 +252,44 @@ impl Queue {
     }
 }
 
-/// Estimates the urgency of a group from the state of its disks.
-fn urgency_of(term: &Term<'_>, layout: &Layout, group: &PlacementGroup) -> Urgency {
-    let is_lost = |(shard, member): &(u8, &DiskId)| match layout.sources(group.id, *shard) {
-        [] => !term.disks.is_readable(**member),
-        sources => !sources.iter().any(|disk| term.disks.is_readable(*disk)),
-    };
-    let lost = (0..).zip(&group.members).filter(is_lost).count();
-    Urgency::new(
-        lost,
-        layout.pool(group.pool).map_or(0, |pool| pool.profile.m()),
-    )
+impl GroupWork {
+    /// Records the number of open moves. Until the shards of a new move are counted, which may take hours, the
+    /// backlog has the size of a member at the last census.
+    fn follow_moves(&mut self, group: PlacementGroupId, count: usize, census: Option<&Census>) {
+        let opened = count.saturating_sub(std::mem::replace(&mut self.move_count, count)) as u64;
+        if count == 0 {
+            self.swept.clear();
+        }
+        let sizes = census.map_or(&[][..], |census| &census.placement_groups);
+        let at = sizes.binary_search_by_key(&group.get(), |size| size.group);
+        if let Some(size) = at.ok().and_then(|at| sizes.get(at)) {
+            self.backlog.shards = self.backlog.shards.max(opened * size.blobs);
+            self.backlog.bytes = self.backlog.bytes.max(opened * size.member_bytes);
+        }
+    }
 }
 
-/// Runs the passes that are due, forever.
+/// Runs the sweeps and passes that are due, forever.
 pub(super) async fn run(term: &Term<'_>) {
     let mut changes = term.disks.changes();
-    let mut passes = FuturesUnordered::new();
+    let (mut passes, mut sweeps) = (FuturesUnordered::new(), FuturesUnordered::new());
     loop {
         let layout = term.topology.current();
         let have_disks_changed = changes.borrow_and_update().has_changed();
-        term.queue.follow(&layout, have_disks_changed, term.now());
+        let census = term.census.last();
+        term.queue
+            .follow(&layout, census.as_deref(), have_disks_changed, term.now());
         if !layout.controls().is_repair_paused {
-            for assignment in term.queue.start_due(term, &layout) {
+            let (assignments, jobs) = term.queue.start_due(term, &layout);
+            // A slow target would hold up all groups of its sweep.
+            let is_slow = |disk: &DiskId| term.disks.health(*disk) == Some(DiskHealth::Slow);
+            let (slow, prompt): (Vec<_>, Vec<_>) = jobs
+                .into_iter()
+                .partition(|job| job.targets.iter().any(is_slow));
+            for groups in [schedule::sweeps(&prompt), schedule::sweeps(&slow)].concat() {
+                sweeps.push(sweep::run(term, Arc::clone(&layout), groups));
+            }
+            for assignment in assignments {
                 let layout = Arc::clone(&layout);
                 passes.push(async move {
                     let result = pass::run(term, &layout, &assignment).await;
@@ -234,6 +299,7 @@ pub(super) async fn run(term: &Term<'_>) {
         }
         tokio::select! {
             Some((group, result)) = passes.next() => term.queue.finish(group, result, term.now()),
+            Some(()) = sweeps.next() => {}
             () = tokio::time::sleep(CHECK_INTERVAL) => {}
         }
     }

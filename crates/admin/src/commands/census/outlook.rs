@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_census::placement::drain_plan;
+use cairn_census::placement::{PlannedMove, drain_plan};
+use cairn_census::schedule::{Job, parallelism};
 use cairn_client::topology::Layout;
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::{DiskId, NodeId};
@@ -42,6 +43,29 @@ pub struct Outlook {
     pub no_place: Option<String>,
     /// Last measured rate of repair; `None` if none was measured.
     pub repair_bytes_per_second: Option<u64>,
+    /// Rate of the rebuild after this loss; `None` if nothing was measured. Without a place to repair to, each
+    /// lost disk is assumed to be replaced.
+    #[serde(default)]
+    pub expected_rate: Option<ExpectedRate>,
+}
+
+/// Expected rate of a rebuild, given the number of disks that would take part.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExpectedRate {
+    /// Bytes that all new members together would get per second.
+    pub bytes_per_second: u64,
+    /// Origin of the measurement.
+    pub measured_by: RateOrigin,
+}
+
+/// Work that has measured the speed of the disks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RateOrigin {
+    /// The last rebuild, with the objects, the network and the clients of that time.
+    Rebuild,
+    /// Sequential reads of the scrub, without its pauses.
+    Scrub,
 }
 
 /// Disks and metadata nodes that are assumed to be lost.
@@ -106,8 +130,49 @@ pub(crate) async fn outlook(admin: &Admin, names: Vec<String>) -> Result<Outlook
         groups_without_majority,
         writes,
         class_writes,
+        expected_rate: expected_rate(
+            &jobs(layout, plan.as_deref().unwrap_or_default(), &remains),
+            present.report.member_bytes_per_second,
+            &present.read_rates,
+        ),
         no_place: plan.err().map(|no_place| no_place.to_string()),
         repair_bytes_per_second: Some(present.report.bytes_per_second).filter(|rate| *rate > 0),
+    })
+}
+
+/// Returns a job for each group with a lost member. Without a planned move, the lost disk stands for its
+/// replacement.
+fn jobs(layout: &Layout, moves: &[PlannedMove], remains: &dyn Fn(DiskId) -> bool) -> Vec<Job> {
+    let groups = layout.topology().placement_groups.iter();
+    let jobs = groups.map(|group| {
+        let mut job = Job::new(layout, group, remains);
+        for &lost in group.members.iter().filter(|disk| !remains(**disk)) {
+            let planned = moves
+                .iter()
+                .find(|one| (one.group, one.from) == (group.id, lost));
+            job.targets.push(planned.map_or(lost, |planned| planned.to));
+        }
+        job
+    });
+    jobs.filter(Job::is_rebuild).collect()
+}
+
+/// Scales the rate of one member in the last rebuild, or else that of the slowest source in its scrub.
+fn expected_rate(
+    jobs: &[Job],
+    member_rate: u64,
+    read_rates: &[(DiskId, u64)],
+) -> Option<ExpectedRate> {
+    let sources: BTreeSet<DiskId> = jobs.iter().flat_map(|job| &job.sources).copied().collect();
+    let (rate, measured_by) = if member_rate > 0 {
+        (member_rate, RateOrigin::Rebuild)
+    } else {
+        let rates = read_rates.iter().filter(|(disk, _)| sources.contains(disk));
+        (rates.map(|(_, rate)| *rate).min()?, RateOrigin::Scrub)
+    };
+    Some(ExpectedRate {
+        bytes_per_second: rate.saturating_mul(parallelism(jobs)),
+        measured_by,
     })
 }
 
@@ -166,4 +231,30 @@ fn keeps_majority(status: &ClusterStatus, group: &GroupStatus, lost: &[String]) 
         is_up && !lost.contains(voter)
     };
     2 * group.voters.iter().filter(remains).count() > group.voters.len()
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_census::schedule::Urgency;
+    use cairn_types::id::PlacementGroupId;
+
+    use super::*;
+
+    #[test]
+    fn expected_rate_scales_the_best_measurement_and_invents_none() {
+        let jobs = [1, 2].map(|disk| Job {
+            group: PlacementGroupId::new(1),
+            urgency: Urgency::Spare(1),
+            targets: vec![DiskId::new(10 + disk)],
+            sources: vec![DiskId::new(disk)],
+        });
+        let scrubs = [(1, 150), (2, 100), (3, 1)].map(|(disk, rate)| (DiskId::new(disk), rate));
+        let rate = |member_rate, scrubs: &[_]| {
+            expected_rate(&jobs, member_rate, scrubs)
+                .map(|rate| (rate.bytes_per_second, rate.measured_by))
+        };
+        assert_eq!(rate(0, &[]), None);
+        assert_eq!(rate(0, &scrubs), Some((200, RateOrigin::Scrub)));
+        assert_eq!(rate(30, &scrubs), Some((60, RateOrigin::Rebuild)));
+    }
 }

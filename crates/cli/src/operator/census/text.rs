@@ -3,7 +3,7 @@
 use std::fmt;
 
 use cairn_admin::census::affected::{AffectedBlob, MissingShard};
-use cairn_admin::census::outlook::Outlook;
+use cairn_admin::census::outlook::{Outlook, RateOrigin};
 use cairn_admin::census::strays::{Collection, Strays, UnreferencedShard};
 use cairn_admin::status::Writes;
 use cairn_admin::units::{Seconds, Size, counted};
@@ -45,6 +45,8 @@ pub(crate) struct LossReport {
     pub(crate) repair_bytes: u64,
     /// Duration of that repair at the last measured rate; `None` if no rate is known.
     pub(crate) repair_seconds: Option<u64>,
+    /// Duration of that repair at the expected rate, without the grace before it; `None` without that rate.
+    pub(crate) expected_seconds: Option<u64>,
 }
 
 impl FsckReport {
@@ -72,11 +74,42 @@ impl LossReport {
     /// Combines the census that assumes the loss with the outlook.
     pub(crate) fn new(census: Census, outlook: Outlook) -> Self {
         let rate = outlook.repair_bytes_per_second;
+        let expected = outlook.expected_rate.map(|rate| rate.bytes_per_second);
+        let seconds = |rate: u64| census.missing_bytes.div_ceil(rate.max(1));
         Self {
             counts: census.counts,
             repair_bytes: census.missing_bytes,
-            repair_seconds: rate.map(|rate| census.missing_bytes.div_ceil(rate.max(1))),
+            repair_seconds: rate.map(seconds),
+            expected_seconds: expected.map(seconds),
             outlook,
+        }
+    }
+
+    fn repair_text(&self) -> String {
+        let bytes = Size(self.repair_bytes);
+        let expected = self.expected_seconds.zip(self.outlook.expected_rate);
+        let last = self
+            .repair_seconds
+            .zip(self.outlook.repair_bytes_per_second);
+        match (expected, last) {
+            _ if self.repair_bytes == 0 => "nothing that it could rebuild".to_owned(),
+            (Some((seconds, rate)), _) => {
+                let origin = match rate.measured_by {
+                    RateOrigin::Rebuild => "the last rebuild",
+                    RateOrigin::Scrub => {
+                        "the scrub; longer with clients, small objects or a slow network"
+                    }
+                };
+                let (time, rate) = (Seconds(seconds), Size(rate.bytes_per_second));
+                format!("{bytes}, about {time} at {rate}/s, estimated from {origin}")
+            }
+            (None, Some((seconds, rate))) => {
+                let (time, rate) = (Seconds(seconds), Size(rate));
+                format!("{bytes}, about {time} at the last measured rate of {rate}/s")
+            }
+            (None, None) => {
+                format!("{bytes}; no rate has been measured yet, so its duration is unknown")
+            }
         }
     }
 
@@ -207,20 +240,7 @@ impl fmt::Display for LossReport {
         if let Some(reason) = &outlook.no_place {
             writeln!(f, "no place to repair to: {reason}")?;
         }
-        let bytes = Size(self.repair_bytes);
-        match self.repair_seconds.zip(outlook.repair_bytes_per_second) {
-            _ if self.repair_bytes == 0 => writeln!(f, "repair: nothing that it could rebuild"),
-            Some((seconds, rate)) => writeln!(
-                f,
-                "repair: {bytes}, about {} at the last measured rate of {}/s",
-                Seconds(seconds),
-                Size(rate)
-            ),
-            None => writeln!(
-                f,
-                "repair: {bytes}; no rate has been measured yet, so its duration is unknown"
-            ),
-        }
+        writeln!(f, "repair: {}", self.repair_text())
     }
 }
 
