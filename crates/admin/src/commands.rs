@@ -2,6 +2,7 @@
 
 pub mod accounts;
 pub mod activity;
+pub mod add_groups;
 pub mod backup;
 pub mod census;
 pub mod clock;

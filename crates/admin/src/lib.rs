@@ -26,10 +26,10 @@ mod principals;
 pub mod users;
 
 pub use commands::{
-    Admin, Authenticate, Outbound, accounts, activity, backup, census, clock, convert, disks,
-    drain, events, explain, feeds, iam, import, keys, move_group, orphan_collector, placement,
-    provision, quotas, rebalance, removal, repair, replication, rewind, scrub, storage_classes,
-    usage,
+    Admin, Authenticate, Outbound, accounts, activity, add_groups, backup, census, clock, convert,
+    disks, drain, events, explain, feeds, iam, import, keys, move_group, orphan_collector,
+    placement, provision, quotas, rebalance, removal, repair, replication, rewind, scrub,
+    storage_classes, usage,
 };
 pub use model::error::{ChangeError, Conflict, NEEDS_GATEWAY};
 pub use model::status::{self, ClusterStatus};

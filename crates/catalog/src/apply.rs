@@ -8,7 +8,9 @@ mod cluster_keys;
 mod complete;
 mod confirm_clock;
 mod context;
+mod data_groups;
 mod data_keys;
+mod digest;
 mod directory;
 mod feed;
 mod identity;
@@ -44,7 +46,7 @@ use self::context::CommandContext;
 use self::feed::changes::Cause;
 use crate::error::Error;
 use crate::record;
-use crate::record::group::{GroupRow, StateHashRow};
+use crate::record::group::{Digested, GroupRow, StateHashRow};
 use crate::store::{Store, StoreError, Txn};
 use crate::{hash, key, query};
 
@@ -149,6 +151,7 @@ pub fn apply<T: Txn>(
     };
     upload::run_cleanups(&mut context, limits.parts)?;
     blob::forget_condemned_before_horizon(&mut context, limits.blobs)?;
+    digest::build(&mut context, is_cleanup_only(command))?;
     feed::cleanup::run(&mut context, limits.entries)?;
     request::expire(&mut context, limits.requests)?;
 
@@ -165,7 +168,7 @@ pub fn apply<T: Txn>(
     Ok(Applied { result })
 }
 
-/// Whether a cleanup at `now` may find rows to remove. Every group's leader checks this regularly, and
+/// Whether a cleanup at `now` may find work to do. Every group's leader checks this regularly, and
 /// proposes `RunCleanup` if it is true.
 ///
 /// # Errors
@@ -174,6 +177,7 @@ pub fn has_pending_cleanup<S: Store>(store: &S, now: Timestamp) -> Result<bool, 
     let row: GroupRow = record::get(store, &key::group())?.unwrap_or_default();
     Ok(row.pending_upload_cleanups > 0
         || row.has_condemned_to_forget
+        || matches!(row.digested, Digested::Before(_))
         || row.first_due_feed.is_some_and(|due| due <= now)
         || request::has_expired(store, &row, now)?)
 }
@@ -227,7 +231,9 @@ fn mutate<S: Store>(
     }
     match &command.request.mutation {
         Mutation::Root(mutation) if context.group() == GroupId::ROOT => {
-            mutate_root(context, mutation).map(Reply::Root)
+            let reply = mutate_root(context, mutation)?;
+            topology::record_changes(context)?;
+            Ok(Reply::Root(reply))
         }
         Mutation::Data(mutation) if context.group() != GroupId::ROOT => {
             limits::check_origin(context.origin())?;
@@ -302,7 +308,8 @@ fn mutate_root<S: Store>(
             name,
             owner,
             initial,
-        } => directory::reserve(context, name, owner, initial),
+            candidates,
+        } => directory::reserve(context, name, owner, initial, candidates),
         RootMutation::ActivateBucket { bucket, epoch } => {
             directory::activate(context, *bucket, *epoch)
         }

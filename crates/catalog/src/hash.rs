@@ -7,6 +7,7 @@ use xxhash_rust::xxh3::Xxh3;
 use crate::key;
 use crate::record;
 use crate::record::blob::ReplacedBytes;
+use crate::record::cluster::GroupFounding;
 use crate::store::{Store, StoreError, Writes};
 
 /// Returns the hash over all commands applied to these rows, 0 before the first command.
@@ -45,6 +46,16 @@ pub fn controls<S: Store>(store: &S) -> Result<Controls, StoreError> {
 pub fn topology_epoch<S: Store>(store: &S) -> Result<u64, StoreError> {
     let row = record::get(store, &key::root::cluster())?;
     Ok(row.map_or(0, |row| row.topology_epoch.get()))
+}
+
+/// Returns the number of data groups in use and the latest addition, from the root group's rows; `None` if no
+/// group was ever added.
+///
+/// # Errors
+/// The row cannot be read.
+pub fn group_founding<S: Store>(store: &S) -> Result<Option<(u16, GroupFounding)>, StoreError> {
+    let row = record::get(store, &key::root::cluster())?;
+    Ok(row.and_then(|row| Some((row.info.data_group_count, row.founding?))))
 }
 
 /// Returns the counts of a group's replaced blobs; zeros for the root group.

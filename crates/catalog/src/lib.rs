@@ -29,13 +29,14 @@ pub use apply::{APPLY_VERSION, Applied, ApplyError, adapt_to_version, apply, has
 #[cfg(feature = "audit")]
 pub use audit::{Inconsistency, audit};
 pub use clock::{NextClock, next_clock};
-pub use hash::{controls, group_clock, replaced_bytes, state_hash, topology_epoch};
+pub use hash::{controls, group_clock, group_founding, replaced_bytes, state_hash, topology_epoch};
 pub use key::FIRST_FREE_TAG;
 pub use key::data::listed_range;
 pub use query::feed::{feed_head, feed_sizes, feed_stamp};
 pub use query::identity::{identity_growth, identity_version};
 pub use query::{query, query_guarded};
 pub use record::blob::ReplacedBytes;
+pub use record::cluster::GroupFounding;
 pub use restore::feed::restore_feeds;
 pub use restore::quota::restore_shares;
 pub use restore::{RestoredRoot, StoredBucket, restore_root, stored_buckets};

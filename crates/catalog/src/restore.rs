@@ -95,6 +95,11 @@ pub fn restore_root<T: Txn>(
     let mut cluster = cluster.ok_or(StoreError::Inconsistent {
         reason: "the root group has no cluster",
     })?;
+    // The root group of a replica may lack the opening of a group that has buckets already.
+    for bucket in &stored {
+        cluster.info.data_group_count = cluster.info.data_group_count.max(bucket.group.get());
+    }
+    cluster.bucket_counts.clear();
     let restored = reconcile_buckets(txn, stored, cluster.last_bucket, root_user, now)?;
 
     let raised = |value: u64| value.saturating_add(1).max(now.as_millis());

@@ -451,6 +451,11 @@ pub(crate) enum AdminCommand {
     /// Only these nodes then vote on the group's writes and serve its requests. The others keep a copy. The command
     /// waits until one of the chosen nodes leads the group.
     MoveGroup(operator::move_group::MoveGroupArguments),
+    /// Add data groups to a cluster.
+    ///
+    /// New buckets go to the least loaded group; existing buckets stay where they are. Groups cannot be removed.
+    /// The command waits until the new groups are in use, and can be repeated.
+    AddGroups(operator::add_groups::AddGroupsArguments),
     /// Make another node the leader of a metadata group.
     ///
     /// Waits until that node is the leader.

@@ -32,7 +32,8 @@ const GROUPS: &[(&str, &[&str])] = &[
         "repair", "scrub", "census", "fsck", "what-if", "backup", "restore-metadata", "collector", "clock",
     ]),
     ("Cluster maintenance", &[
-        "prepare-stop", "upgrade-without", "ca", "groups", "placement-groups", "move-group", "transfer-leader",
+        "prepare-stop", "upgrade-without", "ca", "groups", "placement-groups", "move-group", "add-groups",
+        "transfer-leader",
     ]),
     ("Test servers", &["reset", "faults"]),
 ];

@@ -2,6 +2,7 @@
 
 pub(crate) mod accounts;
 mod activity;
+pub(crate) mod add_groups;
 pub(crate) mod backup;
 pub(crate) mod buckets;
 pub(crate) mod census;
@@ -188,6 +189,7 @@ pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<Exit
         AdminCommand::Collector { action } => collector::run(&cli()?, *action)?,
         AdminCommand::Reset => controls::reset(&cli()?)?,
         AdminCommand::Faults(arguments) => controls::faults(&cli()?, arguments, server)?,
+        AdminCommand::AddGroups(groups) => add_groups::run(&cli()?, groups)?,
         AdminCommand::MoveGroup(group) => move_group::run(&cli()?, group)?,
         AdminCommand::TransferLeader { group, name } => {
             let (group, node) = (*group, name.clone());

@@ -31,6 +31,7 @@
 //!   bucket finishes the deletion to learn the result.
 //! - an `Active` bucket with fences. A client that meets one removes the fences.
 
+mod counted;
 mod purge;
 mod transition;
 
@@ -310,6 +311,7 @@ impl Buckets {
                     name: name.clone(),
                     owner: owner.to_owned(),
                     initial: initial.clone(),
+                    candidates: Vec::new(),
                 };
                 match self.meta.mutate_root(reserve).await {
                     Ok(RootReply::Bucket(entry)) => {
@@ -446,7 +448,11 @@ impl Buckets {
         self.meta.query_root(query).await?.try_map(bucket_view)
     }
 
-    async fn directory_entry_by_id(&self, bucket: BucketId) -> Result<BucketEntry, QueryError> {
+    /// Returns the directory entry of a bucket in any state.
+    ///
+    /// # Errors
+    /// `NoSuchBucket`, or no node replies.
+    pub async fn directory_entry_by_id(&self, bucket: BucketId) -> Result<BucketEntry, QueryError> {
         let query = RootQuery::BucketById { bucket };
         bucket_view(self.meta.query_root(query).await?.value)
     }

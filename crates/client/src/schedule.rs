@@ -138,6 +138,22 @@ impl Schedule {
         }
     }
 
+    /// Returns the first bucket after `after` that has an open upload.
+    ///
+    /// # Errors
+    /// Like `due`.
+    pub async fn bucket_with_uploads(
+        &self,
+        group: GroupId,
+        after: BucketId,
+    ) -> Result<Option<BucketId>, QueryError> {
+        let query = LifecycleQuery::BucketWithUploads { after };
+        match self.query(group, query).await? {
+            LifecycleView::BucketWithUploads(bucket) => Ok(bucket),
+            _ => Err(QueryError::unexpected_view()),
+        }
+    }
+
     /// Starts a scan, which makes all keys of a bucket due.
     ///
     /// # Errors

@@ -30,6 +30,9 @@ const RETRIES_MAX: usize = 64;
 /// Pause between queries after an error, or for a state that no long poll reports.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Interval of checks for added data groups.
+const GROUPS_INTERVAL: Duration = Duration::from_secs(5);
+
 /// Services with which a process runs consumers.
 pub struct Runner {
     /// Client of the metadata.
@@ -64,21 +67,27 @@ pub fn start(runner: Runner, tasks: &Tasks) {
         retries: Semaphore::new(RETRIES_MAX),
     });
     tasks.spawn_essential("feeds", async move {
-        for id in groups_with_feeds(&meta).await {
-            let run = group::run(Arc::clone(&shared), id);
-            shared.tasks.spawn_essential_until_done("feed group", run);
+        let mut started = 0;
+        loop {
+            let count = groups_with_feeds(&meta).await;
+            while started < count {
+                started += 1;
+                let run = group::run(Arc::clone(&shared), GroupId::new(started));
+                shared.tasks.spawn_essential_until_done("feed group", run);
+            }
+            tokio::time::sleep(GROUPS_INTERVAL).await;
         }
     });
 }
 
-/// Waits until the metadata format has feeds, and returns the data groups.
-async fn groups_with_feeds(meta: &MetaClient) -> Vec<GroupId> {
+/// Waits until the metadata format has feeds, and returns the number of data groups.
+async fn groups_with_feeds(meta: &MetaClient) -> u16 {
     loop {
-        if let Ok(FEED_VERSION..) = meta.apply_version().await
-            && let Ok(view) = meta.query_root(RootQuery::TOPOLOGY_WITHOUT_GROUPS).await
-            && let RootView::Topology(Some(topology)) = view.value
+        if let Ok(view) = meta.query_root(RootQuery::Cluster).await
+            && let RootView::Cluster(Some(info)) = view.value
+            && info.apply_version >= FEED_VERSION
         {
-            return topology.data_groups;
+            return info.data_group_count;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

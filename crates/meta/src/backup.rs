@@ -29,6 +29,7 @@ use openraft::LogIdOptionExt;
 use tokio::sync::oneshot;
 
 use crate::group::Group;
+use crate::growth;
 use crate::node::Node;
 use crate::service::{BackupStatus, members};
 use crate::state::{StageError, applied_hash};
@@ -274,6 +275,12 @@ impl Backup {
         })
     }
 
+    /// Whether a restore would have the groups up to `last_group`. Only the writer returns `true`.
+    pub(crate) fn covers(&self, last_group: u16) -> bool {
+        let progress = self.progress();
+        progress.has_base() && progress.shipped.replaced_bytes().len() > usize::from(last_group)
+    }
+
     /// Whether this node ships the segments.
     pub(crate) fn is_writer(&self) -> bool {
         self.progress().status.writing_since_ms > 0
@@ -411,6 +418,18 @@ async fn status_of(node: &Node, peer: NodeId) -> Option<BackupStatus> {
 /// The root group is read last. Because this node leads it, the cut then has every bucket, placement group
 /// and version of a cluster key that its data groups refer to.
 async fn take_cut(node: &Node) -> Result<Cut, BackupError> {
+    loop {
+        let cut = read_running_groups(node).await?;
+        // A cut has every group that its root group has added, so that a later cut never has fewer.
+        if growth::latest(node).is_none_or(|(_, added)| cut.groups.len() > usize::from(added.total))
+        {
+            return Ok(cut);
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+async fn read_running_groups(node: &Node) -> Result<Cut, BackupError> {
     let time_ms = node.clock().now().as_millis();
     let groups = node.groups();
     try_join_all(groups.iter().map(|group| catch_up(node, group))).await?;

@@ -19,6 +19,7 @@ use futures::future::join_all;
 use tonic::Code;
 
 use crate::group::Group;
+use crate::growth;
 use crate::node::Node;
 use crate::service::members::{self, Members};
 use crate::state::Tables;
@@ -124,6 +125,10 @@ impl Keeper {
             let leader = group.leader();
             leader.is_some_and(|leader| !target.voters.contains_key(&leader))
                 || !plan::is_settled(target, &group.membership())
+        });
+        // The first voters of new groups stay those of the root group, so that they have a majority if it has one.
+        groups.retain(|(group, _)| {
+            group.id() != GroupId::ROOT || !growth::awaits_election(&self.node)
         });
         let changing: BTreeSet<GroupId> = groups.iter().map(|(group, _)| group.id()).collect();
         self.announced.retain(|group, _| changing.contains(group));

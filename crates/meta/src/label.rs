@@ -34,7 +34,7 @@ pub(crate) struct Label {
     pub(crate) cluster: Option<ClusterIdentity>,
 }
 
-/// Cluster id and number of data groups, both fixed at genesis.
+/// Cluster id, which is fixed at genesis, and the number of data groups that a node runs, which can grow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClusterIdentity {
     /// Random id, generated at genesis.

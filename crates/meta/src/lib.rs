@@ -30,6 +30,7 @@ mod database;
 mod failure;
 mod frontier;
 mod group;
+mod growth;
 mod housekeeping;
 mod identify;
 mod keeper;
@@ -56,7 +57,7 @@ mod watermark;
 pub use backup::{BackupConfig, BackupError, BackupStore, DiskUpkeep, UpkeepReport};
 pub use config::{Dial, MeasureMemory, MetaConfig};
 pub use damage::{recorded_damage, set_aside};
-pub use database::DatabaseError;
+pub use database::{DatabaseError, Resources};
 pub use failure::Failure;
 pub use frontier::Frontiers;
 pub use identify::{identify, node_of};
@@ -66,8 +67,8 @@ pub use open::OpenError;
 pub use restore::{Restore, RestoreReport, RestoreTarget, RestoredBlobs, is_superseded};
 pub use salvage::{Salvage, SalvageReport};
 pub use service::{
-    GroupStatus, MetadataServer, MetadataService, RaftService, ReplicationServer, ReportServer,
-    ReportService, bootstrap,
+    GroupStatus, MetadataServer, MetadataService, RaftService, RecodeHandler, ReplicationServer,
+    ReportServer, ReportService, bootstrap,
 };
 pub use space::space_to_leave_free;
 pub use stand_ins::StandIns;

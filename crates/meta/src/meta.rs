@@ -34,7 +34,7 @@ use crate::service::{
     self, GroupStatus, MetadataServer, MetadataService, RaftService, ReplicationServer,
     ReportServer,
 };
-use crate::{damage, monitor, scrub, space, upgrade};
+use crate::{damage, growth, monitor, scrub, space, upgrade};
 pub use membership::GroupMembers;
 
 /// Timeout for the groups of a new cluster to elect leaders. It is long because the other members may not
@@ -309,11 +309,13 @@ impl Meta {
     /// other members, and spreads the leaders evenly.
     ///
     /// Call this on every node of a cluster, as soon as the node is registered. From then on, the node also
-    /// logs outages of the other registered nodes.
+    /// logs outages of the other registered nodes, and starts the data groups that are added.
     pub fn keep_members(&self) {
         self.start_keeper(MemberSource::Registered);
         let monitoring = monitor::run(Arc::clone(&self.node));
         self.tasks.spawn_essential("meta monitor", monitoring);
+        self.tasks
+            .spawn("meta growth", growth::run(Arc::clone(&self.node)));
     }
 
     /// Starts the keeper with these voters instead of the registered metadata nodes. This is for clusters
@@ -386,11 +388,15 @@ impl Meta {
         Some(info.region)
     }
 
-    /// Whether the node can serve requests: it has joined a cluster, nothing failed, and every group has a
-    /// leader that was active within about a second.
+    /// Whether the node can serve requests: it has joined a cluster, nothing failed, and every group in use
+    /// has a leader that was active within about a second.
     pub fn is_ready(&self) -> bool {
         let groups = self.node.groups();
-        let are_led = !groups.is_empty() && groups.iter().all(|group| group.has_live_leader());
+        let in_use = growth::latest(&self.node).map(|(in_use, _)| usize::from(in_use) + 1);
+        let needed = groups
+            .get(..in_use.unwrap_or(groups.len()))
+            .unwrap_or_default();
+        let are_led = !needed.is_empty() && needed.iter().all(|group| group.has_live_leader());
         are_led && self.node.cluster().is_some() && self.node.failure().get().is_none()
     }
 

@@ -1,34 +1,36 @@
 //! State that the services of a metadata node share.
 
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, MutexGuard, OnceLock};
 use std::time::Duration;
 
-use cairn_catalog::{APPLY_VERSION, adapt_to_version};
-use cairn_runtime::{CpuPool, Mutex, RwLock, SharedClock, error_chain, millis};
+use cairn_catalog::{APPLY_VERSION, GroupFounding, adapt_to_version};
+use cairn_runtime::{CpuPool, Mutex, RwLock, SharedClock, Tasks, error_chain, millis};
 use cairn_types::id::{ClusterId, GroupId, NodeId, RequestId};
 use cairn_types::namespace::{
-    CLOCK_VERSION, Command, DataMutation, Mutation, MutationRequest, Refusal, Reply, Uptime,
+    CLOCK_VERSION, Command, DataMutation, Mutation, MutationRequest, Refusal, Reply, RootMutation,
+    Uptime,
 };
 use cairn_types::time::Timestamp;
 use openraft::async_runtime::WatchReceiver;
 
 use crate::backup::Backup;
-use crate::damage;
 use crate::failure::FailureCell;
 use crate::group::{Group, ProposeError};
 use crate::label::{ClusterIdentity, Label};
 use crate::leases::IdentityLeases;
 use crate::meta::GenesisError;
 use crate::open::OpenError;
-use crate::service::ScrubStatus;
 use crate::service::peers::Peers;
 use crate::service::processes::ProcessTable;
+use crate::service::{RecodeHandler, ScrubStatus};
 use crate::skew::ClockSkew;
 use crate::space::Space;
 use crate::starter::GroupStarter;
 use crate::upgrade::Gate;
+use crate::{damage, growth};
 
 /// Shared state of a metadata node. It outlives the node's groups. After they have stopped, the services
 /// reply that the group does not run on this node.
@@ -36,15 +38,17 @@ pub(crate) struct Node {
     parts: NodeParts,
     /// System time at which the node was opened, and `running_time` then.
     started: (Timestamp, Duration),
-    cluster: OnceLock<ClusterIdentity>,
+    cluster: RwLock<Option<ClusterIdentity>>,
     groups: RwLock<Vec<Arc<Group>>>,
     /// `None` once the node is closing.
     starter: Mutex<Option<Arc<GroupStarter>>>,
-    /// Held while the node joins a cluster.
+    /// Held while the node joins a cluster or adds groups.
     joining: tokio::sync::Mutex<()>,
     processes: Mutex<ProcessTable>,
     gate: Mutex<Gate>,
     backup: OnceLock<Arc<Backup>>,
+    /// Unset until the workers of the process run.
+    pub(crate) recoding: OnceLock<(RecodeHandler, Tasks)>,
     /// `None` if the node does not scrub.
     scrub: Mutex<Option<ScrubStatus>>,
 }
@@ -86,13 +90,14 @@ impl Node {
         Self {
             started: (parts.clock.now(), running_time(&parts.clock)),
             parts,
-            cluster: OnceLock::new(),
+            cluster: RwLock::default(),
             groups: RwLock::default(),
             starter: Mutex::new(Some(Arc::new(starter))),
             joining: tokio::sync::Mutex::default(),
             processes: Mutex::default(),
             gate: Mutex::default(),
             backup: OnceLock::new(),
+            recoding: OnceLock::new(),
             scrub: Mutex::default(),
         }
     }
@@ -108,7 +113,7 @@ impl Node {
 
     /// Returns the id and the data group count of the cluster that the node has joined.
     pub(crate) fn cluster_identity(&self) -> Option<ClusterIdentity> {
-        self.cluster.get().copied()
+        *self.cluster.read()
     }
 
     /// Returns the id of the cluster that the node has joined.
@@ -168,7 +173,7 @@ impl Node {
                 self.failure().report(error_chain(&error));
                 return Err(error.into());
             }
-            self.cluster.get_or_init(|| cluster);
+            *self.cluster.write() = Some(cluster);
         }
         if self.groups().is_empty() {
             self.start_groups(starter, cluster).await?;
@@ -176,19 +181,65 @@ impl Node {
         Ok(())
     }
 
-    /// Starts the groups of the node's cluster.
+    /// Starts the added groups that this node lacks. Founds those after the first `in_use`.
+    pub(crate) async fn add_groups(
+        self: &Arc<Self>,
+        in_use: u16,
+        founding: GroupFounding,
+    ) -> io::Result<()> {
+        let _joining = self.joining.lock().await;
+        let (Some(old), Some(root), Some(starter)) =
+            (self.cluster_identity(), self.root(), self.starter())
+        else {
+            return Ok(());
+        };
+        if old.data_groups >= founding.total {
+            return Ok(());
+        }
+        let cluster = ClusterIdentity {
+            data_groups: founding.total,
+            ..old
+        };
+        let label = Label {
+            node: self.id(),
+            cluster: Some(cluster),
+        };
+        let dir = self.parts.dir.clone();
+        let storing = starter.runtime().spawn_blocking(move || {
+            // The label is last: a group that it does not count has never voted, and can be founded again.
+            growth::found(
+                root.tables().database(),
+                in_use.max(old.data_groups),
+                &founding,
+            )?;
+            label.write(&dir).map_err(io::Error::other)
+        });
+        storing.await.map_err(io::Error::other)??;
+        self.start_groups(&starter, cluster)
+            .await
+            .map_err(io::Error::other)
+    }
+
+    /// Starts those groups of the node's cluster that do not run yet.
     pub(crate) async fn start_groups(
         self: &Arc<Self>,
         starter: &Arc<GroupStarter>,
         cluster: ClusterIdentity,
     ) -> Result<(), OpenError> {
-        self.cluster.get_or_init(|| cluster);
+        *self.cluster.write() = Some(cluster);
         self.peers().caller(cluster.id, self.id());
-        let groups = starter.start(self, cluster.data_groups).await?;
+        let first = {
+            let starter = self.starter.lock();
+            if starter.is_none() {
+                return Ok(());
+            }
+            self.groups().last().map_or(0, |last| last.id().get() + 1)
+        };
+        let groups = starter.start(self, first, cluster.data_groups).await?;
         let is_open = {
             let starter = self.starter.lock();
             if starter.is_some() {
-                self.set_groups(groups.clone());
+                self.groups.write().extend_from_slice(&groups);
             }
             starter.is_some()
         };
@@ -196,7 +247,9 @@ impl Node {
             for group in &groups {
                 starter.watch(self, group);
             }
-            starter.start_heartbeats(self);
+            if first == 0 {
+                starter.start_heartbeats(self);
+            }
         }
         Ok(())
     }
@@ -218,7 +271,7 @@ impl Node {
     pub(crate) fn stop_groups(&self) -> Vec<Arc<Group>> {
         let mut starter = self.starter.lock();
         *starter = None;
-        self.set_groups(Vec::new())
+        std::mem::take(&mut *self.groups.write())
     }
 
     pub(crate) fn dir(&self) -> &Path {
@@ -282,12 +335,6 @@ impl Node {
     /// Returns the root group, if it runs.
     pub(crate) fn root(&self) -> Option<Arc<Group>> {
         self.group(GroupId::ROOT.get())
-    }
-
-    /// Replaces the running groups, which are indexed by group id. Returns the previous ones.
-    fn set_groups(&self, groups: Vec<Arc<Group>>) -> Vec<Arc<Group>> {
-        let mut running = self.groups.write();
-        std::mem::replace(&mut running, groups)
     }
 
     /// Returns the thread pool for long-running work.
@@ -368,6 +415,11 @@ impl Node {
         if let Err(refusal) = prepared {
             // The request does not reach the log, so it has no index.
             return Ok((0, Err(refusal)));
+        }
+        if let Mutation::Root(RootMutation::ReserveBucket { candidates, .. }) =
+            &mut request.mutation
+        {
+            *candidates = growth::candidates(self, apply_version);
         }
         let command = Command {
             apply_version,

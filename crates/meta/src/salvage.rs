@@ -145,7 +145,7 @@ impl Salvage {
             open(OpenMode::CutLog)
         });
         let database = opened.map_err(io::Error::other)?;
-        let (node, cluster) = match Label::read(&self.dir) {
+        let (node, mut cluster) = match Label::read(&self.dir) {
             Ok(Some(Label {
                 node,
                 cluster: Some(cluster),
@@ -155,10 +155,13 @@ impl Salvage {
         };
         database.make_groups(cluster.data_groups)?;
         let mut durable = durable.unwrap_or_default();
-        for group in 0..=cluster.data_groups {
-            let position = durable.entry(group).or_default();
-            *position = group::rebuild(&database, group, node, *position, &mut self.report)?;
-        }
+        cluster.data_groups = group::rebuild_all(
+            &database,
+            cluster.data_groups,
+            node,
+            &mut durable,
+            &mut self.report,
+        )?;
         database.sync()?;
         database.drop_log()?;
         watermark::create(draft, &durable)?;

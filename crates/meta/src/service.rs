@@ -10,6 +10,7 @@ pub mod bootstrap;
 mod heartbeats;
 mod metadata;
 mod rates;
+mod recoding;
 mod replication;
 mod reports;
 mod slow_appends;
@@ -40,6 +41,7 @@ pub(crate) use cairn_rpc::proto::raft::{
     BackupEntries, BackupPlace, BackupRows, BackupSegment, BackupSnapshot, BackupTables,
 };
 pub use metadata::MetadataService;
+pub use recoding::RecodeHandler;
 pub use replication::RaftService;
 pub use reports::ReportService;
 

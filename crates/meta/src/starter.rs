@@ -1,4 +1,4 @@
-//! Starts the Raft groups of a node: when the node opens, or when it joins its cluster.
+//! Starts the Raft groups of a node: when the node opens, joins its cluster, or adds groups.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -74,17 +74,18 @@ impl GroupStarter {
         &self.parts.runtime
     }
 
-    /// Starts the groups 0 to `last_group` from the database, on Raft's runtime.
+    /// Starts the groups `first_group` to `last_group` from the database, on Raft's runtime.
     ///
     /// # Errors
     /// When the stored data of a group cannot be read, or lacks entries or a vote that were durable.
     pub(crate) async fn start(
         self: &Arc<Self>,
         node: &Arc<Node>,
+        first_group: u16,
         last_group: u16,
     ) -> Result<Vec<Arc<Group>>, OpenError> {
         let starter = Arc::clone(self);
-        let recovery = move || starter.recover(last_group);
+        let recovery = move || starter.recover(first_group, last_group);
         let stored = match self.runtime().spawn_blocking(recovery).await {
             Ok(stored) => stored?,
             Err(error) => std::panic::resume_unwind(error.into_panic()),
@@ -102,8 +103,8 @@ impl GroupStarter {
         }
     }
 
-    /// Reads the stored data of the groups 0 to `last_group`. Blocks.
-    fn recover(&self, last_group: u16) -> Result<Vec<RecoveredGroup>, OpenError> {
+    /// Reads the stored data of the groups `first_group` to `last_group`. Blocks.
+    fn recover(&self, first_group: u16, last_group: u16) -> Result<Vec<RecoveredGroup>, OpenError> {
         let NodeStorage {
             dir,
             database,
@@ -122,7 +123,7 @@ impl GroupStarter {
             .make_groups(last_group)
             .map_err(|error| broken(last_group, error))?;
         let mut groups = Vec::new();
-        for group in 0..=last_group {
+        for group in first_group..=last_group {
             let log = GroupLog::recover(group, Arc::clone(database), writer.clone());
             let log = log.map_err(|error| broken(group, error))?;
             check_log(

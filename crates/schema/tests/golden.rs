@@ -256,6 +256,7 @@ fn directory_fixtures() -> Vec<(&'static str, RootMutation)> {
                 name: name.clone(),
                 owner: owner.clone(),
                 initial: InitialSettings::default(),
+                candidates: Vec::new(),
             },
         ),
         (
@@ -264,6 +265,7 @@ fn directory_fixtures() -> Vec<(&'static str, RootMutation)> {
                 name,
                 owner,
                 initial: initial(),
+                candidates: Vec::new(),
             },
         ),
         (
@@ -715,6 +717,7 @@ fn extent(profile: &str, random: u32) -> Extent {
         erasure_code: 1,
         codec: 2,
         cipher: 3,
+        narrow_shards: Vec::new(),
         roots: (0..profile.width()).map(root).collect(),
         missing_shards: if profile.m() > 1 { vec![0] } else { Vec::new() },
     }

@@ -11,8 +11,8 @@ use cairn_full_backup::Activity;
 use cairn_lifecycle::Day;
 use cairn_runtime::{Metrics, Tasks};
 use cairn_workers::{
-    Converter, Coordinator, IsResponsible, Lifecycle, Transfers, UploadExpiry, Workers,
-    WorkersConfig,
+    Collector, Converter, Coordinator, IsResponsible, Lifecycle, Recoder, Transfers, UploadExpiry,
+    Workers, WorkersConfig,
 };
 
 use crate::clients::Clients;
@@ -30,21 +30,21 @@ impl Clients {
     pub(crate) fn start_workers(
         &self,
         config: &Config,
-        engine: Engine,
+        recoder: Recoder,
         remotes: &Remotes,
         is_responsible: IsResponsible,
         tasks: &Tasks,
     ) -> Arc<Activity> {
         let converter = Converter {
             is_responsible: Arc::clone(&is_responsible),
-            engine: engine.clone(),
+            recoder: recoder.clone(),
             meta: self.meta.clone(),
             topology: self.topology.clone(),
             shards: self.shards.clone(),
             metrics: self.context.metrics.clone(),
         };
         tasks.spawn_essential("convert", converter.run());
-        self.start_lifecycle(config, engine, remotes, Arc::clone(&is_responsible), tasks);
+        self.start_lifecycle(config, recoder, remotes, Arc::clone(&is_responsible), tasks);
         let section = &config.workers;
         let workers_config = WorkersConfig {
             reclaim_interval: Duration::from_millis(section.reclaim_interval_ms),
@@ -62,19 +62,10 @@ impl Clients {
             };
             tasks.spawn_essential("abort uploads", expiry.run());
         }
-        let coordinator = Coordinator {
-            is_responsible: Arc::clone(&is_responsible),
-            meta: self.meta.clone(),
-            topology: self.topology.clone(),
-            shards: self.shards.clone(),
-            clock: Arc::clone(&self.context.clock),
-            away_grace: config.cluster.away_grace.get(),
-        };
-        tasks.spawn_essential("coordinator", coordinator.run());
         let activity = Arc::<Activity>::default();
-        let backup = Arc::clone(&activity);
+        let (backup, leads) = (Arc::clone(&activity), Arc::clone(&is_responsible));
         let workers = Workers::new(
-            Arc::new(move |group| is_responsible(group) && !backup.holds_blobs()),
+            Arc::new(move |group| leads(group) && !backup.holds_blobs()),
             Blobs::new(self.meta.clone()),
             self.shards.clone(),
             self.topology.clone(),
@@ -82,6 +73,17 @@ impl Clients {
             self.context.metrics.clone(),
         );
         workers.start(workers_config, tasks);
+        let coordinator = Coordinator {
+            is_responsible,
+            meta: self.meta.clone(),
+            topology: self.topology.clone(),
+            shards: self.shards.clone(),
+            clock: Arc::clone(&self.context.clock),
+            away_grace: config.cluster.away_grace.get(),
+            collector: Some(Collector::new(workers, workers_config)),
+            metrics: self.context.metrics.clone(),
+        };
+        tasks.spawn_essential("coordinator", coordinator.run());
         activity
     }
 
@@ -90,7 +92,7 @@ impl Clients {
     fn start_lifecycle(
         &self,
         config: &Config,
-        engine: Engine,
+        recoder: Recoder,
         remotes: &Remotes,
         is_responsible: IsResponsible,
         tasks: &Tasks,
@@ -101,7 +103,7 @@ impl Clients {
             tracing::info!(?day, "lifecycle.day is set for tests: objects expire early");
         }
         let transfers = Transfers::new(
-            engine,
+            recoder,
             self.meta.clone(),
             self.topology.clone(),
             remotes.tiers.clone(),
@@ -122,14 +124,20 @@ impl Clients {
         tasks.spawn_essential("lifecycle", lifecycle.run());
     }
 
+    /// Creates a re-encoder that does all work in this process.
+    pub(crate) fn recoder(&self, engine: Engine) -> Recoder {
+        Recoder::new(engine, self.topology.clone(), self.context.metrics.clone())
+    }
+
     /// Creates a small engine for these workers in a process that has no gateway.
-    pub(crate) fn conversion_engine(&self, tasks: &Tasks) -> Result<Engine> {
+    pub(crate) fn conversion_engine(&self, config: &Config, tasks: &Tasks) -> Result<Engine> {
         let parts = Dependencies {
             // The published metrics of an engine describe the requests of clients.
             metrics: Metrics::new(),
             ..self.engine_parts(1, tasks)?
         };
         let config = cairn_engine::Config {
+            narrow_len_max: config.engine.small_limit_bytes,
             budget_bytes: BUDGET_BYTES,
             stragglers: StragglerLimits {
                 min_grace: STRAGGLER_GRACE,

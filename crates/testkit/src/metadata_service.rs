@@ -6,10 +6,10 @@ use cairn_rpc::proto::meta::{
     BackupStatus, ChangeMembersRequest, ChangeMembersResponse, GroupStatus, IdentifyRequest,
     IdentifyResponse, IdentityBarrierRequest, IdentityBarrierResponse, IdentityLease,
     InviteRequest, InviteResponse, LeaseIdentitiesResponse, MutateRequest, MutateResponse,
-    QueryRequest, QueryResponse, RequestBackupRequest, RequestBackupResponse, StatusRequest,
-    StatusResponse, TakeTokensRequest, TakeTokensResponse, TransferLeaderRequest,
-    TransferLeaderResponse, WatchFeedsRequest, WatchFeedsResponse, WatchIdentitiesRequest,
-    WatchIdentitiesResponse, mutate_response, query_response,
+    QueryRequest, QueryResponse, RecodeRequest, RecodeResponse, RequestBackupRequest,
+    RequestBackupResponse, StatusRequest, StatusResponse, TakeTokensRequest, TakeTokensResponse,
+    TransferLeaderRequest, TransferLeaderResponse, WatchFeedsRequest, WatchFeedsResponse,
+    WatchIdentitiesRequest, WatchIdentitiesResponse, mutate_response, query_response,
 };
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{MutationRequest, Query, Refusal, Reply, View};
@@ -145,6 +145,10 @@ impl<N: MetadataNode> Meta for MetadataService<N> {
     }
 
     async fn invite(&self, _: Request<InviteRequest>) -> Result<Response<InviteResponse>, Status> {
+        Err(unimplemented())
+    }
+
+    async fn recode(&self, _: Request<RecodeRequest>) -> Result<Response<RecodeResponse>, Status> {
         Err(unimplemented())
     }
 

@@ -1,10 +1,11 @@
 //! Background task that re-encodes blobs to the pool of their storage class: those of fallback pools and of
 //! outgrown or retiring placement groups by itself, and all others when an operator requests it.
 //!
-//! The leader of the root group does the work, one blob at a time. A converted blob has left its old
-//! placement group, so repeating any part of the work is harmless. The journal only saves the next leader
-//! from visiting the other blobs again.
+//! The leader of the root group finds the blobs and keeps the progress, and all metadata nodes copy them
+//! (`recoder`). A converted blob has left its old placement group, so repeating any part of the work is
+//! harmless. The journal only saves the next leader from visiting the other blobs again.
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::time::Duration;
 
@@ -16,13 +17,16 @@ use cairn_client::topology::Layout;
 use cairn_client::{
     Blobs, MetaClient, MutateError, QueryError, ShardClient, TopologyCache, WorkRecords,
 };
-use cairn_engine::{Engine, Recoded};
+use cairn_engine::{RecodeError, Recoded};
 use cairn_runtime::{Backoff, Metrics};
 use cairn_types::cluster::PlacementGroup;
-use cairn_types::id::{BlobId, GroupId};
+use cairn_types::id::{BlobId, Epoch, GroupId};
 use cairn_types::namespace::data::BlobEntry;
+use futures::StreamExt;
 use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
 
+use crate::recoder::{BLOBS_PER_NODE, Recoder};
 use crate::{IsResponsible, backup};
 
 /// Interval of rounds while there is nothing to do.
@@ -53,8 +57,8 @@ const START: BlobId = BlobId::from_bits(0);
 pub struct Converter {
     /// Returns whether this process does the work. Called for the root group only.
     pub is_responsible: IsResponsible,
-    /// Engine that reads and writes the blobs.
-    pub engine: Engine,
+    /// Re-encoder of the blobs.
+    pub recoder: Recoder,
     /// Client of the metadata.
     pub meta: MetaClient,
     /// Source of the pools and of the operator's controls.
@@ -93,6 +97,25 @@ struct Pass {
     position: Option<BlobId>,
     /// Monotonic time before which no new pass begins.
     not_before: Duration,
+    /// Epoch of a topology without sources, so that idle rounds need not visit all groups.
+    idle_epoch: Option<Epoch>,
+}
+
+impl Pass {
+    /// Whether the pause is over, and `is_source` accepts a group.
+    fn is_due(
+        &mut self,
+        layout: &Layout,
+        now: Duration,
+        is_source: fn(&Layout, &PlacementGroup) -> bool,
+    ) -> bool {
+        let epoch = layout.topology().epoch;
+        let mut groups = layout.topology().placement_groups.iter();
+        let has_sources =
+            self.idle_epoch != Some(epoch) && groups.any(|group| is_source(layout, group));
+        self.idle_epoch = (!has_sources).then_some(epoch);
+        has_sources && now >= self.not_before
+    }
 }
 
 impl Converter {
@@ -138,9 +161,7 @@ impl Converter {
         retiring: &mut Pass,
     ) -> Result<RoundResult, RoundError> {
         let layout = self.topology.current();
-        let mut groups = layout.topology().placement_groups.iter();
-        let has_fallback = groups.any(|group| is_provisional(&layout, group));
-        let is_due = has_fallback && self.now() >= fallback.not_before;
+        let is_due = fallback.is_due(&layout, self.now(), is_provisional);
         if is_due
             && conversion::obstacle(&layout, &self.shards).is_none()
             && backup::has_room(&self.meta).await
@@ -180,8 +201,7 @@ impl Converter {
         pass: &mut Pass,
     ) -> Result<RoundResult, RoundError> {
         let is_source = |group: &PlacementGroup| group.is_retiring;
-        let is_due = layout.topology().placement_groups.iter().any(is_source)
-            && self.now() >= pass.not_before
+        let is_due = pass.is_due(layout, self.now(), |_, group| group.is_retiring)
             && retirement::is_allowed(layout.controls())
             && conversion::obstacle(layout, &self.shards).is_none();
         if !is_due {
@@ -313,22 +333,10 @@ impl Converter {
             }
             // The time starts after the first query, so that a round makes progress however slow that is.
             let end = *deadline.get_or_insert_with(|| self.now() + ROUND_INTERVAL);
-            for entry in &entries {
-                let here = Some(entry.extent.blob);
-                if conversion::obstacle(&self.topology.current(), &self.shards).is_some() {
-                    return Ok((RoundResult::Idle, here));
-                }
-                let pool = layout.pool_of(entry.storage_class);
-                if let Some(obstacle) = conversion::pool_obstacle(layout, &self.shards, pool) {
-                    job.note = obstacle;
-                    return Ok((RoundResult::Idle, here));
-                }
-                if self.now() >= end {
-                    return Ok((RoundResult::Worked, here));
-                }
-                if !self.recode(entry, job).await {
-                    return Ok((RoundResult::Stalled, here));
-                }
+            if let Some((result, here)) = self.convert_page(layout, &entries, end, job).await {
+                return Ok((result, Some(here)));
+            }
+            if !entries.is_empty() {
                 search_deadline = self.now() + ROUND_INTERVAL;
             }
             next = after;
@@ -336,9 +344,74 @@ impl Converter {
         Ok((RoundResult::Worked, next))
     }
 
-    /// Re-encodes one blob and counts the result. Returns `false` if the blob has to be tried again.
-    async fn recode(&self, entry: &BlobEntry, job: &mut Conversion) -> bool {
-        let error = match self.engine.recode(&entry.extent, entry.storage_class).await {
+    /// Re-encodes several blobs at a time, and begins none after `end`. Unless all are done, returns the reason and
+    /// the first blob that has to be visited again.
+    async fn convert_page(
+        &self,
+        layout: &Layout,
+        entries: &[BlobEntry],
+        end: Duration,
+        job: &mut Conversion,
+    ) -> Option<(RoundResult, BlobId)> {
+        let (mut running, mut results, mut stop) = (FuturesUnordered::new(), BTreeMap::new(), None);
+        let (mut is_stalled, mut note) = (false, None);
+        for entry in entries {
+            while running.len() >= BLOBS_PER_NODE * self.recoder.node_count()
+                && let Some((blob, (entry, result))) = running.next().await
+            {
+                is_stalled |=
+                    matches!(&result, Err(error) if !RecodeError::is_specific_to_blob(error));
+                results.insert(blob, (entry, result));
+            }
+            let is_held = conversion::obstacle(&self.topology.current(), &self.shards).is_some();
+            if !is_held {
+                note = conversion::pool_obstacle(
+                    layout,
+                    &self.shards,
+                    layout.pool_of(entry.storage_class),
+                );
+            }
+            if is_held || note.is_some() {
+                stop = Some((RoundResult::Idle, entry.extent.blob));
+                break;
+            }
+            if is_stalled || self.now() >= end {
+                stop = Some((RoundResult::Worked, entry.extent.blob));
+                break;
+            }
+            running.push(async move {
+                let result = self
+                    .recoder
+                    .recode(&entry.extent, entry.storage_class)
+                    .await;
+                (entry.extent.blob, (entry, result))
+            });
+        }
+        while let Some((blob, outcome)) = running.next().await {
+            results.insert(blob, outcome);
+        }
+        let mut stalled = None;
+        // A failure after the first blob that is tried again would be counted twice.
+        for (blob, (entry, result)) in results {
+            if (stalled.is_none() || result.is_ok()) && !self.record(entry, result, job) {
+                stalled = Some((RoundResult::Stalled, blob));
+                note = Some(job.note.clone());
+            }
+        }
+        if let Some(note) = note {
+            job.note = note;
+        }
+        stalled.or(stop)
+    }
+
+    /// Counts the result for one blob. Returns `false` if the blob has to be tried again.
+    fn record(
+        &self,
+        entry: &BlobEntry,
+        result: Result<Recoded, RecodeError>,
+        job: &mut Conversion,
+    ) -> bool {
+        let error = match result {
             Ok(recoded) => {
                 if recoded == Recoded::Replaced {
                     let converted = self.metrics.counter("cairn_converted_bytes_total", &[]);

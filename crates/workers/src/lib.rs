@@ -6,6 +6,7 @@
 //! - `reclaim` removes the shards of freed blobs. These belonged to objects or parts that were replaced or
 //!   deleted.
 //! - `convert` re-encodes blobs that are outside the pool of their storage class, or in a retiring group.
+//! - `recoder` spreads the copying for conversions and transitions over the metadata nodes.
 //! - `lifecycle` applies lifecycle rules, and `transfers` moves the bytes for its transitions and restores.
 //! - `collect` removes orphans: blobs that are on a disk although the metadata does not refer to them.
 //! - `backup` keeps all of these from removing shards that a restore of the metadata would need.
@@ -19,11 +20,13 @@ mod backup;
 pub mod collect;
 mod convert;
 mod coordinator;
+mod decisions;
 mod disk_states;
 mod lifecycle;
 mod moves;
 mod planner;
 pub mod reclaim;
+mod recoder;
 mod removal;
 mod repair;
 mod transfers;
@@ -37,10 +40,13 @@ use cairn_client::{Blobs, ShardClient, TopologyCache};
 use cairn_runtime::{Metrics, SharedClock, Tasks};
 use cairn_types::id::GroupId;
 
+pub use collect::Collector;
 pub use convert::Converter;
 pub use coordinator::Coordinator;
+pub use decisions::Decisions;
 pub use lifecycle::Lifecycle;
 pub use planner::Planner;
+pub use recoder::{CallRecoder, Recoder};
 pub use transfers::Transfers;
 pub use uploads::UploadExpiry;
 

@@ -27,12 +27,12 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
+use tokio::sync::Semaphore;
 
 use crate::IsResponsible;
 use crate::transfers::Transfers;
 use group::GroupWorker;
 use lanes::{Lane, TransferSlots};
-use pacer::Pacer;
 
 /// Maximum number of keys, and of actions, in one command. Requests of clients wait while a group applies a
 /// command, so this number bounds their additional latency. With 256, their p99 nearly doubles.
@@ -62,7 +62,7 @@ pub struct Lifecycle {
 
 /// Limits that the groups of a process share.
 struct ProcessLimits {
-    pacer: Pacer,
+    requests: Semaphore,
     slots: BTreeMap<Lane, TransferSlots>,
 }
 
@@ -71,7 +71,7 @@ impl Lifecycle {
     pub fn run(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let limits = ProcessLimits {
-                pacer: Pacer::new(self.meta.clock().clone()),
+                requests: Semaphore::new(pacer::REQUESTS_MAX),
                 slots: Lane::all()
                     .map(|lane| (lane, TransferSlots::new()))
                     .collect(),

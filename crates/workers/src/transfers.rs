@@ -28,12 +28,14 @@ use cairn_types::storage_class::StorageClass;
 use cairn_types::version::NamedVersion;
 
 use crate::backup::RoomCache;
+use crate::recoder::Recoder;
 use tiers::{ActiveCopy, TierError, Tiers};
 
 /// Mover of bytes between pools and cold tiers. Clones share their state.
 #[derive(Clone)]
 pub struct Transfers {
     engine: Engine,
+    pub(crate) recoder: Recoder,
     meta: MetaClient,
     schedule: Schedule,
     topology: TopologyCache,
@@ -85,7 +87,7 @@ pub(crate) enum TransferError {
 impl Transfers {
     /// Creates a mover for the cold tiers with these names.
     pub fn new(
-        engine: Engine,
+        recoder: Recoder,
         meta: MetaClient,
         topology: TopologyCache,
         tiers: BTreeMap<String, Bucket>,
@@ -95,7 +97,8 @@ impl Transfers {
             tiers: Arc::new(Tiers::new(tiers, metrics.clone())),
             backup: Arc::default(),
             schedule: Schedule::new(meta.clone()),
-            engine,
+            engine: recoder.engine.clone(),
+            recoder,
             meta,
             topology,
             metrics,

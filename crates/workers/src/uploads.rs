@@ -5,14 +5,15 @@ use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::{Blobs, Buckets, MetaClient, MutateError, QueryError, TopologyCache, Uploads};
+use cairn_client::{
+    Blobs, Buckets, MetaClient, MutateError, QueryError, Schedule, TopologyCache, Uploads,
+};
 use cairn_runtime::Metrics;
-use cairn_types::id::GroupId;
+use cairn_types::id::{BucketId, GroupId};
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::{ListUploads, ListedUpload, UploadKey};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::time::Timestamp;
-use futures::TryStreamExt;
 use futures::future::BoxFuture;
 
 use crate::IsResponsible;
@@ -67,20 +68,34 @@ impl UploadExpiry {
 
     async fn search(&self) -> Result<(), QueryError> {
         let layout = self.topology.refresh().await?;
-        let mut groups = layout.topology().data_groups.iter();
         // Restored metadata may show an upload as open that was completed later.
-        if layout.controls().is_collector_off || !groups.any(|group| (self.is_responsible)(*group))
-        {
+        if layout.controls().is_collector_off {
             return Ok(());
         }
-        let buckets = Buckets::new(self.meta.clone());
+        let mut result = Ok(());
+        for &group in &layout.topology().data_groups {
+            if (self.is_responsible)(group) {
+                result = result.and(self.search_group(group).await);
+            }
+        }
+        result
+    }
+
+    /// Visits the buckets of a group that have open uploads.
+    async fn search_group(&self, group: GroupId) -> Result<(), QueryError> {
+        let (buckets, schedule) = (
+            Buckets::new(self.meta.clone()),
+            Schedule::new(self.meta.clone()),
+        );
         let uploads = Uploads::new(buckets.clone());
-        let (mut all, mut deadlines) = (buckets.all(None), Deadlines::new());
-        while let Some(bucket) = all.try_next().await?.map(Arc::new) {
-            let mut ranges = bucket.ranges.iter();
-            if ranges.any(|range| (self.is_responsible)(range.group))
-                && let Err(error) = self.search_bucket(&uploads, &bucket, &mut deadlines).await
-            {
+        let (mut after, mut deadlines) = (BucketId::new(0), Deadlines::new());
+        while let Some(id) = schedule.bucket_with_uploads(group, after).await? {
+            after = id;
+            let bucket = match buckets.directory_entry_by_id(id).await {
+                Err(QueryError::Refused(Refusal::NoSuchBucket)) => continue,
+                entry => Arc::new(entry?),
+            };
+            if let Err(error) = self.search_bucket(&uploads, &bucket, &mut deadlines).await {
                 tracing::debug!(%error, bucket = %bucket.name, "failed to abort forgotten uploads");
             }
         }

@@ -69,6 +69,7 @@ fn bucket_of_a_grown_cluster_is_converted_by_the_next_leader_and_survives_two_lo
     assert_eq!(due_blobs(&cluster, LOCKED), 0);
     assert_eq!(due_blobs(&cluster, "--all"), OBJECTS);
     assert_eq!(versions(), listed);
+    assert_all_nodes_have_copied(&cluster);
 
     cluster.kill(&["storage-1", "storage-2"]);
     let complete = Request::key("POST", LOCKED, "open").query("uploadId", upload);
@@ -112,6 +113,15 @@ fn objects_of_a_fallback_pool_move_to_the_write_pool_once_it_is_whole() {
     cluster.kill(&holders);
     check_all(&runtime, &client, &bucket);
     cluster.finish(&[]);
+}
+
+fn assert_all_nodes_have_copied(cluster: &Cluster) {
+    for (name, scrape) in cluster.scrapes(Role::Meta) {
+        assert!(
+            scrape.count("cairn_worker_recoded_blobs_total", &[]) > 0,
+            "{name}"
+        );
+    }
 }
 
 /// Pauses repair, starts and cancels the conversion of `other`, and starts that of `LOCKED`. Returns its id.

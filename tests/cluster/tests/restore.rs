@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use cairn_cluster_tests::cluster::Cluster;
+use cairn_cluster_tests::description::Role;
 use cairn_dev_tests::body::Pattern;
 use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{self, Options, Server, binary};
@@ -199,6 +200,55 @@ fn objects_that_were_converted_or_drained_while_the_backup_was_away_survive_a_re
         json(&cluster, &["backup", "now", "--wait"], 0)["held_bytes"],
         0
     );
+    assert_readable(&runtime, &cluster, &kept);
+    cluster.finish(&[]);
+}
+
+#[test]
+fn groups_that_were_added_while_a_node_was_down_get_the_new_buckets_and_are_restored() {
+    let (runtime, place) = (runtime(), Scratch::new("added-groups"));
+    let cluster = start(
+        "add-groups",
+        &[format!("backup.url={}", place.path().display())],
+    );
+    let mut kept = write(&runtime, &cluster, "before");
+    json(&cluster, &["backup", "now", "--wait"], 0);
+    for total in ["--total=1", "--total=1001"] {
+        assert_refused(&cluster.admin(&["add-groups", total]), "must be 2 to 1000");
+    }
+    json(&cluster, &["add-groups", "--total=9", "--dry-run"], 0);
+    cluster.control("stop", &["meta-3"]);
+
+    for added in [2, 0] {
+        assert_eq!(
+            json(&cluster, &["add-groups", "--total=4"], 0)["added"],
+            added
+        );
+    }
+    come_up(&cluster);
+    let applied = || {
+        ["3", "4"].map(|group| {
+            let labels = [("group", group)];
+            cluster.metric_sum(Role::Meta, "cairn_raft_entries_applied_total", &labels)
+        })
+    };
+    let before = applied();
+    kept.extend(write(&runtime, &cluster, "after"));
+    // Three replicas apply the creation of a bucket and two writes.
+    assert!(wait::until(TIMEOUT, || applied()
+        .iter()
+        .zip(before)
+        .all(|(now, before)| *now >= before + 9)));
+    json(&cluster, &["backup", "verify", "--wait"], 0);
+
+    cluster.run(&["down"]);
+    for name in METAS {
+        take_directory(&cluster, name, "old");
+    }
+    let restored = restore(&cluster, "meta-2", &["--from-backup"]);
+    assert!(restored.status.success(), "{restored:?}");
+    come_up(&cluster);
+    assert_eq!(cluster.status().groups.len(), 5);
     assert_readable(&runtime, &cluster, &kept);
     cluster.finish(&[]);
 }

@@ -16,9 +16,9 @@ use crate::commands::census::{self, outlook, strays};
 use crate::commands::feeds::{self, cursor, limits};
 use crate::commands::keys::{self, reseal};
 use crate::commands::{
-    Admin, accounts, activity, backup, clock, convert, disks, drain, events, explain, iam, import,
-    move_group, orphan_collector, placement, provision, quotas, rebalance, removal, repair,
-    replication, rewind, scrub, storage_classes, usage,
+    Admin, accounts, activity, add_groups, backup, clock, convert, disks, drain, events, explain,
+    iam, import, move_group, orphan_collector, placement, provision, quotas, rebalance, removal,
+    repair, replication, rewind, scrub, storage_classes, usage,
 };
 use crate::model::ChangeResult;
 use crate::model::error::ChangeError;
@@ -222,6 +222,7 @@ endpoints! {
         ChangeImport = import::CHANGE_PATH => import::change(admin, read(body)?),
         ChangeClusterKey = keys::CHANGE_PATH => keys::change(admin, read(body)?),
         ResealStep = reseal::STEP_PATH => reseal::step(admin, read(body)?),
+        AddGroups = add_groups::PATH => add_groups::run(admin, read(body)?),
         MoveGroup = move_group::PATH => move_group::run(admin, read(body)?),
         EditOwnerQuota = quotas::EDIT_PATH => quotas::edit(admin, read(body)?),
         Rebalance = rebalance::PATH => rebalance::run(admin, read(body)?),

@@ -7,7 +7,7 @@ use cairn_types::namespace::{Refusal, RootReply};
 use cairn_types::settings::InitialSettings;
 
 use super::context::CommandContext;
-use super::{limits, topology};
+use super::{data_groups, limits, topology};
 use crate::error::Error;
 use crate::key;
 use crate::query::{directory, quota};
@@ -19,13 +19,13 @@ const MAX_OWNER_LEN: usize = 256;
 
 /// Adds a bucket in state `Creating`, which reserves its name.
 ///
-/// The bucket's id determines the data group that stores all of its keys. Ids are sequential, so buckets are
-/// distributed evenly.
+/// The least loaded of `candidates` stores all of its keys.
 pub(super) fn reserve<S: Store>(
     context: &mut CommandContext<'_, S>,
     name: &BucketName,
     owner: &str,
     initial: &InitialSettings,
+    candidates: &[(GroupId, u64)],
 ) -> Result<RootReply, Error> {
     let mut cluster = topology::cluster(context)?;
     if let Some(row) = context.get(&key::root::directory(name.as_str()))? {
@@ -53,7 +53,7 @@ pub(super) fn reserve<S: Store>(
         },
     };
     let location = RangeLocationRow {
-        group: initial_group(bucket, cluster.info.data_group_count),
+        group: data_groups::assign(context.rows(), &mut cluster, bucket, candidates)?,
         epoch: Epoch::new(1),
     };
     let range = KeyRange {
@@ -147,6 +147,7 @@ pub(super) fn release<S: Store>(
     context.delete(key::root::bucket_name(bucket));
     for range in &entry.ranges {
         context.delete(key::root::range_location(bucket, &range.start));
+        data_groups::release(context, range.group)?;
     }
     Ok(RootReply::Done)
 }
@@ -222,11 +223,4 @@ fn first_unopened_bucket<S: Store>(context: &CommandContext<'_, S>) -> Result<Bu
 
 fn in_transition(bucket: BucketId) -> Error {
     Refusal::BucketInTransition { bucket }.into()
-}
-
-/// Returns the data group in which a new bucket stores its keys. Data groups are numbered from 1.
-fn initial_group(bucket: BucketId, data_group_count: u16) -> GroupId {
-    let index = bucket.get() % u64::from(data_group_count.max(1));
-    let index = u16::try_from(index).expect("a remainder modulo a u16 fits into a u16");
-    GroupId::new(index + 1)
 }

@@ -8,12 +8,14 @@ pub(super) mod disks;
 pub(super) mod moves;
 
 use bytes::Bytes;
+use cairn_types::namespace::maintenance::MAX_BATCH_LEN;
 use cairn_types::namespace::{Control, MaintenanceMutation, RootReply, WorkRecord};
 
 use super::context::CommandContext;
-use super::limits;
 use super::topology::{advance_epoch, cluster, conflict};
+use super::{data_groups, limits};
 use crate::error::Error;
+use crate::record::cluster::ClusterRow;
 use crate::record::maintenance::WorkRow;
 use crate::store::Store;
 use crate::{key, record};
@@ -24,7 +26,19 @@ pub(super) fn change<S: Store>(
     mutation: &MaintenanceMutation,
 ) -> Result<RootReply, Error> {
     let mut cluster = cluster(context)?;
-    let is_changed = match mutation {
+    if execute(context, mutation, &mut cluster)? {
+        advance_epoch(context, &mut cluster);
+    }
+    Ok(RootReply::Done)
+}
+
+/// Executes a mutation. Returns whether the topology has changed.
+fn execute<S: Store>(
+    context: &mut CommandContext<'_, S>,
+    mutation: &MaintenanceMutation,
+    cluster: &mut ClusterRow,
+) -> Result<bool, Error> {
+    Ok(match mutation {
         MaintenanceMutation::SetDiskHealth {
             disk,
             health,
@@ -61,25 +75,50 @@ pub(super) fn change<S: Store>(
         MaintenanceMutation::RetirePlacementGroups {
             groups,
             topology_epoch,
-        } => moves::retire_groups(context, groups, *topology_epoch, &cluster)?,
+        } => moves::retire_groups(context, groups, *topology_epoch, cluster)?,
         MaintenanceMutation::RemovePlacementGroup { group, epoch } => {
-            moves::remove_group(context, *group, *epoch, &cluster)?
+            moves::remove_group(context, *group, *epoch, cluster)?
         }
         MaintenanceMutation::AdvanceGroupEpoch { group, epoch } => {
             moves::skip_epoch(context, *group, *epoch)?;
             true
         }
         MaintenanceMutation::RetireDisk { disk } => disks::retire(context, *disk)?,
+        MaintenanceMutation::AddDataGroups { total, voters } => {
+            data_groups::add(context, cluster, *total, voters)?;
+            false
+        }
+        MaintenanceMutation::OpenDataGroups { total } => data_groups::open(cluster, *total)?,
         MaintenanceMutation::SetControl(control) => set_control(context, *control)?,
         MaintenanceMutation::PutWorkRecord { name, value } => {
             put_work_record(context, name, value)?;
             false
         }
-    };
-    if is_changed {
-        advance_epoch(context, &mut cluster);
+        MaintenanceMutation::SetFilled { group, is_filled } => {
+            moves::set_filled(context, *group, *is_filled)?
+        }
+        MaintenanceMutation::Batch(mutations) => execute_batch(context, mutations, cluster)?,
+    })
+}
+
+fn execute_batch<S: Store>(
+    context: &mut CommandContext<'_, S>,
+    mutations: &[MaintenanceMutation],
+    cluster: &mut ClusterRow,
+) -> Result<bool, Error> {
+    use MaintenanceMutation::{CloseMove, OpenMove, SetDiskHealth, SetFilled};
+    let reason = "a batch can have at most 256 changes of health, moves and marks";
+    limits::require(mutations.len() <= MAX_BATCH_LEN, reason)?;
+    let mut is_changed = false;
+    for mutation in mutations {
+        let is_cheap = matches!(
+            mutation,
+            SetDiskHealth { .. } | OpenMove { .. } | CloseMove { .. } | SetFilled { .. }
+        );
+        limits::require(is_cheap, reason)?;
+        is_changed |= execute(context, mutation, cluster)?;
     }
-    Ok(RootReply::Done)
+    Ok(is_changed)
 }
 
 /// Changes one control. Returns whether it had another value.

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_types::cluster::{
-    Disk, MetaNode, PlacementGroup, Pool, Profile, StorageNode, is_node_name,
+    ChangedIds, Disk, MetaNode, PlacementGroup, Pool, Profile, StorageNode, is_node_name,
 };
 use cairn_types::id::{BucketId, DiskId, Epoch, NodeId, PlacementGroupId, PoolId};
 use cairn_types::namespace::root::ClusterInfo;
-use cairn_types::namespace::{Refusal, RootReply};
+use cairn_types::namespace::{LARGE_TOPOLOGY_VERSION, MAX_DATA_GROUPS, Refusal, RootReply};
 use cairn_types::storage_class::{ClassTarget, StorageClass};
 
 use super::context::CommandContext;
@@ -17,8 +17,6 @@ use crate::key;
 use crate::record;
 use crate::record::cluster::{ClusterRow, DiskRow, NodeRow, PlacementGroupRow, PoolRow};
 use crate::store::Store;
-
-const MAX_DATA_GROUPS: u16 = 1_000;
 
 pub(super) const MAX_DISKS_PER_NODE: usize = 1_024;
 
@@ -68,6 +66,8 @@ pub(super) fn genesis<S: Store>(
         write_pool: PoolId::new(0),
         storage_classes: BTreeMap::new(),
         cluster_key_count: 0,
+        founding: None,
+        bucket_counts: Vec::new(),
     };
     context.put(key::root::cluster(), &row);
     meta_node::register_initial(context, members)?;
@@ -323,6 +323,7 @@ pub(super) fn create_placement_groups<S: Store>(
             epoch: Epoch::new(1),
             members: members.clone(),
             is_retiring: false,
+            is_filled: false,
         };
         cluster.last_placement_group = group.id;
         ids.push(group.id);
@@ -383,6 +384,23 @@ pub(super) fn advance_epoch<S: Store>(
 ) {
     cluster.topology_epoch = Epoch::new(cluster.topology_epoch.get() + 1);
     context.put(key::root::cluster(), cluster);
+}
+
+/// Records the parts of the topology that the command has written, if it has advanced the epoch. An epoch that
+/// begins in any other way, as in a restore, has no such row, so that caches read the whole topology.
+pub(super) fn record_changes<S: Store>(context: &mut CommandContext<'_, S>) -> Result<(), Error> {
+    if context.apply_version() < LARGE_TOPOLOGY_VERSION {
+        return Ok(());
+    }
+    let since = crate::topology_epoch(context.stored())?;
+    if since > 0 && crate::topology_epoch(context.rows())? == since + 1 {
+        let mut changed = ChangedIds::none(Epoch::new(since));
+        for row_key in context.rows().written_keys() {
+            key::root::add_owner(row_key, &mut changed)?;
+        }
+        context.put(key::root::topology_changes(changed.since), &changed);
+    }
+    Ok(())
 }
 
 pub(super) fn conflict(reason: &str) -> Refusal {

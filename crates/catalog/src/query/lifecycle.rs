@@ -45,6 +45,16 @@ pub(super) fn view<S: Store>(store: &S, query: &LifecycleQuery) -> Result<Lifecy
             let page = HistoryReader::open(store, *bucket)?.page(store, key, *after)?;
             Ok(LifecycleView::History(page.history))
         }
+        LifecycleQuery::BucketWithUploads { after } => {
+            let mut table = key::data::upload_entry_prefix(*after, "");
+            let from = key::after_prefix(table.clone());
+            table.truncate(1);
+            let cursor = record::cursor_at(store, &table, &from)?;
+            let row = cursor.current().filter(|(key, _)| key.starts_with(&table));
+            let entry = row.map(|(key, _)| key::data::parse_upload_entry(key));
+            let bucket = entry.transpose()?.map(|(upload, _)| upload.bucket);
+            Ok(LifecycleView::BucketWithUploads(bucket))
+        }
         LifecycleQuery::Scans => {
             let table = key::lifecycle::scans();
             let rows = record::scan::<_, ScanRow>(store, &table, &table, MAX_ITEMS)?;

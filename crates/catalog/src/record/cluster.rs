@@ -28,6 +28,21 @@ pub(crate) struct ClusterRow {
     pub(crate) write_pool: PoolId,
     pub(crate) storage_classes: BTreeMap<StorageClass, ClassTarget>,
     pub(crate) cluster_key_count: u32,
+    /// Latest addition of data groups.
+    pub(crate) founding: Option<GroupFounding>,
+    /// Approximate number of buckets in each data group, from group 1. Empty until the first choice by load.
+    pub(crate) bucket_counts: Vec<u64>,
+}
+
+/// Addition of data groups, finished or not.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GroupFounding {
+    /// Number of data groups with which the cluster was created.
+    pub at_genesis: u16,
+    /// Number of data groups after the addition.
+    pub total: u16,
+    /// First voters of the groups of this addition.
+    pub voters: Vec<MetaNode>,
 }
 
 impl ClusterRow {
@@ -50,6 +65,12 @@ impl Record for ClusterRow {
             write_pool: self.write_pool.get(),
             storage_classes: cairn_schema::class_targets_message(&self.storage_classes),
             cluster_key_count: self.cluster_key_count,
+            founding: self.founding.as_ref().map(|founding| proto::GroupFounding {
+                at_genesis: founding.at_genesis.into(),
+                total: founding.total.into(),
+                voters: founding.voters.iter().map(Into::into).collect(),
+            }),
+            bucket_counts: self.bucket_counts.clone(),
         }
     }
 
@@ -65,6 +86,15 @@ impl Record for ClusterRow {
                 message.storage_classes,
             )?,
             cluster_key_count: message.cluster_key_count,
+            founding: match message.founding {
+                Some(founding) => Some(GroupFounding {
+                    at_genesis: Field::new(Self::KIND, "at_genesis").narrow(founding.at_genesis)?,
+                    total: Field::new(Self::KIND, "total").narrow(founding.total)?,
+                    voters: founding.voters.into_iter().map(Into::into).collect(),
+                }),
+                None => None,
+            },
+            bucket_counts: message.bucket_counts,
         })
     }
 }

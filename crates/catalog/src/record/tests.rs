@@ -22,6 +22,7 @@ use cairn_types::cluster::{
     Controls, Disk, DiskCondition, DiskHealth, Location, MemberMove, MetaNode, PlacementGroup,
     Pool, Profile, StorageNode,
 };
+use cairn_types::digest::{Digest, shard_hash};
 use cairn_types::etag::ETag;
 use cairn_types::id::{
     BlobId, BucketId, ClusterId, DiskId, Epoch, GroupId, NodeId, Order, PlacementGroupId, PoolId,
@@ -49,7 +50,7 @@ use super::blob::{BlobReferrer, BlobRow, CollectionRow, DegradedRow};
 use super::bucket::{BucketHorizonRow, BucketRow, RangeRow, Scheduling};
 use super::cluster::{ClusterRow, DiskRow, MetaNodeRow, NodeRow, PlacementGroupRow, PoolRow};
 use super::directory::{BucketNameRow, DirectoryRow, RangeLocationRow};
-use super::group::{ClockWatch, Correction, GroupRow, RequestRow, StateHashRow};
+use super::group::{ClockWatch, Correction, Digested, GroupRow, RequestRow, StateHashRow};
 use super::maintenance::WorkRow;
 use super::object::{CurrentObjectRow, DeleteMarkerRow, ObjectKeyRow, ObjectRow, VersionRow};
 use super::settings::{BucketAclRow, BucketDocumentRow, BucketPolicyRow};
@@ -146,6 +147,7 @@ fn group_rows(golden: &mut Golden) {
     let group = GroupRow {
         clock: TIME,
         watch: None,
+        digested: Digested::Nothing,
         requests_expired_before: Timestamp::from_millis(5),
         next_request_expiry: Timestamp::from_millis(6),
         pending_upload_cleanups: 7,
@@ -166,6 +168,7 @@ fn group_rows(golden: &mut Golden) {
         waited_ms: 3,
         corrections: vec![Correction { from, to }],
     });
+    digest_rows(golden);
     let watched = GroupRow { watch, ..group };
     golden.row("group-with-clock-watch", &key::group(), &watched);
     let hash = StateHashRow {
@@ -446,6 +449,8 @@ fn cluster_rows(golden: &mut Golden) {
         write_pool: PoolId::new(9),
         storage_classes: BTreeMap::new(),
         cluster_key_count: 0,
+        founding: None,
+        bucket_counts: Vec::new(),
     };
     golden.row("cluster", &key::root::cluster(), &cluster);
     let node = NodeRow(StorageNode {
@@ -495,6 +500,7 @@ fn cluster_rows(golden: &mut Golden) {
         epoch: Epoch::new(1),
         members: (0xd1..0xd4).map(DiskId::new).collect(),
         is_retiring: false,
+        is_filled: false,
     });
     let at = key::root::placement_group(group.0.id);
     golden.row("placement-group", &at, &group);
@@ -667,6 +673,7 @@ fn extent() -> Extent {
         erasure_code: 1,
         codec: 0,
         cipher: 0,
+        narrow_shards: Vec::new(),
         roots: vec![[1; 16], [2; 16], [3; 16]],
         missing_shards: vec![2],
     }
@@ -785,4 +792,32 @@ replication: None,
         let _ = decode::<DirectoryRow>(bytes.clone());
         let _ = decode::<AccountRow>(bytes);
     }
+}
+
+fn digest_rows(golden: &mut Golden) {
+    let blob = BlobId::from_bits(0x0102 << 96 | 3);
+    for (name, digested) in [
+        ("group-half-digested", Digested::Before(blob)),
+        ("group-digested", Digested::All),
+    ] {
+        golden.row(
+            name,
+            &key::group(),
+            &GroupRow {
+                digested,
+                ..GroupRow::default()
+            },
+        );
+    }
+    let digest = Digest {
+        blobs: 1,
+        shard_bytes: 2,
+        sum: shard_hash(blob, 4, [5; 16]),
+    };
+    golden.row(
+        "digest",
+        &key::data::digest(blob.placement_group()),
+        &digest,
+    );
+    golden.index_row("freed-id", &key::data::freed_id(blob));
 }

@@ -193,6 +193,7 @@ fn account_that_owns_bucket_cannot_be_deleted() {
         name,
         owner,
         initial: cairn_types::settings::InitialSettings::default(),
+        candidates: Vec::new(),
     });
     let Ok(RootReply::Bucket(entry)) = reserved else {
         panic!("{reserved:?}");

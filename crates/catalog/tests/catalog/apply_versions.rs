@@ -114,6 +114,7 @@ fn reserve(change: impl FnOnce(&mut InitialSettings)) -> Mutation {
         name: BucketName::parse("a-bucket").unwrap(),
         owner: "owner".to_owned(),
         initial,
+        candidates: Vec::new(),
     })
 }
 

@@ -206,6 +206,7 @@ impl Simulation {
             name,
             owner,
             initial: initial_settings(),
+            candidates: Vec::new(),
         })) {
             Ok(Reply::Root(RootReply::Bucket(entry))) => NextAction::Send(Step::Open, entry),
             Err(Refusal::BucketExists) => NextAction::Done,

@@ -16,6 +16,7 @@ mod clock;
 mod cluster_keys;
 mod collection;
 mod consumers;
+mod data_groups;
 mod encryption;
 mod expiration;
 mod feed;

@@ -11,7 +11,7 @@ type RootResult = Result<RootReply, Refusal>;
 
 const DONE: RootResult = Ok(RootReply::Done);
 
-fn meta(id: u64, name: &str, incarnation: u64) -> MetaNode {
+pub(crate) fn meta(id: u64, name: &str, incarnation: u64) -> MetaNode {
     MetaNode {
         id: NodeId::new(id),
         name: name.to_owned(),

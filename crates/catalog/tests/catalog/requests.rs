@@ -226,6 +226,7 @@ fn operations_for_other_kind_of_group_are_refused() {
         name: BucketName::parse("abc").unwrap(),
         owner: "me".to_owned(),
         initial: cairn_types::settings::InitialSettings::default(),
+        candidates: Vec::new(),
     }));
     let data_operation = group.command(Mutation::Data(DataMutation::FenceBucket {
         bucket,

@@ -21,6 +21,7 @@ fn bucket(root: &mut Group, text: &str, steps: usize) -> BucketId {
         name: name(text),
         owner: "owner".to_owned(),
         initial: InitialSettings::default(),
+        candidates: Vec::new(),
     };
     let Ok(RootReply::Bucket(BucketEntry { bucket, .. })) = root.mutate_root(reserve) else {
         panic!("{text} was not reserved");

@@ -438,6 +438,7 @@ fn reservation_without_valid_owner_is_refused() {
             name: name(0),
             owner,
             initial: InitialSettings::default(),
+            candidates: Vec::new(),
         };
         assert_eq!(group.mutate_root(reserve), Err(malformed()));
     }
@@ -470,6 +471,7 @@ proptest! {
                     name: name.clone(),
                     owner: owner.to_owned(),
                     initial: initial.clone(),
+                    candidates: Vec::new(),
                 };
                 let expected = match directory.get(&name) {
                     Some(entry) if entry.state == BucketState::Active => Err(Refusal::BucketExists),

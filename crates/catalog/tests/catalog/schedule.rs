@@ -3,10 +3,13 @@
 use bytes::Bytes;
 use cairn_catalog::{Overlay, Store};
 use cairn_types::acl::Acl;
-use cairn_types::namespace::data::{KeyAction, KeyDecision, LifecycleMutation, WriteCondition};
+use cairn_types::id::BucketId;
+use cairn_types::namespace::data::{
+    KeyAction, KeyDecision, LifecycleMutation, LifecycleQuery, LifecycleView, WriteCondition,
+};
 use cairn_types::namespace::{DataMutation, DataReply, Mutation};
 use cairn_types::object::{Content, NewObject};
-use cairn_types::settings::SettingChange;
+use cairn_types::settings::{Document, DocumentKind, SettingChange};
 use cairn_types::storage_class::StorageClass;
 use cairn_types::time::Timestamp;
 use cairn_types::version::{NamedVersion, Versioning};
@@ -329,4 +332,34 @@ fn counts_out_of_range_are_refused() {
     ] {
         assert_eq!(group.lifecycle(mutation), Err(malformed()));
     }
+}
+
+#[test]
+fn only_changed_rules_start_a_scan_since_version_9() {
+    let mut group = Group::with_rules();
+    group.set(rules(true));
+    assert!(!group.is_scanning());
+    group.set(SettingChange::Document {
+        kind: DocumentKind::Lifecycle,
+        document: Document::new(Bytes::from_static(b"<Other/>")).ok(),
+    });
+    assert!(group.is_scanning());
+
+    let mut group = Group::with_rules();
+    group.apply_version = 8;
+    group.set(rules(true));
+    assert!(group.is_scanning());
+}
+
+#[test]
+fn search_for_uploads_finds_each_bucket_with_one_once() {
+    let mut group = Group::with_bucket();
+    group.put_blob("object");
+    let next = |group: &Group, after| group.view(LifecycleQuery::BucketWithUploads { after });
+    let (start, found) = (BucketId::new(0), LifecycleView::BucketWithUploads);
+    assert_eq!(next(&group, start), found(None));
+    create(&mut group, "a");
+    create(&mut group, "b");
+    assert_eq!(next(&group, start), found(Some(BUCKET)));
+    assert_eq!(next(&group, BUCKET), found(None));
 }

@@ -261,6 +261,7 @@ async fn bucket_that_was_half_created_before_the_quota_counts() {
         name: bucket_name(3),
         owner: owner.id.as_str().to_owned(),
         initial: InitialSettings::default(),
+        candidates: Vec::new(),
     };
     owner.buckets.meta().mutate_root(reserve).await.unwrap();
     owner.limit(bytes(10)).await;

@@ -70,6 +70,7 @@ async fn interrupted_creation_is_finished_by_the_next_client() {
         name: name("half"),
         owner: "somebody".to_owned(),
         initial: cairn_types::settings::InitialSettings::default(),
+        candidates: Vec::new(),
     };
     mutate_root(&cluster, reserve).await;
     // A bucket is invisible until it is active.

@@ -4,6 +4,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use cairn_catalog::{Writes, group_founding};
 use cairn_runtime::metrics::Counter;
 use openraft::LogIdOptionExt;
 
@@ -11,7 +12,8 @@ use super::BackupError;
 use super::files::{Folder, damaged};
 use crate::blocking::blocking;
 use crate::consensus::{Entry, LogId};
-use crate::database::{Database, OpenMode};
+use crate::database::{Database, OpenMode, Resources};
+use crate::growth::founding_position;
 use crate::service::messages::{Stored, read_hash};
 use crate::service::{BackupEntries, BackupRows, BackupSegment, BackupSnapshot, BackupTables};
 use crate::space::Space;
@@ -41,6 +43,7 @@ impl Replay {
         folder: &Folder,
         snapshot: &str,
         dir: &Path,
+        resources: Resources,
         after_file: AfterFile<'_>,
     ) -> Result<Self, BackupError> {
         let name = folder.snapshot(snapshot);
@@ -50,7 +53,7 @@ impl Replay {
         let last_group = last_group.and_then(|last| u16::try_from(last).ok());
         let last_group = last_group.ok_or_else(|| damaged(&name, "it has no groups"))?;
         let mut replay = Self {
-            groups: blocking(|| open_tables(dir, last_group))?,
+            groups: blocking(|| open_tables(dir, last_group, resources))?,
             snapshot_ms: description.taken_ms,
             complete_ms: description.taken_ms,
             loss: None,
@@ -75,7 +78,29 @@ impl Replay {
                 .err()
                 .map(|error| replay.loss.take().unwrap_or(error));
         }
+        // The root group of a snapshot is newer than the other groups, and the segments after it may be lost.
+        if let Some(root) = replay.groups.first().cloned()
+            && let Some((_, added)) = group_founding(&root.latest()).map_err(io::Error::other)?
+        {
+            blocking(|| replay.add_groups(usize::from(added.total) + 1))?;
+        }
         Ok(replay)
+    }
+
+    /// Appends newly founded groups until there are `count` groups.
+    fn add_groups(&mut self, count: usize) -> io::Result<()> {
+        while let Some(last) = self.groups.last().filter(|_| self.groups.len() < count) {
+            let (group, database) = (last.group() + 1, Arc::clone(last.database()));
+            database.make_groups(group)?;
+            let tables = Tables::recover(group, database, ReadCounters::default())?;
+            let applied = Applied {
+                log_id: Some(founding_position()),
+                ..Applied::default()
+            };
+            tables.write(Writes::default(), applied)?;
+            self.groups.push(Arc::new(tables));
+        }
+        Ok(())
     }
 
     /// Applies those entries of a segment that the tables lack. The inner error means that the segment does not
@@ -85,11 +110,15 @@ impl Replay {
         name: &str,
         segment: BackupSegment,
     ) -> Result<Result<(), BackupError>, BackupError> {
-        let mut pairs = self.groups.iter().zip(&segment.groups);
-        let has_gap = pairs.any(|(tables, group)| group.first_index > applied_len(tables));
-        if has_gap || segment.groups.len() != self.groups.len() {
+        let lens = self.groups.iter().map(|tables| applied_len(tables));
+        let lens = lens.chain(std::iter::repeat(founding_position().index + 1));
+        if lens
+            .zip(&segment.groups)
+            .any(|(len, group)| group.first_index > len)
+        {
             return Ok(Err(damaged(name, "the changes before it are missing")));
         }
+        self.add_groups(segment.groups.len())?;
         for (tables, group) in self.groups.iter().zip(segment.groups) {
             apply_entries(name, tables, group)?;
         }
@@ -99,8 +128,12 @@ impl Replay {
 }
 
 /// Opens or creates the database in `dir`, and returns the tables of the groups 0 to `last_group`. Blocks.
-pub(crate) fn open_tables(dir: &Path, last_group: u16) -> io::Result<Vec<Arc<Tables>>> {
-    let space = Arc::new(Space::open(dir, 1)?);
+pub(crate) fn open_tables(
+    dir: &Path,
+    last_group: u16,
+    resources: Resources,
+) -> io::Result<Vec<Arc<Tables>>> {
+    let space = Arc::new(Space::open(dir, 1)?.within(resources));
     let database = Database::open(&dir.join("db"), Some(last_group), space, OpenMode::WholeLog);
     let database = database.map_err(io::Error::other)?;
     let open = |group| Tables::recover(group, Arc::clone(&database), ReadCounters::default());

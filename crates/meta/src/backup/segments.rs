@@ -12,6 +12,7 @@ use super::coverage::Coverage;
 use super::files::{Folder, MESSAGE_LEN};
 use super::{Backup, BackupError, BackupProgress, Cut, POLL_INTERVAL, take_cut};
 use crate::group::Group;
+use crate::growth::founding_position;
 use crate::node::Node;
 use crate::service::messages::{Stored, entry_len};
 use crate::service::{BackupEntries, BackupPlace, BackupSegment, BackupStatus};
@@ -234,14 +235,14 @@ impl Shipper {
         let Some(end) = self.end.as_mut() else {
             return Ok(false);
         };
-        if end.lens.len() != cut.groups.len() || groups.len() != cut.groups.len() {
+        if end.lens.len() > cut.groups.len() || groups.len() < cut.groups.len() {
             return Ok(false);
         }
         let goals = || cut.groups.iter().map(|(len, _)| *len);
         // Another leader may have shipped entries that this node has not applied yet.
         let sum = goals()
-            .zip(&end.lens)
-            .map(|(goal, len)| goal.max(*len))
+            .zip(starts(&end.lens))
+            .map(|(goal, len)| goal.max(len))
             .sum();
         while end.lens.iter().sum::<u64>() < sum {
             let mut room = MESSAGE_LEN;
@@ -251,8 +252,8 @@ impl Shipper {
             };
             // The root group comes first, so that no segment has data whose bucket or cluster key is in
             // a later one.
-            for ((group, from), goal) in groups.iter().zip(&end.lens).zip(&cut.groups) {
-                match read_entries(group, *from, *goal, &mut room)? {
+            for ((group, from), goal) in groups.iter().zip(starts(&end.lens)).zip(&cut.groups) {
+                match read_entries(group, from, *goal, &mut room)? {
                     Some(entries) => segment.groups.push(entries),
                     None => return Ok(false),
                 }
@@ -331,6 +332,13 @@ fn read_entries(
     }
     read.last_entry_hash = last_entry_hash(group, next)?;
     Ok(Some(read))
+}
+
+/// Returns the index of the next entry of each group. A group that the stream lacks begins after its founding.
+fn starts(lens: &[u64]) -> impl Iterator<Item = u64> {
+    lens.iter()
+        .copied()
+        .chain(std::iter::repeat(founding_position().index + 1))
 }
 
 fn lens_after(segment: &BackupSegment) -> Vec<u64> {

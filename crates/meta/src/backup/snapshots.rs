@@ -270,7 +270,7 @@ impl Snapshotter {
         };
         let written = async {
             // The root group is last for the same reason as in a cut.
-            for group in self.node.groups().iter().rev() {
+            for group in self.node.groups().iter().take(cut.groups.len()).rev() {
                 if group.id() == GroupId::ROOT {
                     // Another node may lead it by now.
                     catch_up(&self.node, group).await?;
@@ -359,7 +359,9 @@ impl Snapshotter {
             }
             Ok(())
         };
-        let replay = Replay::run(folder, snapshot, scratch.path(), &after_file).await?;
+        // The trial stays within the node's memory, with small write buffers.
+        let resources = self.node.space().resources().for_one_of(4);
+        let replay = Replay::run(folder, snapshot, scratch.path(), resources, &after_file).await?;
         replay.loss.map_or(Ok(()), Err)
     }
 

@@ -171,7 +171,7 @@ fn to_proto(members: &BTreeMap<NodeId, String>) -> Vec<meta::Member> {
         .collect()
 }
 
-fn client(
+pub(super) fn client(
     connection: Connection,
 ) -> Result<MetaClient<InterceptedService<Channel, CallerIdentity>>, Status> {
     let (channel, caller) = connection.map_err(Status::unavailable)?;

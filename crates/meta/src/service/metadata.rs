@@ -358,6 +358,19 @@ impl Meta for MetadataService {
         Ok(Response::new(meta::RequestBackupResponse { requested_ms }))
     }
 
+    async fn recode(
+        &self,
+        request: Request<meta::RecodeRequest>,
+    ) -> Result<Response<meta::RecodeResponse>, Status> {
+        if let Some(holder) = holder(&request) {
+            permissions::check_role(&holder, &[Role::Meta], "have blobs re-encoded")?;
+        }
+        let (_, message) = admit(&self.node, &[Role::Meta], request)?;
+        super::recoding::serve(&self.node, message)
+            .await
+            .map(Response::new)
+    }
+
     async fn change_members(
         &self,
         request: Request<meta::ChangeMembersRequest>,
@@ -428,6 +441,7 @@ fn is_long(query: &Query) -> bool {
         Query::Root(query) => match query {
             RootQuery::Topology { .. }
             | RootQuery::TopologyPage { .. }
+            | RootQuery::TopologyChanges { .. }
             | RootQuery::Buckets { .. }
             | RootQuery::WorkRecords { .. }
             | RootQuery::Ledger(_)
@@ -445,6 +459,8 @@ fn is_long(query: &Query) -> bool {
             | DataQuery::PartContents { .. }
             | DataQuery::FreedBlobs { .. }
             | DataQuery::CountBlobs { .. }
+            | DataQuery::BlobDigest { .. }
+            | DataQuery::AllCounters { .. }
             | DataQuery::Blobs { .. }
             | DataQuery::BlobsById { .. }
             | DataQuery::DegradedBlobs { .. }

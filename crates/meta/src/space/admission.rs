@@ -8,7 +8,7 @@ use cairn_types::id::BucketId;
 use cairn_types::namespace::data::{KeyAction, LifecycleMutation};
 use cairn_types::namespace::feed::FeedMutation;
 use cairn_types::namespace::{
-    DataMutation, DataQuery, DataView, Mutation, Query, RootMutation, View,
+    DataMutation, DataQuery, DataView, MaintenanceMutation, Mutation, Query, RootMutation, View,
 };
 use cairn_types::replication::{ReplicatedChange, ReplicationMutation};
 use cairn_types::settings::{DocumentKind, SettingChange};
@@ -94,7 +94,10 @@ pub(crate) fn admit<'a>(
 
 fn growth(mutation: &Mutation) -> Growth {
     let mutation = match mutation {
-        Mutation::Root(RootMutation::ReserveBucket { .. }) => return Growth::Data,
+        Mutation::Root(
+            RootMutation::ReserveBucket { .. }
+            | RootMutation::Maintenance(MaintenanceMutation::AddDataGroups { .. }),
+        ) => return Growth::Data,
 
         Mutation::Root(RootMutation::Identity(transaction)) if transaction.accounts.is_empty() => {
             return Growth::Replacement;

@@ -18,11 +18,11 @@ use crate::harness::{CLUSTER, DATA, Net, RetryingClient, Running, config, eventu
 
 /// Place of a backup in memory.
 #[derive(Default)]
-struct Place {
+pub(crate) struct Place {
     files: Mutex<BTreeMap<String, Bytes>>,
     /// Writes of a snapshot's rows do not return while this is locked.
     rows_gate: RwLock<()>,
-    is_read_only: AtomicBool,
+    pub(crate) is_read_only: AtomicBool,
 }
 
 #[tonic::async_trait]
@@ -71,7 +71,12 @@ impl Place {
     }
 }
 
-async fn start_node(dir: &Path, id: u64, net: &Net, place: Option<Arc<Place>>) -> Running {
+pub(crate) async fn start_node(
+    dir: &Path,
+    id: u64,
+    net: &Net,
+    place: Option<Arc<Place>>,
+) -> Running {
     let backup = place.map(|store| BackupConfig {
         store,
         interval: Duration::from_millis(100),

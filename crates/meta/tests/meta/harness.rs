@@ -412,7 +412,10 @@ impl RetryingClient {
     }
 
     /// Tries the nodes in turn for at most 30 seconds, with a timeout of one second per call.
-    async fn retry<T>(&mut self, call: impl AsyncFn(&mut Client) -> Result<T, Status>) -> T {
+    pub(crate) async fn retry<T>(
+        &mut self,
+        call: impl AsyncFn(&mut Client) -> Result<T, Status>,
+    ) -> T {
         let calling = async {
             loop {
                 for (_, client) in &mut self.clients {

@@ -57,11 +57,11 @@ pub const TABLE: &[MetricRow] = &[
     ),
     gauge(
         "cairn_cluster_blobs_on_unavailable_disks",
-        "Blobs with a shard on a disk that is missing, replaced or out of service",
+        "Blobs whose group has a disk that is missing, replaced or out of service",
     ),
     gauge(
         "cairn_cluster_unreadable_blobs",
-        "Blobs with more shards on unavailable disks than their profile has parity shards",
+        "Blobs whose group has more unavailable disks than parity shards",
     ),
     gauge(
         "cairn_cluster_under_replicated_versions",
@@ -168,7 +168,11 @@ pub const TABLE: &[MetricRow] = &[
     ),
     counter(
         "cairn_converted_bytes_total",
-        "Object bytes that this process has re-encoded to the write pool",
+        "Object bytes that this process has converted to the write pool",
+    ),
+    counter(
+        "cairn_worker_recoded_blobs_total",
+        "Blobs copied here for any node's conversions and transitions",
     ),
     counter(
         "cairn_disk_syncs_total",
@@ -402,6 +406,16 @@ pub const TABLE: &[MetricRow] = &[
     counter(
         "cairn_worker_condemned_blobs_total",
         "Orphaned blobs (not referenced by any object) that were condemned",
+    ),
+    counter("cairn_census_passes_total", "Finished periodic censuses"),
+    counter("cairn_census_rows_total", "Blobs checked singly"),
+    counter(
+        "cairn_census_digested_blobs_total",
+        "Blobs checked by digest",
+    ),
+    gauge(
+        "cairn_census_last_pass_milliseconds",
+        "Duration of the last census",
     ),
     counter(
         "cairn_worker_aborted_uploads_total",

@@ -1,19 +1,23 @@
 //! Conversion of the mutations of the maintenance state.
 
-use cairn_types::id::{DiskId, Epoch, PlacementGroupId};
+use cairn_types::id::{DiskId, Epoch, NodeId, PlacementGroupId};
 use cairn_types::namespace::{Control, MaintenanceMutation};
 
 use super::{disk_health, disk_health_number};
 use crate::cluster::{disk_id_bytes, disk_ids};
-use crate::field::{DecodeError, Field, bits_128};
+use crate::field::{DecodeError, Field, bits_128, decode_all, encode_all};
 use crate::proto;
 use crate::proto::control;
 use crate::proto::maintenance_mutation::{
-    CloseMove, GroupAtEpoch, Kind, OpenMove, RetirePlacementGroups, SetDiskHealth, SetDraining,
-    SetWeight,
+    AddDataGroups, Batch, CloseMove, GroupAtEpoch, Kind, OpenMove, RetirePlacementGroups,
+    SetDiskHealth, SetDraining, SetFilled, SetWeight,
 };
 
 impl From<&MaintenanceMutation> for proto::MaintenanceMutation {
+    #[expect(
+        clippy::too_many_lines,
+        reason = "a flat match with one arm per mutation"
+    )]
     fn from(change: &MaintenanceMutation) -> Self {
         let kind = match change {
             MaintenanceMutation::SetDiskHealth {
@@ -74,7 +78,21 @@ impl From<&MaintenanceMutation> for proto::MaintenanceMutation {
             MaintenanceMutation::AdvanceGroupEpoch { group, epoch } => {
                 Kind::AdvanceGroupEpoch(group_at_epoch(*group, *epoch))
             }
+            MaintenanceMutation::SetFilled { group, is_filled } => Kind::SetFilled(SetFilled {
+                group: group.get(),
+                is_filled: *is_filled,
+            }),
+            MaintenanceMutation::Batch(mutations) => Kind::Batch(Batch {
+                mutations: encode_all(mutations),
+            }),
             MaintenanceMutation::RetireDisk { disk } => Kind::RetireDisk(bits_128(disk.get())),
+            MaintenanceMutation::AddDataGroups { total, voters } => {
+                Kind::AddDataGroups(AddDataGroups {
+                    total: (*total).into(),
+                    voters: voters.iter().map(|voter| voter.get()).collect(),
+                })
+            }
+            MaintenanceMutation::OpenDataGroups { total } => Kind::OpenDataGroups((*total).into()),
             MaintenanceMutation::SetControl(control) => Kind::SetControl(control.into()),
             MaintenanceMutation::PutWorkRecord { name, value } => {
                 let (name, value) = (name.clone(), value.clone());
@@ -139,8 +157,28 @@ impl TryFrom<proto::MaintenanceMutation> for MaintenanceMutation {
                 group: PlacementGroupId::new(advance.group),
                 epoch: Epoch::new(advance.epoch),
             },
+            Kind::SetFilled(set) => Self::SetFilled {
+                group: PlacementGroupId::new(set.group),
+                is_filled: set.is_filled,
+            },
+            Kind::Batch(batch) => {
+                // A command nests deeper than its request, and might exceed the limit of the log's decoder.
+                let is_batch =
+                    |one: &proto::MaintenanceMutation| matches!(one.kind, Some(Kind::Batch(_)));
+                if batch.mutations.iter().any(is_batch) {
+                    return Err(at("batch").invalid("a batch cannot contain a batch"));
+                }
+                Self::Batch(decode_all(batch.mutations)?)
+            }
             Kind::RetireDisk(disk) => Self::RetireDisk {
                 disk: DiskId::new(at("retire_disk").bits_128(&disk)?),
+            },
+            Kind::AddDataGroups(add) => Self::AddDataGroups {
+                total: at("add_data_groups.total").narrow(add.total)?,
+                voters: add.voters.into_iter().map(NodeId::new).collect(),
+            },
+            Kind::OpenDataGroups(total) => Self::OpenDataGroups {
+                total: at("open_data_groups").narrow(total)?,
             },
             Kind::SetControl(control) => Self::SetControl(control.try_into()?),
             Kind::PutWorkRecord(proto::WorkRecord { name, value }) => {

@@ -77,7 +77,8 @@ impl From<&RootMutation> for proto::RootMutation {
                 name,
                 owner,
                 initial,
-            } => reserve_bucket_message(name, owner, initial),
+                candidates,
+            } => reserve_bucket_message(name, owner, initial, candidates),
             RootMutation::ActivateBucket { bucket, epoch } => {
                 Kind::ActivateBucket(bucket_step(*bucket, *epoch))
             }
@@ -111,11 +112,34 @@ fn reserve_bucket_message(
     name: &BucketName,
     owner: &str,
     initial: &InitialSettings,
+    candidates: &[(GroupId, u64)],
 ) -> root_mutation::Kind {
+    let size = |&(group, bytes): &(GroupId, u64)| root_mutation::GroupSize {
+        group: group.get().into(),
+        bytes,
+    };
     root_mutation::Kind::ReserveBucket(root_mutation::ReserveBucket {
         name: name.as_str().to_owned(),
         owner: owner.to_owned(),
         initial: initial_settings_message(initial),
+        candidates: candidates.iter().map(size).collect(),
+    })
+}
+
+fn reserve_bucket(reserve: root_mutation::ReserveBucket) -> Result<RootMutation, DecodeError> {
+    let at = |name| Field::new("RootMutation.ReserveBucket", name);
+    let mut candidates = Vec::new();
+    for size in reserve.candidates {
+        candidates.push((
+            GroupId::new(at("candidates").narrow(size.group)?),
+            size.bytes,
+        ));
+    }
+    Ok(RootMutation::ReserveBucket {
+        name: at("name").bucket_name(&reserve.name)?,
+        owner: reserve.owner,
+        initial: initial_settings(reserve.initial)?,
+        candidates,
     })
 }
 
@@ -186,12 +210,7 @@ impl TryFrom<proto::RootMutation> for RootMutation {
                     pool: PoolId::new(set.pool),
                 },
                 Kind::CreatePlacementGroups(create) => create_placement_groups(&create)?,
-                Kind::ReserveBucket(reserve) => Self::ReserveBucket {
-                    name: Field::new("RootMutation.ReserveBucket", "name")
-                        .bucket_name(&reserve.name)?,
-                    owner: reserve.owner,
-                    initial: initial_settings(reserve.initial)?,
-                },
+                Kind::ReserveBucket(reserve) => reserve_bucket(reserve)?,
                 Kind::ActivateBucket(step) => Self::ActivateBucket {
                     bucket: BucketId::new(step.bucket),
                     epoch: Epoch::new(step.epoch),
@@ -387,10 +406,17 @@ impl From<&RootQuery> for proto::RootQuery {
             RootQuery::Topology { known } => Kind::Topology(TopologyQuery {
                 known_epoch: known.get(),
                 first_group: None,
+                accepts_changes: false,
+            }),
+            RootQuery::TopologyChanges { known } => Kind::Topology(TopologyQuery {
+                known_epoch: known.get(),
+                first_group: Some(0),
+                accepts_changes: true,
             }),
             RootQuery::TopologyPage { known, from } => Kind::Topology(TopologyQuery {
                 known_epoch: known.get(),
                 first_group: Some(from.get()),
+                accepts_changes: false,
             }),
             RootQuery::Bucket { name } => Kind::Bucket(BucketQuery {
                 name: name.as_str().to_owned(),
@@ -440,6 +466,7 @@ impl TryFrom<proto::RootQuery> for RootQuery {
                 Kind::Topology(query) => {
                     let known = Epoch::new(query.known_epoch);
                     match query.first_group.map(PlacementGroupId::new) {
+                        _ if query.accepts_changes => Self::TopologyChanges { known },
                         Some(from) => Self::TopologyPage { known, from },
                         None => Self::Topology { known },
                     }
@@ -520,10 +547,17 @@ impl From<&RootView> for proto::RootView {
             RootView::Topology(topology) => Kind::Topology(TopologyView {
                 topology: topology.as_ref().map(Into::into),
                 next_group: None,
+                changed: None,
+            }),
+            RootView::TopologyChanges { topology, changed } => Kind::Topology(TopologyView {
+                topology: Some(topology.into()),
+                next_group: None,
+                changed: Some(changed.as_ref().into()),
             }),
             RootView::TopologyPage { topology, next } => Kind::Topology(TopologyView {
                 topology: Some(topology.into()),
                 next_group: Some(next.get()),
+                changed: None,
             }),
             RootView::Bucket(entry) => Kind::Bucket(entry.into()),
             RootView::Buckets { entries, truncated } => Kind::Buckets(BucketsView {
@@ -562,6 +596,14 @@ impl TryFrom<proto::RootView> for RootView {
         use root_view::Kind;
         Ok(
             match Field::new("RootView", "kind").required(message.kind)? {
+                Kind::Topology(root_view::TopologyView {
+                    topology,
+                    changed: Some(changed),
+                    ..
+                }) => Self::TopologyChanges {
+                    topology: Field::new("TopologyView", "topology").decode(topology)?,
+                    changed: Box::new(changed.try_into()?),
+                },
                 Kind::Topology(view) => match view.next_group.map(PlacementGroupId::new) {
                     Some(next) => Self::TopologyPage {
                         topology: Field::new("TopologyView", "topology").decode(view.topology)?,

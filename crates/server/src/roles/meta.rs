@@ -19,7 +19,7 @@ use cairn_runtime::{RwLock, Tasks, random};
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::{ClusterId, NodeId};
 use cairn_types::namespace::{Refusal, RootMutation, RootQuery, RootView};
-use cairn_workers::{IsResponsible, Planner};
+use cairn_workers::{CallRecoder, IsResponsible, Planner};
 use tonic::Code;
 use tonic::service::interceptor::InterceptedService;
 
@@ -136,7 +136,7 @@ async fn join(
         let meta = responsible.upgrade();
         meta.is_some_and(|meta| meta.leads(group))
     });
-    start_workers(process, &clients, is_responsible, tasks)?;
+    start_workers(process, &clients, meta, is_responsible, tasks)?;
     let services = process.services(cluster, &clients, None);
     let admin = process.start_admin(super::Role::Meta, &services, tasks);
     process.console.open(admin);
@@ -167,6 +167,7 @@ async fn join(
 fn start_workers(
     process: &Process,
     clients: &Clients,
+    meta: &Arc<Meta>,
     is_responsible: IsResponsible,
     tasks: &Tasks,
 ) -> Result<()> {
@@ -180,8 +181,19 @@ fn start_workers(
         cell_len: config.pool.cell_len_bytes,
     };
     tasks.spawn_essential("planner", planner.run());
-    let engine = clients.conversion_engine(tasks)?;
-    clients.start_workers(config, engine, &process.remotes, is_responsible, tasks);
+    let recoder = clients.recoder(clients.conversion_engine(config, tasks)?);
+    let serving = recoder.clone();
+    meta.serve_recoding(
+        Box::new(move |extent, class, epoch| serving.clone().serve(extent, class, epoch)),
+        tasks,
+    );
+    let caller = Arc::downgrade(meta);
+    let call: CallRecoder = Arc::new(move |peer, extent, class, epoch| match caller.upgrade() {
+        Some(meta) => meta.recode_on(peer, extent, class, epoch),
+        None => Box::pin(async { Err("the node is closed".to_owned()) }),
+    });
+    let recoder = recoder.with_peers(meta.node(), call);
+    clients.start_workers(config, recoder, &process.remotes, is_responsible, tasks);
     Ok(())
 }
 
@@ -510,6 +522,7 @@ fn meta_config(config: &Config, dial: Dial) -> MetaConfig {
     meta_config.name.clone_from(&config.node.name);
     meta_config.data_groups = config.meta.data_groups;
     meta_config.snapshot_entries = config.meta.snapshot_entries;
+    meta_config.resources = crate::meta_resources::of_node(config);
     meta_config.log_bytes = config.meta.log_bytes;
     meta_config.set_election_timeout(Duration::from_millis(config.meta.election_timeout_ms));
     meta_config.scrub_period = config.meta.scrub_period.get();

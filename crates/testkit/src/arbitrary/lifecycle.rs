@@ -97,6 +97,7 @@ pub fn lifecycle_query() -> BoxedStrategy<LifecycleQuery> {
         (bucket_id(), object_key(), option::of(version_id()))
             .prop_map(|(bucket, key, after)| LifecycleQuery::History { bucket, key, after }),
         Just(LifecycleQuery::Scans),
+        bucket_id().prop_map(|after| LifecycleQuery::BucketWithUploads { after }),
         any::<Option<u128>>().prop_map(|after| LifecycleQuery::UnreferencedCopies { after }),
     ]
     .boxed()
@@ -115,6 +116,7 @@ pub fn lifecycle_view() -> BoxedStrategy<LifecycleView> {
         vec((scheduled_key(), key_history()), 0..3).prop_map(LifecycleView::Due),
         key_history().prop_map(LifecycleView::History),
         vec(bucket_id(), 0..3).prop_map(LifecycleView::Scans),
+        bucket_id().prop_map(|id| LifecycleView::BucketWithUploads((id.get() > 0).then_some(id))),
         vec(copy, 0..3).prop_map(LifecycleView::UnreferencedCopies),
     ]
     .boxed()

@@ -78,6 +78,13 @@ pub fn maintenance_mutation() -> BoxedStrategy<MaintenanceMutation> {
         }),
         disk_id().prop_map(|disk| Change::RetireDisk { disk }),
         control().prop_map(Change::SetControl),
+        (any::<u16>(), vec(super::root::node_id(), 0..3))
+            .prop_map(|(total, voters)| Change::AddDataGroups { total, voters }),
+        any::<u16>().prop_map(|total| Change::OpenDataGroups { total }),
+        vec((placement_group_id(), any::<bool>()), 0..3).prop_map(|marks| {
+            let mark = |(group, is_filled)| Change::SetFilled { group, is_filled };
+            Change::Batch(marks.into_iter().map(mark).collect())
+        }),
         member().prop_map(|(group, epoch, _)| Change::AdvanceGroupEpoch { group, epoch }),
         work_record().prop_map(|WorkRecord { name, value }| Change::PutWorkRecord { name, value }),
     ]

@@ -54,13 +54,7 @@ pub fn root_mutation() -> impl Strategy<Value = RootMutation> {
                 members,
             }
         }),
-        (bucket_name(), text(), initial_settings()).prop_map(|(name, owner, initial)| {
-            RootMutation::ReserveBucket {
-                name,
-                owner,
-                initial,
-            }
-        }),
+        reservation(),
         (bucket_id(), epoch())
             .prop_map(|(bucket, epoch)| RootMutation::ActivateBucket { bucket, epoch }),
         (bucket_id(), epoch())
@@ -211,6 +205,18 @@ pub fn root_view() -> impl Strategy<Value = RootView> {
     ]
 }
 
-fn node_id() -> impl Strategy<Value = NodeId> {
+fn reservation() -> impl Strategy<Value = RootMutation> {
+    let sizes = vec((group_id(), any::<u64>()), 0..3);
+    (bucket_name(), text(), initial_settings(), sizes).prop_map(
+        |(name, owner, initial, candidates)| RootMutation::ReserveBucket {
+            name,
+            owner,
+            initial,
+            candidates,
+        },
+    )
+}
+
+pub(super) fn node_id() -> impl Strategy<Value = NodeId> {
     any::<u64>().prop_map(NodeId::new)
 }

@@ -1,10 +1,11 @@
 //! Versions of the apply rules, and the version that a mutation requires.
 
-use super::data::WriteCondition;
+use super::data::{LifecycleMutation, WriteCondition, extents};
 use super::feed::FeedMutation;
 use super::{AccountMutation, DataMutation, MaintenanceMutation, Mutation, RootMutation};
 use crate::account::{Account, IssuedKey};
 use crate::checksum::{Checksum, ChecksumAlgorithm, ObjectChecksum};
+use crate::object::Extent;
 use crate::replication::ReplicationMutation;
 use crate::settings::{DocumentKind, ObjectSettings, SettingChange};
 use crate::storage_class::StorageClass;
@@ -38,9 +39,14 @@ use crate::version::NamedVersion;
 /// - a clock that does not follow steps of the system clock, and the confirmation of a step
 /// - sequence numbers of uploads, by which the uploads of a key are listed
 /// - retiring placement groups, which can be removed from any pool
+/// - filled placement groups, batches of maintenance, and the list of recent changes of the topology
 /// - the commit of the write probe
+/// - digests of the blobs of each placement group
 /// - changes of ACLs as changes that replication copies
 /// - the document `MfaDelete`
+/// - added data groups, and the choice of the least loaded one for a new bucket
+/// - no scan after unchanged lifecycle rules are stored again
+/// - narrow blobs
 /// - imports, foreign version ids, and access keys with `@` or `+`
 /// - the count of replaced bytes, by which old copies are kept for a backup
 ///
@@ -73,8 +79,18 @@ pub const UPLOAD_SEQUENCE_VERSION: u32 = 9;
 /// Apply version that introduced the count of replaced bytes.
 pub const REPLACED_BYTES_VERSION: u32 = 9;
 
+/// Apply version that introduced the digests of blobs, and the query for the counters of all buckets.
+pub const DIGEST_VERSION: u32 = 9;
+
 /// Apply version that introduced retiring placement groups.
 pub const RETIREMENT_VERSION: u32 = 9;
+
+/// Apply version from which every process reads and repairs narrow blobs.
+pub const NARROW_BLOB_VERSION: u32 = 9;
+
+/// Apply version that introduced filled placement groups, batches of maintenance, and the list of recent changes
+/// of the topology.
+pub const LARGE_TOPOLOGY_VERSION: u32 = 9;
 
 /// Apply version that introduced the write probe. Once it is active, every storage node supports its blobs.
 pub const WRITE_PROBE_VERSION: u32 = 9;
@@ -87,6 +103,12 @@ pub const FEED_TOTAL_VERSION: u32 = 9;
 
 /// Apply version that introduced `DocumentKind::MfaDelete`.
 pub const MFA_DELETE_VERSION: u32 = 9;
+
+/// Apply version from which data groups can be added, and new buckets go to the least loaded one.
+pub const DATA_GROUPS_VERSION: u32 = 9;
+
+/// Apply version from which storing the same lifecycle rules again starts no scan.
+pub const UNCHANGED_RULES_VERSION: u32 = 9;
 
 /// Apply version from which gateways read the identity records of retired ids.
 pub const RETIRED_ID_VERSION: u32 = 9;
@@ -106,6 +128,9 @@ impl Mutation {
     pub fn min_apply_version(&self) -> u32 {
         if has_foreign_parts(self) {
             return IMPORT_VERSION;
+        }
+        if new_extents(self).iter().any(Extent::is_narrow) {
+            return NARROW_BLOB_VERSION;
         }
         if let Self::Data(DataMutation::Feed(FeedMutation::Shorten { .. })) = self {
             return FEED_TOTAL_VERSION;
@@ -138,6 +163,13 @@ impl Mutation {
             Self::Root(RootMutation::Maintenance(MaintenanceMutation::RetirePlacementGroups {
                 ..
             })) => return RETIREMENT_VERSION,
+            Self::Root(RootMutation::Maintenance(
+                MaintenanceMutation::SetFilled { .. } | MaintenanceMutation::Batch(_),
+            )) => return LARGE_TOPOLOGY_VERSION,
+            Self::Root(RootMutation::Maintenance(
+                MaintenanceMutation::AddDataGroups { .. }
+                | MaintenanceMutation::OpenDataGroups { .. },
+            )) => return DATA_GROUPS_VERSION,
             Self::Root(RootMutation::Maintenance(_))
             | Self::Data(DataMutation::MarkRepaired { .. } | DataMutation::ReplaceBlob { .. }) => {
                 return MAINTENANCE_VERSION;
@@ -163,6 +195,20 @@ impl Mutation {
             Self::Data(mutation) => needs_version_2(mutation),
         };
         if needs_version_2 { 2 } else { 1 }
+    }
+}
+
+/// Returns the blobs that a mutation commits.
+fn new_extents(mutation: &Mutation) -> &[Extent] {
+    let Mutation::Data(mutation) = mutation else {
+        return &[];
+    };
+    match mutation {
+        DataMutation::PutObject { object, .. } => extents(&object.content),
+        DataMutation::PutPart { part, .. } => extents(&part.content),
+        DataMutation::Lifecycle(LifecycleMutation::RestoreBody { content, .. }) => extents(content),
+        DataMutation::ReplaceBlob { new, .. } => new,
+        _ => &[],
     }
 }
 

@@ -3,11 +3,12 @@
 use bytes::Bytes;
 
 use crate::cluster::DiskHealth;
-use crate::id::{DiskId, Epoch, PlacementGroupId};
+use crate::id::{DiskId, Epoch, NodeId, PlacementGroupId};
 
 /// Change of the [`Maintenance`](crate::cluster::Maintenance) state or of a work record.
 ///
-/// Except for `PutWorkRecord`, a mutation that changes something advances the topology epoch. Times come
+/// Except for `PutWorkRecord` and `AddDataGroups`,
+/// a mutation that changes something advances the topology epoch. Times come
 /// from the root group's clock. A mutation that names an unknown disk or group, or an outdated epoch,
 /// is refused with `TopologyConflict`; a value out of range with `Malformed`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -77,6 +78,16 @@ pub enum MaintenanceMutation {
         /// Epoch of the topology in which the caller has chosen the groups.
         topology_epoch: Epoch,
     },
+    /// Sets or clears the mark of a filled placement group. The group keeps its epoch, and still accepts writes.
+    SetFilled {
+        /// Placement group to change.
+        group: PlacementGroupId,
+        /// New value of the mark.
+        is_filled: bool,
+    },
+    /// Applies up to [`MAX_BATCH_LEN`] of `SetDiskHealth`, `OpenMove`, `CloseMove` and `SetFilled` in order, with
+    /// one new topology epoch. If one is refused, none has an effect.
+    Batch(Vec<Self>),
     /// Removes a placement group with its moves. The caller must ensure that no blob is or will be committed
     /// in the group. Refused for a group of a pool that is written, unless the group is retiring. No effect if
     /// the group does not exist.
@@ -93,6 +104,19 @@ pub enum MaintenanceMutation {
         /// Disk to remove.
         disk: DiskId,
     },
+    /// Makes the metadata nodes found further data groups, which the topology does not list yet. No effect if
+    /// this total is requested already. Refused for a lower total, and while other groups are being added.
+    AddDataGroups {
+        /// Number of data groups afterwards, at most [`MAX_DATA_GROUPS`].
+        total: u16,
+        /// Voters of the root group, ascending. Refused unless they are the registered voters.
+        voters: Vec<NodeId>,
+    },
+    /// Enters the added data groups in the topology, so that they get buckets. No effect if it has them.
+    OpenDataGroups {
+        /// Total of the last `AddDataGroups`.
+        total: u16,
+    },
     /// Changes one of the [`Controls`](crate::cluster::Controls).
     SetControl(Control),
     /// Stores or deletes a [`WorkRecord`]. Refused if the limits of that type would be exceeded.
@@ -106,6 +130,12 @@ pub enum MaintenanceMutation {
 
 /// Maximum number of placement groups that one mutation retires.
 pub const MAX_RETIRED_GROUPS: usize = 1_024;
+
+/// Maximum number of mutations in a batch.
+pub const MAX_BATCH_LEN: usize = 256;
+
+/// Maximum number of data groups.
+pub const MAX_DATA_GROUPS: u16 = 1_000;
 
 /// Maximum number of sources of one move.
 pub const MAX_MOVE_SOURCES: usize = 64;

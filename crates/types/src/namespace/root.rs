@@ -5,7 +5,7 @@ use super::identity::{IdentityTransaction, IdentityVersion, RecordChanges};
 use super::maintenance::{MaintenanceMutation, WorkRecord};
 use super::quota::{Ledger, OwnerQuotas};
 use crate::account::{CanonicalId, IdentityPage};
-use crate::cluster::{Disk, MetaNode, Profile, StorageNode, Topology};
+use crate::cluster::{ChangedIds, Disk, MetaNode, Profile, StorageNode, Topology};
 use crate::encryption::ClusterKey;
 use crate::id::{BucketId, ClusterId, DiskId, Epoch, GroupId, NodeId, PlacementGroupId, PoolId};
 use crate::name::BucketName;
@@ -111,6 +111,9 @@ pub enum RootMutation {
         owner: String,
         /// Settings that the data groups create the bucket with.
         initial: InitialSettings,
+        /// Data groups that can take the bucket, each with the approximate bytes of its metadata. The leader
+        /// fills this in. If it is empty, the bucket's id selects the group.
+        candidates: Vec<(GroupId, u64)>,
     },
     /// `Creating` → `Active`, after all data groups of the bucket have opened it.
     ActivateBucket {
@@ -268,6 +271,12 @@ pub enum RootQuery {
         /// Lowest id of a placement group to include.
         from: PlacementGroupId,
     },
+    /// Like the first `TopologyPage`, but the reply is a `RootView::TopologyChanges` if the changes are few and
+    /// still recorded.
+    TopologyChanges {
+        /// Epoch of the caller's copy.
+        known: Epoch,
+    },
     /// Looks up a bucket's directory entry by name. Refused with `NoSuchBucket` if no bucket has the name.
     Bucket {
         /// Name to look up.
@@ -337,12 +346,12 @@ impl RootQuery {
     };
 }
 
-/// Constants of the cluster, fixed at genesis, and the apply version.
+/// Constants of the cluster, its number of data groups, and the apply version.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterInfo {
     /// Id generated at genesis.
     pub cluster: ClusterId,
-    /// Number of data groups. Their ids start at 1.
+    /// Number of data groups in use, which can grow. Their ids start at 1.
     pub data_group_count: u16,
     /// Region reported for all buckets.
     pub region: String,
@@ -363,6 +372,13 @@ pub enum RootView {
         topology: Topology,
         /// First placement group of the next page.
         next: PlacementGroupId,
+    },
+    /// Difference between the caller's copy and the current topology.
+    TopologyChanges {
+        /// Topology without the storage nodes, disks, conditions, placement groups and moves that are unchanged.
+        topology: Topology,
+        /// Parts to replace. Those that `topology` lacks were removed.
+        changed: Box<ChangedIds>,
     },
     /// Directory entry of a bucket.
     Bucket(BucketEntry),

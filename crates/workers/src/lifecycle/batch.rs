@@ -85,7 +85,7 @@ async fn read_page(
 ) -> Result<Option<DuePage>, QueryError> {
     let (after, until) = (Some(range.after.to_entry()), range.last.due);
     let request = worker.schedule.due(worker.group, after, until, BATCH_LEN);
-    let mut entries = worker.limits.pacer.admit(request).await?;
+    let mut entries = worker.pacer.admit(request).await?;
     entries.retain(|(entry, _)| Position::of(entry) <= range.last);
     let Some((last, _)) = entries.last() else {
         return Ok(None);

@@ -18,6 +18,7 @@ use cairn_types::version::Versioning;
 
 use super::backlog::Backlog;
 use super::lanes::Lanes;
+use super::pacer::Pacer;
 use super::{Lifecycle, ProcessLimits, RETRY_INTERVAL};
 
 /// Maximum number of buckets whose rules are cached for a group.
@@ -33,6 +34,7 @@ pub(super) struct GroupWorker<'a> {
     pub(super) group: GroupId,
     pub(super) schedule: Schedule,
     pub(super) lanes: Lanes,
+    pub(super) pacer: Pacer<'a>,
     /// Ranges with keys whose decisions failed. The next poll adds them to the backlog again.
     pub(super) failed: Mutex<Backlog>,
     /// Latest known status of the group, which has its clock.
@@ -76,6 +78,7 @@ impl<'a> GroupWorker<'a> {
             group,
             schedule: Schedule::new(process.meta.clone()),
             lanes: Lanes::new(),
+            pacer: Pacer::new(process.meta.clock().clone(), &limits.requests),
             failed: Mutex::default(),
             status: Mutex::default(),
             rules: Mutex::default(),
@@ -235,7 +238,7 @@ impl<'a> GroupWorker<'a> {
     /// Paces and counts a change of the metadata.
     pub(super) async fn command<T>(&self, request: impl Future<Output = T>) -> T {
         self.count("cairn_lifecycle_commands_total", &[]);
-        self.limits.pacer.admit(request).await
+        self.pacer.admit(request).await
     }
 
     /// Prepares the retry of a failed step: drops outdated rules, or reports the failure and pauses.

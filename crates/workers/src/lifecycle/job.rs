@@ -173,7 +173,7 @@ impl Job<'_> {
             .slots
             .get(&lane)
             .expect("every lane has slots");
-        let _permit = slots.acquire().await;
+        let _permit = slots.acquire(lane.node_count(worker)).await;
         let target = VersionRef {
             group: worker.group,
             bucket: self.key.0,
@@ -217,7 +217,7 @@ impl Job<'_> {
         let (worker, (bucket, key)) = (self.worker, &self.key);
         let schedule = Schedule::new(worker.process.meta.guarded(Some(rules.guard)));
         let request = schedule.history(worker.group, *bucket, key, after);
-        Ok(worker.limits.pacer.admit(Box::pin(request)).await?)
+        Ok(worker.pacer.admit(Box::pin(request)).await?)
     }
 
     /// Applies actions. The key stays due, so that another leader can continue the job.

@@ -19,8 +19,15 @@ use super::backlog::{Backlog, DueRange};
 use super::group::GroupWorker;
 use super::{batch, job};
 
-/// Maximum number of jobs per lane in a group, and of transfers per lane in the process.
+/// Maximum number of jobs per lane in a group, and of transfers per lane in the process, for each node that
+/// shares the lane's transfers.
 const CONCURRENCY: usize = 4;
+
+/// Maximum number of nodes by which `CONCURRENCY` is multiplied.
+const NODES_MAX: u8 = 6;
+
+/// Permits that a transfer takes if only this node can run it. Every number up to `NODES_MAX` divides it.
+const TRANSFER_PERMITS: u8 = 60;
 
 /// Pauses of a key whose transfer has failed.
 const KEY_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_mins(10));
@@ -77,7 +84,19 @@ pub(super) struct TransferSlots {
 pub(super) async fn run(worker: &GroupWorker<'_>, lane: Lane) {
     let pages = stream::repeat(lane).then(|lane| Box::pin(next_jobs(worker, lane)));
     let keys = pages.flat_map(stream::iter).boxed();
-    keys.for_each_concurrent(CONCURRENCY, |key| job::run(worker, key))
+    // The target of a class can change while the lane runs, so the jobs suffice for a pool.
+    let nodes = match lane {
+        Lane::Transition(_) => worker
+            .process
+            .topology
+            .current()
+            .topology()
+            .meta_nodes
+            .len(),
+        Lane::Restore(_) | Lane::LongHistory => 1,
+    };
+    let jobs = CONCURRENCY * nodes.clamp(1, NODES_MAX.into());
+    keys.for_each_concurrent(jobs, |key| job::run(worker, key))
         .await;
 }
 
@@ -98,6 +117,18 @@ impl Lane {
         let restores = StorageClass::ALL.map(Self::Restore).into_iter();
         let transitions = StorageClass::ALL.map(Self::Transition);
         restores.chain(transitions).chain([Self::LongHistory])
+    }
+
+    /// Returns the number of nodes that share the lane's transfers. Only copies between pools run elsewhere.
+    pub(super) fn node_count(self, worker: &GroupWorker<'_>) -> u8 {
+        let process = worker.process;
+        match self {
+            Self::Transition(class) if process.topology.current().mapped_pool(class).is_some() => {
+                let count = u8::try_from(process.transfers.recoder.node_count());
+                count.map_or(NODES_MAX, |count| count.min(NODES_MAX))
+            }
+            _ => 1,
+        }
     }
 
     pub(super) const fn of(transfer: &Transfer) -> Self {
@@ -181,14 +212,18 @@ impl Drop for Claim<'_> {
 impl TransferSlots {
     pub(super) fn new() -> Self {
         Self {
-            permits: Semaphore::new(CONCURRENCY),
+            permits: Semaphore::new(CONCURRENCY * usize::from(TRANSFER_PERMITS)),
             backoff: Mutex::new(LANE_BACKOFF),
         }
     }
 
     /// Waits for a free slot, and after failures also for the backoff. Cancel safe.
-    pub(super) async fn acquire(&self) -> SemaphorePermit<'_> {
-        let permit = self.permits.acquire().await.expect("never closed");
+    pub(super) async fn acquire(&self, node_count: u8) -> SemaphorePermit<'_> {
+        let permit = self
+            .permits
+            .acquire_many((TRANSFER_PERMITS / node_count).into())
+            .await
+            .expect("never closed");
         let pause = self.backoff.lock().last_delay();
         if !pause.is_zero() {
             tokio::time::sleep(pause).await;

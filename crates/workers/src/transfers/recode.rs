@@ -64,7 +64,7 @@ impl Transfers {
             {
                 return Err(TransferError::Postponed);
             }
-            if self.engine.recode(extent, class).await? == Recoded::Superseded {
+            if self.recoder.recode(extent, class).await? == Recoded::Superseded {
                 return Err(TransferError::Superseded);
             }
             let moved = self.metrics.counter("cairn_transitioned_bytes_total", &[]);

@@ -23,7 +23,7 @@ use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::RootMutation;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::time::Timestamp;
-use cairn_workers::{Converter, Coordinator, Workers, WorkersConfig};
+use cairn_workers::{Collector, Converter, Coordinator, Recoder, Workers, WorkersConfig};
 use tempfile::TempDir;
 
 use crate::metadata::Metadata;
@@ -41,7 +41,7 @@ pub(crate) struct Cluster {
     pub(crate) disks: Vec<DiskId>,
     pub(crate) topology: TopologyCache,
     pub(crate) metrics: Metrics,
-    shards: ShardClient,
+    pub(crate) shards: ShardClient,
     tasks: Tasks,
     _directory: TempDir,
 }
@@ -130,7 +130,7 @@ impl Cluster {
     }
 
     /// Starts workers whose clock is ahead by `hours`.
-    pub(crate) fn start_workers(&self, hours: i64, collect_age: Duration) {
+    pub(crate) fn start_workers(&self, hours: i64, collect_age: Duration) -> Collector {
         let workers = Workers::new(
             Arc::new(|_| true),
             Blobs::new(self.meta.clone()),
@@ -145,22 +145,36 @@ impl Cluster {
             collect_age,
         };
         workers.start(config, &self.tasks);
+        Collector::new(workers, config)
     }
 
-    /// Starts the work that the leader of the root group does.
-    pub(crate) fn start_leader(&self) {
-        let coordinator = Coordinator {
+    /// Starts workers, and a coordinator whose census collects orphans at each interval.
+    pub(crate) fn start_collecting(&self, hours: i64, collect_age: Duration) {
+        let collector = self.start_workers(hours, collect_age);
+        self.tasks
+            .spawn("coordinator", self.coordinator(Some(collector)).run());
+    }
+
+    pub(crate) fn coordinator(&self, collector: Option<Collector>) -> Coordinator {
+        Coordinator {
             is_responsible: Arc::new(|_| true),
             meta: self.meta.clone(),
             topology: self.topology.clone(),
             shards: self.shards.clone(),
             clock: clock(0),
             away_grace: Duration::from_hours(1),
-        };
-        self.tasks.spawn("coordinator", coordinator.run());
+            collector,
+            metrics: self.metrics.clone(),
+        }
+    }
+
+    /// Starts the work that the leader of the root group does.
+    pub(crate) fn start_leader(&self) {
+        self.tasks
+            .spawn("coordinator", self.coordinator(None).run());
         let converter = Converter {
             is_responsible: Arc::new(|_| true),
-            engine: self.engine(0),
+            recoder: Recoder::new(self.engine(0), self.topology.clone(), self.metrics.clone()),
             meta: self.meta.clone(),
             topology: self.topology.clone(),
             shards: self.shards.clone(),

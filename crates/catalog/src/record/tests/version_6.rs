@@ -154,6 +154,8 @@ fn root_rows(golden: &mut Golden) {
         write_pool: PoolId::new(1),
         storage_classes: targets.into(),
         cluster_key_count: 3,
+        founding: None,
+        bucket_counts: Vec::new(),
     };
     golden.row("cluster-with-classes", &key::root::cluster(), &cluster);
     let row = ClusterKeyRow(ClusterKey {

@@ -6,7 +6,9 @@ use cairn_rpc::tls::Holder;
 use cairn_types::cluster::Topology;
 use cairn_types::id::NodeId;
 use cairn_types::namespace::data::LifecycleMutation;
-use cairn_types::namespace::{DataMutation, Mutation, Query, RootMutation, RootQuery};
+use cairn_types::namespace::{
+    DataMutation, MaintenanceMutation, Mutation, Query, RootMutation, RootQuery,
+};
 use tonic::Status;
 
 /// Checks that a caller may run a query. Storage nodes may read only the cluster's constants, its topology
@@ -17,6 +19,7 @@ pub(super) fn check_query(holder: &Holder, query: &Query) -> Result<(), Status> 
         Query::Root(
             RootQuery::Topology { .. }
                 | RootQuery::TopologyPage { .. }
+                | RootQuery::TopologyChanges { .. }
                 | RootQuery::Cluster
                 | RootQuery::WorkRecords { .. }
         )
@@ -56,6 +59,7 @@ pub(super) async fn check_mutation<F: Future<Output = Result<Option<Topology>, S
         Mutation::Root(
             RootMutation::Genesis { .. }
             | RootMutation::ActivateApplyVersion { .. }
+            | RootMutation::Maintenance(MaintenanceMutation::OpenDataGroups { .. })
             | RootMutation::SetWritePool { .. },
         )
         | Mutation::Data(DataMutation::Lifecycle(

@@ -37,6 +37,7 @@ impl From<&LifecycleQuery> for proto::LifecycleQuery {
                 key: key.as_str().to_owned(),
                 after: after.map(version_id_bytes),
             }),
+            LifecycleQuery::BucketWithUploads { after } => Kind::BucketWithUploads(after.get()),
             LifecycleQuery::Scans => Kind::Scans(Empty {}),
             LifecycleQuery::UnreferencedCopies { after } => Kind::UnreferencedCopies(CopiesQuery {
                 after: after.map(bits_128),
@@ -65,6 +66,9 @@ impl TryFrom<proto::LifecycleQuery> for LifecycleQuery {
                     .map(|id| version_id(at("history.after"), &id))
                     .transpose()?,
             },
+            Kind::BucketWithUploads(after) => Self::BucketWithUploads {
+                after: BucketId::new(after),
+            },
             Kind::Scans(Empty {}) => Self::Scans,
             Kind::UnreferencedCopies(CopiesQuery { after }) => Self::UnreferencedCopies {
                 after: after
@@ -83,6 +87,9 @@ impl From<&LifecycleView> for proto::LifecycleView {
                 keys: encode_all(keys),
             }),
             LifecycleView::History(history) => Kind::History(history.into()),
+            LifecycleView::BucketWithUploads(bucket) => {
+                Kind::BucketWithUploads(bucket.map_or(0, BucketId::get))
+            }
             LifecycleView::Scans(buckets) => Kind::Scans(Scans {
                 buckets: buckets.iter().map(|bucket| bucket.get()).collect(),
             }),
@@ -103,6 +110,9 @@ impl TryFrom<proto::LifecycleView> for LifecycleView {
         Ok(match at("kind").required(message.kind)? {
             Kind::Due(page) => Self::Due(decode_all(page.keys)?),
             Kind::History(history) => Self::History(history.try_into()?),
+            Kind::BucketWithUploads(id) => {
+                Self::BucketWithUploads((id > 0).then(|| BucketId::new(id)))
+            }
             Kind::Scans(page) => Self::Scans(page.buckets.into_iter().map(BucketId::new).collect()),
             Kind::UnreferencedCopies(page) => Self::UnreferencedCopies(decode_all(page.copies)?),
         })

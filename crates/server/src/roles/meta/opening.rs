@@ -10,7 +10,7 @@ use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::Tasks;
 use cairn_types::id::{GroupId, NodeId};
-use cairn_types::namespace::{DataQuery, Query, RootQuery};
+use cairn_types::namespace::{DataQuery, Query, RootQuery, RootView};
 use futures::future::join_all;
 
 use crate::roles::{Process, discovery};
@@ -104,12 +104,15 @@ async fn others_have_quorum(process: &Process, dialer: &Dialer) -> Result<bool> 
     let node = labelled.map_or(NodeId::new(0), |(_, node)| node);
     let caller = CallerIdentity::new(cluster.identity.id, node, Role::Meta);
     let client = process.meta_client(caller, dialer, &cluster)?;
-    let (root, data) = (
-        Query::Root(RootQuery::Cluster),
-        Query::Data(DataQuery::Status),
-    );
-    let groups = (0..=cluster.identity.data_groups).map(GroupId::new);
-    let reads =
-        groups.map(|group| client.query(group, if group == GroupId::ROOT { &root } else { &data }));
+    // The member that has responded may not run the newest groups yet.
+    let view = client.query_root(RootQuery::Cluster).await;
+    let Ok(RootView::Cluster(info)) = view.map(|view| view.value) else {
+        return Ok(false);
+    };
+    let last_group = info
+        .map_or(0, |info| info.data_group_count)
+        .max(cluster.identity.data_groups);
+    let status = Query::Data(DataQuery::Status);
+    let reads = (1..=last_group).map(|group| client.query(GroupId::new(group), &status));
     Ok(join_all(reads).await.iter().all(Result::is_ok))
 }

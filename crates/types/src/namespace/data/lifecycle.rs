@@ -174,6 +174,11 @@ pub enum LifecycleQuery {
         /// Last version of the previous page, which need not exist any more; `None` for the first page.
         after: Option<VersionId>,
     },
+    /// Next bucket that has an open upload.
+    BucketWithUploads {
+        /// Bucket after which the search begins; 0 for the first.
+        after: BucketId,
+    },
     /// Up to 1,000 buckets with an unfinished scan.
     Scans,
     /// Up to 1,000 reserved and freed copies, in the order of their ids.
@@ -192,6 +197,8 @@ pub enum LifecycleView {
     History(KeyHistory),
     /// Buckets with an unfinished scan.
     Scans(Vec<BucketId>),
+    /// Next bucket that has an open upload, if there is one.
+    BucketWithUploads(Option<BucketId>),
     /// Page of copies; empty after the last page.
     UnreferencedCopies(Vec<UnreferencedCopy>),
 }

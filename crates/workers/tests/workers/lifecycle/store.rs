@@ -23,7 +23,7 @@ use cairn_types::namespace::data::{ListUploads, ListVersions, ListedVersion, Wri
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::{Content, NewObject, ObjectHeaders};
 use cairn_types::settings::{DocumentKind, ObjectSettings, SettingChange};
-use cairn_workers::{Lifecycle, Transfers};
+use cairn_workers::{Lifecycle, Recoder, Transfers};
 use futures::FutureExt;
 use tracing::subscriber::DefaultGuard;
 use tracing::{Event, Level, Subscriber};
@@ -96,13 +96,14 @@ impl Store {
             metrics: metrics.clone(),
         };
         let (engine, tiers) = (Engine::new(parts, Config::default()), BTreeMap::new());
+        let recoder = Recoder::new(engine, topology.clone(), metrics.clone());
         let lifecycle = Lifecycle {
             is_responsible: Arc::new(|_| true),
             meta: meta.clone(),
             topology: topology.clone(),
             metrics: metrics.clone(),
             day: Day::new(DAY).unwrap(),
-            transfers: Transfers::new(engine, meta.clone(), topology, tiers, metrics.clone()),
+            transfers: Transfers::new(recoder, meta.clone(), topology, tiers, metrics.clone()),
         };
         self.worker.spawn_essential("lifecycle", lifecycle.run());
     }
