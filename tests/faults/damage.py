@@ -51,7 +51,10 @@ def cells(cluster: Cluster) -> Iterator[Cell]:
 
 
 def flip_shards(run: Run, cluster: Cluster, schedule: list[str]) -> None:
-    """Flips one bit for each fault, each in another blob."""
+    """Flips one bit for each fault, each in another blob.
+
+    Only the metadata shows which shards of a narrow blob are parity, so there a flip may hit the other kind.
+    """
     left = list(cells(cluster))
     for fault in schedule:
         fitting = [
@@ -73,7 +76,8 @@ def shard_flips(run: Run) -> None:
     """200 bit flips in shard data, parity and headers"""
     with run.cluster(Shape()) as (cluster, history):
         schedule, nodes = run.schedule(SHARD_FAULTS, run.scaled(200)), cluster.names("storage")
-        keys = history.store(len(schedule), 300 * KIB) + history.store(len(schedule) // 10, 5 * MIB)
+        keys = history.store(len(schedule), 300 * KIB) + history.store(len(schedule) // 2, 1100 * KIB)
+        keys += history.store(len(schedule) // 10, 5 * MIB)
         cluster.wait_until_whole()
         flip_shards(run, cluster, schedule)
         with Load(history, run.seed, clients=2):

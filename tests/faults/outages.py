@@ -51,7 +51,7 @@ def two_nodes_lost(run: Run) -> None:
 def three_nodes_lost(run: Run) -> None:
     """m+1 nodes lost for longer than their grace, and back"""
     with run.cluster(Shape(nodes=7, settings={"cluster.away_grace": "5s"})) as (cluster, history):
-        keys = history.store(96, 300 * KIB)
+        keys = history.store(64, 300 * KIB) + history.store(32, 1100 * KIB)
         lost = run.chance.sample(cluster.names("storage"), 3)
         with Load(history, run.seed) as load:
             load.wait_for_writes(100)

@@ -15,11 +15,14 @@ from scenario import Run, check_all
 from waiting import wait_until
 
 SMALL_CLUSTER = Shape(disk_bytes=512 * MIB)
-# Bytes on disks per byte of an object, at 4+2.
-OVERHEAD = 1.5
 CHURN_CLIENTS = 4
 # Bytes of the objects that each client keeps. Their shards fill about a third of the cluster.
 CHURN_LIVE_BYTES = 160 * MIB
+
+
+def shard_bytes(size: int) -> int:
+    """Returns the bytes on disks of an object at 4+2, where small objects are stored as 2+2."""
+    return size * 2 if size <= MIB else size * 3 // 2
 
 
 def fill_to_the_last_byte(path: Path) -> None:
@@ -89,7 +92,7 @@ def churn(run: Run) -> None:
         disks[0].require_file_system()
 
         def client(number: int) -> tuple[int, int]:
-            """Returns the bytes that are live at the end, and the number of failed writes."""
+            """Returns the bytes of the shards that are live at the end, and the number of failed writes."""
             chance = random.Random(f"{run.seed}/{number}")
             live: list[tuple[Key, int]] = []
             written = kept = failed = 0
@@ -103,7 +106,7 @@ def churn(run: Run) -> None:
                     key, size = live.pop(chance.randrange(len(live)))
                     failed += history.write(key, None).status != 204
                     kept -= size
-            return kept, failed
+            return sum(shard_bytes(size) for _, size in live), failed
 
         results = in_parallel(client, range(CHURN_CLIENTS), CHURN_CLIENTS)
         live, failed = (sum(column) for column in zip(*results, strict=True))
@@ -111,7 +114,7 @@ def churn(run: Run) -> None:
         run.report(f"{failed} requests failed", is_met=failed == 0)
 
         def ratio() -> float:
-            return sum(disk.used_bytes() for disk in disks) / (live * OVERHEAD)
+            return sum(disk.used_bytes() for disk in disks) / live
 
         with contextlib.suppress(AssertionError):
             wait_until(lambda: ratio() <= 1.3, "the space is free", timeout_seconds=180, interval_seconds=1)

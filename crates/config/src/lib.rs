@@ -311,6 +311,7 @@ mod tests {
             ),
             ("[active_storage]\nmemory_bytes = 1000", &[], "32 MiB"),
             ("[engine]\ninline_limit_bytes = 65537", &[], "65536"),
+            ("[engine]\nsmall_limit_bytes = 1048577", &[], "1048576"),
             ("[engine]\nbudget_bytes = 1000", &[], "engine.budget_bytes"),
             (
                 "[s3]\nidle_timeout_ms = 5",

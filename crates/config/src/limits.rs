@@ -15,21 +15,6 @@ impl Config {
                 "0 to 1024",
             ),
             (
-                self.engine.inline_limit_bytes <= 65_536,
-                "engine.inline_limit_bytes",
-                "0 to 65536",
-            ),
-            (
-                self.engine.small_limit_bytes <= 1_048_576,
-                "engine.small_limit_bytes",
-                "0 to 1048576",
-            ),
-            (
-                self.engine.budget_bytes == 0 || self.engine.budget_bytes >= BUDGET_BYTES_MIN,
-                "engine.budget_bytes",
-                "0, or 33554432 (32 MiB) or more",
-            ),
-            (
                 (CELL_ALIGN..=CELL_LEN_MAX).contains(&self.pool.cell_len_bytes)
                     && self.pool.cell_len_bytes.is_multiple_of(CELL_ALIGN),
                 "pool.cell_len_bytes",
@@ -82,9 +67,31 @@ impl Config {
             ),
         ]
         .into_iter()
+        .chain(self.engine_ranges())
         .chain(self.storage_ranges())
         .chain(self.active_storage_ranges())
         .chain(self.request_log_ranges())
+    }
+
+    /// Continues `ranges` for the section `[engine]`.
+    fn engine_ranges(&self) -> [(bool, &'static str, &'static str); 3] {
+        [
+            (
+                self.engine.inline_limit_bytes <= 65_536,
+                "engine.inline_limit_bytes",
+                "0 to 65536",
+            ),
+            (
+                self.engine.small_limit_bytes <= 1_048_576,
+                "engine.small_limit_bytes",
+                "0 to 1048576",
+            ),
+            (
+                self.engine.budget_bytes == 0 || self.engine.budget_bytes >= BUDGET_BYTES_MIN,
+                "engine.budget_bytes",
+                "0, or 33554432 (32 MiB) or more",
+            ),
+        ]
     }
 
     /// Continues `ranges` for the section `[storage]`.

@@ -22,6 +22,7 @@ use crate::budget::{Budget, StripeBudget};
 use crate::get::{HedgeBudget, ReadLatency};
 use crate::placement::Rankings;
 use crate::put::digest::HashQueue;
+use crate::put::narrow::FormatGate;
 use crate::put::stragglers::StragglerLimits;
 use crate::receive::Spool;
 use crate::reduce::{ReduceLimits, Reductions};
@@ -31,6 +32,8 @@ use crate::reduce::{ReduceLimits, Reductions};
 pub struct Config {
     /// Maximum length in bytes of objects that are stored in the metadata record, 0 to 65,536.
     pub inline_len_max: usize,
+    /// Maximum number of object bytes in a narrow blob, which has only two data shards; 0 for no such blobs.
+    pub narrow_len_max: u64,
     /// Limit on the object data in memory, in bytes. Half is for stripes that are being read or written, and
     /// half for data in flight to disks.
     pub budget_bytes: u64,
@@ -47,7 +50,7 @@ pub struct Config {
     /// Number of bytes that a download reads ahead of its client while memory is plentiful.
     pub read_ahead_bytes: usize,
     /// Lower and upper bound of the hedge delay: the time after which a cell counts as late and other cells
-    /// are read instead. Within these bounds, the delay is the 95th percentile of recent read latencies.
+    /// are read instead. Within these bounds, the delay follows the recent read latencies.
     pub hedge_after: (Duration, Duration),
     /// Time after which a running download pins its blobs, so that disks do not reuse their space. If a third
     /// of the time for which storage nodes keep removed data is shorter, that is used instead.
@@ -60,6 +63,7 @@ impl Default for Config {
     fn default() -> Self {
         Self {
             inline_len_max: 16 * 1024,
+            narrow_len_max: 1024 * 1024,
             budget_bytes: 256 * 1024 * 1024,
             budget_timeout: Duration::from_secs(30),
             spool_directory: PathBuf::from("/var/tmp"),
@@ -133,6 +137,7 @@ pub(crate) struct SharedEngine {
     /// Held while a fallback group is created, so that concurrent writes create only one.
     pub(crate) fallback_lock: tokio::sync::Mutex<()>,
     pub(crate) rankings: Rankings,
+    pub(crate) narrow_format: FormatGate,
     /// Notified when a write fails for a reason that may affect all writes.
     pub(crate) write_failed: tokio::sync::Notify,
     pub(crate) meta: MetaClient,
@@ -185,6 +190,7 @@ impl Engine {
                 spool: Spool::new(config.spool_directory.clone(), spooled),
                 fallback_lock: tokio::sync::Mutex::default(),
                 rankings: Rankings::default(),
+                narrow_format: FormatGate::default(),
                 write_failed: tokio::sync::Notify::new(),
                 meta,
                 abandoned,

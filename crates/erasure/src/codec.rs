@@ -87,13 +87,15 @@ pub fn codec(profile: Profile) -> &'static dyn ErasureCodec {
                 Box::new(ReedSolomonCodec::new(profile))
             }
         };
-        Profile::ALL.into_iter().map(make).collect()
+        let narrow = Profile::ALL.map(Profile::narrow).into_iter();
+        let narrow = narrow.filter(|profile| !Profile::ALL.contains(profile));
+        Profile::ALL.into_iter().chain(narrow).map(make).collect()
     });
     CODECS
         .iter()
         .find(|codec| codec.profile() == profile)
         .map(AsRef::as_ref)
-        .expect("every profile is in ALL, so it has a codec")
+        .expect("every profile is in ALL or is the narrow form of one")
 }
 
 /// Returns the cell at `index` of a stripe, and computes no other. `cells` is as for

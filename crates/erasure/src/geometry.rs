@@ -53,7 +53,7 @@ pub enum GeometryError {
 pub struct CellSlice {
     /// Index of the stripe in the blob.
     pub stripe: u32,
-    /// Index of the data cell in the stripe, from 0 to k-1. This is also the index of the shard.
+    /// Index of the data cell in the stripe, from 0 to k-1.
     pub cell: u8,
     /// Index of the first frame in the cell.
     pub first_frame: u32,
@@ -86,6 +86,13 @@ impl Geometry {
             cell_len_max,
             blob_len,
         })
+    }
+
+    /// Returns the layout of the same blob with the [narrow](Profile::narrow) form of its profile.
+    #[must_use]
+    pub const fn narrow(mut self) -> Self {
+        self.profile = self.profile.narrow();
+        self
     }
 
     /// Erasure profile of the blob.

@@ -108,6 +108,7 @@ fn extent() -> proto::Extent {
         erasure_code: 1,
         codec: 0,
         cipher: 0,
+        narrow_shards: Vec::new(),
         roots: vec![[1; 16], [2; 16], [3; 16]],
         missing_shards: vec![0, 2],
     })
@@ -308,6 +309,29 @@ fn missing_shards_must_ascend_and_belong_to_the_profile() {
             ..extent()
         });
         assert_eq!(refused, Err(DecodeError::OutOfRange { at, number }));
+    }
+}
+
+#[test]
+fn narrow_extent_needs_a_member_for_each_shard() {
+    for ((k, m), shards, missing, is_valid) in [
+        ((2, 2), &[5_u8, 0, 2, 3][..], 5, true),
+        ((2, 4), &[9, 11, 1, 3, 5, 7], 11, true),
+        ((2, 2), &[5, 0, 2, 3], 1, false),
+        ((2, 2), &[6, 0, 2, 3], 0, false),
+        ((2, 2), &[0, 2, 2, 3], 0, false),
+        ((2, 2), &[0, 1, 2], 0, false),
+        ((2, 1), &[2, 1, 0], 0, false),
+        ((2, 4), &[], 0, false),
+    ] {
+        let decoded = Extent::try_from(proto::Extent {
+            profile: Some(proto::Profile { k, m }),
+            narrow_shards: Bytes::copy_from_slice(shards),
+            roots: vec![1; 16 * (k + m) as usize].into(),
+            missing_shards: vec![missing],
+            ..extent()
+        });
+        assert_eq!(decoded.is_ok(), is_valid, "{k}+{m} on {shards:?}");
     }
 }
 

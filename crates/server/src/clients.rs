@@ -158,6 +158,7 @@ fn engine_config(config: &Config) -> cairn_engine::Config {
     cairn_engine::Config {
         inline_len_max: usize::try_from(config.engine.inline_limit_bytes)
             .expect("checked: at most 65,536"),
+        narrow_len_max: config.engine.small_limit_bytes,
         budget_bytes,
         spool_directory: config.engine.spool_directory.clone(),
         // A download pins its blobs after at most a third of the read grace, the time for which removed data

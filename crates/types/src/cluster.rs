@@ -1,5 +1,6 @@
 //! Topology of the cluster: nodes, disks, pools and placement groups.
 
+mod changes;
 mod maintenance;
 mod voters;
 
@@ -8,6 +9,7 @@ use std::collections::BTreeMap;
 use crate::id::{ClusterId, DiskId, Epoch, GroupId, NodeId, PlacementGroupId, PoolId};
 use crate::storage_class::{ClassTarget, StorageClass};
 
+pub use changes::ChangedIds;
 pub use maintenance::{Controls, DiskCondition, DiskHealth, Maintenance, MemberMove};
 pub use voters::ChosenVoters;
 
@@ -24,7 +26,7 @@ pub struct Profile {
 pub struct ProfileError;
 
 impl Profile {
-    /// Supported profiles, sorted by the number of cells in a stripe.
+    /// Profiles of pools, sorted by the number of cells in a stripe.
     pub const ALL: [Self; 6] = [
         Self { k: 1, m: 0 },
         Self { k: 1, m: 1 },
@@ -43,6 +45,24 @@ impl Profile {
             .into_iter()
             .find(|profile| profile.k == k && profile.m == m)
             .ok_or(ProfileError)
+    }
+
+    /// Like [`Self::new`], for a blob, whose profile may also be the [narrow](Self::narrow) form of its pool's.
+    ///
+    /// # Errors
+    /// No blob can have the profile.
+    pub fn of_blob(k: u8, m: u8) -> Result<Self, ProfileError> {
+        let mut narrow = Self::ALL.into_iter().map(Self::narrow);
+        let narrow = narrow.find(|profile| *profile == Self { k, m });
+        narrow.map_or_else(|| Self::new(k, m), Ok)
+    }
+
+    /// Returns the profile of small blobs in a pool of this profile: at most two data cells, and the same number
+    /// of parity cells. Its write quorum is the fewest disks that a committed blob of the pool has reached.
+    #[must_use]
+    pub const fn narrow(self) -> Self {
+        let k = if self.k > 2 { 2 } else { self.k };
+        Self { k, m: self.m }
     }
 
     /// Parses a profile such as `4+2`.
@@ -158,7 +178,7 @@ pub struct Pool {
     pub id: PoolId,
     /// Name of 1 to 255 bytes, unique in the cluster.
     pub name: String,
-    /// Erasure profile of all blobs in the pool.
+    /// Erasure profile of the pool's blobs. Small blobs may have its [narrow](Profile::narrow) form.
     pub profile: Profile,
     /// Maximum cell length in bytes.
     pub cell_len: u32,
@@ -170,7 +190,7 @@ pub struct Pool {
     pub disk_class: Option<String>,
 }
 
-/// Placement group: an ordered list of disks. Disk `i` holds shard `i` of each blob in the group.
+/// Placement group: an ordered list of disks. Disk `i` holds shard `i` of each blob that has one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlacementGroup {
     /// Id, 1 or larger.
@@ -184,6 +204,8 @@ pub struct PlacementGroup {
     pub members: Vec<DiskId>,
     /// Whether the group is surplus: it gets no new blobs, and is removed once it is empty.
     pub is_retiring: bool,
+    /// Whether the members are so large that new blobs should go to other groups, which keeps rebuilds short.
+    pub is_filled: bool,
 }
 
 /// Full topology, as cached by gateways and workers.

@@ -43,6 +43,10 @@ pub struct ObjectHeaders {
 }
 
 /// Range of an object's bytes, stored as one blob.
+///
+/// A *shard number* is the position of a member in the placement group. It names the shard on disks, on the wire
+/// and in frame hashes. A *cell index* is a position in a stripe, data cells first, as geometry and codec count.
+/// The two are equal except in a *narrow* blob, which has shards on only some members.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Extent {
     /// Blob id, which includes the placement group.
@@ -62,10 +66,54 @@ pub struct Extent {
     pub codec: u8,
     /// Encryption: 0 for none, or [`AES_256_GCM`](crate::encryption::AES_256_GCM).
     pub cipher: u8,
-    /// Root hash of each shard, computed over the hashes of its frames; `profile.width()` entries.
+    /// Shard numbers of a narrow blob, by cell index. Empty if every member has a shard.
+    pub narrow_shards: Vec<u8>,
+    /// Root hash of each shard, computed over the hashes of its frames; `profile.width()` entries, by cell index.
     pub roots: Vec<[u8; 16]>,
-    /// Shards that were not durable when the blob was committed, ascending. Repair has to restore them.
+    /// Numbers of the shards that were not durable at the commit, ascending. Repair has to restore them.
     pub missing_shards: Vec<u8>,
+}
+
+impl Extent {
+    /// Returns whether only some members of the placement group have a shard.
+    pub fn is_narrow(&self) -> bool {
+        !self.narrow_shards.is_empty()
+    }
+
+    /// Returns the blob's `profile.width()` shard numbers by cell index. They need not ascend.
+    pub fn shards(&self) -> impl Iterator<Item = u8> + Clone {
+        let cells = (0..=u8::MAX).take(self.profile.width());
+        cells.map(|cell| *self.narrow_shards.get(usize::from(cell)).unwrap_or(&cell))
+    }
+
+    /// Returns the cell index of a shard; `None` if that member has no shard of the blob.
+    pub fn cell_of(&self, shard: u8) -> Option<usize> {
+        self.shards().position(|other| other == shard)
+    }
+
+    /// Returns the root hash of a shard; `None` if that member has no shard of the blob.
+    pub fn root_of(&self, shard: u8) -> Option<[u8; 16]> {
+        self.roots.get(self.cell_of(shard)?).copied()
+    }
+
+    /// Returns whether a placement group with the profile `pool` can hold the blob, with each shard on a member
+    /// of its own.
+    pub fn fits(&self, pool: Profile) -> bool {
+        if !self.is_narrow() {
+            return self.profile == pool;
+        }
+        let is_own =
+            |(cell, shard)| usize::from(shard) < pool.width() && self.cell_of(shard) == Some(cell);
+        self.profile != pool
+            && self.profile == pool.narrow()
+            && self.narrow_shards.len() == self.profile.width()
+            && self.shards().enumerate().all(is_own)
+    }
+
+    /// Returns the profile of the blob's pool; `None` if the extent is invalid, because it fits no pool.
+    pub fn pool_profile(&self) -> Option<Profile> {
+        Profile::ALL.into_iter().find(|pool| self.fits(*pool))
+    }
 }
 
 /// Part of a completed multipart object.

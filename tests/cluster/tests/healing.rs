@@ -18,9 +18,16 @@ use crate::traffic::{DEFAULT_MIX, Traffic};
 
 const OBJECTS: u64 = 40;
 
+/// Setting that gives every blob a shard on every member of its placement group.
+const NO_NARROW_BLOBS: &str = "--set=engine.small_limit_bytes=0";
+
 #[test]
 fn without_a_spare_node_objects_stay_short_and_served_until_the_node_is_back() {
-    let cluster = start("no-place", 6, &["--profile=4+2", "--meta=1"]);
+    let cluster = start(
+        "no-place",
+        6,
+        &[NO_NARROW_BLOBS, "--profile=4+2", "--meta=1"],
+    );
     let bucket = create_buckets(&runtime(), &cluster, "no-place", 1).remove(0);
     write(&cluster, &bucket, 0..OBJECTS / 2);
     cluster.control("kill", &["storage-1"]);
@@ -76,7 +83,11 @@ fn lost_node_is_rebuilt_from_k_shards_and_loses_its_old_copies_when_it_returns()
 
 #[test]
 fn more_nodes_than_parity_return_after_their_grace_and_nothing_is_lost() {
-    let cluster = start("too-many", 7, &["--profile=4+2", "--meta=1"]);
+    let cluster = start(
+        "too-many",
+        7,
+        &[NO_NARROW_BLOBS, "--profile=4+2", "--meta=1"],
+    );
     let bucket = create_buckets(&runtime(), &cluster, "too-many", 1).remove(0);
     write(&cluster, &bucket, 0..OBJECTS);
     let victims = ["storage-1", "storage-2", "storage-3"];

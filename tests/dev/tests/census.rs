@@ -12,7 +12,7 @@ use cairn_dev_tests::server::{Options, Server};
 use cairn_dev_tests::wait;
 use serde_json::{Value, json};
 
-use crate::fixture::{BUCKET, runtime, six_disks};
+use crate::fixture::{BUCKET, runtime, six_disks_without_narrow_blobs};
 
 const TIMEOUT: Duration = Duration::from_mins(2);
 
@@ -26,7 +26,7 @@ const UNDER_REPLICATED: &str = "cairn_cluster_under_replicated_versions";
 
 #[test]
 fn lost_disks_are_counted_by_version_until_they_are_repaired() {
-    let (_scratch, options) = six_disks("census-lost");
+    let (_scratch, options) = six_disks_without_narrow_blobs("census-lost");
     let server = Server::start(&options);
     let multipart_version = write_mixed_objects(&server);
     assert_eq!(numbers(&run(&server, "census", 0)), [7, 0, 0]);

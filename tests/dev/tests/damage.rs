@@ -13,8 +13,8 @@ use cairn_dev_tests::server::Server;
 use cairn_dev_tests::wait::until;
 
 use crate::fixture::{
-    BUCKET, KIB, MIB, TestObject, check_all, in_batches, runtime, six_disks, test_objects,
-    write_all,
+    BUCKET, KIB, MIB, TestObject, check_all, in_batches, runtime, six_disks,
+    six_disks_without_narrow_blobs, test_objects, write_all,
 };
 
 /// Log line after lost metadata replicas have been replaced.
@@ -130,7 +130,7 @@ fn running_server_never_returns_damaged_data() {
 
 #[test]
 fn damaged_data_header_and_hashes_each_cost_one_shard() {
-    let (_scratch, options) = six_disks("damaged-records");
+    let (_scratch, options) = six_disks_without_narrow_blobs("damaged-records");
     let (runtime, server) = (runtime(), Server::start(&options));
     let mut objects = test_objects();
     objects.retain(|object| object.pattern.len_bytes() == 100 * KIB);
@@ -166,7 +166,7 @@ fn damaged_data_header_and_hashes_each_cost_one_shard() {
 
 #[test]
 fn scrub_finds_damage_that_no_read_touches_and_repair_heals_it() {
-    let (_scratch, options) = six_disks("scrubbed");
+    let (_scratch, options) = six_disks_without_narrow_blobs("scrubbed");
     let (runtime, server) = (runtime(), Server::start(&options));
     let mut objects = test_objects();
     objects.retain(|object| object.pattern.len_bytes() == MIB);

@@ -22,8 +22,8 @@ const CUSTOMER_KEY: &str = "Zq7#customer+key/of=32&bytes~Xw9";
 /// Text of which all objects consist. It has no repetitions, so compression leaves its first copy intact.
 const CLEAR_TEXT: &str = "J8v!clear-Text_4Gm%0yQ;";
 
-/// Keys and lengths of the objects of each form: inline, in a blob, and in the part of an upload.
-const OBJECTS: [(&str, usize); 3] = [("inline", 1_000), ("blob", 700_000), ("part", 100_000)];
+/// Keys and lengths of the objects of each form: inline, in a wide blob, and in a narrow one as a part.
+const OBJECTS: [(&str, usize); 3] = [("inline", 1_000), ("blob", 1_100_000), ("part", 100_000)];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Form {
@@ -163,7 +163,7 @@ fn objects_of_all_forms_are_converted_and_repaired() {
 
     let server = replace(server, &options, [0, 5]);
     wait_until_healed(&server, 6);
-    // Every read now needs both new disks.
+    // Every read of a wide blob now needs both new disks.
     let server = replace(server, &options, [1, 2]);
     check_objects(&server);
     server.kill();

@@ -20,6 +20,12 @@ pub(crate) fn six_disks(label: &str) -> (Scratch, Options) {
     (scratch, options)
 }
 
+/// Like `six_disks`, for tests that count on a shard of every blob on every disk.
+pub(crate) fn six_disks_without_narrow_blobs(label: &str) -> (Scratch, Options) {
+    let (scratch, options) = six_disks(label);
+    (scratch, options.env("CAIRN_ENGINE_SMALL_LIMIT_BYTES", "0"))
+}
+
 /// Starts a server with one directory and these environment variables.
 pub(crate) fn one_disk_server(label: &str, environment: &[(&str, &str)]) -> (Scratch, Server) {
     let scratch = Scratch::new(label);

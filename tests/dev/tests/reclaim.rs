@@ -111,7 +111,7 @@ pub(crate) fn disk_usage(path: &Path) -> u64 {
     own + entries.map(|entry| disk_usage(&entry.path())).sum::<u64>()
 }
 
-/// Returns the disk space that `plain` bytes of objects need with profile 4+2.
+/// Returns the disk space that `plain` bytes of large objects need with profile 4+2.
 fn stored_bytes(plain: u64) -> u64 {
     plain * 6 / 4
 }
@@ -149,7 +149,8 @@ fn deleted_small_objects_free_space_in_partly_live_segments() {
     for number in gone.clone() {
         setup.delete(&format!("{number}"));
     }
-    let gone_bytes = stored_bytes(gone.count() as u64 * len);
+    // Small objects are stored as 2+2.
+    let gone_bytes = 2 * gone.count() as u64 * len;
     setup.assert_reclaimed(full, gone_bytes);
     for number in (0..count).step_by(4) {
         setup.check(&format!("{number}"), len);

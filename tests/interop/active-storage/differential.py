@@ -74,8 +74,8 @@ class Comparison:
         self.store = Store(description["endpoints"][0], description["access_key"], description["secret_key"])
         kinds = tiny_cell_kinds(self.rng) if has_tiny_cells else ordinary_cell_kinds(self.rng)
         self.arrays = [draw_array(self.rng, key, kind) for key, kind in kinds.items()]
-        # Length of an array that has cells on all data shards, and is not inline.
-        self.probe_len = 8000 if has_tiny_cells else 1 << 20
+        # Length of an array that has cells on all data shards, and is neither inline nor narrow.
+        self.probe_len = 8000 if has_tiny_cells else 3 << 20
         # Arrays whose cost is checked.
         self.plain_probe = draw_array(self.rng, "probe", Kind("int64", "wide", self.probe_len))
         self.encoded_probe = draw_array(self.rng, "probe-zlib", Kind("int64", "wide", self.probe_len, "zlib"))
@@ -181,8 +181,8 @@ class Comparison:
             if cell.blob != probe_cells[0].blob:
                 stripes[cell.blob, cell.stripe].append(cell)
         for cells in stripes.values():
-            # A write may have left out a late shard.
-            spare = max(0, len(cells) - DATA_SHARDS)
+            # A write may have left out a late shard. A narrow blob has two data shards, and at most four in all.
+            spare = max(0, len(cells) - (DATA_SHARDS if len(cells) > DATA_SHARDS else 2))
             self.damage([cells[at] for at in self.rng.permutation(len(cells))[: pick(self.rng, (0, 1, spare))]])
         self.damage([cell for cell in probe_cells if cell.shard == 1])
         assert self.assert_rebuilt(self.plain_probe).pushed_down > 0, "the intact cells are not pushed down"

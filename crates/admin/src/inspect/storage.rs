@@ -48,7 +48,7 @@ impl<'a> StorageReport<'a> {
         storage.add_pools();
         if let Some(blobs @ 1..) = storage.unreadable_blobs() {
             let message = format!(
-                "{} cannot be read, because too many disks are unavailable: bring back those listed above",
+                "up to {} cannot be read, because too many disks are unavailable: bring back those listed above",
                 counted(blobs, "blob")
             );
             storage
@@ -58,8 +58,8 @@ impl<'a> StorageReport<'a> {
         storage
     }
 
-    /// Returns the number of blobs that cannot be read, because they have lost more shards than their parity
-    /// can replace.
+    /// Returns the number of blobs in groups that have lost more members than parity can replace. Narrow blobs among
+    /// them may still be readable, which only a census shows.
     pub(super) fn unreadable_blobs(&self) -> Option<u64> {
         self.blobs_in(|group| {
             let pool = self.inventory.layout.pool(group.pool);
@@ -353,12 +353,13 @@ fn since_ms(condition: &DiskCondition) -> Option<u64> {
     Some(draining_since.unwrap_or(condition.since).as_millis()).filter(|since| *since > 0)
 }
 
-/// Describes how many blobs are affected by an unavailable node or disk.
+/// Describes how many blobs are affected by an unavailable node or disk. `blobs` counts whole placement groups,
+/// whose narrow blobs need not have a shard there.
 fn lost_shards(blobs: Option<u64>) -> String {
     match blobs {
         None => "its blobs are not counted yet".to_owned(),
         Some(0) => "no data depends on it".to_owned(),
-        Some(1) => "1 blob lacks shards without it".to_owned(),
-        Some(blobs) => format!("{blobs} blobs lack shards without it"),
+        Some(1) => "1 blob may lack shards without it".to_owned(),
+        Some(blobs) => format!("up to {blobs} blobs lack shards without it"),
     }
 }

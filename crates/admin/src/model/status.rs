@@ -55,9 +55,9 @@ pub struct ClusterStatus {
     /// Disks of the reachable metadata nodes.
     #[serde(default)]
     pub meta_disks: Vec<MetaDiskStatus>,
-    /// Blobs with a shard on a disk that is not in service; `None` until they are counted.
+    /// Blobs whose placement group has a disk that is not in service; `None` until they are counted.
     pub blobs_on_unavailable_disks: Option<u64>,
-    /// Blobs with more shards on unavailable disks than they have parity shards; `None` until they are
+    /// Blobs in placement groups with more unavailable members than parity shards; `None` until they are
     /// counted.
     pub unreadable_blobs: Option<u64>,
     /// Last periodic census; `None` if there is none yet, or if the root group is unreachable.
@@ -324,7 +324,7 @@ pub struct DiskStatus {
     pub removed_bytes: u64,
     /// Stored cells that reads or the scrub have found damaged, and that are not repaired yet.
     pub damaged_cells: u64,
-    /// Blobs that lack a shard because the disk is not in service; `None` until they are counted.
+    /// Blobs whose placement group lacks a member because the disk is not in service; `None` until they are counted.
     pub affected_blobs: Option<u64>,
     /// `in`, `slow`, `full`, `readonly`, `failed`, `draining` or `gone`.
     #[serde(default)]

@@ -274,10 +274,14 @@ fn check_extent(extent: &Extent) -> Result<(), Refusal> {
         extent.roots.len() == width,
         "every shard must have a root hash",
     )?;
+    require(
+        extent.pool_profile().is_some(),
+        "every shard must have a member of its own",
+    )?;
     let missing = &extent.missing_shards;
     require(
         missing.is_sorted_by(|left, right| left < right)
-            && missing.iter().all(|shard| usize::from(*shard) < width),
+            && missing.iter().all(|shard| extent.cell_of(*shard).is_some()),
         "missing shards must be shard numbers in ascending order",
     )?;
     require(

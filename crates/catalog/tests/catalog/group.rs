@@ -252,6 +252,7 @@ pub(crate) fn extent(blob: BlobId, len: u64) -> Extent {
         erasure_code: 1,
         codec: 0,
         cipher: 0,
+        narrow_shards: Vec::new(),
         roots: vec![[7; 16]; profile.width()],
         missing_shards: Vec::new(),
     }

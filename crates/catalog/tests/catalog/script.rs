@@ -479,6 +479,7 @@ impl Script {
                 erasure_code: 1,
                 codec: 0,
                 cipher: 0,
+                narrow_shards: Vec::new(),
                 roots: vec![[7; 16]; profile.width()],
                 missing_shards: match blob {
                     Blob::Degraded(_) => vec![3],

@@ -3,6 +3,8 @@
 //! A shard is on the member of its placement group, or on a source of an open move. A download can last longer
 //! than a whole move, so each stripe is located in the current topology. Disks that have left the group since
 //! the download began are tried too: a removed blob is not moved, but stays there while it is pinned.
+//!
+//! Callers name a shard by its cell index, which differs from its number in a narrow blob.
 
 use std::sync::MutexGuard;
 use std::time::Duration;
@@ -11,6 +13,7 @@ use cairn_client::ShardErrorKind;
 use cairn_client::topology::Layout;
 use cairn_runtime::Mutex;
 use cairn_types::id::{DiskId, Epoch, PlacementGroupId};
+use cairn_types::object::Extent;
 
 use crate::engine::SharedEngine;
 
@@ -24,6 +27,8 @@ const RETURNS_MAX: u32 = 8;
 #[derive(Debug)]
 pub(crate) struct Holders {
     group: PlacementGroupId,
+    /// Shard numbers by cell index.
+    shards: Vec<u8>,
     list: Mutex<HolderList>,
 }
 
@@ -31,13 +36,13 @@ pub(crate) struct Holders {
 struct HolderList {
     /// Epoch of the topology that the list reflects.
     epoch: Epoch,
-    /// Members, then sources, then disks that were one of these earlier.
+    /// For each shard its member, then sources, then disks that were one of these earlier.
     holders: Vec<Holder>,
 }
 
 #[derive(Debug, Clone, Copy)]
 struct Holder {
-    shard: usize,
+    cell: usize,
     disk: DiskId,
     /// Whether the disk's last reply in this topology was that it lacks the shard.
     is_lacking: bool,
@@ -56,11 +61,19 @@ pub(crate) struct Routes<'a> {
 }
 
 impl Holders {
-    pub(crate) fn new(layout: &Layout, group: PlacementGroupId) -> Self {
+    pub(crate) fn new(layout: &Layout, extent: &Extent) -> Self {
+        let group = extent.blob.placement_group();
+        let shards: Vec<u8> = extent.shards().collect();
         Self {
             group,
-            list: Mutex::new(HolderList::of(layout, group)),
+            list: Mutex::new(HolderList::of(layout, group, &shards)),
+            shards,
         }
+    }
+
+    /// Returns the number of the shard that has this cell of each stripe.
+    pub(crate) fn shard(&self, cell: usize) -> u8 {
+        *self.shards.get(cell).expect("each cell has a shard")
     }
 
     /// Returns all disks that may hold a shard, each once.
@@ -73,8 +86,8 @@ impl Holders {
     }
 
     /// Returns the disk that is most likely to return a shard soon.
-    pub(crate) fn best(&self, engine: &SharedEngine, shard: u8) -> DiskId {
-        let disk = Routes::new(engine, self).next(shard.into());
+    pub(crate) fn best(&self, engine: &SharedEngine, cell: u8) -> DiskId {
+        let disk = Routes::new(engine, self).next(cell.into());
         disk.expect("a list keeps a disk for each shard")
     }
 
@@ -83,9 +96,12 @@ impl Holders {
         let layout = shared.topology.current();
         let mut list = self.lock();
         if list.epoch < layout.topology().epoch {
-            let earlier = std::mem::replace(&mut *list, HolderList::of(&layout, self.group));
+            let earlier = std::mem::replace(
+                &mut *list,
+                HolderList::of(&layout, self.group, &self.shards),
+            );
             for mut holder in earlier.holders {
-                if list.find(holder.shard, holder.disk).is_none() {
+                if list.find(holder.cell, holder.disk).is_none() {
                     holder.is_lacking = false;
                     list.holders.push(holder);
                 }
@@ -100,16 +116,16 @@ impl Holders {
 }
 
 impl HolderList {
-    fn of(layout: &Layout, group: PlacementGroupId) -> Self {
+    fn of(layout: &Layout, group: PlacementGroupId, shards: &[u8]) -> Self {
         let members = layout.placement_group(group);
         let members = members.map_or(&[][..], |group| &group.members);
-        let sources = layout.moves_of(group).iter().flat_map(|open| {
-            let disks = open.sources.iter();
-            disks.map(|disk| (usize::from(open.shard), disk))
+        let holders = shards.iter().enumerate().flat_map(|(cell, &shard)| {
+            let member = members.get(usize::from(shard)).into_iter();
+            let disks = member.chain(layout.sources(group, shard));
+            disks.map(move |disk| (cell, disk))
         });
-        let holders = members.iter().enumerate().chain(sources);
-        let holders = holders.map(|(shard, disk)| Holder {
-            shard,
+        let holders = holders.map(|(cell, disk)| Holder {
+            cell,
             disk: *disk,
             is_lacking: false,
         });
@@ -119,14 +135,14 @@ impl HolderList {
         }
     }
 
-    fn find(&mut self, shard: usize, disk: DiskId) -> Option<&mut Holder> {
+    fn find(&mut self, cell: usize, disk: DiskId) -> Option<&mut Holder> {
         let mut holders = self.holders.iter_mut();
-        holders.find(|holder| holder.shard == shard && holder.disk == disk)
+        holders.find(|holder| holder.cell == cell && holder.disk == disk)
     }
 
     /// Records whether a disk lacks a shard. Returns whether that is a change.
-    fn set_lacking(&mut self, shard: usize, disk: DiskId, is_lacking: bool) -> bool {
-        self.find(shard, disk).is_some_and(|holder| {
+    fn set_lacking(&mut self, cell: usize, disk: DiskId, is_lacking: bool) -> bool {
+        self.find(cell, disk).is_some_and(|holder| {
             std::mem::replace(&mut holder.is_lacking, is_lacking) != is_lacking
         })
     }
@@ -145,38 +161,38 @@ impl<'a> Routes<'a> {
     }
 
     /// Returns the best disk of a shard that has not failed in this read.
-    pub(crate) fn next(&self, shard: usize) -> Option<DiskId> {
-        let mut untried = self.untried(shard).peekable();
+    pub(crate) fn next(&self, cell: usize) -> Option<DiskId> {
+        let mut untried = self.untried(cell).peekable();
         let first = untried.next()?;
         if untried.peek().is_none() {
             return Some(first.disk);
         }
-        let best = self.untried(shard).find(|holder| self.is_promising(holder));
+        let best = self.untried(cell).find(|holder| self.is_promising(holder));
         Some(best.unwrap_or(first).disk)
     }
 
     /// Returns whether a shard has an untried disk that is not known to lack the shard, or to be slow or
     /// unavailable. A read from another disk may still succeed.
-    pub(crate) fn is_readable(&self, shard: usize) -> bool {
-        self.untried(shard).any(|holder| self.is_promising(holder))
+    pub(crate) fn is_readable(&self, cell: usize) -> bool {
+        self.untried(cell).any(|holder| self.is_promising(holder))
     }
 
     /// Records the result of a request: `None` for a success.
-    pub(crate) fn record(&mut self, shard: usize, disk: DiskId, failure: Option<ShardErrorKind>) {
+    pub(crate) fn record(&mut self, cell: usize, disk: DiskId, failure: Option<ShardErrorKind>) {
         if let Some(kind) = failure {
-            self.failures.push((shard, disk, kind));
+            self.failures.push((cell, disk, kind));
             self.needs_refresh |= kind != ShardErrorKind::Unavailable;
         }
         let is_lacking = failure == Some(ShardErrorKind::Missing);
-        if self.list.set_lacking(shard, disk, is_lacking) {
-            self.holders.lock().set_lacking(shard, disk, is_lacking);
+        if self.list.set_lacking(cell, disk, is_lacking) {
+            self.holders.lock().set_lacking(cell, disk, is_lacking);
         }
     }
 
     /// Returns whether a disk of this shard has failed only because it was unavailable.
-    pub(crate) fn can_retry(&self, shard: usize) -> bool {
+    pub(crate) fn can_retry(&self, cell: usize) -> bool {
         let mut failures = self.failures.iter();
-        failures.any(|(failed, _, kind)| *failed == shard && *kind == ShardErrorKind::Unavailable)
+        failures.any(|(failed, _, kind)| *failed == cell && *kind == ShardErrorKind::Unavailable)
     }
 
     /// Makes the disks that failed for this reason count as untried.
@@ -207,11 +223,11 @@ impl<'a> Routes<'a> {
         self.needs_refresh
     }
 
-    fn untried(&self, shard: usize) -> impl Iterator<Item = &Holder> {
+    fn untried(&self, cell: usize) -> impl Iterator<Item = &Holder> {
         self.list.holders.iter().filter(move |holder| {
             let mut failures = self.failures.iter();
-            holder.shard == shard
-                && !failures.any(|(failed, disk, _)| *failed == shard && *disk == holder.disk)
+            holder.cell == cell
+                && !failures.any(|(failed, disk, _)| *failed == cell && *disk == holder.disk)
         })
     }
 

@@ -11,6 +11,10 @@ const WINDOW: usize = 256;
 /// Number of reads after which the percentile is recomputed.
 const STEP: usize = 32;
 
+/// Ratio of the hedge delay to the 95th percentile. At the percentile itself, one read in twenty would be hedged
+/// on busy but healthy disks, which have no seeks to spare.
+const LATE_FACTOR: u64 = 3;
+
 /// Sliding window over the latency of cell reads from all disks.
 pub(crate) struct ReadLatency {
     min: Duration,
@@ -58,12 +62,13 @@ impl ReadLatency {
         drop(recent);
         let at = sorted.len() * 95 / 100;
         let (_, percentile, _) = sorted.select_nth_unstable(at);
-        let bounded = (*percentile).clamp(micros(self.min), micros(self.max));
+        let late = percentile.saturating_mul(LATE_FACTOR);
+        let bounded = late.clamp(micros(self.min), micros(self.max));
         self.hedge_after.store(bounded, Ordering::Relaxed);
     }
 
     /// Returns the hedge delay: how long a stripe read waits for a reply before it first requests other
-    /// cells. It is the 95th percentile of recent read latencies, clamped to `min` and `max`.
+    /// cells. It is `LATE_FACTOR` times the 95th percentile of recent read latencies, within `min` and `max`.
     pub(crate) fn hedge_after(&self) -> Duration {
         Duration::from_micros(self.hedge_after.load(Ordering::Relaxed))
     }
@@ -80,9 +85,9 @@ mod tests {
     const MS: fn(u64) -> Duration = Duration::from_millis;
 
     #[test]
-    fn cell_is_late_after_the_95th_percentile_within_bounds() {
-        let latency = ReadLatency::new((MS(10), MS(500)));
-        assert_eq!(latency.hedge_after(), MS(500));
+    fn cell_is_late_after_three_times_the_95th_percentile_within_bounds() {
+        let latency = ReadLatency::new((MS(10), MS(900)));
+        assert_eq!(latency.hedge_after(), MS(900));
         for _ in 0..STEP {
             latency.record(MS(1));
         }
@@ -90,10 +95,27 @@ mod tests {
         for read in 0..WINDOW as u64 {
             latency.record(MS(read));
         }
-        assert_eq!(latency.hedge_after(), MS(243));
+        assert_eq!(latency.hedge_after(), MS(3 * 243));
         for _ in 0..WINDOW {
             latency.record(MS(10_000));
         }
-        assert_eq!(latency.hedge_after(), MS(500));
+        assert_eq!(latency.hedge_after(), MS(900));
+    }
+
+    #[test]
+    fn queues_of_busy_hard_disks_cause_hardly_any_hedges() {
+        let latency = ReadLatency::new(crate::Config::default().hedge_after);
+        let mut late = 0;
+        for read in 0..10_000 {
+            // A seek, after an exponentially distributed wait with a mean of four seeks.
+            let quantile = f64::from(read * 6181 % 10_000 + 1) / 10_001.0;
+            let took = MS(8) + MS(32).mul_f64(-quantile.ln());
+            if took > latency.hedge_after() {
+                late += 1;
+            } else {
+                latency.record(took);
+            }
+        }
+        assert!(late <= 5, "{late} of 10,000 reads are late");
     }
 }

@@ -382,7 +382,10 @@ async fn locate(
     }
     // A placement group is removed only when no version refers to it any more.
     let group = layout.placement_group(id).ok_or(ReadError::Superseded)?;
-    if group.members.len() != extent.profile.width() {
+    if extent
+        .pool_profile()
+        .is_none_or(|pool| pool.width() != group.members.len())
+    {
         return Err(invalid_record(
             "its placement group has the wrong number of disks",
         ));
@@ -390,7 +393,7 @@ async fn locate(
     Ok(BlobLocation {
         blob: extent.blob,
         geometry,
-        holders: Holders::new(&layout, id),
+        holders: Holders::new(&layout, extent),
         decryption,
     })
 }

@@ -109,7 +109,8 @@ struct RequestedFrames {
 
 /// Result of one request to a disk.
 struct CellReply {
-    shard: usize,
+    /// Index of the cell in its stripe.
+    index: usize,
     disk: DiskId,
     frames: FrameRange,
     result: Result<Bytes, ShardError>,
@@ -132,9 +133,9 @@ struct StripeReader<'a> {
     read: &'a StripeRead<'a>,
     routes: Routes<'a>,
     span: FrameRange,
-    /// State of the requested frames in each cell, indexed by shard number.
+    /// State of the requested frames in each cell, by cell index.
     requested: Vec<RequestedFrames>,
-    /// State of each cell's span, indexed by shard number.
+    /// State of each cell's span, by cell index.
     cells: Vec<CellState>,
     in_flight: FuturesUnordered<BoxFuture<'a, CellReply>>,
     decode_memory: DecodeMemory<'a>,
@@ -270,8 +271,8 @@ impl<'a> StripeReader<'a> {
     /// Makes failed cells that have an untried disk available as substitutes. Returns whether there are any.
     fn retry_failed(&mut self) -> bool {
         let mut has_any = false;
-        for (shard, cell) in self.cells.iter_mut().enumerate() {
-            if matches!(cell, CellState::Failed { .. }) && self.routes.next(shard).is_some() {
+        for (index, cell) in self.cells.iter_mut().enumerate() {
+            if matches!(cell, CellState::Failed { .. }) && self.routes.next(index).is_some() {
                 *cell = CellState::NotRequested;
                 has_any = true;
             }
@@ -294,13 +295,13 @@ impl<'a> StripeReader<'a> {
     /// Requests the frames that contain the client's bytes. If a disk is known to be slow or unavailable and
     /// at least `k` healthy disks remain, skips that disk and requests other cells instead.
     fn request_slices(&mut self) {
-        let readable = (0..self.cells.len()).filter(|shard| self.is_readable(*shard));
+        let readable = (0..self.cells.len()).filter(|index| self.is_readable(*index));
         let has_enough = readable.count() >= self.read.location.geometry.profile().k();
         for slice in self.read.slices {
-            let shard = usize::from(slice.cell);
-            if self.is_readable(shard) || !has_enough {
+            let index = usize::from(slice.cell);
+            if self.is_readable(index) || !has_enough {
                 self.shared.hedge_budget.add_read();
-                self.request(shard, frames_of(slice));
+                self.request(index, frames_of(slice));
             } else {
                 self.is_degraded = true;
             }
@@ -313,12 +314,12 @@ impl<'a> StripeReader<'a> {
     /// only after several late reads in a row.
     fn hedge(&mut self) {
         let late: Vec<usize> = (0..self.cells.len())
-            .filter(|shard| self.is_in_flight(*shard))
+            .filter(|index| self.is_in_flight(*index))
             .collect();
         if late.is_empty() {
             return;
         }
-        let is_known_slow = !late.iter().any(|shard| self.is_readable(*shard));
+        let is_known_slow = !late.iter().any(|index| self.is_readable(*index));
         let is_first = !std::mem::replace(&mut self.is_lateness_reported, true);
         if is_first {
             self.report_late_reads(&late);
@@ -331,7 +332,7 @@ impl<'a> StripeReader<'a> {
         if !self.try_reserve_memory() {
             return;
         }
-        let is_free = is_known_slow && substitutes.iter().all(|shard| self.is_readable(*shard));
+        let is_free = is_known_slow && substitutes.iter().all(|index| self.is_readable(*index));
         if !is_free && !self.shared.hedge_budget.try_take(substitutes.len()) {
             if is_first {
                 self.shared.counters.withheld_hedges.inc();
@@ -343,18 +344,18 @@ impl<'a> StripeReader<'a> {
         }
         self.is_degraded = true;
         self.is_lateness_reported = false;
-        for shard in late {
-            self.set(shard, CellState::InFlight { is_late: true });
+        for index in late {
+            self.set(index, CellState::InFlight { is_late: true });
         }
-        for shard in substitutes {
+        for index in substitutes {
             self.shared.counters.hedged_reads.inc();
-            self.request(shard, self.span);
+            self.request(index, self.span);
         }
     }
 
     /// Returns whether a request for the cell is in flight, and no hedge has replaced it.
-    fn is_in_flight(&self, shard: usize) -> bool {
-        match (self.cells.get(shard), self.requested.get(shard)) {
+    fn is_in_flight(&self, index: usize) -> bool {
+        match (self.cells.get(index), self.requested.get(index)) {
             (Some(CellState::InFlight { is_late }), _) => !*is_late,
             (Some(CellState::NotRequested), Some(frames)) => {
                 frames.is_requested && frames.received.is_none()
@@ -364,38 +365,38 @@ impl<'a> StripeReader<'a> {
     }
 
     fn report_late_reads(&self, late: &[usize]) {
-        let requests = late.iter().filter_map(|shard| self.requested.get(*shard));
+        let requests = late.iter().filter_map(|index| self.requested.get(*index));
         for disk in requests.filter_map(|request| request.disk) {
             self.shared.shards.report_read(disk, true);
         }
     }
 
     fn handle_reply(&mut self, reply: CellReply) {
-        let (shard, frames) = (reply.shard, reply.frames);
+        let (index, frames) = (reply.index, reply.frames);
         let failure = reply.result.as_ref().err().map(|error| error.kind);
-        self.routes.record(shard, reply.disk, failure);
+        self.routes.record(index, reply.disk, failure);
         match reply.result {
             Ok(bytes) => {
                 self.received_len += bytes.len();
                 if frames == self.span {
-                    self.set(shard, CellState::Received(bytes.clone()));
-                } else if self.cells.get(shard) == Some(&CellState::InFlight { is_late: true }) {
+                    self.set(index, CellState::Received(bytes.clone()));
+                } else if self.cells.get(index) == Some(&CellState::InFlight { is_late: true }) {
                     // These frames are only a part of the span, so they do not help to decode. But the disk
                     // does reply, so the span can be requested from it.
-                    self.set(shard, CellState::NotRequested);
+                    self.set(index, CellState::NotRequested);
                 }
-                if self.requested_frames_of(shard) == Some(frames)
-                    && let Some(requested) = self.requested.get_mut(shard)
+                if self.requested_frames_of(index) == Some(frames)
+                    && let Some(requested) = self.requested.get_mut(index)
                 {
                     requested.received = Some(bytes);
                 }
             }
-            Err(_) if self.is_readable(shard) => self.request(shard, frames),
+            Err(_) if self.is_readable(index) => self.request(index, frames),
             Err(error) => {
-                let can_retry = self.routes.can_retry(shard);
+                let can_retry = self.routes.can_retry(index);
                 self.last_error = Some(error);
                 self.is_degraded = true;
-                self.set(shard, CellState::Failed { can_retry });
+                self.set(index, CellState::Failed { can_retry });
             }
         }
         self.request_substitutes();
@@ -430,9 +431,9 @@ impl<'a> StripeReader<'a> {
             self.await_memory();
             return;
         }
-        for shard in substitutes {
+        for index in substitutes {
             self.shared.hedge_budget.add_read();
-            self.request(shard, self.span);
+            self.request(index, self.span);
         }
     }
 
@@ -440,10 +441,10 @@ impl<'a> StripeReader<'a> {
     /// disks that are not known to be slow or unavailable, and never chooses a cell in `except`.
     fn substitutes(&self, expected: usize, except: &[usize]) -> Vec<usize> {
         let mut substitutes: Vec<usize> = (0..self.cells.len())
-            .filter(|shard| self.cells.get(*shard) == Some(&CellState::NotRequested))
-            .filter(|shard| !except.contains(shard))
+            .filter(|index| self.cells.get(*index) == Some(&CellState::NotRequested))
+            .filter(|index| !except.contains(index))
             .collect();
-        substitutes.sort_by_key(|shard| !self.is_readable(*shard));
+        substitutes.sort_by_key(|index| !self.is_readable(*index));
         let k = self.read.location.geometry.profile().k();
         substitutes.truncate(k.saturating_sub(expected));
         substitutes
@@ -481,22 +482,22 @@ impl<'a> StripeReader<'a> {
         span_len * self.cells.len().saturating_sub(held)
     }
 
-    fn request(&mut self, shard: usize, frames: FrameRange) {
-        let Some(disk) = self.routes.next(shard) else {
-            let can_retry = self.routes.can_retry(shard);
-            return self.set(shard, CellState::Failed { can_retry });
+    fn request(&mut self, index: usize, frames: FrameRange) {
+        let Some(disk) = self.routes.next(index) else {
+            let can_retry = self.routes.can_retry(index);
+            return self.set(index, CellState::Failed { can_retry });
         };
         if frames == self.span {
-            self.set(shard, CellState::InFlight { is_late: false });
+            self.set(index, CellState::InFlight { is_late: false });
         }
-        if let Some(requested) = self.requested.get_mut(shard) {
+        if let Some(requested) = self.requested.get_mut(index) {
             requested.is_requested |= frames != self.span;
             requested.disk = Some(disk);
         }
         let (engine, read) = (self.shared, self.read);
         self.in_flight.push(Box::pin(async move {
             let start = engine.clock.monotonic();
-            let reading = read_frames(engine, read, disk, shard, frames);
+            let reading = read_frames(engine, read, disk, index, frames);
             let result = tokio::time::timeout(CELL_TIMEOUT, reading)
                 .await
                 .unwrap_or_else(|_| Err(ShardError::late(disk)));
@@ -507,7 +508,7 @@ impl<'a> StripeReader<'a> {
                 engine.shards.report_read(disk, false);
             }
             CellReply {
-                shard,
+                index,
                 disk,
                 frames,
                 result,
@@ -589,19 +590,19 @@ impl<'a> StripeReader<'a> {
             })
     }
 
-    fn requested_frames_of(&self, shard: usize) -> Option<FrameRange> {
+    fn requested_frames_of(&self, index: usize) -> Option<FrameRange> {
         let mut slices = self.read.slices.iter();
         slices
-            .find(|slice| usize::from(slice.cell) == shard)
+            .find(|slice| usize::from(slice.cell) == index)
             .map(frames_of)
     }
 
-    fn is_readable(&self, shard: usize) -> bool {
-        self.routes.is_readable(shard)
+    fn is_readable(&self, index: usize) -> bool {
+        self.routes.is_readable(index)
     }
 
-    fn set(&mut self, shard: usize, state: CellState) {
-        if let Some(cell) = self.cells.get_mut(shard) {
+    fn set(&mut self, index: usize, state: CellState) {
+        if let Some(cell) = self.cells.get_mut(index) {
             *cell = state;
         }
     }
@@ -620,7 +621,7 @@ async fn read_frames(
     engine: &SharedEngine,
     read: &StripeRead<'_>,
     disk: DiskId,
-    shard: usize,
+    index: usize,
     frames: FrameRange,
 ) -> Result<Bytes, ShardError> {
     let fail = |kind, reason: &str| ShardError {
@@ -630,7 +631,7 @@ async fn read_frames(
     };
     let malformed = |reason| fail(ShardErrorKind::Malformed, reason);
     let location = &read.location;
-    let shard = u8::try_from(shard).map_err(|_| malformed("the shard number is above 255"))?;
+    let shard = location.holders.shard(index);
     let cell_len = location.geometry.cell_len(read.stripe);
     let expected = frames_len(cell_len, frames)
         .ok_or_else(|| malformed("the frames are not within the cell"))?;

@@ -19,7 +19,8 @@ use tokio::sync::watch;
 use super::body::{BodyFormat, BodyWriter};
 use super::digest::Md5Digest;
 use super::encrypt::StripeEncryptor;
-use super::shard_uploads::{DurableShards, EncodedStripe, NoQuorum, ShardUploads};
+use super::narrow;
+use super::shard_uploads::{DurableShards, EncodedStripe, NewBlob, NoQuorum, ShardUploads};
 use super::stripe::{BlobLength, ONGOING_BODY_TIMEOUT, PlainStripe, StripeCutter};
 use crate::budget::{BudgetExhausted, Reservation};
 use crate::engine::SharedEngine;
@@ -81,14 +82,20 @@ pub(super) async fn write<S: Source>(
     writer: &mut BodyWriter<'_, S>,
     length: BlobLength,
 ) -> Result<Extent, StageError<S::Error>> {
-    let mut attempt = 1;
+    let (mut attempt, mut attempts_max) = (1, ATTEMPTS);
     loop {
         let placement = find_placement(writer.shared, writer.class)
             .await
             .map_err(|error| unavailable(&error))?;
         let mut md5 = writer.digest.fork();
         let length = limit_stripes(length, &placement);
-        let written = write_to(&placement, writer, length, &mut md5);
+        let narrow_len_max =
+            narrow::len_max(writer.shared, &placement, &writer.format, length).await;
+        if narrow_len_max > 0 {
+            // A narrow blob meets only some of the group's failed disks, so it may take an attempt more to find all.
+            attempts_max = ATTEMPTS + 1;
+        }
+        let written = write_to(&placement, writer, length, narrow_len_max, &mut md5);
         let failed = match written.await {
             Ok(extent) => {
                 writer.digest = md5;
@@ -97,7 +104,7 @@ pub(super) async fn write<S: Source>(
             Err(failed) => failed,
         };
         match failed.retry {
-            Some(bytes) if attempt < ATTEMPTS => {
+            Some(bytes) if attempt < attempts_max => {
                 writer.uncommitted.abandon_last();
                 writer.body.unread_for_retry(bytes);
             }
@@ -107,14 +114,14 @@ pub(super) async fn write<S: Source>(
     }
 }
 
-/// Like `write`, for a short blob, in a single attempt with this placement.
+/// Like `write`, for a short blob, in a single attempt on all available members of this placement.
 pub(super) async fn write_once<S: Source>(
     placement: &Placement,
     writer: &mut BodyWriter<'_, S>,
     len: u64,
 ) -> Result<Extent, StageError<S::Error>> {
     let mut md5 = writer.digest.fork();
-    let written = write_to(placement, writer, BlobLength::Exactly(len), &mut md5).await;
+    let written = write_to(placement, writer, BlobLength::Exactly(len), 0, &mut md5).await;
     written.map_err(|failed| failed.error)
 }
 
@@ -128,7 +135,8 @@ fn limit_stripes(length: BlobLength, placement: &Placement) -> BlobLength {
     }
 }
 
-/// Writes the next bytes of the body as one blob with this placement.
+/// Writes the next bytes of the body as one blob with this placement. The blob is narrow if its stored length
+/// is at most `narrow_len_max`.
 ///
 /// Three independent steps take most of the time and run concurrently: reading the next stripe, encoding and
 /// sending the current one, and adding the current one to the digest.
@@ -136,6 +144,7 @@ async fn write_to<S: Source>(
     placement: &Placement,
     writer: &mut BodyWriter<'_, S>,
     length: BlobLength,
+    narrow_len_max: u64,
     digest: &mut Md5Digest,
 ) -> Result<Extent, FailedAttempt<S::Error>> {
     let (shared, uncommitted) = (writer.shared, &mut writer.uncommitted);
@@ -146,6 +155,7 @@ async fn write_to<S: Source>(
         placement,
         length,
         encryptor.is_some(),
+        narrow_len_max,
     );
     let mut stripes = stripes.map_err(|error| unavailable(&error))?;
     let first = stripes.read(0).await?;
@@ -153,22 +163,28 @@ async fn write_to<S: Source>(
     // is read. So the second stripe is read only after a quorum of disks has connected, by which time any
     // unavailable nodes have been detected.
     let whole_blob = first.is_last.then(|| first.received.clone());
-    let blob = BlobId::new(
+    let id = BlobId::new(
         placement.group.id,
         uncommitted.group(),
         shared.clock.now().as_millis(),
         random::u32(),
     );
+    let profile = stripes.profile();
+    let blob = Arc::new(NewBlob {
+        id,
+        profile,
+        shards: narrow::choose_shards(shared, placement, profile),
+    });
     // The blob must be under the drop guard before the first side effect.
-    uncommitted.add(blob, target_disks(placement));
-    let mut uploads = ShardUploads::start(shared, placement, blob);
+    uncommitted.add(id, target_disks(placement, &blob));
+    let mut uploads = ShardUploads::start(shared, placement, &blob);
     if whole_blob.is_none()
         && let Err(error) = uploads.await_connected().await
     {
         // Only the first stripe has been read, so another attempt can begin with it.
         return Err(without_quorum(shared, error, Some(&first.received)).await);
     }
-    let (profile, mut blob_len) = (placement.profile, 0);
+    let mut blob_len = 0;
     let mut current = Some(first);
     while let Some(stripe) = current.take() {
         let plain_bytes = stripe.received.clone();
@@ -182,7 +198,7 @@ async fn write_to<S: Source>(
         };
         let encode_and_send = async {
             let memory = reserve_transfer(shared, profile, &stripe, &mut uploads).await?;
-            let encoded = encode(shared, profile, blob, stripe, memory, &mut encryptor).await;
+            let encoded = encode(shared, Arc::clone(&blob), stripe, memory, &mut encryptor).await;
             let encoded = encoded.map_err(|error| unavailable(&error))?;
             if let Err(error) = uploads.send(encoded).await {
                 return Err(without_quorum(shared, error, whole_blob.as_ref()).await);
@@ -202,7 +218,7 @@ async fn write_to<S: Source>(
         Ok(durable) => durable,
         Err(error) => return Err(without_quorum(shared, error, whole_blob.as_ref()).await),
     };
-    Ok(extent(placement, blob, &writer.format, blob_len, durable))
+    Ok(extent(placement, &blob, &writer.format, blob_len, durable))
 }
 
 /// Adds a stripe to the digest. Leaves it queued only if other bodies may take it along, and if the next stripe,
@@ -238,21 +254,26 @@ async fn is_set_within(flag: &watch::Sender<bool>, timeout: Duration) -> bool {
 
 fn extent(
     placement: &Placement,
-    blob: BlobId,
+    blob: &NewBlob,
     format: &BodyFormat,
     stored_len: u64,
     durable: DurableShards,
 ) -> Extent {
     let (cipher, plain_len) = format.describe_blob(stored_len);
     Extent {
-        blob,
+        blob: blob.id,
         plain_len,
         stored_len,
-        profile: placement.profile,
+        profile: blob.profile,
         cell_len: placement.cell_len,
         erasure_code: codec::REED_SOLOMON,
         codec: 0,
         cipher,
+        narrow_shards: if blob.profile == placement.profile {
+            Vec::new()
+        } else {
+            blob.shards.clone()
+        },
         roots: durable.roots,
         missing_shards: durable.missing,
     }
@@ -283,19 +304,19 @@ async fn reserve_transfer(
 /// Does so on the CPU pool if the stripe is long. `memory` comes from `reserve_transfer`.
 async fn encode(
     shared: &SharedEngine,
-    profile: Profile,
-    blob: BlobId,
+    blob: Arc<NewBlob>,
     mut stripe: PlainStripe,
     memory: Reservation,
     encryptor: &mut Option<StripeEncryptor>,
 ) -> Result<EncodedStripe, CodecError> {
-    let is_short = profile.k() * stripe.cell_len <= ASYNC_ENCODING_LEN;
+    let k = blob.profile.k();
+    let is_short = k * stripe.cell_len <= ASYNC_ENCODING_LEN;
     let mut lent = encryptor.take();
     let job = move || {
         if let Some(encryptor) = &mut lent {
-            stripe.cells = encryptor.encrypt(&stripe.received, profile.k(), stripe.cell_len);
+            stripe.cells = encryptor.encrypt(&stripe.received, k, stripe.cell_len);
         }
-        (encode_blocking(profile, blob, stripe, memory), lent)
+        (encode_blocking(&blob, stripe, memory), lent)
     };
     let (encoded, lent) = if is_short {
         job()
@@ -307,16 +328,15 @@ async fn encode(
 }
 
 fn encode_blocking(
-    profile: Profile,
-    blob: BlobId,
+    blob: &NewBlob,
     stripe: PlainStripe,
     mut memory: Reservation,
 ) -> Result<EncodedStripe, CodecError> {
     let cell_len = stripe.cell_len;
     let mut cells = stripe.cells;
-    cells.extend(codec(profile).encode(&cells)?);
-    let hashed = (0..).zip(cells).map(|(shard, cell)| {
-        let hashes = frame::frame_hashes(blob, stripe.number, shard, &cell);
+    cells.extend(codec(blob.profile).encode(&cells)?);
+    let hashed = blob.shards.iter().zip(cells).map(|(shard, cell)| {
+        let hashes = frame::frame_hashes(blob.id, stripe.number, *shard, &cell);
         (cell, hashes)
     });
     let cells: Vec<_> = hashed.collect();
@@ -332,11 +352,9 @@ fn encode_blocking(
 }
 
 /// Returns the disks that the blob's shards are sent to.
-fn target_disks(placement: &Placement) -> Vec<cairn_types::id::DiskId> {
-    let members = placement.group.members.iter().zip(&placement.unavailable);
-    members
-        .filter(|(_, is_unavailable)| !**is_unavailable)
-        .map(|(disk, _)| *disk)
+fn target_disks(placement: &Placement, blob: &NewBlob) -> Vec<cairn_types::id::DiskId> {
+    blob.members(placement)
+        .filter_map(|(_, disk, is_unavailable)| (!is_unavailable).then_some(disk))
         .collect()
 }
 

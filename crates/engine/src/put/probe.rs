@@ -1,7 +1,8 @@
 //! Write probe: finds out whether this process can store objects, by taking the steps of a write itself.
 //!
 //! A probe places and writes one blob that is just too long to be inline, reads it back, and commits it in every
-//! data group. It leaves nothing behind: disks do not keep its shards, and its commit has no effect.
+//! data group. It leaves nothing behind: disks do not keep its shards, and its commit has no effect. The blob is
+//! not narrow: if the group has a write quorum for it, any subset of the members has one for a narrow blob.
 
 use std::convert::Infallible;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Parallel upload of a blob's shards, one to each disk of the placement group.
+//! Parallel upload of a blob's shards, each to its member of the placement group.
 
 use std::sync::{Arc, Weak};
 
@@ -6,6 +6,7 @@ use bytes::Bytes;
 use cairn_client::shards::{Cell, CellSender, ShardHeader};
 use cairn_client::{ShardError, ShardErrorKind};
 use cairn_erasure::ShardRoot;
+use cairn_types::cluster::Profile;
 use cairn_types::id::{BlobId, DiskId};
 use futures::stream::FuturesUnordered;
 use tokio::sync::oneshot;
@@ -19,14 +20,38 @@ use crate::placement::Placement;
 /// whatever its connection buffers.
 const QUEUE_LEN: usize = 1;
 
+/// Blob that is being written.
+pub(super) struct NewBlob {
+    pub(super) id: BlobId,
+    pub(super) profile: Profile,
+    /// Shard numbers by cell index.
+    pub(super) shards: Vec<u8>,
+}
+
+impl NewBlob {
+    /// Returns the number of each shard, its disk, and whether that disk is unavailable, by cell index.
+    pub(super) fn members(
+        &self,
+        placement: &Placement,
+    ) -> impl Iterator<Item = (u8, DiskId, bool)> {
+        self.shards.iter().map(|&shard| {
+            let mut members = placement.group.members.iter().zip(&placement.unavailable);
+            let (disk, is_unavailable) = members
+                .nth(shard.into())
+                .expect("the shards are chosen among the members");
+            (shard, *disk, *is_unavailable)
+        })
+    }
+}
+
 /// Data and parity cells of one stripe, ready to be sent.
 #[derive(Debug)]
 pub(super) struct EncodedStripe {
     /// Number of the stripe in the blob, from 0.
     pub(super) number: u32,
-    /// Each cell with its frame hashes, indexed by shard number.
+    /// Each cell with its frame hashes, by cell index.
     pub(super) cells: Vec<(Bytes, Bytes)>,
-    /// Memory reserved for each cell while it is in flight, indexed by shard number.
+    /// Memory reserved for each cell while it is in flight, by cell index.
     pub(super) cell_memory: Vec<Arc<Reservation>>,
     /// Whether this is the last stripe of the blob.
     pub(super) is_last: bool,
@@ -35,7 +60,7 @@ pub(super) struct EncodedStripe {
 /// Result of uploading a blob, once a write quorum of disks has confirmed that their shards are durable.
 #[derive(Debug)]
 pub(super) struct DurableShards {
-    /// Root hash of every shard, including the missing ones, indexed by shard number.
+    /// Root hash of every shard, including the missing ones, by cell index.
     pub(super) roots: Vec<[u8; 16]>,
     /// Numbers of the shards that are not durable, in ascending order.
     pub(super) missing: Vec<u8>,
@@ -83,19 +108,19 @@ struct UploadStream {
 }
 
 impl<'a> ShardUploads<'a> {
-    /// Starts an upload to every disk that `placement` does not mark as unavailable.
-    pub(super) fn start(shared: &'a SharedEngine, placement: &Placement, blob: BlobId) -> Self {
-        let members = placement.group.members.iter().zip(&placement.unavailable);
-        let uploads = (0..).zip(members).map(|(shard, (disk, is_unavailable))| {
+    /// Starts the upload of every shard whose disk `placement` does not mark as unavailable.
+    pub(super) fn start(shared: &'a SharedEngine, placement: &Placement, blob: &NewBlob) -> Self {
+        let members = blob.members(placement);
+        let uploads = members.map(|(shard, disk, is_unavailable)| {
             let header = ShardHeader {
-                disk: *disk,
-                blob,
+                disk,
+                blob: blob.id,
                 shard,
                 epoch: placement.group.epoch,
             };
             ShardUpload {
                 shard,
-                disk: *disk,
+                disk,
                 root: ShardRoot::new(),
                 stream: (!is_unavailable).then(|| open_stream(shared, header)),
                 in_flight: Weak::new(),
@@ -104,7 +129,7 @@ impl<'a> ShardUploads<'a> {
         Self {
             shared,
             uploads: uploads.collect(),
-            quorum: placement.profile.write_quorum(),
+            quorum: blob.profile.write_quorum(),
             last_error: None,
             last_cell_memory: Vec::new(),
         }
@@ -222,12 +247,13 @@ impl<'a> ShardUploads<'a> {
         let durable = await_shards(pending, self.quorum, &suspects, limits, clock).await;
         self.report_stragglers(&expected, &durable);
         let durable_count = durable.succeeded.len();
-        let missing: Vec<u8> = self
+        let mut missing: Vec<u8> = self
             .uploads
             .iter()
             .map(|upload| upload.shard)
             .filter(|shard| !durable.has_succeeded(*shard))
             .collect();
+        missing.sort_unstable();
         if let Some((_, error)) = durable.failed.into_iter().next() {
             self.last_error = Some(error);
         }

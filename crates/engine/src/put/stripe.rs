@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_erasure::geometry::{Geometry, GeometryError};
+use cairn_types::cluster::Profile;
 use cairn_types::encryption::{PACKAGE_LEN, PACKAGE_PLAIN_LEN, decrypted_len, encrypted_len};
 
 use crate::budget::Reservation;
@@ -51,6 +52,8 @@ pub(super) struct StripeCutter<'a, S> {
     body: &'a mut Body<S>,
     /// Geometry of the blob; that of the longest possible blob if `may_end` is set.
     geometry: Geometry,
+    /// Stored length up to which the blob is narrow. It fits into one narrow stripe.
+    narrow_len_max: u64,
     /// Whether the body has an unknown length.
     may_end: bool,
     /// Whether the bytes are to be encrypted.
@@ -66,16 +69,25 @@ impl<'a, S: Source> StripeCutter<'a, S> {
         placement: &Placement,
         length: BlobLength,
         encrypts: bool,
+        narrow_len_max: u64,
     ) -> Result<Self, GeometryError> {
         let (BlobLength::Exactly(len) | BlobLength::UpTo(len)) = length;
-        Ok(Self {
+        let mut cutter = Self {
             shared,
+            narrow_len_max,
             geometry: Geometry::new(placement.profile, placement.cell_len, len)?,
             may_end: matches!(length, BlobLength::UpTo(_)),
             encrypts,
             start: body.read_len(),
             body,
-        })
+        };
+        cutter.narrow_if_small(len);
+        Ok(cutter)
+    }
+
+    /// Returns the profile of the blob, which is final once the first stripe is read.
+    pub(super) fn profile(&self) -> Profile {
+        self.geometry.profile()
     }
 
     /// Reads the next stripe, which has this number, into memory from the budget.
@@ -88,12 +100,7 @@ impl<'a, S: Source> StripeCutter<'a, S> {
         } else {
             self.read_cells(number).await?
         };
-        let (stripe, read_len) = (self.geometry.stripe_range(number), self.read_len());
-        let stored_end = if self.encrypts {
-            encrypted_len(read_len)
-        } else {
-            read_len
-        };
+        let (stripe, stored_end) = (self.geometry.stripe_range(number), self.stored_len());
         let stored_len = stripe_len(stored_end.min(stripe.end) - stripe.start);
         let is_last = number + 1 == self.geometry.stripe_count()
             || (stored_end <= stripe.end && self.has_ended().await?);
@@ -119,7 +126,7 @@ impl<'a, S: Source> StripeCutter<'a, S> {
         // If the body has ended within the stripe, the cells are shorter than expected.
         let cell_len = self.geometry.cell_len_for(pieces.len());
         let mut buffers = pieces.recut(cell_len).into_buffers();
-        buffers.resize(k, Vec::new());
+        buffers.resize(self.profile().k(), Vec::new());
         let (mut received, mut cells) = (Vec::new(), Vec::new());
         for mut buffer in buffers {
             let len = buffer.len();
@@ -189,7 +196,26 @@ impl<'a, S: Source> StripeCutter<'a, S> {
         if pieces.len() < len && !self.may_end {
             return Err(body.wrong_length(body.read_len()));
         }
+        if pieces.len() < len {
+            self.narrow_if_small(self.stored_len());
+        }
         Ok((pieces, memory))
+    }
+
+    /// Makes the blob narrow if it is small enough. `stored_len` is an upper bound of its length.
+    fn narrow_if_small(&mut self, stored_len: u64) {
+        if stored_len <= self.narrow_len_max {
+            self.geometry = self.geometry.narrow();
+        }
+    }
+
+    /// Returns the stored length of the bytes that were read for this blob.
+    fn stored_len(&self) -> u64 {
+        if self.encrypts {
+            encrypted_len(self.read_len())
+        } else {
+            self.read_len()
+        }
     }
 
     /// Returns the number of bytes that were read from the body for this blob.

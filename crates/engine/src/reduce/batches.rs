@@ -83,12 +83,12 @@ impl Piece {
 }
 
 impl BlobLocation {
-    /// Returns the most likely location of a data shard of the blob.
-    pub(super) fn address(&self, engine: &SharedEngine, shard: u8) -> ShardAddress {
+    /// Returns the most likely location of the shard that has this data cell of each stripe.
+    pub(super) fn address(&self, engine: &SharedEngine, cell: u8) -> ShardAddress {
         ShardAddress {
-            disk: self.holders.best(engine, shard),
+            disk: self.holders.best(engine, cell),
             blob: self.blob,
-            shard,
+            shard: self.holders.shard(cell.into()),
         }
     }
 }

@@ -72,8 +72,8 @@ impl PushDown {
             by_shard.entry(piece.slice.cell).or_default().push(piece);
         }
         let mut calls = Vec::new();
-        for (shard, pieces) in by_shard {
-            let address = location.address(shared, shard);
+        for (cell, pieces) in by_shard {
+            let address = location.address(shared, cell);
             if self.is_useful(&pieces) && self.is_usable(address.disk) {
                 calls.push((address, pieces));
             } else {

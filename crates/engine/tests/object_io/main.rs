@@ -16,6 +16,7 @@ mod gets;
 mod memory;
 mod metadata_node;
 mod moves;
+mod narrow;
 mod puts;
 mod recode;
 mod reductions;

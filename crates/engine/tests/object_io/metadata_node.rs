@@ -4,7 +4,6 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
-use cairn_catalog::APPLY_VERSION;
 use cairn_runtime::{SharedClock, random};
 use cairn_testkit::BTreeStore;
 use cairn_testkit::metadata_service::{MetadataNode, NodeReply};
@@ -22,6 +21,7 @@ pub(crate) struct InMemoryMetadata {
 struct SharedNode {
     groups: Mutex<HashMap<GroupId, BTreeStore>>,
     clock: SharedClock,
+    apply_version: u32,
     index: AtomicU64,
     /// Kinds of the received mutations, in order.
     log: Mutex<Vec<&'static str>>,
@@ -30,11 +30,12 @@ struct SharedNode {
 }
 
 impl InMemoryMetadata {
-    pub(crate) fn new(clock: SharedClock) -> Self {
+    pub(crate) fn new(clock: SharedClock, apply_version: u32) -> Self {
         Self {
             shared: Arc::new(SharedNode {
                 groups: Mutex::default(),
                 clock,
+                apply_version,
                 index: AtomicU64::new(0),
                 log: Mutex::default(),
                 loses_replies: AtomicBool::new(false),
@@ -85,7 +86,7 @@ impl MetadataNode for InMemoryMetadata {
         log.push(kind(&request.mutation));
         drop(log);
         let command = Command {
-            apply_version: APPLY_VERSION,
+            apply_version: self.shared.apply_version,
             request,
             proposed: self.shared.clock.now(),
             uptime: None,

@@ -270,9 +270,9 @@ async fn nothing_is_sent_to_a_disk_known_to_be_unavailable() {
         ..DiskFault::default()
     };
     cluster.disks.set_fault(disk(0), unavailable);
-    cluster.put("first", &pattern(100_000)).await.unwrap();
+    cluster.put("first", &pattern(200_000)).await.unwrap();
     let before = cluster.disks.request_count();
-    cluster.put("second", &pattern(100_000)).await.unwrap();
+    cluster.put("second", &pattern(200_000)).await.unwrap();
     assert_eq!(cluster.disks.request_count() - before, 5);
     assert_eq!(cluster.blob_of("second").await.1, [0]);
 }

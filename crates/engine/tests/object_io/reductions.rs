@@ -10,6 +10,7 @@ use cairn_compute::{
 };
 use cairn_engine::{ReadError, ReduceCost, ReduceError, ReduceRequest, Reduced};
 use cairn_types::encryption::EncryptionMode;
+use cairn_types::namespace::data::extents;
 use cairn_types::object::Content;
 
 use super::cluster::{Cluster, Setup, disk, pattern, until};
@@ -421,8 +422,13 @@ async fn encrypted_array_is_pushed_down_whole_unless_nodes_are_old_or_cells_are_
         assert_eq!(cost.pushed_down_bytes, (stored.len() as u64 - 3) / 8 * 8);
         assert_eq!(decode().await.pushed_down_bytes, stored.len() as u64);
 
-        cluster.compute.set_fault(disk(0), ComputeFault::Old);
-        cluster.disks.lose(disk(2), cluster.blob_of("key").await.0);
+        // With the longest cells, the blob is narrow.
+        let extent = extents(&cluster.record("key").await.content)[0].clone();
+        let disks: Vec<_> = extent.shards().map(disk).collect();
+        cluster.compute.set_fault(disks[0], ComputeFault::Old);
+        cluster
+            .disks
+            .lose(disks[extent.profile.k() / 2], extent.blob);
         assert!(check_sum(&cluster, &stored).await.pushed_down_bytes < cost.pushed_down_bytes);
         assert_eq!(decode().await.pushed_down_bytes, 0);
     }

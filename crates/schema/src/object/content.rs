@@ -77,6 +77,7 @@ impl From<&Extent> for proto::Extent {
             erasure_code: extent.erasure_code.into(),
             codec: extent.codec.into(),
             cipher: extent.cipher.into(),
+            narrow_shards: Bytes::copy_from_slice(&extent.narrow_shards),
             roots: roots_bytes(&extent.roots),
             missing_shards: extent
                 .missing_shards
@@ -93,8 +94,10 @@ impl TryFrom<proto::Extent> for Extent {
 
     fn try_from(message: proto::Extent) -> Result<Self, DecodeError> {
         let at = |name| Field::new("Extent", name);
-        let profile = at("profile").decode(message.profile)?;
-        Ok(Self {
+        let proto::Profile { k, m } = at("profile").required(message.profile)?;
+        let profile = Profile::of_blob(at("profile").narrow(k)?, at("profile").narrow(m)?)
+            .map_err(|_| at("profile").invalid("must be a supported erasure profile"))?;
+        let mut extent = Self {
             blob: BlobId::from_bits(at("blob").bits_128(&message.blob)?),
             plain_len: message.plain_len,
             stored_len: message.stored_len,
@@ -103,9 +106,16 @@ impl TryFrom<proto::Extent> for Extent {
             erasure_code: at("erasure_code").narrow(message.erasure_code)?,
             codec: at("codec").narrow(message.codec)?,
             cipher: at("cipher").narrow(message.cipher)?,
+            narrow_shards: message.narrow_shards.to_vec(),
             roots: roots(at("roots"), &message.roots, profile)?,
-            missing_shards: missing_shards(at("missing_shards"), &message.missing_shards, profile)?,
-        })
+            missing_shards: Vec::new(),
+        };
+        if extent.pool_profile().is_none() {
+            return Err(at("narrow_shards").invalid("must name a different member for each cell"));
+        }
+        extent.missing_shards =
+            missing_shards(at("missing_shards"), &message.missing_shards, &extent)?;
+        Ok(extent)
     }
 }
 
@@ -132,11 +142,11 @@ fn roots(at: Field, joined: &[u8], profile: Profile) -> Result<Vec<[u8; ROOT_LEN
     Ok(roots.to_vec())
 }
 
-fn missing_shards(at: Field, numbers: &[u32], profile: Profile) -> Result<Vec<u8>, DecodeError> {
-    let mut shards = Vec::<u8>::with_capacity(numbers.len().min(profile.width()));
+fn missing_shards(at: Field, numbers: &[u32], extent: &Extent) -> Result<Vec<u8>, DecodeError> {
+    let mut shards = Vec::<u8>::with_capacity(numbers.len().min(extent.profile.width()));
     for &number in numbers {
         let shard = at.narrow(number)?;
-        if usize::from(shard) >= profile.width() {
+        if extent.cell_of(shard).is_none() {
             return Err(DecodeError::OutOfRange { at, number });
         }
         if shards.last().is_some_and(|&before| before >= shard) {

@@ -96,7 +96,7 @@ impl Restored {
         }
         if let Some(newer) = &self.newer_blobs {
             lines.push(format!(
-                "Objects and parts that were begun later, whose names are lost: {}. Small objects leave no such trace.",
+                "Objects and parts that were begun later, whose names are lost: {}. Tiny objects leave no such trace.",
                 newer.len()
             ));
             let listed = newer.iter().take(LISTED_BLOBS);

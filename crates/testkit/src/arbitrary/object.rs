@@ -120,14 +120,24 @@ pub fn object_headers() -> impl Strategy<Value = ObjectHeaders> {
 
 /// Generates extents with one root hash per shard, and no more missing shards than a write permits.
 pub fn extent() -> impl Strategy<Value = Extent> {
-    let shape = profile().prop_flat_map(|profile| {
+    let shards = (profile(), any::<bool>()).prop_flat_map(|(pool, is_small)| {
+        let profile = if is_small { pool.narrow() } else { pool };
+        let count = if profile == pool { 0 } else { profile.width() };
+        (
+            Just(profile),
+            subsequence(all_shards(pool), count).prop_shuffle(),
+        )
+    });
+    let shape = shards.prop_flat_map(|(profile, narrow_shards)| {
         let roots = vec(any::<[u8; 16]>(), profile.width());
-        (Just(profile), roots, missing_shards(profile))
+        let missing = missing_shards(profile, &narrow_shards);
+        (Just(profile), Just(narrow_shards), roots, missing)
     });
     let len = || 1..=MAX_BLOB_LEN;
     let methods = any::<[u8; 3]>();
     (blob_id(), len(), len(), any::<u32>(), methods, shape).prop_map(
-        |(blob, plain_len, stored_len, cell_len, methods, (profile, roots, missing_shards))| {
+        |(blob, plain_len, stored_len, cell_len, methods, shape)| {
+            let (profile, narrow_shards, roots, missing_shards) = shape;
             let [erasure_code, codec, cipher] = methods;
             Extent {
                 blob,
@@ -138,6 +148,7 @@ pub fn extent() -> impl Strategy<Value = Extent> {
                 erasure_code,
                 codec,
                 cipher,
+                narrow_shards,
                 roots,
                 missing_shards,
             }
@@ -277,9 +288,19 @@ fn plain_len(content: &Content) -> u64 {
     }
 }
 
-fn missing_shards(profile: Profile) -> impl Strategy<Value = Vec<u8>> {
-    let width = u8::try_from(profile.width()).expect("a profile has fewer than 256 shards");
-    let shards: Vec<u8> = (0..width).collect();
+fn all_shards(profile: Profile) -> Vec<u8> {
+    (0..=u8::MAX).take(profile.width()).collect()
+}
+
+fn missing_shards(
+    profile: Profile,
+    narrow_shards: &[u8],
+) -> impl Strategy<Value = Vec<u8>> + use<> {
+    let mut shards = match narrow_shards {
+        [] => all_shards(profile),
+        shards => shards.to_vec(),
+    };
+    shards.sort_unstable();
     subsequence(shards, 0..=profile.width() - profile.write_quorum())
 }
 

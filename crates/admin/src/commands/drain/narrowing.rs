@@ -58,6 +58,7 @@ pub(super) async fn check(
     let least = live().min().unwrap_or(0);
     let free = free_bytes(&admin.monitor.check().await, leaving);
     let room = storable_bytes(free.iter().map(|free| free + least).collect(), new);
+    // Narrow blobs count for more than their length, and at least for the room that they need afterwards.
     let stored = usage
         .disks
         .values()
@@ -67,7 +68,7 @@ pub(super) async fn check(
         * old.k() as u64;
     if stored > room / 10 * 9 {
         return Err(ChangeError::Refused(format!(
-            "cannot drain, because the other disks hold only {} with the profile {new}, and about {} are stored: add a disk, or delete objects",
+            "cannot drain, because the other disks hold only {} with the profile {new}, and up to {} are stored: add a disk, or delete objects",
             Size(room),
             Size(stored)
         )));

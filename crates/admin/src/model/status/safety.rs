@@ -19,7 +19,7 @@ pub struct Survival {
     pub zones: Option<usize>,
     /// Whether some objects are unreadable already.
     pub is_exceeded: bool,
-    /// Estimate of the bytes of further objects that fit, after parity.
+    /// Estimate of the bytes of further large objects that fit, after parity. Narrow blobs take more space.
     pub storable_bytes: u64,
 }
 

@@ -35,7 +35,10 @@ pub(crate) fn survival_lines(survives: &Survival) -> [String; 2] {
     };
     [
         format!("survives the loss of {losses}{remark}"),
-        format!("can store about {} more", Size(survives.storable_bytes)),
+        format!(
+            "can store about {} more in large objects",
+            Size(survives.storable_bytes)
+        ),
     ]
 }
 
