@@ -128,7 +128,7 @@ impl Recoder {
                 Ok(Ok(true)) => return Ok(Recoded::Replaced),
                 Ok(Ok(false)) => return Ok(Recoded::Superseded),
                 failure => {
-                    tracing::debug!(%node, ?failure, "another node failed to re-encode a blob")
+                    tracing::debug!(%node, ?failure, "another node failed to re-encode a blob");
                 }
             }
             self.loads.lock().entry(*node).or_default().resume_at = self.now() + RETRY_INTERVAL;
