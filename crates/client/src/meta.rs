@@ -326,9 +326,14 @@ impl MetaClient {
         mutation: Mutation,
     ) -> BoxFuture<'_, Result<Indexed<Reply>, MutateError>> {
         Box::pin(async move {
+            // An id starts with its time, so that the rows of recent requests lie together. Random places would
+            // spread millions of short-lived rows over all compactions. 80 random bits remain.
+            let new_id =
+                |millis: u64| RequestId::new(u128::from(millis) << 80 | random::u128() >> 48);
+            let id_created_at = self.shared.group_time(group);
             let mut request = MutationRequest {
-                request: RequestId::new(random::u128()),
-                id_created_at: self.shared.group_time(group),
+                request: new_id(id_created_at.as_millis()),
+                id_created_at,
                 guard: self.guard.filter(|_| group != GroupId::ROOT),
                 origin: self.origin.as_deref().cloned().map(Box::new),
                 mutation,
@@ -350,7 +355,7 @@ impl MetaClient {
                                 Refusal::RequestTooOld { clock } | Refusal::RequestTooNew { clock },
                             )) if !has_new_id => {
                                 has_new_id = true;
-                                request.request = RequestId::new(random::u128());
+                                request.request = new_id(clock.as_millis());
                                 request.id_created_at = clock;
                                 self.shared.record_group_time(group, clock);
                             }

@@ -10,6 +10,7 @@ use cairn_types::id::NodeId;
 
 use crate::backup::BackupConfig;
 use crate::consensus::RaftSettings;
+use crate::database::Resources;
 use crate::frontier::Frontiers;
 
 /// Function that opens a channel to another metadata node, without waiting for the connection. Its arguments
@@ -29,6 +30,8 @@ pub struct MetaConfig {
     /// If this is set, the Raft logs and the tables are kept in memory and are lost when the node closes.
     /// `dir` must then be empty, and receives only a few small files.
     pub memory: Option<MeasureMemory>,
+    /// Memory, threads and open files of the database.
+    pub resources: Resources,
     /// Whether the node accepts the purge of a bucket, which ignores object lock. Only `cairn dev` sets this.
     pub allows_purge: bool,
     /// Progress that the nodes share if all nodes of the cluster run in this process. Most reads then need no
@@ -74,6 +77,7 @@ impl MetaConfig {
         Self {
             dir: dir.into(),
             memory: None,
+            resources: Resources::default(),
             allows_purge: false,
             frontiers: None,
             name: String::new(),

@@ -12,7 +12,9 @@
 
 mod compaction;
 mod deleted_rows;
+mod inventory;
 mod options;
+mod resources;
 mod table_files;
 
 use std::collections::BTreeSet;
@@ -30,11 +32,14 @@ use rocksdb::{
 use crate::damage::recorded_damage;
 use crate::service::messages::{MessageError, Stored};
 use crate::space::Space;
+use inventory::Inventory;
 use options::Tuning;
 
 pub(crate) use compaction::{Family, Usage, ValueFile};
 pub(crate) use deleted_rows::{Hint, MANY_DELETED_ROWS, count_deleted_rows};
 pub(crate) use options::CompactionMode;
+pub use resources::Resources;
+pub(crate) use table_files::TableDraft;
 
 /// RocksDB handle with column families that are created and dropped at run time.
 pub(crate) type Rocks = DBWithThreadMode<MultiThreaded>;
@@ -149,6 +154,8 @@ pub(crate) struct Database {
     space: Arc<Space>,
     /// Held while a column family is created or the compaction mode changes. Lock this before `names`.
     tuning: Mutex<Tuning>,
+    /// Lock this after `tuning` and before `names`.
+    inventory: Mutex<Inventory>,
     /// Names of the column families, tracked here because the `rocksdb` crate cannot list those of an open
     /// database. May include dropped ones.
     names: Mutex<BTreeSet<String>>,
@@ -176,7 +183,7 @@ impl Database {
         } else {
             space.compaction_mode()
         };
-        let tuning = Tuning::new(space.write_buffer_len(), compactions);
+        let tuning = Tuning::new(&space, compactions);
         let mut options = tuning.database_options(match mode {
             OpenMode::WholeLog => DBRecoveryMode::AbsoluteConsistency,
             OpenMode::CutLog | OpenMode::Preview => DBRecoveryMode::PointInTime,
@@ -202,6 +209,7 @@ impl Database {
             rocks: opened.map_err(explain)?,
             space,
             tuning: Mutex::new(tuning),
+            inventory: Mutex::default(),
             names: Mutex::new(names),
             is_damaged: AtomicBool::new(is_damaged),
             deletions: AtomicU64::new(0),
@@ -330,6 +338,8 @@ impl Database {
     fn create_family(&self, name: &str) -> Result<(), AccessError> {
         let tuning = self.tuning();
         self.rocks.create_cf(name, &tuning.family_options(name))?;
+        let is_current = |other: &String| other != name && self.rocks.cf_handle(other).is_some();
+        self.inventory.lock().retain(|other, _| is_current(other));
         let mut names = self.names.lock();
         names.retain(|name| self.rocks.cf_handle(name).is_some());
         names.insert(name.to_owned());

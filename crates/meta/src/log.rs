@@ -161,6 +161,8 @@ impl GroupLog {
     ) -> io::Result<()> {
         let mut options = ReadOptions::default();
         options.set_iterate_upper_bound(entry_key(self.group, end));
+        // The backup reads the whole log once, which must not displace the tables from the cache.
+        options.fill_cache(false);
         let family = self.database.log_family();
         let mut rows = self.database.rocks().raw_iterator_cf_opt(&family, options);
         rows.seek(entry_key(self.group, start));

@@ -32,7 +32,7 @@ use crate::backup::replay::{Replay, open_tables};
 use crate::backup::{BackupError, BackupStore};
 use crate::blocking::blocking;
 use crate::consensus::{Membership, StoredMembership, Vote};
-use crate::database::{GroupRow, row_key};
+use crate::database::{GroupRow, Resources, row_key};
 use crate::label::{ClusterIdentity, Label};
 use crate::salvage::Salvage;
 use crate::service::messages::Stored;
@@ -115,7 +115,8 @@ impl Restore {
             let mut warnings = Vec::new();
             while let Some((_, snapshot)) = snapshots.pop() {
                 let draft = Salvage::empty(&target.dir)?;
-                match Replay::run(&folder, &snapshot, draft.draft_dir(), &|_| Ok(())).await {
+                let (dir, resources) = (draft.draft_dir(), Resources::default());
+                match Replay::run(&folder, &snapshot, dir, resources, &|_| Ok(())).await {
                     Ok(replay) => {
                         let mut report =
                             adapt(&replay.groups, draft.draft_dir(), folder.cluster(), target)?;
@@ -147,7 +148,7 @@ impl Restore {
         let label = Label::read(draft.draft_dir()).map_err(io::Error::other)?;
         let cluster = label.and_then(|label| label.cluster);
         let cluster = cluster.ok_or_else(|| io::Error::other("the node has no cluster"))?;
-        let groups = open_tables(draft.draft_dir(), cluster.data_groups)?;
+        let groups = open_tables(draft.draft_dir(), cluster.data_groups, Resources::default())?;
         let mut report = adapt(&groups, draft.draft_dir(), cluster.id, target)?;
         let salvaged = draft.report();
         if salvaged.is_loss_unknown || salvaged.lost_changes > 0 {
@@ -175,7 +176,8 @@ impl Restore {
     pub fn blobs(&self) -> io::Result<RestoredBlobs> {
         let last_group =
             u16::try_from(self.report.topology.data_groups.len()).map_err(io::Error::other)?;
-        blocking(|| open_tables(self.draft.draft_dir(), last_group)).map(RestoredBlobs)
+        blocking(|| open_tables(self.draft.draft_dir(), last_group, Resources::default()))
+            .map(RestoredBlobs)
     }
 
     /// Puts the restored node into use. Returns the subdirectory with the former files, if there were any.

@@ -26,6 +26,7 @@ use position::ScrubPosition;
 use reader::{FileKind, LiveFile, VerifyError, live_files};
 
 pub(crate) use position::FILE;
+pub(crate) use reader::count_rows;
 
 /// Interval at which the node checks whether a pass is due.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);

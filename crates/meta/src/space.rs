@@ -29,7 +29,7 @@ use std::sync::MutexGuard;
 use cairn_runtime::Mutex;
 
 use crate::config::MeasureMemory;
-use crate::database::{CompactionMode, Usage};
+use crate::database::{CompactionMode, Resources, Usage};
 use crate::service::DiskStatus;
 use ballast::Ballast;
 use medium::{Medium, file_system};
@@ -49,6 +49,9 @@ const BALLAST_BELOW: u64 = 16 * 1024 * MIB;
 /// Minimum size of the ballast. It covers the small files that RocksDB writes when it opens: manifest,
 /// options and info log.
 const MIN_BALLAST_LEN: u64 = 2 * MIB;
+
+/// Share of a disk from which a node can afford the reserve for large files and concurrent compactions.
+const LARGE_DISK_LEN: u64 = 32 * 1024 * MIB;
 
 /// Limit on the Raft logs of a node in memory. Such a node has no followers that could need old entries.
 const MEMORY_LOG_LEN: u64 = 4 * MIB;
@@ -80,6 +83,7 @@ pub(crate) struct Space {
     /// Number of nodes on this file system. They store the same data, so they grow together.
     sharers: u64,
     write_buffer_len: u64,
+    resources: Resources,
     state: Mutex<SpaceState>,
     /// Held during a measurement; locked before `state`.
     ballast: Mutex<Ballast>,
@@ -121,12 +125,32 @@ impl Space {
             sharers,
             write_buffer_len: (size / 256 / sharers).clamp(MIB / 4, medium.max_write_buffer_len()),
             medium,
+            resources: Resources::default(),
             state: Mutex::default(),
             ballast: Mutex::new(ballast),
         };
         space.set_usage(Usage::of_closed(&dir.join("db")));
         space.measure();
         space
+    }
+
+    /// Replaces the default limits of the database.
+    pub(crate) fn within(mut self, resources: Resources) -> Self {
+        self.write_buffer_len = resources.buffer_len.clamp(MIB / 4, self.write_buffer_len);
+        self.resources = resources;
+        if !self.is_large() {
+            self.resources.threads = 2;
+        }
+        self
+    }
+
+    pub(crate) fn resources(&self) -> &Resources {
+        &self.resources
+    }
+
+    /// Whether the node's share of the disk allows large files and concurrent compactions.
+    pub(crate) fn is_large(&self) -> bool {
+        self.state().size / self.sharers >= LARGE_DISK_LEN
     }
 
     /// Whether the database is kept in the memory of this process instead of in files.
@@ -243,9 +267,10 @@ impl Space {
             let freed_len = state.peak_files_len - state.usage.files_len;
             let available = available.saturating_add(self.medium.reusable_len(size, freed_len));
             let fixed = fixed_reserve(size);
+            let compactions_len = self.resources.compactions() * state.usage.compaction_len;
             // Reserving 1/32 of the total file size lets `reclaim` rewrite all files in a bounded number of
             // steps.
-            let working = state.usage.files_len / 32 + state.usage.compaction_len;
+            let working = state.usage.files_len / 32 + compactions_len.min(state.usage.files_len);
             // The margin adds hysteresis, so that the disk does not flip between full and not full with every
             // write.
             let margin = if state.room.is_full() { fixed / 8 } else { 0 };

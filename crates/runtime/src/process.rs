@@ -45,6 +45,20 @@ pub fn memory_limit_bytes() -> Option<u64> {
         .min()
 }
 
+/// Returns the memory that this process can use in bytes: that of the machine, or the limit of its control group
+/// if that is lower. Assumes 1 GiB if neither is known.
+pub fn memory_bytes() -> u64 {
+    let machine = fs::read_to_string("/proc/meminfo").unwrap_or_default();
+    let machine = Some(kib_line(&machine, "MemTotal:") * 1024).filter(|bytes| *bytes > 0);
+    let limits = machine.into_iter().chain(memory_limit_bytes());
+    limits.min().unwrap_or(1 << 30)
+}
+
+/// Returns the number of cores that this process can use, within the quota of its control group.
+pub fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
+}
+
 /// Returns the files that contain the memory limits of a process. `groups` is the content of its
 /// `/proc/self/cgroup`, in version 1 or 2 of the format: see cgroups(7).
 ///

@@ -17,6 +17,7 @@ mod machine;
 mod master_key;
 mod minio;
 mod monitoring;
+mod meta_resources;
 mod open_files;
 mod provisioning;
 mod remotes;

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use rocksdb::{BottommostLevelCompaction, CompactOptions, properties};
 
 use super::options::{CompactionMode, VALUE_AGE_CUTOFF};
-use super::{AccessError, Database, LOG};
+use super::{AccessError, Database, LOG, family_name};
 
 /// Number of table files in a typical compaction: one file, plus the ten that it overlaps in the next level.
 const COMPACTION_FILES: u64 = 11;
@@ -31,10 +31,6 @@ pub(crate) struct Family {
     pub(crate) name: String,
     pub(crate) tables_len: u64,
     pub(crate) buffers_len: u64,
-    /// Number of stored rows, including outdated ones and deletions.
-    pub(crate) rows: u64,
-    /// Number of deleted rows that compaction has not dropped yet.
-    pub(crate) deletions: u64,
     largest_table_len: u64,
     values_len: u64,
 }
@@ -88,43 +84,31 @@ impl Database {
 
     /// Returns the sizes of all column families, the log first. Does not read the disk.
     pub(crate) fn families(&self) -> Result<Vec<Family>, AccessError> {
-        let names = self.family_names();
         let mut families = Vec::new();
-        for name in names {
-            let Some(handle) = self.rocks.cf_handle(&name) else {
-                continue;
-            };
-            let number = |property| {
-                let value = self.rocks.property_int_value_cf(&handle, property);
-                value.map(Option::unwrap_or_default)
-            };
-            families.push(Family {
-                name,
-                tables_len: 0,
-                buffers_len: number("rocksdb.cur-size-all-mem-tables")?,
-                rows: number("rocksdb.num-entries-active-mem-table")?,
-                deletions: number("rocksdb.num-deletes-active-mem-table")?,
-                largest_table_len: 0,
-                values_len: number("rocksdb.live-blob-file-size")?,
-            });
-        }
-        for file in self.rocks.live_files()? {
-            let found =
-                families.binary_search_by(|family| family.name.cmp(&file.column_family_name));
-            let Some(family) = found.ok().and_then(|at| families.get_mut(at)) else {
-                continue;
-            };
-            let len = u64::try_from(file.size).expect("a length");
-            family.tables_len += len;
-            family.largest_table_len = family.largest_table_len.max(len);
-            // RocksDB loads the row counts of older files lazily. Until it has, assume that all of a file's
-            // rows may be deletions.
-            let is_counted = file.num_entries > 0;
-            family.rows += file.num_entries;
-            family.deletions += if is_counted { file.num_deletions } else { len };
+        for name in self.family_names() {
+            families.push(self.family(name)?);
         }
         families.sort_by_key(|family| !family.is_log());
         Ok(families)
+    }
+
+    /// Returns the length of the files and write buffers of one generation of tables. Does not read the disk.
+    pub(crate) fn tables_len(&self, group: u16, generation: u64) -> Result<u64, AccessError> {
+        let family = self.family(family_name(group, generation))?;
+        Ok(family.tables_len + family.values_len + family.buffers_len)
+    }
+
+    fn family(&self, name: String) -> Result<Family, AccessError> {
+        // Buffers first: rows that are flushed meanwhile then count twice instead of not at all.
+        let buffers_len = self.number(&name, "rocksdb.cur-size-all-mem-tables")?;
+        let files = self.file_sums(&name)?;
+        Ok(Family {
+            name,
+            tables_len: files.tables_len,
+            buffers_len,
+            largest_table_len: files.largest_table_len,
+            values_len: files.values_len,
+        })
     }
 
     /// Returns the value files of a column family, oldest first.
@@ -149,11 +133,11 @@ impl Database {
         if tuning.mode == mode {
             return Ok(());
         }
-        let options = tuning.compaction_options(mode);
-        let options = options
-            .each_ref()
-            .map(|(name, value)| (*name, value.as_str()));
         for name in self.family_names() {
+            let options = tuning.compaction_options(&name, mode);
+            let options = options
+                .each_ref()
+                .map(|(name, value)| (*name, value.as_str()));
             self.set_options(&name, &options)?;
         }
         tuning.mode = mode;
@@ -284,10 +268,7 @@ mod tests {
 
         let database = Database::open_for_test(dir.path(), Some(0)).unwrap();
         database.set_compaction_mode(CompactionMode::Small).unwrap();
-        let has_deletions = || {
-            let mut families = database.families().unwrap().into_iter();
-            families.any(|family| family.name == NAME && family.deletions > 0)
-        };
+        let has_deletions = || database.garbage(NAME).unwrap().deletions > 0;
         let has_garbage = || -> Vec<bool> {
             let files = database.value_files(NAME).unwrap();
             files.iter().map(|file| file.garbage_len > 0).collect()

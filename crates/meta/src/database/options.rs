@@ -1,15 +1,16 @@
 //! Settings of RocksDB.
 
 use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, Options,
+    BlockBasedIndexType, BlockBasedOptions, DBCompressionType, DBRecoveryMode, Options,
+    WriteBufferManager,
 };
+
+use super::Resources;
+use crate::space::Space;
 
 /// Values of at least this length, mostly inline objects, are stored in separate files of RocksDB. Compaction
 /// rarely copies these files.
 const MIN_BLOB_LEN: u64 = 1024;
-
-/// Capacity of the block cache that all column families share, in bytes.
-const CACHE_LEN: usize = 32 * 1024 * 1024;
 
 /// Length of a block of a partitioned index or filter, in bytes.
 const METADATA_BLOCK_LEN: usize = 4096;
@@ -34,16 +35,17 @@ pub(super) struct Tuning {
     pub(super) mode: CompactionMode,
     /// Length of one write buffer, in bytes.
     buffer_len: u64,
-    /// Shared by all column families, including those created later.
-    cache: Cache,
+    is_on_large_disk: bool,
+    resources: Resources,
 }
 
 impl Tuning {
-    pub(super) fn new(buffer_len: u64, mode: CompactionMode) -> Self {
+    pub(super) fn new(space: &Space, mode: CompactionMode) -> Self {
         Self {
             mode,
-            buffer_len,
-            cache: Cache::new_lru_cache(CACHE_LEN),
+            buffer_len: space.write_buffer_len(),
+            is_on_large_disk: space.is_large(),
+            resources: space.resources().clone(),
         }
     }
 
@@ -65,10 +67,18 @@ impl Tuning {
         // RocksDB flushes old write buffers to stay below these two limits. A short write-ahead log lets the
         // database open quickly.
         options.set_max_total_wal_size(8 * self.buffer_len);
-        options.set_db_write_buffer_size(self.buffers_len(4));
+        options.set_write_buffer_manager(&WriteBufferManager::new_write_buffer_manager_with_cache(
+            self.buffers_len(4),
+            false,
+            self.resources.cache.clone(),
+        ));
         options.set_max_manifest_file_size(self.buffers_len(1));
-        options.set_max_open_files(256);
-        options.set_max_background_jobs(2);
+        options.set_max_open_files(self.resources.open_files);
+        // With the default of 64 shards, files would be closed long before the limit is reached.
+        options.set_table_cache_num_shard_bits(3);
+        options.set_max_background_jobs(self.resources.threads.into());
+        // The sync of a whole large file would delay the syncs of the Raft log.
+        options.set_bytes_per_sync(4 * 1024 * 1024);
         options.set_keep_log_file_num(2);
         options.set_max_log_file_size(self.buffers_len(1).min(1024 * 1024));
         options.set_stats_dump_period_sec(0);
@@ -78,20 +88,13 @@ impl Tuning {
     }
 
     pub(super) fn family_options(&self, name: &str) -> Options {
-        let mut blocks = BlockBasedOptions::default();
-        blocks.set_block_cache(&self.cache);
+        let mut blocks = block_format(name.starts_with("group-"));
+        blocks.set_block_cache(&self.resources.cache);
         blocks.set_cache_index_and_filter_blocks(true);
         blocks.set_pin_l0_filter_and_index_blocks_in_cache(true);
-        // Partitions the index and the filter of each file into small blocks. Unpartitioned, each is about a
-        // megabyte and must be read again in full after it is evicted from the cache. With half a million
-        // keys, those reads cost 30 times as much as everything else.
-        blocks.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
-        blocks.set_partition_filters(true);
-        blocks.set_metadata_block_size(METADATA_BLOCK_LEN);
         blocks.set_pin_top_level_index_and_filter(true);
-        blocks.set_format_version(5);
         let compaction = self
-            .compaction_options(self.mode)
+            .compaction_options(name, self.mode)
             .map(|(name, value)| format!("{name}={value}"));
         let mut options = Options::default()
             .get_options_from_string(compaction.join(";"))
@@ -99,7 +102,10 @@ impl Tuning {
         options.set_write_buffer_size(self.buffers_len(1));
         options.set_max_write_buffer_number(3);
         if name.starts_with("group-") {
-            blocks.set_bloom_filter(10.0, false);
+            if self.is_on_large_disk {
+                // Each level has ten times the bytes of the one above it, in five times as many files.
+                options.set_target_file_size_multiplier(2);
+            }
             // Most keys that a command looks up do not exist. This filter spares them the search of the write buffers.
             options.set_memtable_whole_key_filtering(true);
             options.set_memtable_prefix_bloom_ratio(0.02);
@@ -118,8 +124,14 @@ impl Tuning {
 
     /// Returns the column family options that depend on the compaction mode. They can be changed while the
     /// database is open.
-    pub(super) fn compaction_options(&self, mode: CompactionMode) -> [(&'static str, String); 6] {
+    pub(super) fn compaction_options(
+        &self,
+        name: &str,
+        mode: CompactionMode,
+    ) -> [(&'static str, String); 6] {
         let (file, level, compaction, cutoff, threshold) = match mode {
+            // Every fourth flush rewrites the whole first level of a group's tables, so that level is kept small.
+            CompactionMode::Normal if name.starts_with("group-") => (2, 4, 100, "0.25", "0.5"),
             CompactionMode::Normal => (4, 16, 100, "0.25", "0.5"),
             CompactionMode::Small | CompactionMode::Paused => (1, 4, 8, "0", "1"),
         };
@@ -145,4 +157,30 @@ impl Tuning {
     fn buffers_len(&self, count: u64) -> usize {
         usize::try_from(count * self.buffer_len).expect("some MiB")
     }
+}
+
+/// Returns the options for writing a table file of a group outside the database.
+pub(super) fn draft_options() -> Options {
+    let mut blocks = block_format(true);
+    blocks.disable_cache();
+    let mut options = Options::default();
+    options.set_compression_type(DBCompressionType::Lz4);
+    options.set_block_based_table_factory(&blocks);
+    options
+}
+
+/// Returns the layout of table files, which `scrub::table` parses.
+fn block_format(has_filter: bool) -> BlockBasedOptions {
+    let mut blocks = BlockBasedOptions::default();
+    // Partitions the index and the filter of each file into small blocks. Unpartitioned, each is about a
+    // megabyte and must be read again in full after it is evicted from the cache. With half a million
+    // keys, those reads cost 30 times as much as everything else.
+    blocks.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
+    blocks.set_partition_filters(true);
+    blocks.set_metadata_block_size(METADATA_BLOCK_LEN);
+    blocks.set_format_version(5);
+    if has_filter {
+        blocks.set_bloom_filter(10.0, false);
+    }
+    blocks
 }

@@ -153,6 +153,17 @@ pub(super) fn live_files(dir: &Path, database: &Database) -> io::Result<Vec<Live
     Ok(files)
 }
 
+/// Returns the numbers of all rows and of deletions in a table file; `None` if it cannot be read. Blocks.
+pub(crate) fn count_rows(path: &Path) -> Option<(u64, u64)> {
+    let file = File::open(path).ok()?;
+    let len = file.metadata().ok()?.len();
+    table::row_counts(&mut FileReader {
+        file,
+        len,
+        pace: &mut |_| Ok(()),
+    })
+}
+
 fn verify_label(path: &Path) -> Result<(), VerifyError> {
     use crate::label::{Label, LabelError};
     match Label::read(path.parent().unwrap_or(path)) {

@@ -37,11 +37,7 @@ type BlockEntry<'a> = (&'a [u8], &'a [u8]);
 
 pub(super) fn verify(file: &mut FileReader<'_>) -> Result<(), VerifyError> {
     let footer_at = file.len().saturating_sub(FOOTER_LEN);
-    let footer = file.read(footer_at, FOOTER_LEN)?;
-    let roots = footer.strip_suffix(&SIGNATURE);
-    let roots = roots.and_then(|rest| rest.strip_prefix(&[XXH3_CHECKSUMS]));
-    let roots = roots.and_then(|mut rest| Some((handle(&mut rest)?, handle(&mut rest)?)));
-    let (metaindex, index) = roots.ok_or(VerifyError::Damaged { offset: footer_at })?;
+    let (metaindex, index) = root_handles(file, footer_at)?;
 
     let (mut inner, mut leaves) = (vec![metaindex, index], Vec::new());
     for partition in children(file, index)? {
@@ -71,6 +67,44 @@ pub(super) fn verify(file: &mut FileReader<'_>) -> Result<(), VerifyError> {
     leaves
         .into_iter()
         .try_for_each(|leaf| read_block(file, leaf).map(drop))
+}
+
+/// Returns the numbers of all rows and of deletions from the file's properties. RocksDB's own function for that
+/// reads all files at once, and blocks writes meanwhile.
+pub(super) fn row_counts(file: &mut FileReader<'_>) -> Option<(u64, u64)> {
+    let (metaindex, _) = root_handles(file, file.len().saturating_sub(FOOTER_LEN)).ok()?;
+    let block = contents(file, metaindex).ok()?;
+    let properties = handle(&mut look_up(&block, b"rocksdb.properties")?)?;
+    let block = contents(file, properties).ok()?;
+    let number = |name: &[u8]| decode_varint(&mut look_up(&block, name)?).ok();
+    number(b"rocksdb.num.entries").zip(number(b"rocksdb.deleted.keys"))
+}
+
+/// Returns the value of a key in the metaindex or the properties. A key omits the prefix that it shares with the
+/// one before.
+fn look_up<'a>(mut block: &'a [u8], name: &[u8]) -> Option<&'a [u8]> {
+    let mut key = Vec::new();
+    loop {
+        key.truncate(length(&mut block)?);
+        let (suffix_len, value_len) = (length(&mut block)?, length(&mut block)?);
+        key.extend_from_slice(block.split_off(..suffix_len)?);
+        let value = block.split_off(..value_len)?;
+        if key == name {
+            return Some(value);
+        }
+    }
+}
+
+/// Returns the handles of the metaindex and of the top-level index.
+fn root_handles(
+    file: &mut FileReader<'_>,
+    footer_at: u64,
+) -> Result<(Handle, Handle), VerifyError> {
+    let footer = file.read(footer_at, FOOTER_LEN)?;
+    let roots = footer.strip_suffix(&SIGNATURE);
+    let roots = roots.and_then(|rest| rest.strip_prefix(&[XXH3_CHECKSUMS]));
+    let roots = roots.and_then(|mut rest| Some((handle(&mut rest)?, handle(&mut rest)?)));
+    roots.ok_or(VerifyError::Damaged { offset: footer_at })
 }
 
 /// Returns the verified bytes of a block and its compression type.

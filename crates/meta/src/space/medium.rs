@@ -50,7 +50,8 @@ impl Medium {
     }
 
     /// Returns the upper limit for the size of one write buffer. The write-ahead log grows to eight times
-    /// this size, so the limit is low if the log uses memory.
+    /// this size, so the limit is low if the log uses memory. A start replays that log, so the limit does not
+    /// grow with the machine.
     pub(super) fn max_write_buffer_len(&self) -> u64 {
         match self {
             Self::Disk => 16 * MIB,

@@ -55,17 +55,20 @@ pub(super) fn reclaim(database: &Database, log_len: u64) -> Result<(), AccessErr
 fn reclaim_rows(database: &Database, family: &Family, is_urgent: bool) -> Result<(), AccessError> {
     let needed = family.compaction_len() + family.buffers_len;
     let spare_len = || database.space().working_len().checked_sub(needed);
+    let garbage = database.garbage(&family.name)?;
     let (share, deletions) = if is_urgent {
         (
             URGENT_GARBAGE_SHARE,
-            (family.rows / URGENT_GARBAGE_SHARE).min(URGENT_DELETIONS),
+            (garbage.rows / URGENT_GARBAGE_SHARE).min(URGENT_DELETIONS),
         )
     } else {
-        (GARBAGE_SHARE, family.rows / GARBAGE_SHARE)
+        (GARBAGE_SHARE, garbage.rows / GARBAGE_SHARE)
     };
-    if family.deletions > deletions && spare_len().is_some() {
+    if garbage.deletions > deletions && spare_len().is_some() {
         // This drops deleted rows, and counts their values as garbage.
         database.compact(&family.name)?;
+    } else if garbage.dead_len <= garbage.live_len / share {
+        return Ok(());
     }
     // RocksDB always rewrites the oldest value files first, so reaching the files with garbage may take many
     // rounds.
@@ -100,6 +103,42 @@ fn files_that_fit(files: &[ValueFile], len: u64) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn restart_on_a_crowded_disk_compacts_only_if_many_rows_are_deleted() {
+        for (deletions, is_compacted) in [(0, false), (100, false), (2_000, true)] {
+            let dir = tempfile::tempdir().unwrap();
+            let open = || Database::open_for_test(dir.path(), Some(0)).unwrap();
+            {
+                let database = open();
+                let (rocks, tables) = (database.rocks(), database.tables_family(0, 0).unwrap());
+                for key in (0..5_000).map(u64::to_be_bytes) {
+                    rocks.put_cf(&tables, key, b"row").unwrap();
+                }
+                database.flush().unwrap();
+                for key in (0..deletions).map(u64::to_be_bytes) {
+                    rocks.delete_cf(&tables, key).unwrap();
+                }
+                database.flush().unwrap();
+            }
+
+            let database = open();
+            let files = || {
+                let files = database.rocks().live_files().unwrap().into_iter();
+                files.map(|file| file.name).collect::<Vec<_>>()
+            };
+            let (before, garbage) = (files(), database.garbage("group-0-0").unwrap());
+            for family in database.families().unwrap() {
+                reclaim_rows(&database, &family, false).unwrap();
+            }
+
+            assert_eq!(
+                (garbage.rows, garbage.deletions),
+                (5_000 + deletions, deletions)
+            );
+            assert_eq!(files() != before, is_compacted, "{deletions} deletions");
+        }
+    }
 
     #[test]
     fn one_step_rewrites_no_more_than_fits() {

@@ -13,7 +13,8 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_catalog::{Cursor, Store};
+use cairn_catalog::Cursor;
+use rocksdb::ReadOptions;
 use tokio::sync::{mpsc, oneshot};
 use xxhash_rust::xxh3::Xxh3;
 
@@ -223,7 +224,10 @@ fn freeze(tables: &Tables) -> io::Result<(SnapshotHeader, TableView<'_>)> {
 /// Sends the rows of a pass, until they end or their receiver is dropped.
 fn send_rows(view: &TableView<'_>, pass: &ReadPass, digest: &mut RowsDigest) -> io::Result<()> {
     let send = |batch| pass.batches.blocking_send(Ok(batch)).is_ok();
-    let mut cursor = view.cursor();
+    // Every row is read once, and must not displace the rows that requests need.
+    let mut options = ReadOptions::default();
+    options.fill_cache(false);
+    let mut cursor = view.cursor_with(options);
     let first = [&pass.after[..], &[0]].concat();
     cursor.seek(&first).map_err(io::Error::other)?;
     let mut batch = Vec::new();

@@ -11,7 +11,13 @@ use cairn_catalog::StoreError;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::tables::{Applied, TableView, Tables};
-use crate::database::AccessError;
+use crate::database::{AccessError, TableDraft};
+
+/// Length of a table file as a divisor of the length of all earlier ones, so that a large group has few files.
+const FILE_SHARE: u64 = 128;
+
+/// Length in bytes at which a table file ends in any case.
+const MAX_FILE_LEN: u64 = 256 << 20;
 
 /// Failure to stage a snapshot. No part of the snapshot is in use.
 #[derive(Debug, thiserror::Error)]
@@ -44,10 +50,10 @@ pub(crate) enum StageError {
 pub(crate) struct Staging {
     tables: Arc<Tables>,
     generation: u64,
-    /// Keys and values that are not in a table file yet.
-    buffered: Vec<(Bytes, Bytes)>,
-    /// Length of the batches of these rows.
-    buffered_len: u64,
+    /// File with the latest rows.
+    draft: Option<TableDraft>,
+    /// Length of the finished files in bytes.
+    files_len: u64,
     last_key: Bytes,
     row_count: u64,
     hash: Box<Xxh3>,
@@ -62,8 +68,8 @@ impl Staging {
         Ok(Self {
             tables,
             generation,
-            buffered: Vec::new(),
-            buffered_len: 0,
+            draft: None,
+            files_len: 0,
             last_key: Bytes::new(),
             row_count: 0,
             hash: Box::new(Xxh3::new()),
@@ -76,7 +82,7 @@ impl Staging {
     pub(crate) fn add(&mut self, mut batch: Bytes) -> Result<(), StageError> {
         check_room(&self.tables)?;
         self.hash.update(&batch);
-        self.buffered_len += batch.len() as u64;
+        let (database, group) = (self.tables.database(), self.tables.group());
         while !batch.is_empty() {
             let key_len = batch.try_get_u32().map_err(|_| StageError::Malformed)?;
             let value_len = batch.try_get_u32().map_err(|_| StageError::Malformed)?;
@@ -85,11 +91,17 @@ impl Staging {
             if key <= self.last_key {
                 return Err(StageError::Malformed);
             }
-            self.last_key = key.clone();
-            self.buffered.push((key, value));
+            let draft = match &mut self.draft {
+                Some(draft) => draft,
+                none => none.insert(database.begin_table_file(group, self.generation)?),
+            };
+            draft.put(&key, &value)?;
+            self.last_key = key;
             self.row_count += 1;
         }
-        if self.buffered_len >= self.tables.database().space().write_buffer_len() {
+        let file_len =
+            (self.files_len / FILE_SHARE).clamp(database.space().write_buffer_len(), MAX_FILE_LEN);
+        if self.draft.as_ref().map_or(0, TableDraft::len_bytes) >= file_len {
             self.write_file()?;
         }
         Ok(())
@@ -101,10 +113,11 @@ impl Staging {
     }
 
     fn write_file(&mut self) -> Result<(), StageError> {
-        let rows = std::mem::take(&mut self.buffered);
-        self.buffered_len = 0;
-        let (database, group) = (self.tables.database(), self.tables.group());
-        Ok(database.add_table_file(group, self.generation, &rows)?)
+        if let Some(draft) = self.draft.take() {
+            self.files_len += draft.len_bytes();
+            self.tables.database().add_table_file(draft)?;
+        }
+        Ok(())
     }
 
     /// Writes the last rows, and compares all rows with the sender's count and hashes. Blocks for a few syncs.
@@ -146,6 +159,8 @@ impl Drop for Staging {
         if self.is_installed {
             return;
         }
+        // The draft goes first, because a start finds it only through its tables.
+        self.draft = None;
         let group = self.tables.group();
         if let Err(error) = self.tables.database().drop_tables(group, self.generation) {
             // The next start drops the tables.

@@ -221,14 +221,10 @@ impl Tables {
 
     /// Returns the size of the files and write buffers, which includes rows that no compaction has dropped yet.
     pub(crate) fn len_bytes(&self) -> u64 {
-        let names = [
-            "rocksdb.live-sst-files-size",
-            "rocksdb.live-blob-file-size",
-            "rocksdb.cur-size-all-mem-tables",
-        ];
-        let (rocks, family) = (self.database.rocks(), self.family());
-        let size = |name| rocks.property_int_value_cf(&family, name).ok().flatten();
-        names.into_iter().filter_map(size).sum()
+        let generation = self.generation.load(Ordering::SeqCst);
+        self.database
+            .tables_len(self.group, generation)
+            .unwrap_or(0)
     }
 
     fn set_applied(&self, applied: Applied) {

@@ -15,6 +15,7 @@ use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
 use openraft::impls::leader_id_adv::LeaderId;
 use openraft::storage::RaftStateMachine;
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::snapshot::create;
 use super::{
@@ -151,7 +152,6 @@ async fn installed_snapshot_has_the_same_rows_and_hash_and_survives_a_restart() 
 async fn interrupted_snapshot_resumes_after_its_last_row_and_bypasses_the_write_ahead_log() {
     let (here, there) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (from, to) = (Storage::open(here.path()), Storage::open(there.path()));
-    // More rows than fit into one table file.
     apply(&from, 0..2_500, 100).await;
     let expected = rows(&from.tables);
     let (meta, mut source) = read_rows(&from.tables).await.unwrap();
@@ -193,6 +193,41 @@ async fn interrupted_snapshot_resumes_after_its_last_row_and_bypasses_the_write_
     drop(source);
     from.close();
     to.close();
+}
+
+#[test]
+fn snapshot_that_arrives_during_a_query_is_written_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let storage = Storage::open(dir.path());
+    let query = storage.tables.freeze();
+    let noise = (0..1_u32 << 16).map(|at| xxh3_128(&at.to_be_bytes()));
+    let value: Vec<u8> = noise.flat_map(u128::to_be_bytes).collect();
+    let batch = |key: u8| [&[0, 0, 0, 2, 0, 0x10, 0, 0, 0x14, key], value.as_slice()].concat();
+    let mut staging = Staging::begin(Arc::clone(&storage.tables)).unwrap();
+    let batches: Vec<_> = (0..20).map(batch).collect();
+    for batch in &batches {
+        staging.add(batch.clone().into()).unwrap();
+    }
+    staging.finish(20, xxh3_128(&batches.concat()), 0).unwrap();
+    staging.install(Applied::default()).unwrap();
+    let files = || {
+        let files = storage.database().rocks().live_files().unwrap().into_iter();
+        files.map(|file| file.name).collect::<Vec<_>>()
+    };
+    let received = files();
+    assert!(received.len() > 1);
+
+    drop(query);
+    let options = rocksdb::WaitForCompactOptions::default();
+    storage
+        .database()
+        .rocks()
+        .wait_for_compact(&options)
+        .unwrap();
+
+    assert_eq!(files(), received);
+    assert_eq!(rows(&storage.tables).len(), 20);
+    storage.close();
 }
 
 #[tokio::test]

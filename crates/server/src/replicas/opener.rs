@@ -7,14 +7,15 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use cairn_config::Config;
-use cairn_meta::{BackupConfig, Dial, Frontiers, Meta, MetaConfig, OpenError};
+use cairn_meta::{BackupConfig, Dial, Frontiers, Meta, MetaConfig, OpenError, Resources};
 use cairn_rpc::in_process::{InProcess, Services, in_process};
 use cairn_runtime::{RwLock, Tasks};
 use cairn_types::id::NodeId;
 
 use super::{DATA_GROUPS, Replica, new_node};
 use crate::clients::ProcessContext;
-use crate::directories::Directories;
+use crate::directories::{Directories, replica_count};
+use crate::meta_resources;
 
 /// Bytes of log that each replica keeps. Less than in a cluster: all replicas start and stop together, so
 /// they rarely fall far behind.
@@ -29,6 +30,7 @@ pub(super) struct Opener {
     pub(super) frontiers: Frontiers,
     pub(super) context: ProcessContext,
     backup: Option<BackupConfig>,
+    resources: Resources,
     connectors: Connectors,
     tasks: Tasks,
 }
@@ -45,6 +47,7 @@ impl Opener {
             frontiers: Frontiers::default(),
             context: context.clone(),
             backup,
+            resources: meta_resources::of_single_server(config),
             connectors: Connectors::default(),
             tasks: tasks.clone(),
         }
@@ -76,6 +79,8 @@ impl Opener {
         let mut meta_config = MetaConfig::new(dir);
         meta_config.proposed_node = Some(node);
         meta_config.data_groups = DATA_GROUPS;
+        let replicas = replica_count(directories.for_metadata().count());
+        meta_config.resources = self.resources.for_one_of(replicas);
         meta_config.log_bytes = LOG_BYTES;
         meta_config.snapshot_entries = self.config.meta.snapshot_entries;
         meta_config.nodes_on_disk = directories.replicas_beside(dir).max(1);

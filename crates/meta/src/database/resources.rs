@@ -1,0 +1,92 @@
+//! Memory, threads and open files that RocksDB may use.
+
+use rocksdb::{Cache, LruCacheOptions};
+
+const MIB: u64 = 1024 * 1024;
+
+/// Limits of the metadata's databases in one process. Clones share the memory.
+///
+/// Three quarters of the memory are one cache for rows, indexes and filters, which grows only as files are read.
+/// Write buffers count toward the cache, and take up to half of the memory. The last quarter is left for
+/// compactions, open files and the allocator's overhead.
+#[derive(Clone)]
+pub struct Resources {
+    pub(super) cache: Cache,
+    /// Upper limit for the length of one write buffer, in bytes.
+    pub(crate) buffer_len: u64,
+    /// Number of threads for the flushes and compactions of one database.
+    pub(crate) threads: u16,
+    /// Number of table files and value files that one database keeps open.
+    pub(super) open_files: i32,
+}
+
+impl Resources {
+    /// Creates the limits. At least 2 threads are used, and fewer open files if the memory is small.
+    pub fn new(memory_bytes: u64, threads: u16, open_files: u64) -> Self {
+        let cache_len = memory_bytes / 4 * 3;
+        let mut cache = LruCacheOptions::default();
+        cache.set_capacity(usize::try_from(cache_len).unwrap_or(usize::MAX));
+        // Write buffers are charged in pieces of 256 KiB, which would fill small shards unevenly.
+        let shards = (cache_len / (8 * MIB)).clamp(1, 64);
+        cache.set_num_shard_bits(shards.ilog2().cast_signed());
+        let open_files = open_files.min(memory_bytes / (MIB / 8));
+        Self {
+            cache: Cache::new_lru_cache_opts(&cache),
+            buffer_len: memory_bytes / 8,
+            threads: threads.max(2),
+            open_files: i32::try_from(open_files).unwrap_or(i32::MAX),
+        }
+    }
+
+    /// Returns the limits for one of `count` databases, which divide the room for write buffers.
+    #[must_use]
+    pub fn for_one_of(&self, count: usize) -> Self {
+        Self {
+            buffer_len: self.buffer_len / count.max(1) as u64,
+            ..self.clone()
+        }
+    }
+
+    /// Returns the number of compactions that can run at once. RocksDB keeps a quarter of the threads for flushes.
+    pub(crate) fn compactions(&self) -> u64 {
+        u64::from(self.threads - (self.threads / 4).max(1))
+    }
+}
+
+impl Default for Resources {
+    fn default() -> Self {
+        Self::new(128 * MIB, 2, 256)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::database::{Database, OpenMode};
+    use crate::space::Space;
+
+    #[test]
+    fn databases_share_one_limit_for_blocks_and_write_buffers() {
+        let resources = Resources::new(8 * MIB, 2, 256);
+        let used = || resources.cache.get_usage() as u64;
+        let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let databases = dirs.each_ref().map(|dir| {
+            let space = Space::open(dir.path(), 1).unwrap();
+            let space = Arc::new(space.within(resources.for_one_of(2)));
+            Database::open(dir.path(), Some(0), space, OpenMode::WholeLog).unwrap()
+        });
+        assert!((1..2 * MIB).contains(&used()), "{} when idle", used());
+        for database in &databases {
+            let (rocks, tables) = (database.rocks(), database.tables_family(0, 0).unwrap());
+            let keys = || (0..10_000_u32).map(u32::to_be_bytes);
+            for key in keys() {
+                rocks.put_cf(&tables, key, [7; 1000]).unwrap();
+                assert!(used() <= 8 * MIB, "{}", used());
+            }
+            assert!(keys().all(|key| rocks.get_cf(&tables, key).unwrap().is_some()));
+            assert!((4 * MIB..=8 * MIB).contains(&used()), "{}", used());
+        }
+    }
+}

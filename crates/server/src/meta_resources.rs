@@ -1,0 +1,56 @@
+//! Derives the limits of the metadata's databases from the settings and the machine.
+
+use cairn_config::Config;
+use cairn_meta::Resources;
+use cairn_runtime::process;
+
+use crate::directories::replica_count;
+use crate::open_files;
+
+const MIB: u64 = 1024 * 1024;
+
+/// Returns the limits of `cairn meta`.
+pub(crate) fn of_node(config: &Config) -> Resources {
+    resources(config, process::memory_bytes() / 4, 1)
+}
+
+/// Returns the limits that all replicas of a single server share.
+pub(crate) fn of_single_server(config: &Config) -> Resources {
+    let default_bytes = if config.dev.in_memory {
+        // A larger cache would only hold a second copy of the data.
+        48 * MIB
+    } else {
+        single_server_share(process::memory_bytes())
+    };
+    // The server can get more replicas while it runs.
+    resources(config, default_bytes, replica_count(usize::MAX))
+}
+
+fn single_server_share(memory_bytes: u64) -> u64 {
+    (memory_bytes / 8).max(128 * MIB).min(memory_bytes / 4)
+}
+
+fn resources(config: &Config, default_bytes: u64, replicas: usize) -> Resources {
+    let memory_bytes = match config.meta.memory_bytes {
+        0 => default_bytes.max(32 * MIB),
+        bytes => bytes,
+    };
+    let threads = match config.meta.compaction_threads {
+        0 => u16::try_from((process::cores() / 2).min(8)).expect("at most 8"),
+        threads => threads,
+    };
+    let tables = open_files::tables_per_replica(open_files::raise(), replicas);
+    Resources::new(memory_bytes, threads, tables)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn share_of_a_single_server_follows_the_memory() {
+        for (memory, share) in [(256, 64), (512, 128), (1_024, 128), (65_536, 8_192)] {
+            assert_eq!(single_server_share(memory * MIB), share * MIB);
+        }
+    }
+}
