@@ -234,7 +234,7 @@ common:
   settings:
     log: {format: json}
     # For example, the time after which the data of a missing pod is rebuilt, and the period of the scrub:
-    # cluster: {away_grace: 10m}
+    # cluster: {away_grace: 20m}
     # storage: {scrub_period: 14d}
   # Time for which a stopping metadata or storage pod waits while another one of its role is down. The grace
   # period is longer by 75 s.

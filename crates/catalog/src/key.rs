@@ -36,6 +36,8 @@
 //! | 22 | freed blobs | freed u64, blob u128 | – | oldest first |
 //! | 23 | condemned blobs | created u64, blob u128 | – | blobs older than the collection horizon come first |
 //! | 24 | degraded blobs | blob u128 | `DegradedRow` | blobs to repair |
+//! | 25 | digests | placement group u32 | `Digest` | the census reads one row instead of all blobs |
+//! | 26 | freed ids | blob u128 | – | the freed blobs of one placement group are one range |
 //! | 28 | scheduled keys | bucket u64, key text | `ScheduleRow` | stamps of a key, and its place in 29 |
 //! | 29 | due keys | due u64, bucket u64, key text | – | earliest first |
 //! | 2a | schedule start | – | `ScheduleStartRow` | readers of 29 need not step over its deleted rows |
@@ -73,6 +75,7 @@
 //! | 58 | cluster keys | name | `ClusterKeyRow` | |
 //! | 60 | quotas | – | `QuotasRow` | epoch of the quotas in 61 |
 //! | 61 | ledgers | owner | `Ledger` | |
+//! | 6e | topology changes | previous epoch modulo 2,048, u64 | `ChangedIds` | a cache fetches only what has changed |
 //! | 70 | identity totals | – | `IdentityTotalsRow` | latest revision and total length of the identity records |
 //! | 71 | identity records | owner text, name | `RevisionRow` | place of the value in 72; the records of an owner are contiguous |
 //! | 72 | record changes | revision u64 | `RecordChange` | current values and recent deletions; the changes after a revision are one range |

@@ -6,6 +6,7 @@ mod blobs;
 mod bucket;
 mod cluster_keys;
 mod data_keys;
+mod digest;
 pub(crate) mod directory;
 pub(crate) mod feed;
 pub(crate) mod identity;
@@ -77,6 +78,7 @@ pub fn query_guarded<S: Store>(
 fn query_root<S: Store>(store: &S, query: &RootQuery) -> Result<RootView, Error> {
     match query {
         RootQuery::Topology { known } => topology::topology(store, *known, None),
+        RootQuery::TopologyChanges { known } => topology::changes(store, *known),
         RootQuery::TopologyPage { known, from } => topology::topology(store, *known, Some(*from)),
         RootQuery::Bucket { name } => directory::bucket_by_name(store, name),
         RootQuery::BucketById { bucket } => directory::bucket_by_id(store, *bucket),
@@ -141,6 +143,11 @@ fn query_data<S: Store>(store: &S, query: &DataQuery) -> Result<DataView, Error>
         DataQuery::Settings { bucket } => settings::settings(store, *bucket),
         DataQuery::FreedBlobs { after, limit } => blobs::freed(store, after.as_ref(), *limit),
         DataQuery::UnreferencedBlobs { blobs } => blobs::unreferenced(store, blobs),
+        DataQuery::BlobDigest { recent_from } => Ok(DataView::BlobDigest(digest::with_lists(
+            store,
+            *recent_from,
+        )?)),
+        DataQuery::AllCounters { from } => bucket::all_counters(store, *from),
         DataQuery::CountBlobs { from } => blobs::count(store, *from),
         DataQuery::Status => blobs::status(store),
         DataQuery::Blobs { from, limit } => blob_entries::of_placement_group(store, *from, *limit),

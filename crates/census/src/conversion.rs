@@ -123,7 +123,8 @@ impl<'a> Destinations<'a> {
     pub fn new(layout: &'a Layout, is_wanted: impl Fn(PoolId) -> bool) -> Self {
         let groups = StorageClass::ALL.into_iter().filter_map(|class| {
             let pool = layout.pool_of(class);
-            let group = layout.preferred_groups(pool).first()?;
+            let mut groups = layout.active_groups(pool).iter();
+            let group = groups.find(|group| !layout.is_crowded(**group))?;
             is_wanted(pool).then_some((class, *group))
         });
         Self {

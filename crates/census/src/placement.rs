@@ -16,7 +16,7 @@ use cairn_types::cluster::{DiskHealth, PlacementGroup, Profile};
 use cairn_types::id::{DiskId, PlacementGroupId};
 
 use crate::storage_classes::disk_class_name;
-pub use balance::balance;
+pub use balance::{balance, next_moves};
 use forecast::Forecast;
 
 /// Space that disks and placement groups use.
@@ -140,31 +140,41 @@ impl NoPlace {
     }
 }
 
-/// Chooses the disk that replaces member `shard` of a group. `is_usable` returns whether a disk may receive
-/// shards now; a draining disk never does, nor does a disk of another class than the group's pool uses.
-///
-/// The disk has room for the member, and does not give its node more than `m` shards of the group, unless a
-/// node has as many already. Of such disks, the result is the one with the best spread over nodes, hosts and
-/// zones; then one that the member is moving away from; then the one that is least full for its capacity and
-/// weight.
-///
-/// Cost: linear in the number of groups, quadratic in the number of disks.
-///
-/// # Errors
-/// See [`NoPlace`].
-pub fn replacement(
-    layout: &Layout,
-    usage: &Usage,
-    group: PlacementGroupId,
-    shard: u8,
-    is_usable: impl Fn(DiskId) -> bool,
-) -> Result<DiskId, NoPlace> {
-    let forecast = Forecast::new(layout, usage, &[], is_usable);
-    Ok(forecast.best_move(group, shard)?.to)
+/// Chooser of new members. Each choice takes the earlier ones into account.
+pub struct Replacer<'a>(Forecast<'a>);
+
+impl<'a> Replacer<'a> {
+    /// Creates a chooser, in time linear in the number of groups.
+    pub fn new(layout: &'a Layout, usage: &'a Usage) -> Self {
+        Self(Forecast::new(layout, usage, &[], &|_| true))
+    }
+
+    /// Chooses the disk that replaces member `shard` of a group. `is_usable` returns whether a disk may receive
+    /// shards now; a draining disk never does, nor does a disk of another class than the group's pool uses.
+    ///
+    /// The disk has room for the member, and does not give its node more than `m` shards of the group, unless a
+    /// node has as many already. Of such disks, the result is the one with the best spread over nodes, hosts and
+    /// zones; then one that the member is moving away from; then, for a lost member, one with the least to
+    /// receive; then the one that is least full for its capacity and weight.
+    ///
+    /// Cost: linear in the number of disks.
+    ///
+    /// # Errors
+    /// See [`NoPlace`].
+    pub fn choose(
+        &mut self,
+        group: PlacementGroupId,
+        shard: u8,
+        is_usable: &dyn Fn(DiskId) -> bool,
+    ) -> Result<PlannedMove, NoPlace> {
+        let planned = self.0.best_move(group, shard, is_usable)?;
+        self.0.apply(&planned);
+        Ok(planned)
+    }
 }
 
 /// Plans the moves that empty the disks `leaving` and all disks that are draining already, as repeated calls
-/// of [`replacement`] would after the open moves have ended.
+/// of [`Replacer::choose`] would after the open moves have ended.
 ///
 /// A disk that still works is not drained into the place that a lost member of the same group needs. Empty
 /// groups of a pool that no storage class uses any more need no place, because the coordinator removes them.
@@ -178,7 +188,7 @@ pub fn drain_plan(
     is_usable: impl Fn(DiskId) -> bool,
 ) -> Result<Vec<PlannedMove>, NoPlace> {
     let is_leaving = |disk: DiskId| leaving.contains(&disk) || layout.condition(disk).is_draining();
-    let mut forecast = Forecast::new(layout, usage, leaving, is_usable);
+    let mut forecast = Forecast::new(layout, usage, leaving, &is_usable);
     forecast.may_wait = true;
     let mut groups: Vec<&PlacementGroup> = layout.topology().placement_groups.iter().collect();
     // The largest groups are the hardest to fit.
@@ -190,7 +200,7 @@ pub fn drain_plan(
         let gives_up_a_working_disk = members().any(|(_, disk)| is_leaving(disk) && works(disk));
         for (shard, disk) in members() {
             if is_leaving(disk) || (gives_up_a_working_disk && !works(disk)) {
-                let planned = match forecast.best_move(group.id, shard) {
+                let planned = match forecast.best_move(group.id, shard, &|_| true) {
                     Err(_) if is_disused(layout, usage, group) => continue,
                     planned => planned?,
                 };
@@ -206,18 +216,18 @@ pub fn drain_plan(
 /// `moves` but not after them.
 pub fn weakened_groups(layout: &Layout, moves: &[PlannedMove]) -> [u64; 2] {
     let usage = Usage::default();
-    let mut forecast = Forecast::new(layout, &usage, &[], |_| false);
+    let mut forecast = Forecast::new(layout, &usage, &[], &|_| false);
     for planned in moves {
         forecast.apply(planned);
     }
     let [mut hosts, mut zones] = [0, 0];
-    for group in forecast.groups.values() {
+    for group in forecast.moved_groups() {
         let survives = |members| {
             let most = group.domains.most_members(members);
             most.map(|count| count <= group.profile.m())
         };
         let [_, host_before, zone_before] = survives(group.present_members);
-        let [_, host_after, zone_after] = survives(&group.members);
+        let [_, host_after, zone_after] = survives(group.members);
         hosts += u64::from(host_before && !host_after);
         zones += u64::from(zone_before && !zone_after);
     }

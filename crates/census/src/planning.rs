@@ -2,7 +2,7 @@
 //!
 //! The number of a pool's groups follows the number of its disks. A new disk gets new groups only up to
 //! `most_count`, because each new group is also one more for its other members. Beyond that, the disk gets its
-//! share as members of existing groups move to it.
+//! share as members of existing groups move to it. Filled groups do not count, so each gets a successor.
 
 use std::collections::HashMap;
 
@@ -10,14 +10,14 @@ use cairn_client::topology::Layout;
 use cairn_client::topology::pools::{self, TopologyConflicts};
 use cairn_client::{MetaClient, MutateError, QueryError, ShardClient, TopologyCache};
 pub use cairn_erasure::placement::default_profile;
-use cairn_erasure::placement::{Candidate, PlacementError, plan};
+use cairn_erasure::placement::{Candidate, PlacementError, plan, plan_with_salt};
 use cairn_types::cluster::{DiskHealth, Pool, Profile};
 use cairn_types::id::{DiskId, PlacementGroupId, PoolId};
 use cairn_types::namespace::RootMutation;
 use futures::future::BoxFuture;
 
-/// Placement groups per disk. More groups spread the content of a lost disk over more disks, but enlarge the
-/// topology.
+/// Placement groups per disk that get new blobs. More groups spread the content of a lost disk over more disks,
+/// but scatter the shards of each group over the disk.
 pub(crate) const GROUPS_PER_DISK: usize = 8;
 
 /// Maximum number of placement groups per change of the topology.
@@ -149,12 +149,13 @@ pub fn extend_pool<'a>(
 pub fn lacks_groups(layout: &Layout, pool: &Pool, present: &[DiskId]) -> bool {
     let present = of_class(layout, present, layout.disk_class_of(pool.id));
     let used = memberships(layout, layout.preferred_groups(pool.id));
-    layout.active_groups(pool.id).len() < usual_count(pool, present.len())
+    layout.active_groups(pool.id).len() - layout.filled_count(pool.id)
+        < usual_count(pool, present.len())
         || present.iter().any(|disk| !used.contains_key(disk))
 }
 
 /// Returns the members of the groups that a pool lacks: those up to the usual number, and those that give unused
-/// disks their share, up to `most_count`. Crowded groups do not count, because they get no new blobs.
+/// disks their share, up to `most_count`. Crowded and filled groups do not count, because they get no new blobs.
 pub(crate) fn extension(
     layout: &Layout,
     pool: &Pool,
@@ -167,11 +168,12 @@ pub(crate) fn extension(
     let existing = layout.preferred_groups(pool.id);
     let candidates = candidates(layout, &present, existing);
     let room = most_count(pool, present.len()).saturating_sub(existing.len());
-    let mut planned = plan(pool.profile, &candidates, room.min(MAX_GROUPS))?;
-    // A crowded group leaves its disks unused, so planning such groups would never end.
-    planned.retain(|group| !layout.would_be_crowded(pool.id, group));
     let mut lacking = shares_of_unused(&candidates);
     let mut needed = usual_count(pool, present.len()).saturating_sub(existing.len());
+    let salt = layout.filled_count(pool.id) as u64;
+    let mut planned = plan_with_salt(pool.profile, &candidates, room.min(MAX_GROUPS), salt)?;
+    // A crowded group leaves its disks unused, so planning such groups would never end.
+    planned.retain(|group| !layout.would_be_crowded(pool.id, group));
     for (count, group) in (1..).zip(&planned) {
         for disk in group {
             if let Some(lacking @ 1..) = lacking.get_mut(disk) {
@@ -320,6 +322,7 @@ mod tests {
                 epoch: Epoch::new(1),
                 members: ids().take(3).collect(),
                 is_retiring: false,
+                is_filled: false,
             }],
             meta_nodes: Vec::new(),
             write_pool: PoolId::new(1),

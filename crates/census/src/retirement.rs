@@ -2,7 +2,7 @@
 //! has multiplied them.
 //!
 //! All blobs of a retiring group have to be written again. So a pool keeps up to twice the groups of a new one,
-//! and then goes back only to the number that the planner may reach.
+//! and then goes back only to the number that the planner may reach. Filled groups neither count nor retire.
 
 use std::cmp::Reverse;
 
@@ -40,11 +40,13 @@ fn surplus_of(
     // Disks that are away count too, so that no outage retires a group.
     let disks = layout.disks_of_class(layout.disk_class_of(pool.id)).count();
     let active = layout.active_groups(pool.id);
-    if active.len() <= 2 * usual_count(pool, disks) {
+    let count = active.len() - layout.filled_count(pool.id);
+    if count <= 2 * usual_count(pool, disks) {
         return Vec::new();
     }
-    let excess = active.len() - most_count(pool, disks);
+    let excess = count - most_count(pool, disks);
     let mut kept: Vec<_> = layout.groups(active).collect();
+    kept.retain(|group| !group.is_filled);
     kept.sort_by_key(|group| (member_bytes(group.id), Reverse(group.id)));
     let mut counts = memberships(layout, layout.preferred_groups(pool.id));
     let mut retired = Vec::new();

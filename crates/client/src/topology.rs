@@ -1,24 +1,27 @@
 //! Cache of the cluster's topology: nodes, disks, pools and placement groups.
 
 mod classes;
+mod members;
 pub mod pools;
 mod spread;
 
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use cairn_runtime::Tasks;
 use cairn_types::cluster::{
-    Controls, Disk, DiskCondition, MemberMove, PlacementGroup, Pool, StorageNode, Topology,
+    ChangedIds, Controls, Disk, DiskCondition, MemberMove, PlacementGroup, Pool, StorageNode,
+    Topology,
 };
 use cairn_types::id::{DiskId, Epoch, NodeId, PlacementGroupId, PoolId};
 use cairn_types::namespace::{RootQuery, RootView};
 use futures::future::BoxFuture;
 
 use crate::meta::{MetaClient, QueryError};
+use members::MemberIndex;
 use spread::Spread;
 
 /// Interval of background refreshes.
@@ -37,13 +40,29 @@ pub struct Layout {
     conditions: HashMap<DiskId, usize>,
     moves: HashMap<PlacementGroupId, Vec<MemberMove>>,
     spread: Spread,
+    /// Built at its first use, which most processes never make.
+    members: OnceLock<MemberIndex>,
 }
 
 impl Layout {
     /// Creates the indexes, in time linear in the size of the topology.
     pub fn new(topology: Topology) -> Self {
+        let mut layout = Self::unrated(topology);
+        layout.spread = Spread::of(&layout, None);
+        layout
+    }
+
+    /// Returns the layout after some changes. `topology` has only the `changed` parts.
+    fn with_changes(&self, mut topology: Topology, changed: &ChangedIds) -> Self {
+        changed.complete(&mut topology, &self.topology);
+        let mut layout = Self::unrated(topology);
+        layout.spread = Spread::of(&layout, Some((self, changed)));
+        layout
+    }
+
+    fn unrated(topology: Topology) -> Self {
         let conditions = topology.maintenance.conditions.iter();
-        let mut layout = Self {
+        Self {
             nodes: positions(topology.nodes.iter().map(|node| node.id)),
             disks: positions(topology.disks.iter().map(|disk| disk.id)),
             slots: slots(&topology.disks),
@@ -52,10 +71,9 @@ impl Layout {
             conditions: positions(conditions.map(|condition| condition.disk)),
             moves: moves_by_group(&topology.maintenance.moves),
             spread: Spread::default(),
+            members: OnceLock::new(),
             topology,
-        };
-        layout.spread = Spread::of(&layout);
-        layout
+        }
     }
 
     /// Returns the topology without the indexes.
@@ -166,16 +184,16 @@ impl TopologyCache {
     /// # Errors
     /// When the root group does not reply.
     pub async fn load(meta: MetaClient) -> Result<Self, QueryError> {
-        let topology = query_newer(&meta, Epoch::new(0))
+        let layout = query_newer(&meta, None)
             .await?
             .ok_or_else(QueryError::unexpected_view)?;
-        update_metadata_nodes(&meta, &topology);
-        Ok(Self::with(Some(meta), topology))
+        update_metadata_nodes(&meta, layout.topology());
+        Ok(Self::with(Some(meta), layout))
     }
 
     /// Creates a cache whose topology never changes, for tools and tests.
     pub fn fixed(topology: Topology) -> Self {
-        Self::with(None, topology)
+        Self::with(None, Layout::new(topology))
     }
 
     /// Starts the task that refreshes the cache periodically.
@@ -229,10 +247,10 @@ impl TopologyCache {
 
     async fn update(&self, meta: &MetaClient) -> Result<Arc<Layout>, QueryError> {
         let current = self.current();
-        match query_newer(meta, current.topology().epoch).await? {
-            Some(topology) => {
-                update_metadata_nodes(meta, &topology);
-                let layout = Arc::new(Layout::new(topology));
+        match query_newer(meta, Some(&current)).await? {
+            Some(layout) => {
+                update_metadata_nodes(meta, layout.topology());
+                let layout = Arc::new(layout);
                 self.shared.current.store(Arc::clone(&layout));
                 Ok(layout)
             }
@@ -240,11 +258,11 @@ impl TopologyCache {
         }
     }
 
-    fn with(meta: Option<MetaClient>, topology: Topology) -> Self {
+    fn with(meta: Option<MetaClient>, layout: Layout) -> Self {
         Self {
             shared: Arc::new(SharedTopology {
                 meta,
-                current: ArcSwap::from_pointee(Layout::new(topology)),
+                current: ArcSwap::from_pointee(layout),
                 started: AtomicU64::new(0),
                 last_refresh: tokio::sync::Mutex::default(),
             }),
@@ -258,18 +276,34 @@ impl std::fmt::Debug for TopologyCache {
     }
 }
 
-/// Returns the topology, or `None` if `known` is the newest epoch.
+/// Returns the topology, or `None` if `known` is the newest. Fetches only the changes, if possible.
 ///
 /// A change between two pages does not restart the reading, which might then never end. Each placement group
 /// comes with its moves from one page, and all else from the last. The result has the epoch of the first page:
 /// no part is older than that, the next refresh replaces it, and a change that was planned with it is refused.
-async fn query_newer(meta: &MetaClient, mut known: Epoch) -> Result<Option<Topology>, QueryError> {
+async fn query_newer(
+    meta: &MetaClient,
+    mut known: Option<&Layout>,
+) -> Result<Option<Layout>, QueryError> {
     let (mut from, mut first_epoch) = (PlacementGroupId::new(0), None);
     let (mut groups, mut moves) = (Vec::new(), Vec::new());
     loop {
-        let query = RootQuery::TopologyPage { known, from };
+        let query = match known {
+            Some(known) => RootQuery::TopologyChanges {
+                known: known.topology.epoch,
+            },
+            None => RootQuery::TopologyPage {
+                known: Epoch::new(0),
+                from,
+            },
+        };
         let (mut page, next) = match meta.query_root(query).await?.value {
             RootView::Topology(None) if first_epoch.is_none() => return Ok(None),
+            RootView::TopologyChanges { topology, changed } => {
+                let known = known.filter(|known| known.topology.epoch == changed.since);
+                let known = known.ok_or_else(QueryError::unexpected_view)?;
+                return Ok(Some(known.with_changes(topology, &changed)));
+            }
             RootView::Topology(Some(page)) => (page, None),
             RootView::TopologyPage { topology, next } if next > from => (topology, Some(next)),
             _ => return Err(QueryError::unexpected_view()),
@@ -289,9 +323,9 @@ async fn query_newer(meta: &MetaClient, mut known: Epoch) -> Result<Option<Topol
         );
         let Some(next) = next else {
             (page.placement_groups, page.maintenance.moves) = (groups, moves);
-            return Ok(Some(page));
+            return Ok(Some(Layout::new(page)));
         };
-        (known, from) = (Epoch::new(0), next);
+        (known, from) = (None, next);
     }
 }
 
@@ -385,6 +419,7 @@ mod tests {
                 epoch: Epoch::new(1),
                 members: vec![DiskId::new(12), DiskId::new(11)],
                 is_retiring: false,
+                is_filled: false,
             }],
             meta_nodes: Vec::new(),
             write_pool: PoolId::new(1),

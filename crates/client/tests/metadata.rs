@@ -649,6 +649,7 @@ async fn pages_of_a_changing_topology_get_the_epoch_of_the_first() {
             epoch: Epoch::new(1),
             members: Vec::new(),
             is_retiring: false,
+            is_filled: false,
         };
         Topology {
             epoch: Epoch::new(epoch),

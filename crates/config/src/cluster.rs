@@ -56,7 +56,7 @@ impl Default for ClusterSection {
             replace_lost_master_key: false,
             provision_file: PathBuf::new(),
             abort_uploads_after: Period::from_secs(0),
-            away_grace: Period::from_secs(600),
+            away_grace: Period::from_secs(1200),
         }
     }
 }

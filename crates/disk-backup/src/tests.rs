@@ -96,6 +96,7 @@ impl Bench {
                     .map(DiskId::new)
                     .collect(),
                 is_retiring: false,
+                is_filled: false,
             }],
             meta_nodes: Vec::new(),
             write_pool: pool,

@@ -341,6 +341,7 @@ mod tests {
             epoch: Epoch::new(1),
             members: members.iter().copied().map(DiskId::new).collect(),
             is_retiring: false,
+            is_filled: false,
         };
         let pool = |(id, profile, is_fallback): &(PoolId, &str, bool)| Pool {
             id: *id,

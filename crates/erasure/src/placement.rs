@@ -75,7 +75,7 @@ pub fn default_profile(disk_count: usize, node_count: usize) -> Profile {
 ///
 /// A node without a host name counts as a host of its own. All nodes without a zone name count as one zone.
 ///
-/// Deterministic: the same candidates in any order yield the same groups. Cost: `count · width · candidates`.
+/// Deterministic: the same candidates in any order yield the same groups. Cost: `count · (candidates + width · nodes)`.
 ///
 /// # Errors
 /// There are fewer disks than the profile is wide, or a disk is listed twice.
@@ -83,6 +83,19 @@ pub fn plan(
     profile: Profile,
     candidates: &[Candidate],
     count: usize,
+) -> Result<Vec<Vec<DiskId>>, PlacementError> {
+    plan_with_salt(profile, candidates, count, 0)
+}
+
+/// Like [`plan`], with a salt for the hash, so that equal candidates can yield other groups than before.
+///
+/// # Errors
+/// See [`plan`].
+pub fn plan_with_salt(
+    profile: Profile,
+    candidates: &[Candidate],
+    count: usize,
+    salt: u64,
 ) -> Result<Vec<Vec<DiskId>>, PlacementError> {
     let mut ids = BTreeSet::new();
     if let Some(duplicate) = candidates.iter().find(|one| !ids.insert(one.disk)) {
@@ -100,11 +113,12 @@ pub fn plan(
         });
     }
     disks.sort_by_key(|disk| disk.id);
-    let limits = Limits::new(profile, &disks);
+    let limits = Limits::new(profile, &domain_sizes(&disks));
     let group_count: u64 = disks.iter().map(|disk| disk.group_count).sum();
+    let mut nodes = by_node(disks);
     Ok((group_count..)
         .take(count)
-        .map(|seed| choose_group(profile, &limits, &mut disks, seed))
+        .map(|seed| choose_group(profile, &limits, &mut nodes, seed ^ (salt << 32)))
         .collect())
 }
 
@@ -153,14 +167,8 @@ impl Limits {
     /// members. So the limit is `m` on each level (node, host, zone) that has enough domains and disks to
     /// meet it. Other levels have no limit, because an unattainable limit would only crowd the members into
     /// fewer hosts or nodes.
-    fn new(profile: Profile, disks: &[Disk]) -> Self {
-        let mut sizes: [BTreeMap<&Domain, usize>; 3] = Default::default();
-        for disk in disks {
-            for (level, domain) in sizes.iter_mut().zip(&disk.domains) {
-                *level.entry(domain).or_default() += 1;
-            }
-        }
-        Self(sizes.map(|level| {
+    fn new(profile: Profile, sizes: &[BTreeMap<&Domain, usize>; 3]) -> Self {
+        Self(sizes.each_ref().map(|level| {
             let usable: usize = level.values().map(|size| profile.m().min(*size)).sum();
             if usable >= profile.width() {
                 profile.m()
@@ -171,64 +179,109 @@ impl Limits {
     }
 }
 
-fn choose_group(profile: Profile, limits: &Limits, disks: &mut [Disk], seed: u64) -> Vec<DiskId> {
+/// Returns the number of disks in each node, each host and each zone.
+fn domain_sizes(disks: &[Disk]) -> [BTreeMap<&Domain, usize>; 3] {
+    let mut sizes: [BTreeMap<&Domain, usize>; 3] = Default::default();
+    for disk in disks {
+        for (level, domain) in sizes.iter_mut().zip(&disk.domains) {
+            *level.entry(domain).or_default() += 1;
+        }
+    }
+    sizes
+}
+
+/// Disks with the same failure domains, and their state while one group is chosen.
+struct NodeDisks {
+    /// Numbers of the node, the host and the zone.
+    domains: [usize; 3],
+    disks: Vec<Disk>,
+    /// Number of members in each of the `domains`.
+    used: [usize; 3],
+    /// Load, hash and position of the best disk that is no member.
+    best: Option<(u128, u64, usize)>,
+}
+
+impl NodeDisks {
+    fn find_best(&mut self, members: &[DiskId], seed: u64) {
+        let free = self
+            .disks
+            .iter()
+            .enumerate()
+            .filter(|(_, disk)| !members.contains(&disk.id));
+        let ranks = free.map(|(at, disk)| {
+            // Number of groups per 2^64 bytes of capacity, including the new group. This is never zero, because
+            // capacities are below 2^63.
+            let load = (u128::from(disk.group_count + 1) << 64) / u128::from(disk.capacity_bytes);
+            (load, mix(disk.id, seed), at)
+        });
+        self.best = ranks.min();
+    }
+
+    /// Returns for each of the domains whether another member would exceed its limit.
+    fn reached(&self, limits: &Limits) -> [bool; 3] {
+        let mut reached = [false; 3];
+        for ((reached, used), limit) in reached.iter_mut().zip(self.used).zip(limits.0) {
+            *reached = used >= limit;
+        }
+        reached
+    }
+}
+
+fn by_node(disks: Vec<Disk>) -> Vec<NodeDisks> {
+    let mut numbers: BTreeMap<Domain, usize> = BTreeMap::new();
+    let mut nodes: Vec<NodeDisks> = Vec::new();
+    for disk in disks {
+        let domains = disk.domains.clone().map(|domain| {
+            let next = numbers.len();
+            *numbers.entry(domain).or_insert(next)
+        });
+        match nodes.iter_mut().find(|node| node.domains == domains) {
+            Some(node) => node.disks.push(disk),
+            None => nodes.push(NodeDisks {
+                domains,
+                disks: vec![disk],
+                used: [0; 3],
+                best: None,
+            }),
+        }
+    }
+    nodes
+}
+
+/// Chooses one member after another, by the rules of [`plan`].
+fn choose_group(
+    profile: Profile,
+    limits: &Limits,
+    nodes: &mut [NodeDisks],
+    seed: u64,
+) -> Vec<DiskId> {
     let mut members: Vec<DiskId> = Vec::with_capacity(profile.width());
-    let mut uses: BTreeMap<Domain, usize> = BTreeMap::new();
+    for node in &mut *nodes {
+        node.used = [0; 3];
+        node.find_best(&members, seed);
+    }
     while members.len() < profile.width() {
-        let best = disks
+        let node = nodes
             .iter_mut()
-            .filter(|disk| !members.contains(&disk.id))
-            .min_by_key(|disk| rank(disk, limits, &uses, seed))
+            .filter(|node| node.best.is_some())
+            .min_by_key(|node| (node.reached(limits), node.used, node.best))
             .expect("checked in `plan`: there are at least as many disks as the profile is wide");
-        best.group_count += 1;
-        members.push(best.id);
-        for level in distinct(&best.domains) {
-            *uses.entry(level.clone()).or_default() += 1;
+        let disk = node.best.and_then(|(.., at)| node.disks.get_mut(at));
+        let disk = disk.expect("the node was chosen for its best disk");
+        disk.group_count += 1;
+        members.push(disk.id);
+        node.find_best(&members, seed);
+        let chosen = node.domains;
+        for node in &mut *nodes {
+            for ((used, own), chosen) in node.used.iter_mut().zip(node.domains).zip(chosen) {
+                *used += usize::from(own == chosen);
+            }
         }
     }
     // Shuffle the members, so that every disk holds data cells in some groups. This spreads the read load,
     // because parity cells are rarely read.
     members.sort_by_key(|disk| mix(*disk, !seed));
     members
-}
-
-/// Returns the sort key of a disk; the disk with the smallest key becomes the group's next member. The key
-/// compares, in this order:
-///
-/// - whether adding the disk would exceed the limit for its node, host or zone
-/// - how many members already share its node, host or zone
-/// - how many groups it is in, relative to its capacity
-/// - a hash, to break ties
-fn rank(
-    disk: &Disk,
-    limits: &Limits,
-    members: &BTreeMap<Domain, usize>,
-    seed: u64,
-) -> ([bool; 3], [usize; 3], u128, u64) {
-    let used = [0, 1, 2].map(|level| {
-        disk.domains
-            .get(level)
-            .and_then(|domain| members.get(domain))
-            .copied()
-            .unwrap_or(0)
-    });
-    let mut broken = [false; 3];
-    for ((broken, used), limit) in broken.iter_mut().zip(used).zip(limits.0) {
-        *broken = used >= limit;
-    }
-    // Number of groups per 2^64 bytes of capacity, including the new group. This is never zero, because
-    // capacities are below 2^63.
-    let load = (u128::from(disk.group_count + 1) << 64) / u128::from(disk.capacity_bytes);
-    (broken, used, load, mix(disk.id, seed))
-}
-
-/// Returns the domains of a disk without duplicates. A node without a host name is also its own host, but
-/// must count only once.
-fn distinct(domains: &[Domain; 3]) -> impl Iterator<Item = &Domain> {
-    let [node, host, zone] = domains;
-    [Some(node), (host != node).then_some(host), Some(zone)]
-        .into_iter()
-        .flatten()
 }
 
 fn mix(disk: DiskId, seed: u64) -> u64 {

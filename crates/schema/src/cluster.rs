@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use cairn_types::cluster::{
-    Disk, Location, Maintenance, MetaNode, PlacementGroup, Pool, Profile, StorageNode, Topology,
+    ChangedIds, Disk, Location, Maintenance, MetaNode, PlacementGroup, Pool, Profile, StorageNode,
+    Topology,
 };
 use cairn_types::id::{ClusterId, DiskId, Epoch, GroupId, NodeId, PlacementGroupId, PoolId};
 
@@ -165,6 +166,7 @@ impl From<&PlacementGroup> for proto::PlacementGroup {
             epoch: group.epoch.get(),
             members: disk_id_bytes(&group.members),
             is_retiring: group.is_retiring,
+            is_filled: group.is_filled,
         }
     }
 }
@@ -179,6 +181,7 @@ impl TryFrom<proto::PlacementGroup> for PlacementGroup {
             epoch: Epoch::new(message.epoch),
             members: disk_ids(Field::new("PlacementGroup", "members"), &message.members)?,
             is_retiring: message.is_retiring,
+            is_filled: message.is_filled,
         })
     }
 }
@@ -225,6 +228,32 @@ impl TryFrom<proto::Topology> for Topology {
             maintenance: maintenance.unwrap_or_default(),
             storage_classes: class_targets(at("storage_classes"), message.storage_classes)?,
         })
+    }
+}
+
+impl From<&ChangedIds> for proto::ChangedIds {
+    fn from(changed: &ChangedIds) -> Self {
+        Self {
+            since_epoch: changed.since.get(),
+            nodes: changed.nodes.iter().map(|id| id.get()).collect(),
+            disks: changed.disks.iter().map(|id| bits_128(id.get())).collect(),
+            groups: changed.groups.iter().map(|id| id.get()).collect(),
+        }
+    }
+}
+
+impl TryFrom<proto::ChangedIds> for ChangedIds {
+    type Error = DecodeError;
+
+    fn try_from(message: proto::ChangedIds) -> Result<Self, DecodeError> {
+        let mut changed = Self::none(Epoch::new(message.since_epoch));
+        let nodes = message.nodes.into_iter().map(NodeId::new);
+        let disks = disk_ids(Field::new("ChangedIds", "disks"), &message.disks)?;
+        let groups = message.groups.into_iter().map(PlacementGroupId::new);
+        changed.nodes.extend(nodes);
+        changed.disks.extend(disks);
+        changed.groups.extend(groups);
+        Ok(changed)
     }
 }
 

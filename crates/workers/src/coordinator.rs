@@ -1,6 +1,6 @@
 //! Coordinator of repair and moves, which runs in the process that leads the root group.
 //!
-//! The coordinator keeps nothing that its successor needs: all work is found again in the topology, the
+//! The coordinator saves only the position of its census: all work is found again in the topology, the
 //! metadata and the lists of the disks. A deposed coordinator may still run for a moment, and does no harm.
 //! Each of its changes to a placement group, in the topology or on a disk, names the epoch at which the
 //! change was found to be safe, and is refused at any later one.
@@ -8,15 +8,19 @@
 use std::time::Duration;
 
 use cairn_census::Surveyor;
+use cairn_client::topology::Layout;
 use cairn_client::{
     Blobs, MetaClient, MutateError, QueryError, ShardClient, ShardError, TopologyCache, WorkRecords,
 };
-use cairn_runtime::SharedClock;
+use cairn_runtime::{Metrics, SharedClock};
 use cairn_types::cluster::PlacementGroup;
 use cairn_types::id::GroupId;
-use cairn_types::namespace::MaintenanceMutation;
+use cairn_types::namespace::maintenance::MAX_BATCH_LEN;
+use cairn_types::namespace::{LARGE_TOPOLOGY_VERSION, MaintenanceMutation};
 use futures::future::BoxFuture;
 
+use crate::collect::Collector;
+use crate::decisions::Situation;
 use crate::disk_states::{self, Absences, DiskStates};
 use crate::repair::{Admission, CensusState, Progress, Queue};
 use crate::{IsResponsible, moves, repair};
@@ -41,6 +45,10 @@ pub struct Coordinator {
     pub clock: SharedClock,
     /// Time for which a disk may be gone before other disks take its place.
     pub away_grace: Duration,
+    /// Remover of the orphans that the census finds; without one, they stay.
+    pub collector: Option<Collector>,
+    /// Registry for the counters of the census.
+    pub metrics: Metrics,
 }
 
 /// Clients and state of the coordinator during one period of leadership.
@@ -50,6 +58,8 @@ pub(crate) struct Term<'a> {
     pub(crate) shards: &'a ShardClient,
     pub(crate) clock: &'a SharedClock,
     pub(crate) absences: &'a Absences,
+    pub(crate) collector: Option<&'a Collector>,
+    pub(crate) metrics: &'a Metrics,
     pub(crate) blobs: Blobs,
     pub(crate) records: WorkRecords,
     pub(crate) surveyor: Surveyor,
@@ -125,6 +135,8 @@ impl Coordinator {
             shards: &self.shards,
             clock: &self.clock,
             absences,
+            collector: self.collector.as_ref(),
+            metrics: &self.metrics,
             records: WorkRecords::new(self.meta.clone()),
             surveyor: Surveyor::new(blobs.clone(), self.shards.clone()),
             blobs,
@@ -173,6 +185,53 @@ impl Term<'_> {
     /// Returns whether the operator has paused repair.
     pub(crate) fn is_paused(&self) -> bool {
         self.topology.current().controls().is_repair_paused
+    }
+
+    /// Returns the input of decisions about `layout`.
+    pub(crate) fn situation<'a>(&'a self, layout: &'a Layout) -> Situation<'a> {
+        Situation {
+            layout,
+            disks: &self.disks,
+            absences: self.absences,
+            now: self.now(),
+        }
+    }
+
+    /// Applies independent mutations in as few commits as the cluster supports, and refreshes the topology.
+    /// Calls `on_commit` for each one that is applied. A refused mutation does not hold up the others.
+    pub(crate) async fn change_all(
+        &self,
+        mutations: &[MaintenanceMutation],
+        on_commit: &(dyn Fn(&MaintenanceMutation) + Sync),
+    ) -> Result<(), StepError> {
+        let has_batches =
+            mutations.len() > 1 && self.meta.apply_version().await? >= LARGE_TOPOLOGY_VERSION;
+        let is_refusal =
+            |error: &StepError| matches!(error, StepError::Change(MutateError::Refused(_)));
+        let mut result = Ok(());
+        for batch in mutations.chunks(MAX_BATCH_LEN) {
+            if has_batches {
+                match self
+                    .change(MaintenanceMutation::Batch(batch.to_vec()))
+                    .await
+                {
+                    Ok(()) => {
+                        batch.iter().for_each(on_commit);
+                        continue;
+                    }
+                    Err(error) if is_refusal(&error) => {}
+                    Err(error) => return Err(error),
+                }
+            }
+            for mutation in batch {
+                match self.change(mutation.clone()).await {
+                    Ok(()) => on_commit(mutation),
+                    Err(error) if is_refusal(&error) => result = Err(error),
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        result
     }
 
     /// Changes the maintenance state, and then refreshes the topology, also if the change has failed.

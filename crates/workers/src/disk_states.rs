@@ -21,7 +21,8 @@ use tokio::time::MissedTickBehavior;
 
 use crate::coordinator::{StepError, Term};
 pub(crate) use absences::Absences;
-use reports::{NodeReport, NodeReports, Verdict};
+use reports::Verdict;
+pub(crate) use reports::{NodeReport, NodeReports};
 
 /// Interval of queries to each storage node.
 const QUERY_INTERVAL: Duration = Duration::from_secs(1);
@@ -98,10 +99,43 @@ impl DiskStates {
             .collect()
     }
 
-    fn update(&self, layout: &Layout, reports: &mut NodeReports, now: Duration) {
+    /// Returns the changes of health that the last reports call for, and the replaced disks that hold nothing.
+    pub(crate) fn due_changes(&self, layout: &Layout) -> (Vec<MaintenanceMutation>, Vec<DiskId>) {
+        let (mut changes, mut unused) = (Vec::new(), Vec::new());
+        for (disk, (health, reason)) in &self.findings.borrow().verdicts {
+            let (disk, health) = (*disk, *health);
+            if layout.disk(disk).is_none() {
+                continue;
+            }
+            let recorded = layout.condition(disk);
+            let was_replaced = health == DiskHealth::Failed && reason == DiskCondition::REPLACED;
+            // Other reasons contain numbers that change all the time, so a new one is not worth a commit.
+            if health != recorded.health || (was_replaced && !recorded.is_replaced()) {
+                let reason = reason.clone();
+                changes.push(MaintenanceMutation::SetDiskHealth {
+                    disk,
+                    health,
+                    reason,
+                });
+            } else if was_replaced && !layout.is_in_use(disk) {
+                unused.push(disk);
+            }
+        }
+        (changes, unused)
+    }
+
+    /// Evaluates the newest reports of the nodes.
+    pub(crate) fn update(
+        &self,
+        layout: &Layout,
+        reports: &mut NodeReports,
+        absences: &Absences,
+        now: Duration,
+    ) {
         let is_complete = reports.fit_to(layout);
         let mut summaries = reports.summaries(layout);
         reports.record_opening(&summaries, now);
+        absences.record_opening(|disk| reports.is_opening(disk, now), now);
         let topology = layout.topology();
         let verdicts = topology.disks.iter().filter_map(|disk| {
             let verdict = match summaries.get(&disk.id) {
@@ -152,8 +186,8 @@ pub(crate) async fn run(term: &Term<'_>) {
     let committing = async {
         let mut findings = term.disks.findings.subscribe();
         while findings.changed().await.is_ok() {
-            let newest = findings.borrow_and_update().clone();
-            if let Err(error) = commit(term, newest).await {
+            let replaced_nodes = findings.borrow_and_update().replaced_nodes.clone();
+            if let Err(error) = commit(term, replaced_nodes).await {
                 tracing::debug!(%error, "failed to record the health of disks");
             }
         }
@@ -186,9 +220,7 @@ async fn query_nodes(term: &Term<'_>) {
         // Queries that are still open continue in the next round.
         let _ = tokio::time::timeout(ROUND_TIMEOUT, replies).await;
         let (layout, now) = (term.topology.current(), term.now());
-        term.disks.update(&layout, &mut reports, now);
-        term.absences
-            .record_opening(|disk| reports.is_opening(disk, now), now);
+        term.disks.update(&layout, &mut reports, term.absences, now);
     }
 }
 
@@ -206,31 +238,28 @@ async fn query(term: &Term<'_>, layout: Arc<Layout>, node: StorageNode) -> (Node
 }
 
 /// Commits the verdicts that differ from the topology, and retires what was replaced and holds nothing.
-async fn commit(term: &Term<'_>, findings: Findings) -> Result<(), StepError> {
-    for (disk, (health, reason)) in findings.verdicts {
-        let layout = term.topology.current();
-        let Some(node) = layout.node_of(disk) else {
-            continue;
-        };
-        let recorded = layout.condition(disk);
-        let was_replaced = health == DiskHealth::Failed && reason == DiskCondition::REPLACED;
-        // Other reasons contain numbers that change all the time, so a new one is not worth a commit.
-        if health != recorded.health || (was_replaced && !recorded.is_replaced()) {
-            let change = MaintenanceMutation::SetDiskHealth {
-                disk,
-                health,
-                reason: reason.clone(),
-            };
-            term.change(change).await?;
-            let (node, health) = (&node.name, health.name());
+async fn commit(term: &Term<'_>, replaced_nodes: Vec<NodeId>) -> Result<(), StepError> {
+    let layout = term.topology.current();
+    let node_name = |disk| layout.node_of(disk).map(|node| node.name.as_str());
+    let log = |change: &MaintenanceMutation| {
+        if let MaintenanceMutation::SetDiskHealth {
+            disk,
+            health,
+            reason,
+        } = change
+        {
+            let (node, health) = (node_name(*disk), health.name());
             tracing::info!(%disk, node, health, reason, "health of a disk has changed");
-        } else if was_replaced && !is_in_use(&layout, disk) {
-            term.change(MaintenanceMutation::RetireDisk { disk })
-                .await?;
-            tracing::info!(%disk, node = node.name, "retired a replaced disk");
         }
+    };
+    let (changes, unused) = term.disks.due_changes(&layout);
+    term.change_all(&changes, &log).await?;
+    for disk in unused {
+        term.change(MaintenanceMutation::RetireDisk { disk })
+            .await?;
+        tracing::info!(%disk, node = node_name(disk), "retired a replaced disk");
     }
-    for node in findings.replaced_nodes {
+    for node in replaced_nodes {
         let layout = term.topology.current();
         let has_disks = layout.topology().disks.iter().any(|disk| disk.node == node);
         if let (Some(replaced), false) = (layout.node(node), has_disks) {
@@ -241,15 +270,4 @@ async fn commit(term: &Term<'_>, findings: Findings) -> Result<(), StepError> {
         }
     }
     Ok(())
-}
-
-/// Returns whether a disk is a member or a source in any placement group.
-fn is_in_use(layout: &Layout, disk: DiskId) -> bool {
-    let topology = layout.topology();
-    let (mut groups, mut moves) = (
-        topology.placement_groups.iter(),
-        topology.maintenance.moves.iter(),
-    );
-    groups.any(|group| group.members.contains(&disk))
-        || moves.any(|open| open.sources.contains(&disk))
 }

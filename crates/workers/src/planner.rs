@@ -63,6 +63,8 @@ struct RoundHistory {
     failed_rounds: u32,
     /// Pools that can get no new groups on `disks`.
     complete_pools: BTreeSet<PoolId>,
+    /// Number of groups that get new blobs. When it falls, there is room for new ones.
+    written_groups: usize,
 }
 
 impl Planner {
@@ -156,6 +158,11 @@ impl RoundHistory {
     fn record(&mut self, layout: &Layout, present: &[DiskId]) {
         let disks = present.iter().filter_map(|disk| layout.disk(*disk));
         let disks: Vec<_> = disks.map(|disk| (disk.id, disk.class.clone())).collect();
+        let pools = layout.written_pools().into_iter();
+        let written_groups = pools.map(|pool| layout.preferred_groups(pool).len()).sum();
+        if std::mem::replace(&mut self.written_groups, written_groups) > written_groups {
+            self.complete_pools.clear();
+        }
         if self.disks == disks {
             self.stable_rounds += 1;
         } else {

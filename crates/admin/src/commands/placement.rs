@@ -23,6 +23,9 @@ pub struct Placement {
     /// Whether the group gets no new objects, and is removed once it is empty.
     #[serde(default)]
     pub is_retiring: bool,
+    /// Whether the group is so large that new objects go to others.
+    #[serde(default)]
+    pub is_filled: bool,
 }
 
 /// Disk in a placement group.
@@ -76,6 +79,7 @@ pub(crate) async fn list(admin: &Admin) -> Result<Vec<Placement>, ChangeError> {
                 .unwrap_or_default(),
             members: members.collect(),
             is_retiring: group.is_retiring,
+            is_filled: group.is_filled,
         }
     });
     Ok(groups.collect())

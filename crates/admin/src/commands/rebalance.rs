@@ -151,7 +151,7 @@ fn obstacles(outlook: &Outlook) -> Vec<Obstacle> {
     let absent = members.find(|disk| !is_working(&outlook.layout, &outlook.usage, **disk));
     let absent = absent.map(|disk| Obstacle {
         reason: format!(
-            "rebalancing waits, because disk {disk} of {} is unavailable",
+            "rebalancing leaves out the groups of disk {disk} of {}, which is unavailable",
             node_name(&outlook.layout, *disk)
         ),
         advice: "bring it back, or drain it".to_owned(),

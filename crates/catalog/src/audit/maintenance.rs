@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cairn_types::cluster::{Controls, DiskCondition, MemberMove};
+use cairn_types::cluster::{ChangedIds, Controls, DiskCondition, MemberMove};
 use cairn_types::id::PlacementGroupId;
 
 use super::Row;
@@ -30,6 +30,9 @@ pub(super) fn check<S: Store>(
         MaintenanceKey::Move(group, shard) => check_move(row, *group, *shard)?,
         MaintenanceKey::Controls => {
             row.decode::<Controls>()?;
+        }
+        MaintenanceKey::TopologyChanges => {
+            row.decode::<ChangedIds>()?;
         }
         MaintenanceKey::WorkRecord(_) => {
             let WorkRow(value) = row.decode()?;

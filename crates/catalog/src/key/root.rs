@@ -1,8 +1,8 @@
 //! Keys of the tables of the root group.
 
 use cairn_types::account::{AccessKeyId, CanonicalId};
-use cairn_types::cluster::{Controls, DiskCondition, MemberMove};
-use cairn_types::id::{BucketId, DiskId, NodeId, PlacementGroupId, PoolId};
+use cairn_types::cluster::{ChangedIds, Controls, DiskCondition, MemberMove};
+use cairn_types::id::{BucketId, DiskId, Epoch, NodeId, PlacementGroupId, PoolId};
 
 use super::{IndexRow, KeyReader, RowKey, text};
 use crate::record::account::{AccountIdRow, AccountRow, IdentitiesRow};
@@ -34,6 +34,7 @@ const MOVES: u8 = 0x55;
 const CONTROLS: u8 = 0x56;
 const WORK_RECORDS: u8 = 0x57;
 const CLUSTER_KEYS: u8 = 0x58;
+const TOPOLOGY_CHANGES: u8 = 0x6e;
 
 pub(crate) fn cluster() -> RowKey<ClusterRow> {
     RowKey::new(vec![CLUSTER])
@@ -254,6 +255,34 @@ pub(crate) fn controls() -> RowKey<Controls> {
     RowKey::new(vec![CONTROLS])
 }
 
+/// Key of the changes that ended an epoch. The row is overwritten 2,048 epochs later.
+pub(crate) fn topology_changes(since: Epoch) -> RowKey<ChangedIds> {
+    let mut bytes = vec![TOPOLOGY_CHANGES];
+    bytes.extend((since.get() % 2_048).to_be_bytes());
+    RowKey::new(bytes)
+}
+
+/// Adds the storage node, disk or placement group that a row belongs to, if any, to `changed`.
+pub(crate) fn add_owner(key: &[u8], changed: &mut ChangedIds) -> Result<(), StoreError> {
+    let Some((&table, rest)) = key.split_first() else {
+        return Ok(());
+    };
+    let mut reader = KeyReader { table, rest };
+    match table {
+        NODES => changed.nodes.insert(read_node(&mut reader)?),
+        DISKS | DISK_CONDITIONS => {
+            let id = reader.read().map(u128::from_be_bytes)?;
+            changed.disks.insert(DiskId::new(id))
+        }
+        PLACEMENT_GROUPS | MOVES => {
+            let id = reader.read().map(u32::from_be_bytes)?;
+            changed.groups.insert(PlacementGroupId::new(id))
+        }
+        _ => false,
+    };
+    Ok(())
+}
+
 pub(crate) fn work_record(name: &str) -> RowKey<WorkRow> {
     RowKey::new(work_records(name))
 }
@@ -317,6 +346,7 @@ pub(crate) enum MaintenanceKey {
     Move(PlacementGroupId, u8),
     Controls,
     WorkRecord(String),
+    TopologyChanges,
 }
 
 #[cfg(feature = "audit")]
@@ -368,6 +398,10 @@ impl RootKey {
                 Self::Maintenance(MaintenanceKey::Move(group, shard))
             }
             CONTROLS => Self::Maintenance(MaintenanceKey::Controls),
+            TOPOLOGY_CHANGES => {
+                reader.read::<8>()?;
+                Self::Maintenance(MaintenanceKey::TopologyChanges)
+            }
             WORK_RECORDS => {
                 let key = MaintenanceKey::WorkRecord(reader.read_rest()?);
                 return Ok(Some(Self::Maintenance(key)));
@@ -380,7 +414,6 @@ impl RootKey {
     }
 }
 
-#[cfg(feature = "audit")]
 fn read_node(reader: &mut KeyReader<'_>) -> Result<NodeId, StoreError> {
     reader.read().map(u64::from_be_bytes).map(NodeId::new)
 }

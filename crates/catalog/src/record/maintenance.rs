@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use cairn_schema::DecodeError;
 use cairn_schema::proto;
-use cairn_types::cluster::{Controls, DiskCondition, MemberMove};
+use cairn_types::cluster::{ChangedIds, Controls, DiskCondition, MemberMove};
 
 use super::Record;
 
@@ -25,7 +25,7 @@ macro_rules! stored_as_message {
     )*};
 }
 
-stored_as_message!(DiskCondition, MemberMove, Controls);
+stored_as_message!(DiskCondition, MemberMove, Controls, ChangedIds);
 
 /// Value of a work record. The name is in the row's key.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -36,6 +36,11 @@ impl<'a, S: Store> Overlay<'a, S> {
         self.writes
     }
 
+    /// Returns the keys that were written or deleted.
+    pub(crate) fn written_keys(&self) -> impl Iterator<Item = &Vec<u8>> {
+        self.writes.keys()
+    }
+
     /// Returns the number of written and deleted keys.
     pub fn write_count(&self) -> usize {
         self.writes.len()

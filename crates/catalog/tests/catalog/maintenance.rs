@@ -1,7 +1,7 @@
 //! Maintenance state of the root group: conditions of disks, moves, controls and work records.
 
 use bytes::Bytes;
-use cairn_types::cluster::{Controls, DiskCondition, DiskHealth, Maintenance};
+use cairn_types::cluster::{Controls, DiskCondition, DiskHealth, Maintenance, Topology};
 use cairn_types::id::{DiskId, Epoch, NodeId, PlacementGroupId, PoolId};
 use cairn_types::namespace::{
     Control, MaintenanceMutation as Change, Refusal, RootMutation, RootQuery, RootReply, RootView,
@@ -38,11 +38,28 @@ pub(crate) fn mutate(group: &mut Group, mutation: RootMutation) -> Result<bool, 
     let result = group.mutate_root(mutation);
     group.audit();
     let mut after = topology(group);
+    if group.apply_version >= 9 && after != before {
+        assert_eq!(follow(group, &before).as_ref(), Some(&after));
+    }
     let steps = after.epoch.get() - before.epoch.get();
     after.epoch = before.epoch;
     assert_eq!(steps, u64::from(after != before));
     assert!(result == Ok(RootReply::Done) || steps == 0);
     result.map(|_| steps == 1)
+}
+
+/// Returns `known` with the changes since then; `None` if the reply has no changes.
+fn follow(group: &Group, known: &Topology) -> Option<Topology> {
+    let view = group.query_root(RootQuery::TopologyChanges { known: known.epoch });
+    let RootView::TopologyChanges {
+        mut topology,
+        changed,
+    } = view.unwrap()
+    else {
+        return None;
+    };
+    changed.complete(&mut topology, known);
+    Some(topology)
 }
 
 fn change(group: &mut Group, change: Change) -> Result<bool, Refusal> {
@@ -396,4 +413,55 @@ proptest! {
             assert!(result.is_ok() || result == Err(conflict()), "{result:?}");
         }
     }
+}
+
+#[test]
+fn batch_has_one_epoch_and_all_effects_or_none() {
+    let mut group = cluster();
+    group.apply_version = 9;
+    let gone = |disk| set_health(disk, DiskHealth::Gone, "");
+    for refused in [
+        vec![gone(1), open(7, 0, 4)],
+        vec![gone(1), retire_disk(6)],
+        vec![gone(1); 257],
+    ] {
+        assert!(change(&mut group, Change::Batch(refused)).is_err());
+    }
+    let mark = Change::SetFilled {
+        group: GROUP,
+        is_filled: true,
+    };
+    let batch = Change::Batch(vec![gone(1), gone(2), mark, open(1, 0, 4)]);
+    assert_eq!(change(&mut group, batch.clone()), CHANGED);
+    assert_eq!(change(&mut group, batch), UNCHANGED);
+    let after = topology(&group);
+    assert!(after.placement_groups[0].is_filled);
+    assert_eq!(after.maintenance.conditions.len(), 2);
+}
+
+#[test]
+fn changes_lead_from_each_recorded_epoch_to_the_topology() {
+    let mut group = cluster();
+    let unrecorded = topology(&group);
+    change(&mut group, open(1, 0, 4)).unwrap();
+    group.apply_version = 9;
+    let mut copies = vec![topology(&group)];
+    let draining = drain(&[1], true, copies[0].epoch);
+    for step in [draining, open(2, 1, 5), close(3, 0), retire_disk(1)] {
+        assert_eq!(change(&mut group, step), CHANGED);
+        copies.push(topology(&group));
+    }
+    mutate(&mut group, retire_node(6)).unwrap();
+    register(&mut group, 1, &[1, 7]).unwrap();
+    create_groups(&mut group, &[&[7, 2, 3]]).unwrap();
+    for copy in &copies {
+        assert_eq!(follow(&group, copy), Some(topology(&group)));
+    }
+    assert_eq!(follow(&group, &unrecorded), None);
+
+    for number in 0..2_048 {
+        let step = set_health(2, DiskHealth::Slow, &number.to_string());
+        group.mutate_root(RootMutation::Maintenance(step)).unwrap();
+    }
+    assert_eq!(follow(&group, &copies[0]), None, "its rows are overwritten");
 }

@@ -4,7 +4,7 @@
 //! over all disks by a margin. So the moves come to an end, and small changes of the input do not undo one.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 use cairn_client::topology::Layout;
 use cairn_erasure::placement::Crowding;
@@ -23,8 +23,8 @@ const MEMBER_MIN_BYTES: u64 = 1 << 20;
 /// Percentage by which a source must be fuller than its target.
 const MARGIN_PERCENT: u128 = 5;
 
-/// Percentage of a target that stays free. With less, a disk is reported as nearly full.
-const FREE_MIN_PERCENT: u64 = 15;
+/// Number of open moves from or to a disk at which rebalancing adds none.
+const MOVES_PER_DISK: usize = 4;
 
 /// Maximum number of moves in a plan.
 const MOVES_MAX: usize = 1024;
@@ -36,113 +36,275 @@ const MOVES_MAX: usize = 1024;
 /// another class is left alone, and so is a member that is moving already. An outgrown group stays too, because
 /// its blobs would depend on more disks until they are re-encoded.
 ///
-/// Cost per move: usually that of sorting the disks; at worst, the number of members times that of disks.
+/// Cost: linear in the number of groups, and per move usually in the members of one disk.
 pub fn balance(
     layout: &Layout,
     usage: &Usage,
     is_usable: impl Fn(DiskId) -> bool,
 ) -> Vec<PlannedMove> {
-    let is_target = |disk| is_usable(disk) && layout.condition(disk).health == DiskHealth::In;
-    let is_settled =
-        |disk: &DiskId| is_working(layout, usage, *disk) && !layout.condition(*disk).is_draining();
-    let mut forecast = Forecast::new(layout, usage, &[], is_target);
-    forecast.disks.retain(|disk, _| is_settled(disk));
-    let groups = layout.topology().placement_groups.iter();
-    let whole = groups.filter(|group| {
-        let mut members = group.members.iter();
-        !layout.is_outgrown(group)
-            && members.all(|disk| is_settled(disk) && !layout.is_foreign(group, *disk))
-    });
-    let classes: BTreeSet<&str> = forecast.disks.values().map(|disk| disk.class).collect();
-    let mut balancer = Balancer {
-        forecast,
-        whole_groups: whole.map(|group| group.id).collect(),
-        moves: Vec::new(),
-    };
-    for group in balancer.whole_groups.clone() {
-        balancer.add_while(|balancer| balancer.spreading_move(group));
-    }
-    for class in classes {
-        balancer.add_while(|balancer| balancer.evening_move(class));
-    }
+    let mut balancer = Balancer::new(layout, usage, &is_usable, &|_| true);
+    balancer.plan();
     balancer.moves
 }
 
-struct Balancer<'a> {
-    forecast: Forecast<'a>,
-    /// Groups whose members may move.
-    whole_groups: BTreeSet<PlacementGroupId>,
-    moves: Vec<PlannedMove>,
+/// Like [`balance`], but returns only moves that can be opened now: in groups that `is_idle` accepts and that have
+/// no other move, and up to four open ones per disk. The flag is set if a move has to wait for its group.
+pub fn next_moves(
+    layout: &Layout,
+    usage: &Usage,
+    is_usable: &dyn Fn(DiskId) -> bool,
+    is_idle: &dyn Fn(PlacementGroupId) -> bool,
+) -> (Vec<PlannedMove>, bool) {
+    let mut balancer = Balancer::new(layout, usage, is_usable, is_idle);
+    balancer.moves_per_disk = MOVES_PER_DISK;
+    for open in &layout.topology().maintenance.moves {
+        let group = layout.placement_group(open.group);
+        let member = group.and_then(|group| group.members.get(usize::from(open.shard)));
+        for disk in open.sources.iter().chain(member) {
+            *balancer.move_counts.entry(*disk).or_default() += 1;
+        }
+    }
+    balancer.plan();
+    let has_waiting = balancer.ready.len() < balancer.moves.len();
+    (balancer.ready, has_waiting)
 }
 
-impl Balancer<'_> {
-    fn add_while(&mut self, next: impl Fn(&Self) -> Option<PlannedMove>) {
-        while self.moves.len() < MOVES_MAX
-            && let Some(planned) = next(self)
-        {
-            self.forecast.apply(&planned);
-            self.moves.push(planned);
+struct Balancer<'a> {
+    /// Model with the disks that work and stay.
+    forecast: Forecast<'a>,
+    is_idle: &'a dyn Fn(PlacementGroupId) -> bool,
+    moves: Vec<PlannedMove>,
+    /// Those of the `moves` that need not wait for their groups.
+    ready: Vec<PlannedMove>,
+    /// Number of open and ready moves from or to each disk.
+    move_counts: BTreeMap<DiskId, usize>,
+    moves_per_disk: usize,
+}
+
+impl<'a> Balancer<'a> {
+    fn new(
+        layout: &'a Layout,
+        usage: &'a Usage,
+        is_usable: &dyn Fn(DiskId) -> bool,
+        is_idle: &'a dyn Fn(PlacementGroupId) -> bool,
+    ) -> Self {
+        let is_target = |disk| is_usable(disk) && layout.condition(disk).health == DiskHealth::In;
+        let is_settled =
+            |disk| is_working(layout, usage, disk) && !layout.condition(disk).is_draining();
+        let mut forecast = Forecast::new(layout, usage, &[], &is_target);
+        forecast.disks.retain(|disk, _| is_settled(*disk));
+        Self {
+            forecast,
+            is_idle,
+            moves: Vec::new(),
+            ready: Vec::new(),
+            move_counts: BTreeMap::new(),
+            moves_per_disk: usize::MAX,
         }
     }
 
-    /// Returns the move that improves the spread of a group most, if it does so clearly.
+    fn plan(&mut self) {
+        for group in self.forecast.layout.concentrated_groups() {
+            while self.moves.len() < MOVES_MAX
+                && let Some(planned) = self.spreading_move(group.id)
+            {
+                self.add(planned);
+            }
+        }
+        let mut classes = BTreeSet::new();
+        classes.extend(self.forecast.disks.values().map(|disk| disk.class));
+        for class in classes {
+            self.even_out(class);
+        }
+    }
+
+    fn add(&mut self, planned: PlannedMove) {
+        if self.is_ready(planned.group) {
+            for disk in [planned.from, planned.to] {
+                *self.move_counts.entry(disk).or_default() += 1;
+            }
+            self.ready.push(planned);
+        }
+        self.forecast.apply(&planned);
+        self.moves.push(planned);
+    }
+
+    fn is_ready(&self, group: PlacementGroupId) -> bool {
+        !self.forecast.is_moving(group) && (self.is_idle)(group)
+    }
+
+    fn is_busy(&self, disk: DiskId) -> bool {
+        self.move_counts.get(&disk) >= Some(&self.moves_per_disk)
+    }
+
+    /// Returns the move that improves the spread of a group most, if it does so clearly and its disks are free.
     fn spreading_move(&self, id: PlacementGroupId) -> Option<PlannedMove> {
         let disks = &self.forecast.disks;
-        let group = self.forecast.groups.get(&id)?;
-        let before = group.crowding(&group.members);
-        if before.is_harmless() {
+        let group = self.forecast.group(id)?;
+        let before = group.crowding(group.members);
+        if before.is_harmless() || !self.is_whole(id) {
             return None;
         }
-        let fill = |disk: DiskId, added: u64| {
-            let disk = disks.get(&disk)?;
-            Some((disk.fill(disk.member_bytes + added), disk.memberships.len()))
+        let fill = |disk: &DiskForecast, added: u64| {
+            (disk.fill(disk.member_bytes + added), disk.member_count)
         };
-        let shards = (0..).take(group.members.len());
-        let pairs = shards.flat_map(|shard| disks.keys().map(move |to| (shard, *to)));
-        let best = pairs
+        // The disks of a node spread a group equally well, so only the best of each node is rated.
+        let (holders, mut targets) = (self.forecast.layout.holders(id), BTreeMap::new());
+        for (to, disk) in disks {
+            let rank = (fill(disk, group.bytes), *to);
+            if targets.get(&disk.node).is_none_or(|best| rank < *best)
+                && (disk.is_target && disk.class == group.class && disk.has_ample_room(group.bytes))
+                && !(holders.contains(to) || group.members.contains(to))
+            {
+                targets.insert(disk.node, rank);
+            }
+        }
+        let crowding_members = (0..).zip(group.members).filter(|(_, member)| {
+            let mut others = group.members.to_vec();
+            others.retain(|other| other != *member);
+            group.crowding(&others).is_clearly_better_than(&before)
+        });
+        let pairs = crowding_members
+            .flat_map(|(shard, _)| targets.values().map(move |(_, to)| (shard, *to)));
+        let (best, _) = pairs
             .filter_map(|(shard, to)| self.check(id, shard, to))
             .filter(|(_, after)| after.is_clearly_better_than(&before))
             .min_by_key(|(planned, after)| {
-                let (to, from) = (fill(planned.to, planned.bytes), fill(planned.from, 0));
+                let to = disks.get(&planned.to).map(|to| fill(to, planned.bytes));
+                let from = disks.get(&planned.from).map(|from| fill(from, 0));
                 (*after, to, Reverse(from))
-            });
-        best.map(|(planned, _)| planned)
+            })?;
+        (!self.is_busy(best.from) && !self.is_busy(best.to)).then_some(best)
     }
 
-    /// Returns a move to the emptiest disk of a class that can get one, from the fullest disk that has one for it.
-    fn evening_move(&self, class: &str) -> Option<PlannedMove> {
-        let mut disks: Vec<(&DiskId, &DiskForecast)> = self.forecast.disks.iter().collect();
-        disks.retain(|(_, disk)| disk.class == class);
-        disks.sort_by_key(|(_, disk)| disk.fill(disk.member_bytes));
-        let sum = |bytes: fn(&DiskForecast) -> u64| {
-            disks
-                .iter()
-                .map(|(_, disk)| u128::from(bytes(disk)))
-                .sum::<u128>()
-        };
-        let (stored, capacity) = (
-            sum(|disk| disk.member_bytes),
-            sum(|disk| disk.weighted_bytes),
-        );
+    /// Adds moves to the emptiest disk of a class that can get one, from the fullest disk that has one for it.
+    fn even_out(&mut self, class: &str) {
+        let (mut stored, mut capacity, mut largest_bytes) = (0, 0, 1);
+        let (mut sources, mut has_busy_disks) = (BTreeSet::new(), false);
+        for (id, disk) in self
+            .forecast
+            .disks
+            .iter()
+            .filter(|(_, disk)| disk.class == class)
+        {
+            stored += u128::from(disk.member_bytes);
+            capacity += u128::from(disk.weighted_bytes);
+            largest_bytes = disk.weighted_bytes.max(largest_bytes);
+            has_busy_disks |= self.is_busy(*id);
+            sources.extend(self.rank(*id));
+        }
         let fair_bytes = |disk: &DiskForecast| {
             u64::try_from(stored * u128::from(disk.weighted_bytes) / capacity).unwrap_or(u64::MAX)
         };
-        let mut targets = disks.iter().filter(|(_, disk)| disk.is_target);
-        targets.find_map(|(to, target)| {
-            let sources = disks.iter().rev().map(|(_, source)| *source);
-            let mut sources = sources.take_while(|source| is_worthwhile(source, target, 0));
-            sources.find_map(|source| {
-                let surplus = source.member_bytes.saturating_sub(fair_bytes(source));
-                let ideal = surplus.min(fair_bytes(target).saturating_sub(target.member_bytes));
-                let memberships = source.memberships.iter();
-                memberships
-                    .filter(|_| is_uneven(source, target))
-                    .filter_map(|(group, shard)| self.check(*group, *shard, **to))
-                    .map(|(planned, _)| planned)
-                    .filter(|planned| planned.bytes >= MEMBER_MIN_BYTES)
-                    .filter(|planned| is_worthwhile(source, target, planned.bytes))
-                    .min_by_key(|planned| planned.bytes.abs_diff(ideal))
-            })
+        let mut targets = sources.clone();
+        while self.moves.len() < MOVES_MAX
+            && let Some((_, to)) = targets.pop_first()
+        {
+            let disks = &self.forecast.disks;
+            let Some(target) = disks
+                .get(&to)
+                .filter(|target| target.is_target && target.has_ample_room(0))
+            else {
+                continue;
+            };
+            let lack = fair_bytes(target).saturating_sub(target.member_bytes);
+            let mut fuller = sources.iter().rev().map_while(|(_, from)| {
+                let source = disks.get(from)?;
+                let ideal = lack.min(source.member_bytes.saturating_sub(fair_bytes(source)));
+                // A move between two disks on one side of the average would only pass the time until a busy
+                // disk is free, and be followed by another.
+                let is_detour = has_busy_disks && ideal == 0;
+                (is_worthwhile(source, target, 0) && !is_detour).then_some((*from, ideal))
+            });
+            let mut spent = Vec::new();
+            let planned = fuller.find_map(|(from, ideal)| {
+                let planned = self.evening_move(from, to, ideal);
+                if planned.is_none() && self.is_spent(from, target, largest_bytes) {
+                    spent.extend(self.rank(from));
+                }
+                planned
+            });
+            for rank in spent {
+                sources.remove(&rank);
+            }
+            let Some(planned) = planned else {
+                continue;
+            };
+            let pair = [planned.from, planned.to];
+            for rank in pair.iter().filter_map(|disk| self.rank(*disk)) {
+                sources.remove(&rank);
+                targets.remove(&rank);
+            }
+            self.add(planned);
+            for disk in pair {
+                has_busy_disks |= self.is_busy(disk);
+                sources.extend(self.rank(disk));
+                targets.extend(self.rank(disk));
+            }
+        }
+    }
+
+    /// Whether a disk has no member worth moving to any disk that is at least as full as `target`, and has a weighted
+    /// capacity of up to `largest_bytes`. Leaving such sources out keeps a plan from trying all pairs of disks.
+    fn is_spent(&self, from: DiskId, target: &DiskForecast, largest_bytes: u64) -> bool {
+        let best_case = target.scaled_to(largest_bytes);
+        self.forecast.disks.get(&from).is_none_or(|source| {
+            let sizes = least_member_bytes(source)..=source.member_bytes;
+            !self
+                .forecast
+                .present_members(from)
+                .any(|(group, _, bytes)| {
+                    sizes.contains(&bytes)
+                        && is_worthwhile(source, &best_case, bytes)
+                        && self.is_whole(group)
+                })
+        })
+    }
+
+    /// Returns the key that orders disks by their fill; `None` for a busy disk.
+    fn rank(&self, id: DiskId) -> Option<(u128, DiskId)> {
+        let disk = self.forecast.disks.get(&id).filter(|_| !self.is_busy(id))?;
+        Some((disk.fill(disk.member_bytes), id))
+    }
+
+    /// Returns the move between two disks whose size is closest to `ideal`, if possible one that is ready.
+    fn evening_move(&self, from: DiskId, to: DiskId, ideal: u64) -> Option<PlannedMove> {
+        let disks = &self.forecast.disks;
+        let (source, target) = (disks.get(&from)?, disks.get(&to)?);
+        let least = least_member_bytes(source);
+        if !(is_uneven(source, target)
+            && target.has_ample_room(least)
+            && is_worthwhile(source, target, least))
+        {
+            return None;
+        }
+        let mut members: BinaryHeap<_> = (self.forecast.present_members(from))
+            .filter(|(.., bytes)| (least..=source.member_bytes).contains(bytes))
+            .map(|(group, shard, bytes)| Reverse((bytes.abs_diff(ideal), group, shard, bytes)))
+            .collect();
+        let mut waiting = None;
+        while let Some(Reverse((_, group, shard, bytes))) = members.pop() {
+            if is_worthwhile(source, target, bytes)
+                && (waiting.is_none() || self.is_ready(group))
+                && let Some((planned, _)) = self.check(group, shard, to)
+                && self.is_whole(group)
+            {
+                if self.is_ready(group) {
+                    return Some(planned);
+                }
+                waiting = Some(planned);
+            }
+        }
+        waiting
+    }
+
+    /// Whether the members of a group may move.
+    fn is_whole(&self, id: PlacementGroupId) -> bool {
+        let Forecast { layout, disks, .. } = &self.forecast;
+        layout.placement_group(id).is_some_and(|group| {
+            let class = layout.disk_class_of(group.pool);
+            let fits = |member| disks.get(member).is_some_and(|disk| disk.class == class);
+            !layout.is_outgrown(group) && group.members.iter().all(fits)
         })
     }
 
@@ -154,14 +316,11 @@ impl Balancer<'_> {
         to: DiskId,
     ) -> Option<(PlannedMove, Crowding)> {
         let forecast = &self.forecast;
-        let (group, target) = (forecast.groups.get(&id)?, forecast.disks.get(&to)?);
+        let (group, target) = (forecast.group(id)?, forecast.disks.get(&to)?);
         let from = *group.present_members.get(usize::from(shard))?;
-        let is_free_to_move = self.whole_groups.contains(&id)
-            && group.members.contains(&from)
-            && forecast.layout.sources(id, shard).is_empty();
-        let has_room =
-            target.room_bytes >= group.bytes + target.usable_bytes / 100 * FREE_MIN_PERCENT;
-        if !(is_free_to_move && target.is_target && has_room)
+        let is_free_to_move =
+            group.members.contains(&from) && forecast.layout.sources(id, shard).is_empty();
+        if !(is_free_to_move && target.is_target && target.has_ample_room(group.bytes))
             || target.class != group.class
             || group.members.contains(&to)
             || forecast.layout.holders(id).contains(&to)
@@ -180,8 +339,14 @@ impl Balancer<'_> {
             to,
             bytes: group.bytes,
         };
-        Some((planned, rate(&group.members)?))
+        Some((planned, rate(group.members)?))
     }
+}
+
+/// Returns the size below which a disk's members stay. Among hundreds of members, the smallest are those of new
+/// groups. Moving them would even out next to nothing, and give their future blobs to one disk.
+fn least_member_bytes(source: &DiskForecast) -> u64 {
+    MEMBER_MIN_BYTES.max(source.member_bytes / (2 * source.member_count).max(200))
 }
 
 /// Whether moving `bytes` makes two disks clearly more even. With half of the bytes in the comparison, any

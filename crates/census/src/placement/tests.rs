@@ -1,6 +1,7 @@
 //! Tests of the plans on simulated clusters.
 
 mod history;
+mod large;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +14,7 @@ use cairn_types::time::Timestamp;
 
 use super::{
     DiskHealth, DiskId, DiskUsage, Layout, NoPlace, PlacementGroup, PlacementGroupId, PlannedMove,
-    Profile, Usage, balance, drain_plan, replacement, weakened_groups,
+    Profile, Replacer, Usage, balance, drain_plan, weakened_groups,
 };
 
 const MIB: u64 = 1 << 20;
@@ -132,6 +133,7 @@ impl Simulation {
                 epoch: Epoch::new(1),
                 members,
                 is_retiring: false,
+                is_filled: false,
             });
         }
     }
@@ -240,6 +242,18 @@ impl Simulation {
     fn drain(&self, leaving: &[DiskId]) -> Result<Vec<PlannedMove>, NoPlace> {
         drain_plan(&self.layout(), &self.usage(), leaving, |_| true)
     }
+}
+
+fn replacement(
+    layout: &Layout,
+    usage: &Usage,
+    group: PlacementGroupId,
+    shard: u8,
+    is_usable: impl Fn(DiskId) -> bool,
+) -> Result<DiskId, NoPlace> {
+    Ok(Replacer::new(layout, usage)
+        .choose(group, shard, &is_usable)?
+        .to)
 }
 
 fn bytes_of(moves: &[PlannedMove]) -> u64 {

@@ -3,9 +3,9 @@
 //! A group is planned over the disks that exist at that time, and never changes. So if the storage nodes of a
 //! new cluster start one after another, the first groups may have all their members on one node.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 
-use cairn_types::cluster::PlacementGroup;
+use cairn_types::cluster::{ChangedIds, PlacementGroup};
 use cairn_types::id::{DiskId, NodeId, PlacementGroupId, PoolId};
 use cairn_types::storage_class::StorageClass;
 
@@ -24,38 +24,49 @@ struct Crowding {
 #[derive(Debug, Default)]
 pub(super) struct Spread {
     /// Least crowding of any active group, by pool.
-    best: HashMap<PoolId, Crowding>,
+    best: BTreeMap<PoolId, Crowding>,
+    /// Crowding of each group, in the order of the topology.
+    ratings: Vec<Option<Crowding>>,
     crowded: HashSet<PlacementGroupId>,
-    active: HashMap<PoolId, Vec<PlacementGroupId>>,
-    preferred: HashMap<PoolId, Vec<PlacementGroupId>>,
+    retiring: Vec<PlacementGroupId>,
+    filled_counts: BTreeMap<PoolId, usize>,
+    active: BTreeMap<PoolId, Vec<PlacementGroupId>>,
+    preferred: BTreeMap<PoolId, Vec<PlacementGroupId>>,
 }
 
 impl Spread {
-    /// Rates the groups. Cost: quadratic in the width of a group, linear in the number of groups.
-    pub(super) fn of(layout: &Layout) -> Self {
-        let groups = layout.topology().placement_groups.iter();
-        let rated: Vec<_> = groups
-            .filter_map(|group| Some((group, crowding(layout, group.pool, &group.members)?)))
-            .collect();
-        let mut best: HashMap<PoolId, Crowding> = HashMap::new();
-        for (group, crowding) in rated.iter().filter(|(group, _)| !group.is_retiring) {
-            let least = best.entry(group.pool).or_insert(*crowding);
-            *least = (*least).min(*crowding);
-        }
-        let crowded = rated
-            .iter()
-            .filter(|(group, crowding)| best.get(&group.pool).is_some_and(|best| crowding > best))
-            .map(|(group, _)| group.id)
-            .collect();
-        let mut spread = Self {
-            best,
-            crowded,
-            ..Self::default()
+    /// Rates the groups, with the ratings of an `earlier` layout for those that have not changed since.
+    pub(super) fn of(layout: &Layout, earlier: Option<(&Layout, &ChangedIds)>) -> Self {
+        let earlier = earlier.filter(|(old, changed)| !have_domains_changed(old, layout, changed));
+        let known = |id| {
+            let (old, _) = earlier.filter(|(_, changed)| !changed.groups.contains(&id))?;
+            *old.spread.ratings.get(*old.placement_groups.get(&id)?)?
         };
-        let groups = layout.topology().placement_groups.iter();
-        for group in groups.filter(|group| !group.is_retiring) {
+        let (groups, mut spread) = (&layout.topology().placement_groups, Self::default());
+        for group in groups {
+            let rating = known(group.id).or_else(|| crowding(layout, group.pool, &group.members));
+            spread.ratings.push(rating);
+            if let Some(rating) = rating.filter(|_| !group.is_retiring) {
+                let least = spread.best.entry(group.pool).or_insert(rating);
+                *least = (*least).min(rating);
+            }
+        }
+        for (group, rating) in groups.iter().zip(&spread.ratings) {
+            let best = spread.best.get(&group.pool);
+            let is_crowded = rating
+                .zip(best)
+                .is_some_and(|(rating, best)| rating > *best);
+            if is_crowded {
+                spread.crowded.insert(group.id);
+            }
+            if group.is_retiring {
+                spread.retiring.push(group.id);
+                continue;
+            }
             spread.active.entry(group.pool).or_default().push(group.id);
-            if !spread.crowded.contains(&group.id) {
+            if group.is_filled {
+                *spread.filled_counts.entry(group.pool).or_default() += 1;
+            } else if !is_crowded {
                 let preferred = spread.preferred.entry(group.pool).or_default();
                 preferred.push(group.id);
             }
@@ -70,9 +81,39 @@ impl Layout {
         self.spread.active.get(&pool).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns the active groups of a pool that are not crowded, in the order of their ids.
+    /// Returns the active groups of a pool that are neither crowded nor filled, in the order of their ids.
     pub fn preferred_groups(&self, pool: PoolId) -> &[PlacementGroupId] {
         self.spread.preferred.get(&pool).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the retiring groups of all pools, in the order of their ids.
+    pub fn retiring_groups(&self) -> &[PlacementGroupId] {
+        &self.spread.retiring
+    }
+
+    /// Returns the number of a pool's active groups that are filled.
+    pub fn filled_count(&self, pool: PoolId) -> usize {
+        self.spread.filled_counts.get(&pool).copied().unwrap_or(0)
+    }
+
+    /// Returns the groups that other members might spread better: they have two members on one node, or depend
+    /// on one host, or on one of several zones.
+    pub fn concentrated_groups(&self) -> impl Iterator<Item = &PlacementGroup> {
+        let nodes = &self.topology.nodes;
+        let mut pairs = nodes.iter().zip(nodes.iter().skip(1));
+        let has_zones = pairs.any(|(one, next)| one.location.zone != next.location.zone);
+        let rated = self
+            .topology
+            .placement_groups
+            .iter()
+            .zip(&self.spread.ratings);
+        rated.filter_map(move |(group, rating)| {
+            let is_concentrated = rating.is_none_or(|rating| {
+                let [_, on_host, on_zone] = rating.depends_on_one;
+                rating.members_per_node > 1 || on_host || (on_zone && has_zones)
+            });
+            is_concentrated.then_some(group)
+        })
     }
 
     /// Returns the groups with these ids, without unknown ones.
@@ -161,6 +202,21 @@ impl Layout {
         let ratings = crowding(self, pool, members).zip(self.spread.best.get(&pool));
         ratings.is_some_and(|(crowding, best)| crowding > *best)
     }
+}
+
+/// Whether a node or a disk is in other failure domains than before. New and removed ones are in no group
+/// that has a rating and is unchanged.
+fn have_domains_changed(old: &Layout, new: &Layout, changed: &ChangedIds) -> bool {
+    let mut nodes = changed
+        .nodes
+        .iter()
+        .filter_map(|id| old.node(*id).zip(new.node(*id)));
+    let mut disks = changed
+        .disks
+        .iter()
+        .filter_map(|id| old.disk(*id).zip(new.disk(*id)));
+    nodes.any(|(old, new)| old.location != new.location)
+        || disks.any(|(old, new)| old.node != new.node)
 }
 
 /// Rates the members of a group. Returns `None` if the topology lacks the pool or one of the nodes.

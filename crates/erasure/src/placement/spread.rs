@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use cairn_types::cluster::Profile;
 use cairn_types::id::DiskId;
 
-use super::{Candidate, Disk, Domain, Limits};
+use super::{Candidate, Disk, Domain, Limits, domain_sizes};
 
 /// Node, host and zone of a cluster's disks, with the rules of [`plan`](super::plan).
 pub struct FailureDomains {
@@ -52,7 +52,8 @@ impl FailureDomains {
         let domains = domains.map(|disk| (disk.id, disk.domains.clone().map(&mut number)));
         let domains = domains.collect();
         disks.retain(|disk| disk.capacity_bytes > 0);
-        let limits = Profile::ALL.map(|profile| (profile, Limits::new(profile, &disks)));
+        let sizes = domain_sizes(&disks);
+        let limits = Profile::ALL.map(|profile| (profile, Limits::new(profile, &sizes)));
         Self {
             domains,
             limits: limits.into(),

@@ -90,14 +90,23 @@ pub fn pool() -> impl Strategy<Value = Pool> {
 /// Generates placement groups with as many members as one of the profiles requires.
 pub fn placement_group() -> impl Strategy<Value = PlacementGroup> {
     let members = profile().prop_flat_map(|profile| vec(disk_id(), profile.width()));
-    let parts = (any::<u32>(), any::<u32>(), epoch(), members, any::<bool>());
-    parts.prop_map(|(id, pool, epoch, members, is_retiring)| PlacementGroup {
-        id: PlacementGroupId::new(id),
-        pool: PoolId::new(pool),
-        epoch,
+    let parts = (
+        any::<u32>(),
+        any::<u32>(),
+        epoch(),
         members,
-        is_retiring,
-    })
+        any::<[bool; 2]>(),
+    );
+    parts.prop_map(
+        |(id, pool, epoch, members, [is_retiring, is_filled])| PlacementGroup {
+            id: PlacementGroupId::new(id),
+            pool: PoolId::new(pool),
+            epoch,
+            members,
+            is_retiring,
+            is_filled,
+        },
+    )
 }
 
 /// Generates pools and tiers as targets of storage classes.

@@ -17,14 +17,14 @@ pub(super) const OPENING_TIMEOUT: Duration = Duration::from_hours(1);
 
 /// Result of the last query of each node.
 #[derive(Debug, Default)]
-pub(super) struct NodeReports {
+pub(crate) struct NodeReports {
     nodes: HashMap<NodeId, NodeReport>,
     /// Disks that are being opened, with the time of the first such report on the monotonic clock.
     opening_since: HashMap<DiskId, Duration>,
 }
 
 #[derive(Debug)]
-pub(super) enum NodeReport {
+pub(crate) enum NodeReport {
     Reply {
         /// Topology from before the query. The reply is no evidence against disks that were registered later.
         layout: Arc<Layout>,
@@ -42,7 +42,7 @@ pub(super) enum NodeReport {
 pub(super) type Verdict = (DiskHealth, String);
 
 impl NodeReports {
-    pub(super) fn record(&mut self, node: NodeId, report: NodeReport) {
+    pub(crate) fn record(&mut self, node: NodeId, report: NodeReport) {
         let is_still_silent = matches!(
             (self.nodes.get(&node), &report),
             (Some(NodeReport::Silence { .. }), NodeReport::Silence { .. })

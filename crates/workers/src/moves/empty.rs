@@ -50,7 +50,7 @@ pub(super) async fn remove(
         .into_iter()
         .partition(|disk| may_clear(term, *disk));
     // Every write that can be committed has a shard on a disk that will be fenced, or only on lost disks.
-    let sees_all_writes = others.len() < profile.write_quorum()
+    let sees_all_writes = others.len() < profile.narrow().write_quorum()
         || others.iter().all(|disk| is_given_up(term, layout, *disk));
     if !sees_all_writes
         || layout.controls().is_collector_off
@@ -60,8 +60,10 @@ pub(super) async fn remove(
         return Ok(false);
     }
     let fence = record_fence(term, group).await?;
-    let is_empty = seal(term, group.id, fence, &reachable).await?
-        && !has_blobs(term, layout, group.id).await?;
+    let is_sealed = seal(term, group.id, fence, &reachable).await?;
+    // A data group may have been added before the fences.
+    let layout = term.topology.refresh().await?;
+    let is_empty = is_sealed && !has_blobs(term, &layout, group.id).await?;
     if is_empty {
         let removal = MaintenanceMutation::RemovePlacementGroup {
             group: group.id,

@@ -22,7 +22,6 @@ use futures::future::join_all;
 
 use super::empty::{has_blobs, lift_leftover_fences, record_fence};
 use super::is_given_up;
-use super::rebalancing::is_settled;
 use super::stale::{may_clear, next_page};
 use crate::coordinator::{StepError, Term};
 use crate::repair::PAUSE_PER_SEARCH_TIME;
@@ -33,7 +32,7 @@ const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// Shortest time for which a group must have been empty. Gateways refresh the topology every two seconds.
 const EMPTY_GRACE: Duration = Duration::from_secs(3);
 
-/// Number of groups that are checked or removed at the same time, with one refresh of the topology.
+/// Number of groups that are checked or removed at the same time.
 const BATCH_LEN: usize = 16;
 
 /// State that is carried over from one round to the next.
@@ -67,11 +66,8 @@ impl Retirer {
     async fn run_round(&mut self, term: &Term<'_>) -> Result<(), StepError> {
         retire_surplus(term).await?;
         let layout = term.topology.current();
-        let groups = layout.topology().placement_groups.iter();
-        let retiring = groups.filter(|group| group.is_retiring);
-        let retiring: Vec<_> = retiring.map(|group| group.id).collect();
         self.empty_since.retain(|id, _| layout.is_retiring(*id));
-        for batch in retiring.chunks(BATCH_LEN) {
+        for batch in layout.retiring_groups().chunks(BATCH_LEN) {
             // A disk that returns may have shards that no member has. The grace leaves time to find them.
             let disks = term.disks.readable_ids();
             if self.disks != disks {
@@ -105,7 +101,7 @@ impl Retirer {
                 _ if !is_in_sight(term, layout, group) => {}
                 None => checks.push(async move { (group.id, is_empty(term, layout, group).await) }),
                 Some(since) if term.since(since) >= grace => {
-                    removals.push(remove(term, layout, group));
+                    removals.push(remove(term, group));
                 }
                 Some(since) => drop(self.empty_since.insert(group.id, since)),
             }
@@ -162,6 +158,14 @@ async fn retire_surplus(term: &Term<'_>) -> Result<(), StepError> {
     Ok(())
 }
 
+/// Returns whether all disks of all placement groups are available and stay, and no lost shard waits.
+fn is_settled(term: &Term<'_>, layout: &Layout) -> bool {
+    let situation = term.situation(layout);
+    let stays = |disk| term.disks.is_readable(disk) && !situation.must_leave(disk);
+    let mut disks = layout.topology().disks.iter();
+    disks.all(|disk| stays(disk.id) || !layout.is_in_use(disk.id)) && !term.queue.has_lost_shards()
+}
+
 /// Returns whether every write to a group that can still be committed has a shard on one of its members, and
 /// all members can be fenced. A disk that is away may have been a member when such a write began.
 fn is_in_sight(term: &Term<'_>, layout: &Layout, group: &PlacementGroup) -> bool {
@@ -174,7 +178,7 @@ fn is_in_sight(term: &Term<'_>, layout: &Layout, group: &PlacementGroup) -> bool
     layout.moves_of(group.id).is_empty()
         && !term.queue.has_work(group.id)
         && group.members.iter().all(|disk| may_clear(term, *disk))
-        && away.count() < pool.profile.write_quorum()
+        && away.count() < pool.profile.narrow().write_quorum()
 }
 
 /// Returns whether the metadata has no blob of a group, and its members have no live shard.
@@ -199,14 +203,16 @@ async fn is_empty(
 }
 
 /// Removes a group unless a write has reached it. The caller must call `lift_leftover_fences` afterwards.
-async fn remove(term: &Term<'_>, layout: &Layout, group: &PlacementGroup) -> Result<(), StepError> {
+async fn remove(term: &Term<'_>, group: &PlacementGroup) -> Result<(), StepError> {
     let fence = record_fence(term, group).await?;
     for &disk in &group.members {
         if term.shards.advance_epoch(disk, group.id, fence).await? > 0 {
             return Ok(());
         }
     }
-    if is_empty(term, layout, group).await? {
+    // A data group may have been added before the fences.
+    let layout = term.topology.refresh().await?;
+    if is_empty(term, &layout, group).await? {
         let removal = MaintenanceMutation::RemovePlacementGroup {
             group: group.id,
             epoch: group.epoch,

@@ -5,9 +5,11 @@
     reason = "helpers of tests panic as the tests themselves do"
 )]
 
+mod census;
 mod cluster;
 mod collector;
 mod full_index;
+mod large_pool;
 mod lifecycle;
 mod metadata;
 mod retirement;

@@ -90,6 +90,21 @@ pub(super) fn skip_epoch<S: Store>(
     Ok(())
 }
 
+/// Sets or clears the mark of a filled placement group. Returns whether it had the other value.
+pub(super) fn set_filled<S: Store>(
+    context: &mut CommandContext<'_, S>,
+    id: PlacementGroupId,
+    is_filled: bool,
+) -> Result<bool, Error> {
+    let mut group = existing_group(context, id)?;
+    if group.is_filled == is_filled {
+        return Ok(false);
+    }
+    group.is_filled = is_filled;
+    context.put(key::root::placement_group(id), &PlacementGroupRow(group));
+    Ok(true)
+}
+
 /// Marks placement groups as retiring.
 ///
 /// Cost: one pass over all placement groups.

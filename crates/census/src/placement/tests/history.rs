@@ -27,7 +27,7 @@ impl Simulation {
     }
 
     /// Runs the planner until it adds no more groups.
-    fn extend(&mut self) {
+    pub(super) fn extend(&mut self) {
         let pool = self.topology.pools[0].clone();
         while let Some(groups) = extension(&self.layout(), &pool, &self.disks()).unwrap() {
             self.create(groups);
