@@ -103,16 +103,21 @@ impl Core {
                 times.any(|(sync, read)| *sync.max(read) >= Latency::recovered(is_hard_disk));
             (earlier_bytes != traffic_bytes || was_slow, is_hard_disk)
         };
-        let (syncs, reads) = if is_hard_disk { (1, 1) } else { (SYNCS, READS) };
         if !is_due || self.check_not_read_only().is_err() {
             return;
         }
+        let syncs = if is_hard_disk { 1 } else { SYNCS };
         let (sync, fastest) = match self.time_series(syncs, || self.disk.probe_sync()) {
             Ok(time) => time,
             Err(error) => {
                 self.handle_write_error("sync the probe file", &error);
                 return;
             }
+        };
+        let reads = {
+            let mut history = self.probes.lock();
+            history.fastest_sync = Some(fastest.min(history.fastest_sync.unwrap_or(fastest)));
+            if history.is_hard_disk() { 1 } else { READS }
         };
         // A bad sector under the probe file does not make the disk fail.
         let Ok((read, _)) = self.time_series(reads, || self.disk.probe_read()) else {
@@ -125,11 +130,6 @@ impl Core {
             history.times.pop_front();
         }
         history.times.push_back((sync, read));
-        history.fastest_sync = Some(
-            history
-                .fastest_sync
-                .map_or(fastest, |known| known.min(fastest)),
-        );
         history.probed_at = self.monotonic();
     }
 
