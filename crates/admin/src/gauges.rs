@@ -164,7 +164,10 @@ async fn follow_feeds(buckets: Buckets, metrics: Metrics) {
     let mut exported = Gauges::default();
     loop {
         match measure_feeds(&buckets).await {
-            Ok(gauges) => exported.replace(gauges, &metrics),
+            Ok((gauges, consumers)) => {
+                exported.replace(gauges, &metrics);
+                tokio::time::sleep(feeds::pause_after(consumers)).await;
+            }
             Err(error) => {
                 tracing::debug!(%error, "failed to read the consumers for their metrics");
             }
@@ -173,7 +176,8 @@ async fn follow_feeds(buckets: Buckets, metrics: Metrics) {
     }
 }
 
-async fn measure_feeds(buckets: &Buckets) -> Result<Gauges, ChangeError> {
+/// Returns the gauges and the number of consumers.
+async fn measure_feeds(buckets: &Buckets) -> Result<(Gauges, usize), ChangeError> {
     let mut gauges = Gauges::default();
     let consumers = feeds::all(buckets).await?;
     let now = buckets.meta().clock().now();
@@ -210,7 +214,7 @@ async fn measure_feeds(buckets: &Buckets) -> Result<Gauges, ChangeError> {
         }
         tokio::time::sleep(BUCKET_INTERVAL).await;
     }
-    Ok(gauges)
+    Ok((gauges, consumers.len()))
 }
 
 impl Gauges {

@@ -62,6 +62,7 @@ pub struct Inspector {
     reports: Reports,
     shards: ShardClient,
     counter: BlobCounter,
+    feeds: feeds::ReportCache,
     pub(crate) surveyor: Surveyor,
     pub(crate) keys: KeyChecks,
     /// Name and settings of this process, which sends no reports if it runs all roles.
@@ -91,6 +92,7 @@ impl Inspector {
             reports: Reports::new(meta.clone()),
             created_at: meta.clock().monotonic(),
             counter: BlobCounter::new(&meta),
+            feeds: feeds::ReportCache::default(),
             surveyor: Surveyor::new(Blobs::new(meta.clone()), shards.clone()),
             meta,
             topology,
@@ -115,7 +117,7 @@ impl Inspector {
         let (mut status, records, consumers) = futures::join!(
             Box::pin(self.query_nodes(&layout, is_root_led)),
             timeout(2 * STATUS_TIMEOUT, self.read_records(is_root_led)),
-            timeout(STATUS_TIMEOUT, Box::pin(feeds::all(&buckets))),
+            timeout(STATUS_TIMEOUT, Box::pin(self.feeds.read(&buckets))),
         );
         let now = self.meta.clock().now();
         match records {
@@ -133,8 +135,7 @@ impl Inspector {
             }
             Ok(Err(_)) | Err(_) => redundancy::add_unknown(&mut status),
         }
-        if let Ok(Ok(consumers)) = consumers {
-            let (summary, findings) = feeds::check(consumers.iter().map(|(_, one)| one), now);
+        if let Ok(Ok((summary, findings))) = consumers {
             status.feeds = Some(summary);
             status.findings.extend(findings);
         }

@@ -29,7 +29,7 @@ const MAX_RETRY_INTERVAL: Duration = Duration::from_mins(1);
 /// Lists disks, and skips those that have just failed. Clones share the failures.
 #[derive(Debug, Clone)]
 pub(crate) struct Lister {
-    shards: ShardClient,
+    pub(crate) shards: ShardClient,
     failures: Arc<Mutex<HashMap<DiskId, ListingFailure>>>,
 }
 
@@ -124,6 +124,12 @@ impl Lister {
         })
     }
 
+    /// Returns whether nothing suggests that a request to the disk would run into a timeout.
+    pub(crate) fn expects_reply(&self, layout: &Layout, disk: DiskId) -> bool {
+        let health = layout.condition(disk).health;
+        !matches!(health, DiskHealth::Failed | DiskHealth::Gone) && !self.is_paused(disk)
+    }
+
     fn is_paused(&self, disk: DiskId) -> bool {
         let mut failures = self.failures.lock();
         let is_paused = failures.get(&disk).is_some_and(|failure| {
@@ -151,7 +157,7 @@ impl Window {
         let Some(listed) = at.ok().and_then(|at| shards.get(at)) else {
             return Presence::Absent;
         };
-        let has_root = extent.roots.get(usize::from(shard)) == Some(&listed.root);
+        let has_root = extent.root_of(shard) == Some(listed.root);
         let mut stripes = listed.damaged_stripes.clone();
         if stripes.is_empty() && has_root {
             return Presence::Intact;

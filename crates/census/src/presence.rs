@@ -34,7 +34,7 @@ pub struct ShardSurvey {
 pub struct BlobSurvey {
     /// Blob as committed, and the version or part that refers to it.
     pub entry: BlobEntry,
-    /// Shards in the order of their indexes.
+    /// Shards in the order of `Extent::shards`, which has their numbers.
     pub shards: Vec<ShardSurvey>,
 }
 
@@ -133,6 +133,7 @@ pub(crate) fn example(order: u64, states: &[Presence]) -> BlobSurvey {
             erasure_code: 1,
             codec: 0,
             cipher: 0,
+            narrow_shards: Vec::new(),
             roots: vec![[0; 16]; 6],
             missing_shards: Vec::new(),
         },

@@ -45,6 +45,10 @@ pub struct GroupScan {
     group: PlacementGroupId,
     /// First blob id of the next page; `None` at the end.
     position: Option<BlobId>,
+    /// Last blob id of the scan.
+    last: BlobId,
+    page_len: u32,
+    window_len: usize,
     /// Data groups that have blobs left, ascending; `None` before the first page.
     references: Option<VecDeque<References>>,
     windows: Vec<Window>,
@@ -67,6 +71,9 @@ impl GroupScan {
             topology: None,
             group: from.placement_group(),
             position: Some(from),
+            last: BlobId::last_in(from.placement_group()),
+            page_len: PAGE_LEN,
+            window_len: WINDOW_LEN,
             references: None,
             windows: Vec::new(),
             unreachable: BTreeSet::new(),
@@ -78,6 +85,21 @@ impl GroupScan {
     #[must_use]
     pub fn following(mut self, topology: TopologyCache) -> Self {
         self.topology = Some(topology);
+        self
+    }
+
+    /// Makes the scan use less memory: queries of `len` blobs, and windows of about twice as many shards.
+    #[must_use]
+    pub fn with_page_len(mut self, len: u32) -> Self {
+        self.page_len = len.clamp(1, PAGE_LEN);
+        self.window_len = 2 * self.page_len as usize;
+        self
+    }
+
+    /// Ends the scan at the blob id `last`, which must not lie before its position.
+    #[must_use]
+    pub fn through(mut self, last: BlobId) -> Self {
+        self.last = self.last.min(last);
         self
     }
 
@@ -110,12 +132,12 @@ impl GroupScan {
             };
             let read_through = self.read_on(&mut references).await?;
             self.surveyor
-                .cover(&mut self.windows, &layout, from, WINDOW_LEN)
+                .cover(&mut self.windows, &layout, from, self.window_len)
                 .await;
             let failed = self.windows.iter().filter(|window| !window.is_reachable());
             self.unreachable.extend(failed.map(|window| window.disk));
             let ends = self.windows.iter().map(|window| window.end);
-            let last = ends.fold(read_through, BlobId::min);
+            let last = ends.fold(read_through.min(self.last), BlobId::min);
 
             let mut blobs = Vec::new();
             for pending in &mut references {
@@ -127,8 +149,7 @@ impl GroupScan {
             self.references = Some(references);
             let unreferenced = self.take_unreferenced(&blobs, last);
             let blobs = self.confirm(blobs).await?;
-            self.position =
-                (last < BlobId::last_in(self.group)).then(|| BlobId::from_bits(last.get() + 1));
+            self.position = (last < self.last).then(|| BlobId::from_bits(last.get() + 1));
             Ok(Some(Page {
                 blobs,
                 unreferenced,
@@ -141,14 +162,14 @@ impl GroupScan {
         let groups = self.layout.topology().data_groups.iter();
         let first_blob = |group: &GroupId| from.max(BlobId::new(self.group, *group, 0, 0));
         let pages = groups
-            .filter(|group| **group >= from.group())
+            .filter(|group| (from.group()..=self.last.group()).contains(*group))
             .map(|group| self.read_page(first_blob(group)));
         Ok(try_join_all(pages).await?.into())
     }
 
     async fn read_page(&self, from: BlobId) -> Result<References, QueryError> {
         let blobs = &self.surveyor.blobs;
-        let (entries, next) = blobs.page(from.group(), from, PAGE_LEN).await?;
+        let (entries, next) = blobs.page(from.group(), from, self.page_len).await?;
         Ok(References {
             entries: entries.into(),
             next,
@@ -172,7 +193,7 @@ impl GroupScan {
                 return Ok(BlobId::from_bits(next.get().saturating_sub(1)));
             }
             len += pending.entries.len();
-            if len >= PAGE_LEN as usize
+            if len >= self.page_len as usize
                 && let Some(last) = pending.entries.back()
             {
                 return Ok(last.extent.blob);

@@ -23,7 +23,7 @@ const LOOKUP_WINDOW_LEN: usize = 1000;
 #[derive(Debug, Clone)]
 pub struct Surveyor {
     pub(crate) blobs: Blobs,
-    lister: Lister,
+    pub(crate) lister: Lister,
 }
 
 impl Surveyor {
@@ -37,7 +37,7 @@ impl Surveyor {
 
     /// Begins a scan of all blobs of a placement group, with the members and sources that `layout` names.
     pub fn scan(&self, layout: Arc<Layout>, group: PlacementGroupId) -> GroupScan {
-        self.scan_from(layout, BlobId::new(group, GroupId::ROOT, 0, 0))
+        self.scan_from(layout, BlobId::first_in(group))
     }
 
     /// Continues a scan at its [`GroupScan::position`].
@@ -119,7 +119,8 @@ pub(crate) fn survey_of(
     group: &PlacementGroup,
     windows: &[Window],
 ) -> BlobSurvey {
-    let shards = group.members.iter().zip(0..=u8::MAX);
+    let shards = entry.extent.shards();
+    let shards = shards.filter_map(|shard| Some((group.members.get(usize::from(shard))?, shard)));
     let shards = shards.map(|(member, shard)| {
         let look_up = |disk: &DiskId| {
             let window = windows.iter().find(|window| window.disk == *disk);

@@ -5,21 +5,20 @@ use std::collections::BTreeMap;
 use cairn_client::{Buckets, QueryError};
 use cairn_types::id::Epoch;
 use cairn_types::namespace::Refusal;
-use cairn_types::namespace::data::BlobHolder;
+use cairn_types::namespace::data::{BlobHolder, Counters};
 use cairn_types::namespace::root::{BucketEntry, BucketState};
 use cairn_types::time::Timestamp;
-use futures::{TryStreamExt, future};
 use serde::{Deserialize, Serialize};
 
 use crate::presence::BlobSurvey;
-use crate::reports::{BucketCensus, Census, Counts, GroupCensus};
+use crate::reports::{BucketCensus, Census, Counts, GroupCensus, RoundedGroups};
 use crate::scan::Page;
 
 /// Maximum number of short versions and parts with several blobs that a tally keeps apart: about 200 MB.
 const MAX_SPLIT_HOLDERS: usize = 2_000_000;
 
-/// Number of buckets whose counters are read at the same time.
-const CONCURRENT_BUCKETS: usize = 100;
+/// Number of placement groups, and of short versions with several blobs, that a saved tally keeps exactly.
+const MAX_SAVED_EXACTLY: usize = 200;
 
 /// Census in progress. Its memory grows with the number of buckets and placement groups, and with the short
 /// versions that have several blobs, up to 2 million of them. Beyond that, the census is approximate.
@@ -38,6 +37,16 @@ pub struct Tally {
     missing_shards: u64,
     missing_bytes: u64,
     is_approximate: bool,
+}
+
+/// Short form of a tally.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct SavedTally {
+    /// Everything that the other fields do not have.
+    rest: Tally,
+    groups: RoundedGroups,
+    /// Per bucket: its id, short and unreadable versions, short and unreadable parts, and versions by lost shards.
+    buckets: Vec<Vec<u64>>,
 }
 
 /// Name and size of a bucket at the end of a census.
@@ -121,13 +130,42 @@ impl Tally {
         self.placement_groups.values().map(|one| one.blobs).sum()
     }
 
-    /// Reads the names and sizes of all buckets, and completes the census.
-    ///
-    /// # Errors
-    /// When a metadata group does not reply.
-    pub async fn finish(self, buckets: &Buckets) -> Result<Census, QueryError> {
-        let totals = bucket_totals(buckets).await?;
-        Ok(self.into_census(&totals, buckets.meta().clock().now()))
+    /// Returns the start of the census, in milliseconds since 1970.
+    pub fn started_ms(&self) -> u64 {
+        self.started_ms
+    }
+
+    pub(crate) fn to_saved(&self) -> SavedTally {
+        let (groups, split) = (self.placement_groups.values(), self.split.iter());
+        let exact = groups.clone().take(MAX_SAVED_EXACTLY);
+        let mut rest = Self {
+            buckets: self.buckets.clone(),
+            split: BTreeMap::new(),
+            placement_groups: exact.map(|one| (one.group, *one)).collect(),
+            ..*self
+        };
+        rest.split.extend(split.clone().take(MAX_SAVED_EXACTLY));
+        for (holder, loss) in split.skip(MAX_SAVED_EXACTLY) {
+            rest.is_approximate = true;
+            rest.count(*holder, *loss);
+        }
+        let mut buckets = Vec::new();
+        for (id, counts) in std::mem::take(&mut rest.buckets) {
+            let mut numbers = vec![
+                id,
+                counts.under_replicated_versions,
+                counts.unreadable_versions,
+                counts.under_replicated_parts,
+                counts.unreadable_parts,
+            ];
+            numbers.extend(counts.versions_by_lost_shards);
+            buckets.push(numbers);
+        }
+        SavedTally {
+            rest,
+            groups: RoundedGroups::new(groups.skip(MAX_SAVED_EXACTLY)),
+            buckets,
+        }
     }
 
     /// Completes the census of the buckets in `totals`. Buckets that were deleted meanwhile are left out.
@@ -158,17 +196,20 @@ impl Tally {
             topology_epoch: self.topology_epoch,
             buckets,
             placement_groups: self.placement_groups.into_values().collect(),
+            ..Census::default()
         }
     }
 
-    fn add_blob(&mut self, blob: &BlobSurvey) {
+    pub(crate) fn add_blob(&mut self, blob: &BlobSurvey) {
         let (entry, lost_cells) = (&blob.entry, blob.lost());
+        let profile = entry.extent.profile;
+        let members = entry.extent.pool_profile().unwrap_or(profile).width();
         self.add_group(GroupCensus {
             group: entry.extent.blob.placement_group().get(),
             blobs: 1,
             short_blobs: u64::from(lost_cells > 0),
             most_lost: lost_cells,
-            member_bytes: blob.shard_len(),
+            member_bytes: blob.shard_len() * profile.width() as u64 / members as u64,
         });
         if lost_cells == 0 {
             return;
@@ -202,7 +243,7 @@ impl Tally {
         }
     }
 
-    fn add_group(&mut self, other: GroupCensus) {
+    pub(crate) fn add_group(&mut self, other: GroupCensus) {
         let sum = self.placement_groups.entry(other.group).or_default();
         sum.group = other.group;
         sum.blobs += other.blobs;
@@ -237,7 +278,34 @@ impl Tally {
     }
 }
 
+impl SavedTally {
+    pub(crate) fn into_tally(self) -> Tally {
+        let mut tally = self.rest;
+        for group in self.groups.expand() {
+            tally.add_group(group);
+        }
+        for numbers in self.buckets {
+            let mut numbers = numbers.into_iter();
+            let mut next = || numbers.next().unwrap_or(0);
+            let counts = tally.buckets.entry(next()).or_default();
+            (counts.under_replicated_versions, counts.unreadable_versions) = (next(), next());
+            (counts.under_replicated_parts, counts.unreadable_parts) = (next(), next());
+            counts.versions_by_lost_shards = numbers.collect();
+        }
+        tally
+    }
+}
+
 impl BucketTotal {
+    fn new(entry: &BucketEntry, counters: &Counters) -> Self {
+        Self {
+            id: entry.bucket.get(),
+            name: entry.name.as_str().to_owned(),
+            versions: counters.versions,
+            parts: counters.parts,
+        }
+    }
+
     /// Reads the counters of a bucket; `None` if the bucket is being created or deleted.
     ///
     /// # Errors
@@ -247,29 +315,22 @@ impl BucketTotal {
             return Ok(None);
         }
         match buckets.counters(entry).await {
-            Ok(counters) => Ok(Some(Self {
-                id: entry.bucket.get(),
-                name: entry.name.as_str().to_owned(),
-                versions: counters.versions,
-                parts: counters.parts,
-            })),
+            Ok(counters) => Ok(Some(Self::new(entry, &counters))),
             Err(QueryError::Refused(Refusal::NoSuchBucket)) => Ok(None),
             Err(error) => Err(error),
         }
     }
 }
 
-/// Returns the totals of all buckets by name, with one query per bucket.
+/// Returns the totals of all buckets by name.
 ///
 /// # Errors
 /// When a metadata group does not reply.
 pub async fn bucket_totals(buckets: &Buckets) -> Result<Vec<BucketTotal>, QueryError> {
-    let read = |entry| async move { BucketTotal::read(buckets, &entry).await };
-    let totals = buckets
-        .all(None)
-        .map_ok(read)
-        .try_buffered(CONCURRENT_BUCKETS);
-    totals.try_filter_map(future::ok).try_collect().await
+    let counted = buckets.counted().await?.into_iter();
+    Ok(counted
+        .map(|(entry, counters)| BucketTotal::new(&entry, &counters))
+        .collect())
 }
 
 /// Serializes a map as a list of pairs, because the keys of a JSON object must be strings.

@@ -1,6 +1,7 @@
 //! Client for the blob rows in the data groups. These rows determine when the shards of a blob may be
 //! removed, and which shards repair has to keep.
 
+use cairn_types::digest::BlobDigest;
 use cairn_types::id::{BlobId, GroupId};
 use cairn_types::namespace::data::{BlobEntry, FreedBlob, GroupStatus};
 use cairn_types::namespace::{DataMutation, DataQuery, DataReply, DataView};
@@ -130,6 +131,19 @@ impl Blobs {
             }
         }
         Ok(unreferenced)
+    }
+
+    /// Returns the digest of the blobs that share their placement group and data group with `recent_from`; `None` if
+    /// the rows must be read instead.
+    ///
+    /// # Errors
+    /// When no node replies, or the leader runs a release without this query.
+    pub async fn digest(&self, recent_from: BlobId) -> Result<Option<BlobDigest>, QueryError> {
+        let (group, query) = (recent_from.group(), DataQuery::BlobDigest { recent_from });
+        match self.meta.query_data(group, query).await?.value {
+            DataView::BlobDigest(digest) => Ok(digest),
+            _ => Err(QueryError::unexpected_view()),
+        }
     }
 
     /// Counts one page of the referenced blobs that the data group `group` has in a placement group. `from`

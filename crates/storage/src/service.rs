@@ -19,6 +19,7 @@ use cairn_rpc::proto::storage as proto;
 use cairn_rpc::proto::storage::storage_server::StorageServer;
 use cairn_rpc::server::BoxedService;
 use cairn_rpc::server::MAX_MESSAGE_LEN;
+use cairn_types::digest::{Selection, ShardDigest};
 use cairn_types::id::{BlobId, Epoch, PlacementGroupId};
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use tonic::{Request, Response, Status, Streaming};
@@ -258,15 +259,17 @@ impl proto::storage_server::Storage for StorageService {
             .by_placement_group
             .then(|| PlacementGroupId::new(request.placement_group));
         let pages = stream::try_unfold(Some(after), move |state| {
-            let shards = Arc::clone(&shards);
+            let (shards, skipped) = (Arc::clone(&shards), request.skipped_groups.clone());
             async move {
                 let Some(after) = state else {
                     return Ok(None);
                 };
-                let page = shards
-                    .list(after, group, PAGE_LEN)
-                    .await
-                    .map_err(|error| out_of_service_status(&error))?;
+                let page = if skipped.is_empty() {
+                    shards.list(after, group, PAGE_LEN).await
+                } else {
+                    shards.list_outside(after, &skipped, PAGE_LEN).await
+                };
+                let page = page.map_err(|error| out_of_service_status(&error))?;
                 let Some(last) = page.last().map(|last| (last.blob, last.shard)) else {
                     return Ok(None);
                 };
@@ -276,6 +279,39 @@ impl proto::storage_server::Storage for StorageService {
             }
         });
         Ok(Response::new(Box::pin(pages)))
+    }
+
+    async fn digest_shards(
+        &self,
+        request: Request<proto::DigestShardsRequest>,
+    ) -> Result<Response<proto::DigestShardsResponse>, Status> {
+        let request = request.into_inner();
+        let (shards, mut selections) = (self.shards(&request.disk)?, Vec::new());
+        for selection in &request.selections {
+            selections.push(Selection {
+                recent_from: blob(&selection.recent_from)?,
+                recent: blobs(&selection.recent)?,
+                ignored: blobs(&selection.ignored)?,
+            });
+        }
+        let digests = shards
+            .digests(shard_index(request.shard)?, selections)
+            .await;
+        let digests = digests.map_err(|error| out_of_service_status(&error))?;
+        let encode = |digest: ShardDigest| proto::digest_shards_response::Digest {
+            sum: from_u128(digest.sum),
+            surplus: digest
+                .surplus
+                .iter()
+                .map(|id| from_u128(id.get()))
+                .collect(),
+            has_other_shards: digest.has_other_shards,
+        };
+        let digests = digests
+            .into_iter()
+            .map(|one| one.map(encode).unwrap_or_default())
+            .collect();
+        Ok(Response::new(proto::DigestShardsResponse { digests }))
     }
 
     async fn advance_epoch(

@@ -211,6 +211,17 @@ impl BlobId {
         )
     }
 
+    /// Returns the lowest blob id of a placement group.
+    pub const fn first_in(placement_group: PlacementGroupId) -> Self {
+        Self((placement_group.0 as u128) << 96)
+    }
+
+    /// Returns the lowest and the highest id with the placement group and the data group of this blob.
+    pub const fn group_bounds(self) -> (Self, Self) {
+        let rest = u128::MAX >> 48;
+        (Self(self.0 & !rest), Self(self.0 | rest))
+    }
+
     /// Returns the highest blob id of a placement group.
     pub const fn last_in(placement_group: PlacementGroupId) -> Self {
         Self((placement_group.0 as u128) << 96 | u128::MAX >> 32)

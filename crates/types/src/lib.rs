@@ -8,6 +8,7 @@ pub mod acl;
 pub mod archive;
 pub mod checksum;
 pub mod cluster;
+pub mod digest;
 pub mod encryption;
 pub mod etag;
 pub mod id;

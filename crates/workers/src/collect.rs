@@ -8,23 +8,27 @@
 //! 2. Older blobs that are unreferenced are condemned for good.
 //! 3. The shards of condemned blobs are removed.
 //!
+//! The leader of each data group takes the first step. The census finds the unreferenced blobs, and passes them to
+//! the [`Collector`] once per interval. Only removed placement groups, which no census covers, are searched here.
+//!
 //! Age is judged by the clock of the blob's group. Nothing happens while the collector is switched off, as it
 //! is after a restore of the metadata: blobs that were committed after the backup look like orphans.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_client::{Blobs, MutateError, QueryError, ShardError};
+use cairn_runtime::Mutex;
 use cairn_types::id::{BlobId, DiskId, GroupId};
 use cairn_types::time::Timestamp;
 
-use crate::Workers;
 use crate::removal::ShardRemover;
+use crate::{Workers, WorkersConfig};
 
 /// Maximum number of blobs per query.
 const PAGE: usize = 500;
 
-/// Reason why orphan collection on a disk stopped early.
+/// Reason why orphan collection stopped early.
 #[derive(Debug, thiserror::Error)]
 pub enum CollectError {
     /// Listing the blobs on the disk failed.
@@ -36,84 +40,155 @@ pub enum CollectError {
     /// The group did not confirm that it condemned the blobs.
     #[error("condemn blobs")]
     Condemn(#[from] MutateError),
-    /// The collector was switched off during the round.
+    /// The collector was switched off during the round, or this process is no longer responsible.
     #[error("the collector is off")]
     Off,
 }
 
-/// Removes orphans every `interval`, forever. A blob younger than `age` does not count as an orphan.
-pub(crate) async fn run(workers: &Workers, interval: Duration, age: Duration) {
-    let mut remover = ShardRemover::new(workers.clock.clone());
-    loop {
-        tokio::time::sleep(interval).await;
-        remover.catch_up(workers).await;
-        if let Err(error) = collect_all(workers, &mut remover, age).await {
-            tracing::debug!(%error, "failed to collect orphans");
+/// Remover of the orphans that the coordinator's census finds.
+pub struct Collector {
+    workers: Workers,
+    config: WorkersConfig,
+    /// End of the last round, or start of the process, on the monotonic clock.
+    ended_at: Mutex<Duration>,
+}
+
+/// One search for orphans.
+pub(crate) struct Round<'a> {
+    workers: &'a Workers,
+    /// Time before which an unreferenced blob is an orphan. Blobs of other data groups are left alone.
+    horizons: BTreeMap<GroupId, Timestamp>,
+    remover: tokio::sync::Mutex<ShardRemover>,
+}
+
+impl Collector {
+    /// Creates a collector, which removes nothing unless `workers` are responsible for the root group.
+    pub fn new(workers: Workers, config: WorkersConfig) -> Self {
+        Self {
+            ended_at: Mutex::new(workers.clock.monotonic()),
+            workers,
+            config,
+        }
+    }
+
+    pub(crate) fn interval(&self) -> Duration {
+        self.config.collect_interval
+    }
+
+    pub(crate) fn is_due(&self) -> bool {
+        let due_at = self.ended_at.lock().saturating_add(self.interval());
+        self.workers.clock.monotonic() >= due_at && may_collect(&self.workers)
+    }
+
+    pub(crate) async fn begin_round(&self) -> Round<'_> {
+        Round::begin(&self.workers, self.config.collect_age).await
+    }
+
+    pub(crate) fn end_round(&self) {
+        *self.ended_at.lock() = self.workers.clock.monotonic();
+    }
+}
+
+impl<'a> Round<'a> {
+    async fn begin(workers: &'a Workers, age: Duration) -> Self {
+        let mut horizons = BTreeMap::new();
+        for &group in &workers.topology.current().topology().data_groups {
+            if let Ok(horizon) = time_before(&workers.blobs, group, age).await {
+                horizons.insert(group, horizon);
+            }
+        }
+        Self {
+            workers,
+            horizons,
+            remover: ShardRemover::new(workers.clock.clone()).into(),
+        }
+    }
+
+    /// Removes the orphans among `candidates` from their placement groups, and from `found_on`. Any blob is safe as a
+    /// candidate, because its data group decides.
+    pub(crate) async fn remove(
+        &self,
+        candidates: &BTreeSet<BlobId>,
+        found_on: Option<DiskId>,
+    ) -> Result<(), CollectError> {
+        for (&group, horizon) in &self.horizons {
+            let is_old =
+                |blob: &BlobId| blob.group() == group && blob.time_ms() < horizon.as_millis();
+            let old: Vec<BlobId> = candidates.iter().copied().filter(is_old).collect();
+            for page in old.chunks(PAGE) {
+                let mut remover = self.remover.lock().await;
+                remove_orphans(self.workers, &mut remover, found_on, group, page).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the orphans that a disk has of placement groups which no longer exist.
+    async fn clear_removed_groups(&self, disk: DiskId) -> Result<(), CollectError> {
+        let (layout, mut after) = (self.workers.topology.current(), None);
+        let is_removed = |blob: &BlobId| layout.placement_group(blob.placement_group()).is_none();
+        loop {
+            let page = self
+                .workers
+                .shards
+                .list_other_groups(&layout, disk, after)
+                .await?;
+            let Some(last) = page.last().map(|listed| listed.blob) else {
+                return Ok(());
+            };
+            let live = page.iter().filter(|listed| !listed.is_removed);
+            let candidates = live.map(|listed| listed.blob).filter(is_removed).collect();
+            self.remove(&candidates, Some(disk)).await?;
+            after = Some(if is_removed(&last) {
+                last
+            } else {
+                BlobId::last_in(last.placement_group())
+            });
         }
     }
 }
 
-/// Removes the orphans on all disks that reply, for the groups that this process is responsible for.
-async fn collect_all(
-    workers: &Workers,
-    remover: &mut ShardRemover,
-    age: Duration,
-) -> Result<(), CollectError> {
-    let groups = workers.responsibilities();
-    if groups.is_empty() {
-        return Ok(());
-    }
-    check_switch(workers).await?;
-    let mut horizons = BTreeMap::new();
-    for group in groups {
-        let Ok(horizon) = time_before(&workers.blobs, group, age).await else {
-            continue;
-        };
-        // If this fails, condemning blobs is still safe. But the group keeps a row for each condemned blob
-        // until the horizon has been raised.
-        if let Err(error) = workers.blobs.raise_horizon(group, horizon).await {
-            tracing::debug!(%error, %group, "failed to raise the collection horizon");
+/// Raises the horizons and clears removed placement groups every `interval`, forever. A blob younger than `age` does
+/// not count as an orphan.
+pub(crate) async fn run(workers: &Workers, interval: Duration, age: Duration) {
+    loop {
+        tokio::time::sleep(interval).await;
+        if let Err(error) = raise_horizons(workers, age).await {
+            tracing::debug!(%error, "failed to raise the collection horizons");
         }
-        horizons.insert(group, horizon);
-    }
-    for disk in &workers.topology.current().topology().disks {
-        match collect_disk(workers, remover, &horizons, disk.id).await {
-            Ok(()) => {}
-            Err(CollectError::Off) => return Err(CollectError::Off),
-            Err(error) => {
+        if !may_collect(workers) {
+            continue;
+        }
+        let round = Round::begin(workers, age).await;
+        for disk in &workers.topology.current().topology().disks {
+            if let Err(error) = round.clear_removed_groups(disk.id).await {
                 tracing::debug!(%error, disk = %disk.id, "failed to collect the orphans of a disk");
             }
         }
     }
-    Ok(())
 }
 
-async fn collect_disk(
-    workers: &Workers,
-    remover: &mut ShardRemover,
-    horizons: &BTreeMap<GroupId, Timestamp>,
-    disk: DiskId,
-) -> Result<(), CollectError> {
-    let mut candidates: BTreeMap<GroupId, Vec<BlobId>> = BTreeMap::new();
-    let mut list = workers.shards.list_blobs(disk, None, None).await?;
-    while let Some(page) = list.next().await? {
-        for shard in page {
-            let group = shard.blob.group();
-            let horizon = horizons.get(&group);
-            let is_old = horizon.is_some_and(|horizon| shard.blob.time_ms() < horizon.as_millis());
-            if shard.is_removed || !is_old {
-                continue;
-            }
-            let candidates = candidates.entry(group).or_default();
-            candidates.push(shard.blob);
-            if candidates.len() >= PAGE {
-                let full = std::mem::take(candidates);
-                remove_orphans(workers, remover, disk, group, &full).await?;
-            }
-        }
+/// Raises the horizons of the groups that this process is responsible for, unless the collector is off.
+async fn raise_horizons(workers: &Workers, age: Duration) -> Result<(), QueryError> {
+    let groups = workers.responsibilities();
+    if groups.is_empty()
+        || workers
+            .topology
+            .refresh()
+            .await?
+            .controls()
+            .is_collector_off
+    {
+        return Ok(());
     }
-    for (group, rest) in candidates {
-        remove_orphans(workers, remover, disk, group, &rest).await?;
+    for group in groups {
+        // If this fails, condemning blobs is still safe. But the group keeps a row for each condemned blob
+        // until the horizon has been raised.
+        if let Ok(horizon) = time_before(&workers.blobs, group, age).await
+            && let Err(error) = workers.blobs.raise_horizon(group, horizon).await
+        {
+            tracing::debug!(%error, %group, "failed to raise the collection horizon");
+        }
     }
     Ok(())
 }
@@ -124,7 +199,7 @@ async fn collect_disk(
 async fn remove_orphans(
     workers: &Workers,
     remover: &mut ShardRemover,
-    found_on: DiskId,
+    found_on: Option<DiskId>,
     group: GroupId,
     candidates: &[BlobId],
 ) -> Result<(), CollectError> {
@@ -132,7 +207,10 @@ async fn remove_orphans(
     if unreferenced.is_empty() {
         return Ok(());
     }
-    check_switch(workers).await?;
+    workers.topology.refresh().await?;
+    if !may_collect(workers) {
+        return Err(CollectError::Off);
+    }
     let condemned = workers.blobs.condemn(group, &unreferenced).await?;
     if condemned.is_empty() {
         return Ok(());
@@ -143,22 +221,14 @@ async fn remove_orphans(
         .counter("cairn_worker_condemned_blobs_total", &[])
         .inc_by(condemned.len() as u64);
     // The disk may have left the placement group, or the group may be gone.
-    remover.remove(workers, &condemned, Some(found_on)).await;
+    remover.remove(workers, &condemned, found_on).await;
     Ok(())
 }
 
-/// Fails if the newest topology has the collector switched off, or cannot be read.
-async fn check_switch(workers: &Workers) -> Result<(), CollectError> {
-    if workers
-        .topology
-        .refresh()
-        .await?
-        .controls()
-        .is_collector_off
-    {
-        return Err(CollectError::Off);
-    }
-    Ok(())
+/// Returns whether the collector is on, and this process is responsible. It is not while a full backup runs.
+fn may_collect(workers: &Workers) -> bool {
+    (workers.is_responsible)(GroupId::ROOT)
+        && !workers.topology.current().controls().is_collector_off
 }
 
 /// Returns a time before which the dates of a group are certainly older than `age`.

@@ -168,3 +168,20 @@ async fn check_live(client: &S3Client, test_objects: &[crate::fixture::TestObjec
     }
     check_all(client, test_objects).await;
 }
+
+#[test]
+fn census_of_a_restarted_server_confirms_its_blobs_by_their_digests() {
+    let (_scratch, options) = six_disks("digests");
+    let server = Server::start(&options);
+    runtime().block_on(write_all(&server.client(), &test_objects()));
+    let is_repaired = || !server.admin_status().contains("missing shards");
+    assert!(wait::until(TIMEOUT, is_repaired));
+    server.kill();
+
+    let server = Server::start(&options.env("CAIRN_WORKERS_COLLECT_INTERVAL_MS", "100"));
+
+    let count = |name| server.scrape().sum(name, &[]);
+    assert!(wait::until(TIMEOUT, || count("cairn_census_passes_total") >= 3.0));
+    assert!(count("cairn_census_digested_blobs_total") > 0.0);
+    assert!(count("cairn_census_rows_total") < 1.0);
+}

@@ -1,8 +1,8 @@
 //! Counts the blobs in placement groups that have lost a disk.
 //!
 //! The counts come from the metadata, so they are correct even if a placement group has lost all of its
-//! disks. Counting reads one row per blob. To limit the load, each result is cached, and larger counts are
-//! cached for longer. A count that does not finish within one status request continues in the next one.
+//! disks. Counting reads one digest, or one row per blob until the digests are built. Each result is cached,
+//! larger ones for longer. A count that does not finish within one status request continues in the next one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -3,7 +3,11 @@
 //! All findings are warnings: a receiver that is away, which any user can configure, must not stop scripts that wait
 //! for a healthy cluster.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use cairn_client::{Buckets, QueryError};
+use cairn_runtime::Mutex;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::FEED_VERSION;
 use cairn_types::namespace::feed::{Consumer, ConsumerKind};
@@ -19,6 +23,40 @@ const LAG_SECONDS_MAX: u64 = 15 * 60;
 
 /// Maximum number of findings of one kind.
 const FINDINGS_MAX: usize = 100;
+
+/// Number of consumers up to which each check reads all of them.
+const ALWAYS_READ_MAX: usize = 500;
+
+/// Pause for each further consumer, so that a periodic check reads at most about 100 a second.
+const PER_CONSUMER_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Totals and warnings.
+type Report = (FeedsSummary, Vec<Finding>);
+
+/// Last report, with its expiry on the monotonic clock. Clones share it.
+#[derive(Clone, Default)]
+pub(super) struct ReportCache(Arc<Mutex<Option<(Duration, Report)>>>);
+
+impl ReportCache {
+    /// Returns the report, which is current unless there are many consumers.
+    pub(super) async fn read(&self, buckets: &Buckets) -> Result<Report, QueryError> {
+        let (clock, cached) = (buckets.meta().clock(), self.0.lock().clone());
+        if let Some((_, report)) = cached.filter(|(expiry, _)| clock.monotonic() < *expiry) {
+            return Ok(report);
+        }
+        let consumers = all(buckets).await?;
+        let report = check(consumers.iter().map(|(_, one)| one), clock.now());
+        let expiry = clock.monotonic() + pause_after(consumers.len());
+        *self.0.lock() = Some((expiry, report.clone()));
+        Ok(report)
+    }
+}
+
+/// Returns the least pause between two periodic reads of all consumers.
+pub(crate) fn pause_after(consumers: usize) -> Duration {
+    let excess = consumers.saturating_sub(ALWAYS_READ_MAX);
+    PER_CONSUMER_INTERVAL * u32::try_from(excess).unwrap_or(u32::MAX)
+}
 
 /// Returns the totals and the warnings.
 pub(crate) fn check<'a>(

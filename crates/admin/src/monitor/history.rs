@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_client::{Buckets, MetaClient, QueryError, WorkRecords};
-use futures::{StreamExt, TryStreamExt, stream};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
@@ -30,9 +29,6 @@ const RECORD_LEN_MAX: usize = 12 << 10;
 
 /// Maximum number of buckets in a sample. The largest ones are kept.
 const BUCKETS_MAX: usize = 300;
-
-/// Maximum number of buckets that are counted at the same time.
-const CONCURRENCY: usize = 4;
 
 /// Timeout for reading the history.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
@@ -120,19 +116,12 @@ fn due_records(stored: &BTreeMap<String, Sample>, now_ms: u64) -> Vec<String> {
 }
 
 async fn count_buckets(buckets: &Buckets) -> Result<BTreeMap<u64, (u64, u64)>, ChangeError> {
-    let entries: Vec<_> = buckets.all(None).try_collect().await?;
-    let mut counted = stream::iter(entries)
-        .map(|entry| async move { (entry.bucket.get(), buckets.counters(&entry).await) })
-        .buffer_unordered(CONCURRENCY);
     let mut usage = BTreeMap::new();
-    while let Some((id, counters)) = counted.next().await {
-        let counters = match counters {
-            // The bucket is being created or deleted.
-            Err(QueryError::Refused(_)) => continue,
-            counters => counters?,
-        };
-        let bytes = counters.version_bytes.saturating_add(counters.part_bytes);
-        usage.insert(id, (bytes, counters.objects));
+    for (entry, counters) in buckets.counted().await? {
+        usage.insert(
+            entry.bucket.get(),
+            (counters.stored_bytes(), counters.objects),
+        );
     }
     Ok(usage)
 }

@@ -4,13 +4,14 @@
 
 use std::collections::BTreeSet;
 
+use cairn_types::digest::Digest;
 use cairn_types::id::BlobId;
 use cairn_types::namespace::{DataReply, REPLACED_BYTES_VERSION, Refusal};
 use cairn_types::object::Extent;
 use cairn_types::time::Timestamp;
 
 use super::context::{CommandContext, subtract};
-use super::limits;
+use super::{digest, limits};
 use crate::error::Error;
 use crate::record::blob::{BlobReferrer, BlobRow, DegradedRow};
 use crate::store::{Cursor, Store, StoreError};
@@ -63,6 +64,7 @@ pub(super) fn add_references<S: Store>(
     for extent in extents {
         let row = BlobRow::Referenced(referrer.clone());
         context.put(key::data::blob(extent.blob), &row);
+        digest::add(context, extent.blob, Digest::of(extent))?;
         if !extent.missing_shards.is_empty() {
             let row = DegradedRow {
                 missing_shards: extent.missing_shards.clone(),
@@ -76,6 +78,17 @@ pub(super) fn add_references<S: Store>(
 
 /// Marks blobs as freed, because the version or part that referred to them is removed.
 pub(super) fn free<S: Store>(
+    context: &mut CommandContext<'_, S>,
+    extents: &[Extent],
+) -> Result<(), StoreError> {
+    for extent in extents {
+        digest::add(context, extent.blob, Digest::of(extent).negated())?;
+    }
+    free_unreferenced(context, extents)
+}
+
+/// Marks blobs as freed that are in no digest, such as new ones that turn out not to be needed.
+pub(super) fn free_unreferenced<S: Store>(
     context: &mut CommandContext<'_, S>,
     extents: &[Extent],
 ) -> Result<(), StoreError> {
@@ -100,6 +113,7 @@ pub(super) fn free_replaced<S: Store>(
             .total
             .saturating_add(shard_len.saturating_mul(extent.profile.width() as u64));
         replaced.total = replaced_at;
+        digest::add(context, extent.blob, Digest::of(extent).negated())?;
         mark_freed(context, extent, replaced_at)?;
     }
     Ok(())
@@ -116,6 +130,9 @@ fn mark_freed<S: Store>(
         &BlobRow::Freed { freed, replaced_at },
     );
     context.put_index_row(key::data::freed(freed, extent.blob));
+    if context.group_row().digested.contains(extent.blob) {
+        context.put_index_row(key::data::freed_id(extent.blob));
+    }
     context.collection()?.freed += 1;
     // Only blobs that were committed with missing shards can have a row in the table of degraded blobs.
     if !extent.missing_shards.is_empty() {
@@ -190,6 +207,9 @@ pub(super) fn forget<S: Store>(
             Some(BlobRow::Freed { freed, replaced_at }) => {
                 context.delete(key::data::blob(blob));
                 context.delete(key::data::freed(freed, blob));
+                if context.group_row().digested.contains(blob) {
+                    context.delete(key::data::freed_id(blob));
+                }
                 let collection = context.collection()?;
                 collection.replaced.released = collection.replaced.released.max(replaced_at);
                 subtract(&mut collection.freed, 1, "the freed blob count is too low")?;

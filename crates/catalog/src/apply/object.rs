@@ -53,7 +53,7 @@ pub(super) fn put<S: Store>(
         restore_attempt: 0,
     };
     if let Some(existing) = replica::adopt_identity(context, bucket, &row, key, &mut object_row)? {
-        blob::free(context, extents(&object.content))?;
+        blob::free_unreferenced(context, extents(&object.content))?;
         return Ok(DataReply::Committed(existing));
     }
     let change = versions.change_by_new_version();

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_types::archive::RestoreState;
+use cairn_types::digest::Digest;
 use cairn_types::encryption::{AES_256_GCM, encrypted_len};
-use cairn_types::id::{BlobId, BucketId, Order};
+use cairn_types::id::{BlobId, BucketId, Order, PlacementGroupId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{Counters, UploadKey, extents};
 use cairn_types::object::{Content, Extent, ObjectHeaders};
@@ -30,6 +31,7 @@ pub(super) struct DataTally {
     freed: u64,
     condemned: u64,
     degraded: u64,
+    digests: BTreeMap<PlacementGroupId, Digest>,
     upload_cleanups: u64,
     expected_upload_cleanups: u64,
     /// Ids of the remote copies that versions refer to.
@@ -55,6 +57,15 @@ impl DataTally {
             let problem = "the counters of a bucket do not match its rows";
             audit.require(stored == Some(*counted), problem, row_key.as_bytes());
         }
+        for (&group, counted) in &self.digests {
+            let row_key = key::data::digest(group);
+            let is_right = record::get(audit.store, &row_key)? == Some(*counted);
+            audit.require(
+                is_right,
+                "a digest does not match its blobs",
+                row_key.as_bytes(),
+            );
+        }
         let row_key = key::data::collection();
         let stored = record::get(audit.store, &row_key)?.unwrap_or_default();
         let counted = CollectionRow {
@@ -73,6 +84,7 @@ impl DataTally {
     }
 }
 
+#[expect(clippy::too_many_lines, reason = "a flat match with one arm per table")]
 pub(super) fn check<S: Store>(
     row: &mut Row<'_, '_, S>,
     tally: &mut DataTally,
@@ -133,6 +145,14 @@ pub(super) fn check<S: Store>(
                 is_condemned,
                 "a blob in the condemned index is not in state condemned",
             );
+        }
+        DataKey::Digest(group) => {
+            row.require(tally.digests.contains_key(group), "a digest has no blobs");
+        }
+        DataKey::FreedId(blob) => {
+            let stored = row.get(&key::data::blob(*blob))?;
+            let is_freed = matches!(stored, Some(BlobRow::Freed { .. }));
+            row.require(is_freed, "a blob among the freed ids is not in state freed");
         }
         DataKey::Degraded(blob) => {
             row.decode::<DegradedRow>()?;
@@ -502,11 +522,16 @@ fn check_blob<S: Store>(
     tally: &mut DataTally,
     blob: BlobId,
 ) -> Result<(), StoreError> {
+    let digested = row.get(&key::group())?.unwrap_or_default().digested;
     match row.decode()? {
         BlobRow::Referenced(referrer) => {
             let content = referrer_content(row, &referrer)?;
             let extents = content.as_ref().map(extents).unwrap_or_default();
             let extent = extents.iter().find(|extent| extent.blob == blob);
+            if let Some(extent) = extent.filter(|_| digested.contains(blob)) {
+                let digest = tally.digests.entry(blob.placement_group()).or_default();
+                digest.add(Digest::of(extent));
+            }
             row.require(
                 extent.is_some(),
                 "a blob's row names a version or part that does not use the blob",
@@ -515,6 +540,9 @@ fn check_blob<S: Store>(
         }
         BlobRow::Freed { freed, .. } => {
             tally.freed += 1;
+            if digested.contains(blob) {
+                row.require_row(&key::data::freed_id(blob), "a freed id is missing")?;
+            }
             row.require_row(
                 &key::data::freed(freed, blob),
                 "a freed blob is missing from its index",

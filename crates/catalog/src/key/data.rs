@@ -2,7 +2,8 @@
 
 use std::ops::Range;
 
-use cairn_types::id::{BlobId, BucketId, Order, UploadId};
+use cairn_types::digest::Digest;
+use cairn_types::id::{BlobId, BucketId, Order, PlacementGroupId, UploadId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::UploadKey;
 use cairn_types::settings::DocumentKind;
@@ -38,6 +39,8 @@ const BLOBS: u8 = 0x21;
 const FREED: u8 = 0x22;
 const CONDEMNED: u8 = 0x23;
 const DEGRADED: u8 = 0x24;
+const DIGESTS: u8 = 0x25;
+const FREED_IDS: u8 = 0x26;
 
 /// Byte before the sequence number in the key of an upload entry. No time starts with this byte, so the uploads
 /// of a key that have a sequence number follow those that have none.
@@ -380,6 +383,29 @@ pub(crate) fn parse_degraded(key: &[u8]) -> Result<Option<BlobId>, StoreError> {
     parse_blob_in(DEGRADED, key)
 }
 
+pub(crate) fn digest(group: PlacementGroupId) -> RowKey<Digest> {
+    let mut bytes = vec![DIGESTS];
+    bytes.extend(group.get().to_be_bytes());
+    RowKey::new(bytes)
+}
+
+pub(crate) fn freed_id(blob: BlobId) -> RowKey<IndexRow> {
+    let mut bytes = vec![FREED_IDS];
+    bytes.extend(blob.get().to_be_bytes());
+    RowKey::new(bytes)
+}
+
+/// Parses a key of the table of freed ids. Returns `None` for a key of another table, which ends a scan.
+pub(crate) fn parse_freed_id(key: &[u8]) -> Result<Option<BlobId>, StoreError> {
+    parse_blob_in(FREED_IDS, key)
+}
+
+/// Returns the bucket in the key of a range; `None` for a key of another table, which ends a scan.
+pub(crate) fn parse_range_bucket(key: &[u8]) -> Result<Option<BucketId>, StoreError> {
+    let mut reader = KeyReader::new(RANGES, key);
+    reader.as_mut().map(read_bucket).transpose()
+}
+
 /// Key of a row of a data group, parsed.
 #[cfg(feature = "audit")]
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -405,6 +431,8 @@ pub(crate) enum DataKey {
     Freed(Timestamp, BlobId),
     Condemned(Timestamp, BlobId),
     Degraded(BlobId),
+    Digest(PlacementGroupId),
+    FreedId(BlobId),
 }
 
 #[cfg(feature = "audit")]
@@ -456,6 +484,8 @@ impl DataKey {
             FREED => Self::Freed(read_time(&mut reader)?, read_blob(&mut reader)?),
             CONDEMNED => Self::Condemned(read_time(&mut reader)?, read_blob(&mut reader)?),
             DEGRADED => Self::Degraded(read_blob(&mut reader)?),
+            DIGESTS => Self::Digest(PlacementGroupId::new(u32::from_be_bytes(reader.read()?))),
+            FREED_IDS => Self::FreedId(read_blob(&mut reader)?),
             _ => return Ok(None),
         };
         reader.finish()?;

@@ -77,7 +77,16 @@ pub(super) fn unreferenced<S: Store>(store: &S, blobs: &[BlobId]) -> Result<Data
 
 /// Scans at most `MAX_BLOBS` blobs of one placement group, starting at `from`, and counts the referenced ones.
 /// The rows of a placement group's blobs are adjacent, because a blob id begins with the placement group id.
+///
+/// A count from `BlobId::first_in` is taken from the digest, as one page. Only rows prove that a group is empty.
 pub(super) fn count<S: Store>(store: &S, from: BlobId) -> Result<DataView, Error> {
+    if from == BlobId::first_in(from.placement_group())
+        && let Some(digest) = super::digest::stored(store, from.placement_group())?
+        && digest.blobs > 0
+    {
+        let (referenced, next) = (digest.blobs, None);
+        return Ok(DataView::BlobCount { referenced, next });
+    }
     let (mut visited, mut referenced, mut next) = (0, 0, None);
     let mut cursor = record::table_cursor_at(store, key::data::blob(from).as_bytes())?;
     while let Some((row_key, value)) = cursor.current()

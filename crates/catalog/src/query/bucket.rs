@@ -4,8 +4,30 @@ use cairn_types::id::BucketId;
 use cairn_types::namespace::{DataView, Refusal};
 
 use crate::error::Error;
-use crate::store::{Store, StoreError};
+use crate::record::bucket::RangeRow;
+use crate::store::{Cursor, Store, StoreError};
 use crate::{key, record};
+
+/// Number of buckets in a page of counters.
+const COUNTERS_PAGE_LEN: usize = 1_000;
+
+/// Returns a page of the counters of all buckets. Each bucket has one key range.
+pub(super) fn all_counters<S: Store>(store: &S, from: BucketId) -> Result<DataView, Error> {
+    let (mut buckets, mut next) = (Vec::new(), None);
+    let mut cursor = record::table_cursor_at(store, key::data::range(from, "").as_bytes())?;
+    while let Some((row_key, value)) = cursor.current()
+        && let Some(bucket) = key::data::parse_range_bucket(row_key)?
+    {
+        if buckets.len() == COUNTERS_PAGE_LEN {
+            next = Some(bucket);
+            break;
+        }
+        let range: RangeRow = record::decode(bytes::Bytes::copy_from_slice(value))?;
+        buckets.push((bucket, range.counters));
+        cursor.next()?;
+    }
+    Ok(DataView::AllCounters { buckets, next })
+}
 
 pub(super) fn counters<S: Store>(store: &S, bucket: BucketId) -> Result<DataView, Error> {
     check_exists(store, bucket)?;

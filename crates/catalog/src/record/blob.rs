@@ -4,13 +4,16 @@ use cairn_schema::DecodeError;
 use cairn_schema::field::Field;
 use cairn_schema::proto;
 use cairn_schema::proto::blob_record;
-use cairn_types::id::{BucketId, Order};
+use cairn_types::digest::Digest;
+use cairn_types::id::{BlobId, BucketId, Order};
 use cairn_types::name::ObjectKey;
-use cairn_types::namespace::data::UploadKey;
+use cairn_types::namespace::data::{UploadKey, extents};
 use cairn_types::time::Timestamp;
 
 use super::Record;
-use crate::store::StoreError;
+use super::object::VersionRow;
+use crate::key;
+use crate::store::{Store, StoreError};
 
 /// Collection horizon and blob counts of a group.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -96,6 +99,30 @@ pub(crate) enum BlobReferrer {
 }
 
 impl BlobReferrer {
+    /// Reads the version or part, and returns the digest of its blob. A dangling reference gets a digest that no
+    /// disk has: it must not stop all replicas, and the census then finds it in the rows.
+    pub(crate) fn digest<S: Store>(&self, store: &S, blob: BlobId) -> Result<Digest, StoreError> {
+        let content = match self {
+            Self::Version { bucket, key, order } => {
+                let row = super::get(store, &key::data::version(*bucket, key, *order))?;
+                row.and_then(VersionRow::into_object).map(|row| row.content)
+            }
+            Self::Part { upload, number } => {
+                super::get(store, &key::data::part(upload, *number))?.map(|row| row.content)
+            }
+        };
+        let dangling = Digest {
+            blobs: 1,
+            shard_bytes: 0,
+            sum: 1,
+        };
+        let extent = content
+            .iter()
+            .flat_map(extents)
+            .find(|one| one.blob == blob);
+        Ok(extent.map_or(dangling, Digest::of))
+    }
+
     /// Returns the error for a referrer that does not exist, or does not contain the blob.
     pub(crate) fn dangling() -> StoreError {
         StoreError::Inconsistent {
@@ -186,5 +213,18 @@ impl Record for DegradedRow {
             return Err(at.invalid("must be in ascending order"));
         }
         Ok(Self { missing_shards })
+    }
+}
+
+impl Record for Digest {
+    const KIND: &'static str = "Digest";
+    type Message = proto::Digest;
+
+    fn to_message(&self) -> proto::Digest {
+        self.into()
+    }
+
+    fn from_message(message: proto::Digest) -> Result<Self, DecodeError> {
+        message.try_into()
     }
 }

@@ -4,6 +4,7 @@ use cairn_schema::DecodeError;
 use cairn_schema::field::{Field, bits_128};
 use cairn_schema::proto;
 use cairn_schema::proto::{clock_watch, request_record};
+use cairn_types::id::BlobId;
 use cairn_types::namespace::{Refusal, Reply, Uptime};
 use cairn_types::time::Timestamp;
 
@@ -32,6 +33,28 @@ pub(crate) struct GroupRow {
     pub(crate) feed_stamp: u64,
     /// Time before which no feed is due for a cleanup; `None` if none will be.
     pub(crate) first_due_feed: Option<Timestamp>,
+    pub(crate) digested: Digested,
+}
+
+/// Blobs for which a data group keeps the tables of digests and of freed ids.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum Digested {
+    /// No command with `DIGEST_VERSION` was applied yet.
+    #[default]
+    Nothing,
+    /// The cleanup has built the tables for the blobs below this id.
+    Before(BlobId),
+    All,
+}
+
+impl Digested {
+    pub(crate) fn contains(self, blob: BlobId) -> bool {
+        match self {
+            Self::Nothing => false,
+            Self::Before(end) => blob < end,
+            Self::All => true,
+        }
+    }
 }
 
 /// State with which a group notices steps of the system clock.
@@ -103,6 +126,11 @@ impl Record for GroupRow {
             last_stamp: self.last_stamp,
             feed_stamp: self.feed_stamp,
             first_due_feed_ms: self.first_due_feed.map(Timestamp::as_millis),
+            digests_end: match self.digested {
+                Digested::Nothing => None,
+                Digested::Before(end) => Some(bits_128(end.get())),
+                Digested::All => Some(bytes::Bytes::new()),
+            },
         }
     }
 
@@ -117,6 +145,14 @@ impl Record for GroupRow {
             last_stamp: message.last_stamp,
             feed_stamp: message.feed_stamp,
             first_due_feed: message.first_due_feed_ms.map(Timestamp::from_millis),
+            digested: match message.digests_end.as_deref() {
+                None => Digested::Nothing,
+                Some([]) => Digested::All,
+                Some(end) => {
+                    let end = Field::new(Self::KIND, "digests_end").bits_128(end)?;
+                    Digested::Before(BlobId::from_bits(end))
+                }
+            },
         })
     }
 }

@@ -1,6 +1,7 @@
 //! Garbage collection: freed and condemned blobs.
 
 use cairn_catalog::has_pending_cleanup;
+use cairn_types::digest::{BlobDigest, Digest};
 use cairn_types::id::{BlobId, BucketId, GroupId, PlacementGroupId};
 use cairn_types::namespace::data::{Deleted, FreedBlob};
 use cairn_types::namespace::{DataMutation, DataQuery, DataReply, DataView, Refusal};
@@ -13,6 +14,15 @@ use crate::group::{
 
 fn put_blob(group: &mut Group, key: &str, blob: BlobId) -> MutationResult {
     group.put(key, object(7, Content::Extents(vec![extent(blob, 7)])))
+}
+
+fn open(bucket: BucketId) -> DataMutation {
+    DataMutation::OpenBucket {
+        bucket,
+        name: cairn_types::name::BucketName::parse("a-bucket").unwrap(),
+        epoch: cairn_types::id::Epoch::new(1),
+        initial: cairn_types::settings::InitialSettings::default(),
+    }
 }
 
 fn condemn(group: &mut Group, blobs: &[BlobId]) -> MutationResult {
@@ -105,6 +115,7 @@ fn referenced_blobs_of_one_placement_group_are_counted_in_pages() {
         (blob(2, 0), 999, Some(blob(2, 1_000))),
         (blob(2, 1_000), 2, None),
         (blob(3, 0), 1, None),
+        (BlobId::first_in(PlacementGroupId::new(2)), 1_001, None),
         (blob(4, 0), 0, None),
     ] {
         let counted = group.query(DataQuery::CountBlobs { from });
@@ -272,4 +283,64 @@ fn writes_to_unknown_bucket_are_refused() {
         targets: vec![crate::group::object_key("a").into()],
     });
     assert_eq!(refused, Err(Refusal::NoSuchBucket));
+}
+
+#[test]
+fn older_store_gets_its_digests_in_steps_while_it_changes() {
+    let mut group = Group::new();
+    group.mutate(open(BUCKET)).unwrap();
+    let time = group.blob().time_ms();
+    let blob = |number| BlobId::new(PlacementGroupId::new(1), GROUP, time, number);
+    for number in 0..1_100 {
+        put_blob(&mut group, &number.to_string(), blob(number)).unwrap();
+    }
+    group.delete(&["0"]).unwrap();
+    let recent_from = blob(1_097);
+    let query = |group: &Group| group.query(DataQuery::BlobDigest { recent_from });
+
+    for (version, keys) in [(9, ["1", "1099"]), (8, ["2", "1098"])] {
+        group.apply_version = version;
+        group.delete(&keys).unwrap();
+        group.audit();
+        assert_eq!(query(&group), Ok(DataView::BlobDigest(None)));
+        assert!(has_pending_cleanup(&group.store, group.now).unwrap());
+        group.apply_version = 9;
+        group.mutate(DataMutation::RunCleanup).unwrap();
+    }
+    let mut degraded = extent(blob(2_000), 7);
+    degraded.profile = cairn_types::cluster::Profile::new(4, 2).unwrap();
+    (degraded.roots, degraded.missing_shards) = (vec![[1; 16]; 6], vec![1]);
+    group
+        .put("short", object(7, Content::Extents(vec![degraded])))
+        .unwrap();
+    forget(&mut group, &[blob(1)]).unwrap();
+
+    group.audit();
+    let mut expected = BlobDigest {
+        digest: Digest::default(),
+        recent: vec![blob(1_097)],
+        freed: [0, 2, 1_098, 1_099].map(blob).into(),
+        degraded: vec![blob(2_000)],
+    };
+    for number in 3..1_098 {
+        expected.digest.add(Digest::of(&extent(blob(number), 7)));
+    }
+    assert_eq!(query(&group), Ok(DataView::BlobDigest(Some(expected))));
+}
+
+#[test]
+fn counters_of_all_buckets_come_in_pages_of_a_thousand() {
+    let mut group = Group::new();
+    for id in 1..=1_002 {
+        group.mutate(open(BucketId::new(id))).unwrap();
+    }
+    for (from, len, after) in [(0, 1_000, Some(1_001)), (1_001, 2, None)] {
+        let from = BucketId::new(from);
+        let Ok(DataView::AllCounters { buckets, next }) =
+            group.query(DataQuery::AllCounters { from })
+        else {
+            panic!("the view is no page of counters");
+        };
+        assert_eq!((buckets.len(), next), (len, after.map(BucketId::new)));
+    }
 }

@@ -11,9 +11,9 @@ use cairn_erasure::{FRAME_LEN, HASH_LEN};
 use cairn_rpc::proto::storage::storage_server::Storage;
 use cairn_rpc::proto::storage::{
     AdvanceEpochRequest, AdvanceEpochResponse, Cell, DescribeRequest, DescribeResponse,
-    DiskSummary, ListBlobsRequest, ListBlobsResponse, PinBlobsRequest, PinBlobsResponse,
-    ReadShardRequest, ReadShardResponse, RemoveBlobsRequest, RemoveBlobsResponse,
-    WriteShardRequest, WriteShardResponse, write_shard_request,
+    DigestShardsRequest, DigestShardsResponse, DiskSummary, ListBlobsRequest, ListBlobsResponse,
+    PinBlobsRequest, PinBlobsResponse, ReadShardRequest, ReadShardResponse, RemoveBlobsRequest,
+    RemoveBlobsResponse, WriteShardRequest, WriteShardResponse, write_shard_request,
 };
 use cairn_types::id::{BlobId, DiskId};
 use tokio_stream::{Stream, StreamExt};
@@ -364,6 +364,13 @@ impl Storage for Disks {
         _: Request<ListBlobsRequest>,
     ) -> Result<Response<Self::ListBlobsStream>, Status> {
         Ok(Response::new(Box::pin(tokio_stream::empty().map(Ok))))
+    }
+
+    async fn digest_shards(
+        &self,
+        _: Request<DigestShardsRequest>,
+    ) -> Result<Response<DigestShardsResponse>, Status> {
+        Err(Status::unimplemented("the engine needs no digests"))
     }
 
     async fn advance_epoch(

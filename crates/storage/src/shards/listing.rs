@@ -1,13 +1,19 @@
-//! Lists of the shards of a disk.
+//! Lists and digests of the shards of a disk.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use cairn_erasure::frame::HASH_LEN;
+use cairn_runtime::timer_now;
+use cairn_types::digest::{MAX_LISTED_BLOBS, Selection, ShardDigest};
 use cairn_types::id::{BlobId, PlacementGroupId};
 
 use super::{Core, OutOfService, Shards, damage};
 use crate::index::rows::ShardRow;
+
+/// Time that one request may spend on building digests, and again on looking up ignored blobs.
+const DIGEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Entry in a list of shards.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,6 +52,45 @@ impl Shards {
             .await?
     }
 
+    /// Lists at most `limit` shards after `after` that are in none of the placement groups `skipped`. Reads one row
+    /// of each skipped group.
+    pub(crate) async fn list_outside(
+        &self,
+        mut after: Option<(BlobId, u8)>,
+        skipped: &[u32],
+        limit: usize,
+    ) -> Result<Vec<ShardSummary>, OutOfService> {
+        let mut listed = Vec::new();
+        while listed.len() < limit
+            && let Some(next) = self.list(after, None, 1).await?.pop()
+        {
+            let group = next.blob.placement_group();
+            if !skipped.contains(&group.get()) {
+                listed.extend(self.list(after, Some(group), limit - listed.len()).await?);
+            }
+            after = Some((BlobId::last_in(group), u8::MAX));
+        }
+        Ok(listed)
+    }
+
+    /// Returns the digest of the shards with the number `shard` in each selection, or `None` where the rows must be
+    /// read. Returns no entries while the digests are being built; the next call continues that.
+    ///
+    /// # Errors
+    /// The disk is out of service.
+    pub async fn digests(
+        &self,
+        shard: u8,
+        selections: Vec<Selection>,
+    ) -> Result<Vec<Option<ShardDigest>>, OutOfService> {
+        let damaged = self.damaged_shards().await?;
+        let core = Arc::clone(&self.core);
+        let reading = self
+            .threads
+            .run(move || core.digests(shard, &selections, &damaged));
+        reading.await?
+    }
+
     /// Lists the live shards in which reads or the scrub have found a damaged cell, ordered by blob.
     ///
     /// # Errors
@@ -62,6 +107,39 @@ impl Shards {
 }
 
 impl Core {
+    fn digests(
+        &self,
+        shard: u8,
+        selections: &[Selection],
+        damaged: &[(BlobId, u8)],
+    ) -> Result<Vec<Option<ShardDigest>>, OutOfService> {
+        let failed = |error| self.take_out_of_service("list shards", &error);
+        let (index, deadline) = (self.ledger.index(), timer_now() + DIGEST_TIMEOUT);
+        for selection in selections {
+            let group = selection.recent_from.placement_group();
+            while !index.build_digests(group).map_err(failed)? {
+                if timer_now() > deadline {
+                    return Ok(Vec::new());
+                }
+            }
+        }
+        let is_late = || timer_now() > deadline + DIGEST_TIMEOUT;
+        let (mut digests, mut listed) = (Vec::new(), 0);
+        for selection in selections {
+            let bounds = selection.recent_from.group_bounds();
+            let is_damaged = damaged
+                .iter()
+                .any(|(blob, _)| blob.group_bounds() == bounds);
+            let mut digest = None;
+            if !is_damaged && listed <= 3 * MAX_LISTED_BLOBS {
+                digest = index.digest(shard, selection, &is_late).map_err(failed)?;
+            }
+            listed += digest.as_ref().map_or(0, |digest| digest.surplus.len());
+            digests.push(digest);
+        }
+        Ok(digests)
+    }
+
     pub(super) fn list(
         &self,
         after: Option<(BlobId, u8)>,

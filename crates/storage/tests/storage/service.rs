@@ -132,6 +132,7 @@ impl Node {
             after,
             placement_group: 1,
             by_placement_group: true,
+            skipped_groups: Vec::new(),
         };
         let mut answers = self.client.list_blobs(request).await.unwrap().into_inner();
         let mut all = Vec::new();

@@ -322,6 +322,7 @@ pub fn data_query() -> impl Strategy<Value = DataQuery> {
             .prop_map(|(after, limit)| DataQuery::FreedBlobs { after, limit }),
         vec(blob_id(), 0..4).prop_map(|blobs| DataQuery::UnreferencedBlobs { blobs }),
         blob_id().prop_map(|from| DataQuery::CountBlobs { from }),
+        blob_id().prop_map(|recent_from| DataQuery::BlobDigest { recent_from }),
         Just(DataQuery::Status),
         (blob_id(), any::<u32>()).prop_map(|(from, limit)| DataQuery::Blobs { from, limit }),
         vec(blob_id(), 0..4).prop_map(|blobs| DataQuery::BlobsById { blobs }),

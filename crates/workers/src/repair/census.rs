@@ -1,20 +1,21 @@
 //! Periodic comparison of all metadata with all disks. It publishes the census that status and metrics show,
-//! and finds the placement groups that need work.
+//! finds the placement groups that need work, and finds the collector's orphans.
 
+mod counting;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cairn_census::reports::CENSUS_RECORD;
-use cairn_census::{Census, Tally};
-use cairn_client::{Buckets, QueryError};
+use cairn_census::{Census, PASS_RECORD, Pass};
+use cairn_client::QueryError;
 use cairn_runtime::Mutex;
 use cairn_types::cluster::DiskHealth;
-use cairn_types::id::PlacementGroupId;
-use futures::{StreamExt, TryStreamExt, stream};
+use cairn_types::id::{BlobId, PlacementGroupId};
 
-use super::Backlog;
-use super::restore::is_restorable;
+use crate::collect::Collector;
 use crate::coordinator::Term;
 use crate::moves::stale;
 
@@ -27,14 +28,24 @@ const REWRITE_INTERVAL: Duration = Duration::from_mins(30);
 /// Longest pause between two censuses.
 const LONGEST_INTERVAL: Duration = Duration::from_hours(6);
 
-/// Number of placement groups that are scanned at the same time.
-const CONCURRENCY: usize = 4;
+/// Interval at which a pass saves its position. A shorter pass writes nothing unless it fails.
+const SAVE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Last census, and the need for the next one.
 #[derive(Debug, Default)]
 pub(crate) struct CensusState {
     last: Mutex<Option<Arc<Census>>>,
     is_requested: AtomicBool,
+    /// Unreferenced blobs that the last pass has found, so that they do not make the digests differ again.
+    strays: Mutex<BTreeMap<PlacementGroupId, BTreeSet<BlobId>>>,
+}
+
+/// Pass that has been interrupted.
+#[derive(Default)]
+struct UnfinishedPass {
+    pass: Option<Pass>,
+    /// Number of counted blobs in the work record; `None` if there is no such record.
+    saved_blobs: Option<u64>,
 }
 
 /// Reason for the next census.
@@ -84,29 +95,55 @@ impl Occasion {
 
 /// Takes a census now, and then whenever one is due.
 pub(super) async fn run(term: &Term<'_>) {
-    // The sizes in the last census let moves begin before the first census of this coordinator has ended.
-    if let Ok(Some(record)) = term.records.get(CENSUS_RECORD).await {
-        *term.census.last.lock() = Census::from_record(&record).map(Arc::new);
-    }
+    let mut unfinished = loop {
+        match load(term).await {
+            Ok(unfinished) => break unfinished,
+            Err(_) => tokio::time::sleep(CHECK_INTERVAL).await,
+        }
+    };
+    let interval = term.collector.map_or(Duration::MAX, Collector::interval);
     let mut changes = term.disks.changes();
     let mut written_at = None;
     loop {
         let (started, epoch) = (term.now(), term.topology.current().topology().epoch);
         term.census.is_requested.store(false, Ordering::Relaxed);
         changes.mark_unchanged();
-        let counted = count(term).await;
+        let now = term.clock.now();
+        unfinished
+            .pass
+            .take_if(|pass| !pass.is_worth_continuing(now));
+        let is_continued = unfinished.pass.is_some();
+        let counted = Box::pin(unfinished.count(term)).await;
         let duration = term.since(started);
         match counted {
-            Ok(census) => written_at = publish(term, census, written_at).await,
+            Ok(census) => {
+                let duration_ms = census.finished_ms.saturating_sub(census.started_ms);
+                written_at = publish(term, census, written_at).await;
+                if unfinished.saved_blobs.is_some()
+                    && term.records.delete(PASS_RECORD).await.is_ok()
+                {
+                    unfinished.saved_blobs = None;
+                }
+                let gauge = term
+                    .metrics
+                    .gauge("cairn_census_last_pass_milliseconds", &[]);
+                gauge.set(duration_ms.try_into().unwrap_or(i64::MAX));
+                term.metrics.counter("cairn_census_passes_total", &[]).inc();
+            }
             Err(error) => {
                 tracing::debug!(%error, "failed to take a census");
-                term.census.request();
+                tokio::time::sleep((duration * 2).clamp(CHECK_INTERVAL, SAVE_INTERVAL)).await;
+                continue;
             }
         }
         stale::search_disks(term).await;
+        // The first part of a continued pass has missed all changes since, and its backlog may be forgotten.
+        if is_continued {
+            continue;
+        }
         let ended = term.now();
         loop {
-            tokio::time::sleep(CHECK_INTERVAL).await;
+            tokio::time::sleep(CHECK_INTERVAL.min(interval)).await;
             let has_changed = term.census.is_requested.load(Ordering::Relaxed)
                 || changes.has_changed().unwrap_or(false)
                 || term.topology.current().topology().epoch != epoch;
@@ -120,7 +157,9 @@ pub(super) async fn run(term: &Term<'_>) {
             } else {
                 Occasion::Shortfall
             };
-            if term.since(ended) >= occasion.pause(duration) {
+            if term.since(ended) >= occasion.pause(duration)
+                || term.collector.is_some_and(Collector::is_due)
+            {
                 break;
             }
         }
@@ -129,12 +168,10 @@ pub(super) async fn run(term: &Term<'_>) {
 
 fn all_members_take_shards(term: &Term<'_>) -> bool {
     let layout = term.topology.current();
-    let groups = layout.topology().placement_groups.iter();
-    groups.flat_map(|group| &group.members).all(|disk| {
-        matches!(
-            term.disks.health(*disk),
-            Some(DiskHealth::In | DiskHealth::Slow)
-        )
+    layout.topology().disks.iter().all(|disk| {
+        let health = term.disks.health(disk.id);
+        matches!(health, Some(DiskHealth::In | DiskHealth::Slow))
+            || layout.groups_on(disk.id).next().is_none()
     })
 }
 
@@ -158,38 +195,61 @@ async fn publish(
     Some(term.now())
 }
 
-async fn count(term: &Term<'_>) -> Result<Census, QueryError> {
-    let layout = term.topology.refresh().await?;
-    let tally = Mutex::new(Tally::new(term.clock.now(), layout.topology().epoch));
-    let mut scans = Vec::new();
-    for group in &layout.topology().placement_groups {
-        scans.push(count_group(term, group.id, &tally));
-    }
-    let scans = stream::iter(scans).buffer_unordered(CONCURRENCY);
-    scans.try_collect::<()>().await?;
-    let tally = tally.into_inner();
-    tally.finish(&Buckets::new(term.meta.clone())).await
+/// Reads the last census and the unfinished pass of an earlier coordinator.
+async fn load(term: &Term<'_>) -> Result<UnfinishedPass, QueryError> {
+    let last = term.records.get(CENSUS_RECORD).await?;
+    let last = last.and_then(|record| Census::from_record(&record));
+    let last_started_ms = last.as_ref().map_or(0, |last| last.started_ms);
+    // The sizes in the last census let moves begin before the first census of this coordinator has ended.
+    *term.census.last.lock() = last.map(Arc::new);
+    let Some(record) = term.records.get(PASS_RECORD).await? else {
+        return Ok(UnfinishedPass::default());
+    };
+    // A pass must not replace a later one, which may have found more losses.
+    let pass =
+        Pass::from_record(&record).filter(|pass| pass.tally().started_ms() > last_started_ms);
+    Ok(UnfinishedPass {
+        pass,
+        saved_blobs: Some(0),
+    })
 }
 
-/// Adds a placement group to the tally, and gives the queue the work that the group needs.
-async fn count_group(
-    term: &Term<'_>,
-    group: PlacementGroupId,
-    tally: &Mutex<Tally>,
-) -> Result<(), QueryError> {
-    let scan = term.surveyor.scan(term.topology.current(), group);
-    let mut scan = scan.following(term.topology.clone());
-    let mut backlog = Backlog::default();
-    while let Some(page) = scan.next_page().await? {
-        tally.lock().add(&page);
-        for blob in &page.blobs {
-            for shard in &blob.shards {
-                if is_restorable(term, blob, shard) {
-                    backlog.add(blob);
-                }
+impl UnfinishedPass {
+    /// Continues the pass, or begins one. Keeps it after an error.
+    async fn count(&mut self, term: &Term<'_>) -> Result<Census, QueryError> {
+        let layout = term.topology.refresh().await?;
+        let pass = Mutex::new(self.pass.take().unwrap_or_else(|| {
+            let collects = term.collector.is_some_and(Collector::is_due);
+            Pass::new(term.clock.now(), layout.topology().epoch, collects)
+        }));
+        let saving = async {
+            loop {
+                tokio::time::sleep(SAVE_INTERVAL).await;
+                self.save(term, &pass).await;
             }
+        };
+        let counted = tokio::select! {
+            counted = counting::finish(term, &layout, &pass) => counted,
+            never = saving => never,
+        };
+        if counted.is_err() {
+            self.save(term, &pass).await;
+            self.pass = Some(pass.into_inner());
+        }
+        counted
+    }
+
+    /// Writes the work record if the pass has counted more blobs since the last attempt.
+    async fn save(&mut self, term: &Term<'_>, pass: &Mutex<Pass>) {
+        let blobs = pass.lock().tally().blobs();
+        if blobs == 0 || self.saved_blobs.replace(blobs) == Some(blobs) {
+            return;
+        }
+        let record = pass.lock().to_record();
+        if let Some(record) = record
+            && let Err(error) = term.records.put(PASS_RECORD, record).await
+        {
+            tracing::debug!(%error, "failed to save the position of the census");
         }
     }
-    term.queue.record_backlog(group, backlog, term.now());
-    Ok(())
 }

@@ -141,7 +141,7 @@ async fn read_slowly(cluster: &Cluster, reader: u64, mut rng: Rng) {
 
 /// Runs slow writes against a collector at age 0. Returns the number of committed blobs that have lost shards.
 async fn count_wrong_removals(cluster: &Cluster, rng: &mut Rng) -> usize {
-    cluster.start_workers(hours(rng), Duration::ZERO);
+    cluster.start_collecting(hours(rng), Duration::ZERO);
     let mut versions = Vec::new();
     // In the first half, only condemning protects the commits.
     for (writers, loses_horizons) in [(0..9, true), (9..18, false)] {
@@ -203,7 +203,7 @@ async fn age_of_orphans_is_judged_by_the_clock_of_the_group() {
         .unwrap();
     let disk = *cluster.disks.last().unwrap();
 
-    cluster.start_workers(1, Duration::from_mins(10));
+    cluster.start_collecting(1, Duration::from_mins(10));
 
     until("a blob is removed", async || {
         cluster.live_blobs(disk).await.len() < 2
@@ -220,7 +220,7 @@ async fn collector_that_is_off_keeps_orphans_and_the_horizon() {
     let (body, engine) = (Pattern::of("key", 0, LEN), cluster.engine(0));
     let _orphan = cluster.stage(&engine, &body, Duration::ZERO).await.unwrap();
 
-    cluster.start_workers(0, Duration::ZERO);
+    cluster.start_collecting(0, Duration::ZERO);
     sleep(INTERVAL * 10).await;
 
     assert!(!cluster.is_empty().await);

@@ -9,7 +9,7 @@ use cairn_testkit::catalog_node::CatalogNode;
 use cairn_testkit::metadata_service::{MetadataNode, NodeReply};
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{
-    DataMutation, DataReply, Mutation, MutationRequest, Query, Reply, View,
+    DataMutation, DataQuery, DataReply, Mutation, MutationRequest, Query, Reply, View,
 };
 use cairn_types::time::Timestamp;
 use tonic::Status;
@@ -21,6 +21,8 @@ pub(crate) struct Metadata {
     pub(crate) loses_horizons: Arc<AtomicBool>,
     /// Whether condemning is confirmed without being applied, as if the collector left it out.
     pub(crate) skips_condemning: Arc<AtomicBool>,
+    /// Number of pages of blobs, of two blobs each, after which this query is refused; `None` for no limits.
+    pub(crate) pages_left: Arc<Mutex<Option<u32>>>,
     pub(crate) backup: Arc<Mutex<Option<BackupStatus>>>,
 }
 
@@ -30,6 +32,7 @@ impl Metadata {
             node: CatalogNode::new(SystemClock::shared()),
             loses_horizons: Arc::default(),
             skips_condemning: Arc::default(),
+            pages_left: Arc::default(),
             backup: Arc::default(),
         }
     }
@@ -59,7 +62,13 @@ impl MetadataNode for Metadata {
         Ok(self.node.apply(group, request))
     }
 
-    async fn query(&self, group: GroupId, query: Query) -> Result<NodeReply<View>, Status> {
+    async fn query(&self, group: GroupId, mut query: Query) -> Result<NodeReply<View>, Status> {
+        if let Query::Data(DataQuery::Blobs { limit, .. }) = &mut query
+            && let Some(left) = self.pages_left.lock().as_mut()
+        {
+            *limit = if *left == 0 { 0 } else { 2 };
+            *left = left.saturating_sub(1);
+        }
         self.node.query(group, query).await
     }
 

@@ -191,7 +191,7 @@ impl Namer {
 }
 
 fn missing_shards(layout: &Layout, blob: &BlobSurvey) -> Vec<MissingShard> {
-    let shards = blob.shards.iter().enumerate();
+    let shards = blob.entry.extent.shards().zip(&blob.shards);
     let missing = shards.filter(|(_, shard)| !shard.is_whole());
     let missing = missing.filter_map(|(index, shard)| {
         let (disk, presence) = &shard.member;
@@ -203,7 +203,7 @@ fn missing_shards(layout: &Layout, blob: &BlobSurvey) -> Vec<MissingShard> {
             Presence::Unreachable => "unreachable",
         };
         Some(MissingShard {
-            shard: index,
+            shard: index.into(),
             disk: disk.to_string(),
             node: node_name(layout, *disk),
             state: state.to_owned(),

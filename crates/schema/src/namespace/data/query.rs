@@ -152,6 +152,8 @@ impl From<&DataQuery> for proto::DataQuery {
                 after: after.as_ref().map(Into::into),
             }),
             DataQuery::UnreferencedBlobs { blobs } => Kind::UnheldBlobs(blobs.as_slice().into()),
+            DataQuery::BlobDigest { recent_from } => Kind::BlobDigest(bits_128(recent_from.get())),
+            DataQuery::AllCounters { from } => Kind::AllCountersFrom(from.get()),
             DataQuery::CountBlobs { from } => Kind::CountBlobsFrom(bits_128(from.get())),
             DataQuery::Status => Kind::Status(Empty {}),
             DataQuery::Blobs { from, limit } => Kind::Blobs(BlobsQuery {
@@ -236,6 +238,12 @@ impl TryFrom<proto::DataQuery> for DataQuery {
                 },
                 Kind::UnheldBlobs(blobs) => Self::UnreferencedBlobs {
                     blobs: blobs.try_into()?,
+                },
+                Kind::BlobDigest(from) => Self::BlobDigest {
+                    recent_from: blob_id(Field::new("DataQuery", "blob_digest"), &from)?,
+                },
+                Kind::AllCountersFrom(from) => Self::AllCounters {
+                    from: BucketId::new(from),
                 },
                 Kind::CountBlobsFrom(from) => Self::CountBlobs {
                     from: blob_id(Field::new("DataQuery", "count_blobs_from"), &from)?,

@@ -3,6 +3,7 @@
 mod blob;
 mod row;
 
+use cairn_types::id::BucketId;
 use cairn_types::namespace::DataView;
 
 use super::{optional_blob_id, upload_id, upload_id_bytes};
@@ -78,6 +79,14 @@ impl From<&DataView> for proto::DataView {
                 blobs: encode_all(blobs),
             }),
             DataView::UnreferencedBlobs(blobs) => Kind::UnheldBlobs(blobs.as_slice().into()),
+            DataView::BlobDigest(view) => {
+                Kind::BlobDigest(view.as_ref().map(Into::into).unwrap_or_default())
+            }
+            DataView::AllCounters { buckets, next } => Kind::AllCounters(proto::AllCounters {
+                buckets: buckets.iter().map(|(bucket, _)| bucket.get()).collect(),
+                counters: buckets.iter().map(|(_, one)| one.into()).collect(),
+                next: next.map(BucketId::get),
+            }),
             DataView::BlobCount { referenced, next } => Kind::BlobCount(proto::BlobCount {
                 referenced: *referenced,
                 next: next.map(|blob| bits_128(blob.get())),
@@ -128,6 +137,9 @@ impl TryFrom<proto::DataView> for DataView {
             Kind::Settings(settings) => Ok(Self::Settings(Box::new(settings.try_into()?))),
             Kind::FreedBlobs(page) => Ok(Self::FreedBlobs(decode_all(page.blobs)?)),
             Kind::UnheldBlobs(blobs) => Ok(Self::UnreferencedBlobs(blobs.try_into()?)),
+            Kind::BlobDigest(view) if view.digest.is_none() => Ok(Self::BlobDigest(None)),
+            Kind::BlobDigest(view) => Ok(Self::BlobDigest(Some(view.try_into()?))),
+            Kind::AllCounters(page) => all_counters(page),
             Kind::BlobCount(proto::BlobCount { referenced, next }) => {
                 let next = optional_blob_id(Field::new("BlobCount", "next"), next)?;
                 Ok(Self::BlobCount { referenced, next })
@@ -172,5 +184,16 @@ fn uploads(page: Uploads) -> Result<DataView, DecodeError> {
         uploads: decode_all(page.uploads)?,
         common_prefixes: page.common_prefixes,
         next: next.transpose()?,
+    })
+}
+
+fn all_counters(page: proto::AllCounters) -> Result<DataView, DecodeError> {
+    if page.buckets.len() != page.counters.len() {
+        return Err(Field::new("AllCounters", "counters").invalid("must have one entry per bucket"));
+    }
+    let ids = page.buckets.into_iter().map(BucketId::new);
+    Ok(DataView::AllCounters {
+        buckets: ids.zip(page.counters.into_iter().map(Into::into)).collect(),
+        next: page.next.map(BucketId::new),
     })
 }

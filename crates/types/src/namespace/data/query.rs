@@ -93,6 +93,16 @@ pub enum DataQuery {
         /// 1 to 1,000 blobs.
         blobs: Vec<BlobId>,
     },
+    /// Digest of the blobs of one placement group.
+    BlobDigest {
+        /// Id from which the blobs in the digest are also listed. It determines the placement group.
+        recent_from: BlobId,
+    },
+    /// Page of the counters of the group's buckets, in the order of their ids.
+    AllCounters {
+        /// Lowest bucket id of the page.
+        from: BucketId,
+    },
     /// Scans one page of a placement group's blobs and counts those that are referenced.
     CountBlobs {
         /// Lowest blob id of the page. The id also determines the placement group.

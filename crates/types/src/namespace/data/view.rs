@@ -319,6 +319,15 @@ pub enum DataView {
     FreedBlobs(Vec<FreedBlob>),
     /// Blobs that no record refers to, in the order of the query.
     UnreferencedBlobs(Vec<BlobId>),
+    /// Result of `BlobDigest`; `None` if the digest is not built yet, or its lists would be too long.
+    BlobDigest(Option<crate::digest::BlobDigest>),
+    /// Result of `AllCounters`.
+    AllCounters {
+        /// Counters of each key range, with its bucket.
+        buckets: Vec<(BucketId, Counters)>,
+        /// First bucket of the next page; `None` after the last page.
+        next: Option<BucketId>,
+    },
     /// Result of `CountBlobs`.
     BlobCount {
         /// Number of blobs on this page that a version or part refers to.

@@ -1,5 +1,6 @@
 //! Conversion of referenced blobs.
 
+use cairn_types::digest::{BlobDigest, Digest};
 use cairn_types::id::{BucketId, UploadId};
 use cairn_types::namespace::data::{BlobEntry, BlobHolder};
 
@@ -59,6 +60,53 @@ impl TryFrom<proto::BlobEntry> for BlobEntry {
             holder,
             is_only_blob: message.is_only_blob,
             storage_class: storage_class(at("storage_class"), message.storage_class)?,
+        })
+    }
+}
+
+impl From<&Digest> for proto::Digest {
+    fn from(digest: &Digest) -> Self {
+        Self {
+            blobs: digest.blobs,
+            shard_bytes: digest.shard_bytes,
+            sum: bits_128(digest.sum),
+        }
+    }
+}
+
+impl TryFrom<proto::Digest> for Digest {
+    type Error = DecodeError;
+
+    fn try_from(message: proto::Digest) -> Result<Self, DecodeError> {
+        Ok(Self {
+            blobs: message.blobs,
+            shard_bytes: message.shard_bytes,
+            sum: Field::new("Digest", "sum").bits_128(&message.sum)?,
+        })
+    }
+}
+
+impl From<&BlobDigest> for proto::BlobDigest {
+    fn from(view: &BlobDigest) -> Self {
+        Self {
+            digest: Some((&view.digest).into()),
+            recent: Some(view.recent.as_slice().into()),
+            freed: Some(view.freed.as_slice().into()),
+            degraded: Some(view.degraded.as_slice().into()),
+        }
+    }
+}
+
+impl TryFrom<proto::BlobDigest> for BlobDigest {
+    type Error = DecodeError;
+
+    fn try_from(message: proto::BlobDigest) -> Result<Self, DecodeError> {
+        let at = |name| Field::new("BlobDigest", name);
+        Ok(Self {
+            digest: at("digest").decode(message.digest)?,
+            recent: at("recent").decode(message.recent)?,
+            freed: at("freed").decode(message.freed)?,
+            degraded: at("degraded").decode(message.degraded)?,
         })
     }
 }

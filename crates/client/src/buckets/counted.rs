@@ -1,0 +1,62 @@
+//! Counters of many buckets at once.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cairn_types::id::{BucketId, GroupId};
+use cairn_types::namespace::data::Counters;
+use cairn_types::namespace::root::{BucketEntry, BucketState};
+use cairn_types::namespace::{DIGEST_VERSION, DataQuery, DataView, Refusal};
+use futures::TryStreamExt;
+use futures::future::BoxFuture;
+
+use super::Buckets;
+use crate::meta::QueryError;
+
+impl Buckets {
+    /// Returns all buckets by name, with their counters. Leaves out those that
+    /// are being created or are drained. Cost: two queries per 1,000 buckets; one per bucket before `DIGEST_VERSION`.
+    ///
+    /// # Errors
+    /// When a group does not reply.
+    pub fn counted(&self) -> BoxFuture<'_, Result<Vec<(BucketEntry, Counters)>, QueryError>> {
+        Box::pin(async move {
+            let has_pages = self.meta.apply_version().await? >= DIGEST_VERSION;
+            let (mut read_groups, mut known) = (BTreeSet::new(), BTreeMap::new());
+            let (mut all, mut counted) = (self.all(None), Vec::new());
+            while let Some(entry) = all.try_next().await? {
+                if entry.state == BucketState::Creating {
+                    continue;
+                }
+                let group = entry.group_of("");
+                if has_pages && read_groups.insert(group) {
+                    known.extend(self.group_counters(group).await?);
+                }
+                let counters = match known.remove(&entry.bucket) {
+                    Some(counters) if entry.ranges.len() == 1 => Ok(counters),
+                    _ => self.counters(&entry).await,
+                };
+                match counters {
+                    Err(QueryError::Refused(Refusal::NoSuchBucket)) => {}
+                    counters => counted.push((entry, counters?)),
+                }
+            }
+            Ok(counted)
+        })
+    }
+
+    async fn group_counters(
+        &self,
+        group: GroupId,
+    ) -> Result<Vec<(BucketId, Counters)>, QueryError> {
+        let (mut all, mut position) = (Vec::new(), Some(BucketId::new(0)));
+        while let Some(from) = position {
+            let page = self.meta.query_data(group, DataQuery::AllCounters { from });
+            let DataView::AllCounters { buckets, next } = page.await?.value else {
+                return Err(QueryError::unexpected_view());
+            };
+            all.extend(buckets);
+            position = next;
+        }
+        Ok(all)
+    }
+}

@@ -1,0 +1,168 @@
+//! Work of a pass on each placement group: first its digests, and then the rows that these have not confirmed.
+
+use std::collections::BTreeSet;
+
+use cairn_census::{BlobSurvey, Census, Comparison, Pass, bucket_totals};
+use cairn_client::topology::Layout;
+use cairn_client::{Buckets, QueryError};
+use cairn_runtime::Mutex;
+use cairn_types::id::{BlobId, PlacementGroupId};
+use cairn_types::namespace::DIGEST_VERSION;
+use futures::TryStreamExt;
+use futures::stream::FuturesUnordered;
+
+use crate::collect::Round;
+use crate::coordinator::Term;
+use crate::repair::Backlog;
+use crate::repair::restore::is_restorable;
+
+/// Number of placement groups that are counted at the same time.
+const CONCURRENCY: usize = 4;
+
+/// Maximum number of strays that are remembered per placement group; 16 bytes each.
+const MAX_STRAYS: usize = 500;
+
+/// Count of one placement group.
+struct GroupCount<'a> {
+    term: &'a Term<'a>,
+    pass: &'a Mutex<Pass>,
+    round: Option<&'a Round<'a>>,
+    group: PlacementGroupId,
+    backlog: Backlog,
+    strays: BTreeSet<BlobId>,
+}
+
+/// Counts the placement groups that the pass has not finished. `layout` must not be older than the pass, so that it
+/// has every group with a blob that was referenced at the start. Cancel safe.
+pub(super) async fn finish(
+    term: &Term<'_>,
+    layout: &Layout,
+    pass: &Mutex<Pass>,
+) -> Result<Census, QueryError> {
+    let has_digests = term.meta.apply_version().await? >= DIGEST_VERSION;
+    let collector = term.collector.filter(|_| pass.lock().collects());
+    let round = match collector {
+        Some(collector) => Some(collector.begin_round().await),
+        None => None,
+    };
+    let mut running = FuturesUnordered::new();
+    for group in &layout.topology().placement_groups {
+        if running.len() == CONCURRENCY {
+            running.try_next().await?;
+        }
+        if pass.lock().begin(group.id) {
+            let count = GroupCount {
+                term,
+                pass,
+                round: round.as_ref(),
+                group: group.id,
+                backlog: Backlog::default(),
+                strays: BTreeSet::new(),
+            };
+            running.push(count.run(has_digests));
+        }
+    }
+    running.try_collect::<()>().await?;
+    let totals = bucket_totals(&Buckets::new(term.meta.clone())).await?;
+    if let Some(collector) = collector {
+        collector.end_round();
+    }
+    let mut strays = term.census.strays.lock();
+    strays.retain(|group, blobs| !blobs.is_empty() && layout.placement_group(*group).is_some());
+    let tally = pass.lock().tally().clone();
+    Ok(tally.into_census(&totals, term.clock.now()))
+}
+
+impl GroupCount<'_> {
+    /// Adds the placement group to the pass, and gives the queue the work that the group needs.
+    async fn run(mut self, has_digests: bool) -> Result<(), QueryError> {
+        let (term, group) = (self.term, self.group);
+        let epoch = || Some(term.topology.current().placement_group(group)?.epoch);
+        let first_epoch = epoch();
+        if self.pass.lock().rows(group).is_none() {
+            self.compare(has_digests).await?;
+        }
+        let rows = self.pass.lock().rows(group);
+        if let Some(rows) = rows {
+            let scan = term
+                .surveyor
+                .scan_from(term.topology.current(), *rows.start());
+            let mut scan = scan.through(*rows.end()).following(term.topology.clone());
+            while let Some(page) = scan.next_page().await? {
+                let strays = page
+                    .unreferenced
+                    .iter()
+                    .map(|(_, shard)| shard.blob)
+                    .collect();
+                self.find_work(&page.blobs, &strays).await;
+                let rest = scan.position().map(|next| next..=*rows.end());
+                self.pass
+                    .lock()
+                    .add_page(group, &page, rest, term.clock.now());
+            }
+        }
+        // A change of the group outdates the backlog, and causes another census.
+        if epoch() == first_epoch {
+            term.queue.record_backlog(group, self.backlog, term.now());
+        }
+        term.census.strays.lock().insert(group, self.strays);
+        Ok(())
+    }
+
+    async fn compare(&mut self, has_digests: bool) -> Result<(), QueryError> {
+        let (term, id, layout) = (self.term, self.group, self.term.topology.current());
+        let Some(group) = layout.placement_group(id) else {
+            return Ok(());
+        };
+        let mut result = Comparison::by_rows(id);
+        if has_digests {
+            let known = term
+                .census
+                .strays
+                .lock()
+                .get(&id)
+                .cloned()
+                .unwrap_or_default();
+            let (collects, now) = (self.round.is_some(), term.clock.now());
+            let compared = term
+                .surveyor
+                .compare(&layout, group, &known, collects, now)
+                .await?;
+            // Shards that seem lost may have moved meanwhile. A scan follows moves.
+            if compared.degraded.iter().all(BlobSurvey::is_in_place)
+                || term.topology.refresh().await?.placement_group(id) == Some(group)
+            {
+                result = compared;
+            }
+        }
+        self.find_work(&result.degraded, &result.strays).await;
+        let digested = term
+            .metrics
+            .counter("cairn_census_digested_blobs_total", &[]);
+        digested.inc_by(result.whole.blobs);
+        self.pass
+            .lock()
+            .add_comparison(group, &result, term.clock.now());
+        Ok(())
+    }
+
+    /// Notes the shards that repair can restore, and passes the strays to the collector.
+    async fn find_work(&mut self, blobs: &[BlobSurvey], strays: &BTreeSet<BlobId>) {
+        let rows = self.term.metrics.counter("cairn_census_rows_total", &[]);
+        rows.inc_by(blobs.len() as u64);
+        for blob in blobs {
+            for shard in &blob.shards {
+                if is_restorable(self.term, blob, shard) {
+                    self.backlog.add(blob);
+                }
+            }
+        }
+        let room = MAX_STRAYS - self.strays.len();
+        self.strays.extend(strays.iter().take(room));
+        if let Some(round) = self.round
+            && let Err(error) = round.remove(strays, None).await
+        {
+            tracing::debug!(%error, group = %self.group, "failed to collect orphans");
+        }
+    }
+}

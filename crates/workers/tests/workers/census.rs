@@ -1,0 +1,136 @@
+//! The periodic census reads rows only where digests differ, and continues where it was interrupted.
+
+use std::time::Duration;
+
+use cairn_census::reports::CENSUS_RECORD;
+use cairn_census::{Census, PASS_RECORD};
+use cairn_client::WorkRecords;
+use cairn_dev_tests::body::Pattern;
+use cairn_types::id::BlobId;
+use cairn_types::namespace::{Control, MaintenanceMutation};
+
+use crate::cluster::{Cluster, until};
+use crate::collector::blob_of;
+
+const OBJECTS: u64 = 20;
+const ROWS: &str = "cairn_census_rows_total";
+const PASSES: &str = "cairn_census_passes_total";
+
+/// Age of orphans that no blob of these tests reaches.
+const NEVER: Duration = Duration::from_hours(1000);
+
+fn body() -> Pattern {
+    Pattern::of("key", 0, 20_000)
+}
+
+/// Starts a cluster without repair, whose blobs are too old to count as recent.
+async fn filled_cluster() -> (Cluster, Vec<BlobId>) {
+    let cluster = Cluster::start(0).await;
+    let pause = MaintenanceMutation::SetControl(Control::RepairPaused(true));
+    cluster.maintain(pause).await;
+    let (engine, mut blobs) = (cluster.engine(-100), Vec::new());
+    for key in 0..OBJECTS {
+        let version = cluster.put(&engine, &key.to_string(), &body()).await;
+        blobs.push(blob_of(&version.unwrap()));
+    }
+    (cluster, blobs)
+}
+
+impl Cluster {
+    fn count_of(&self, name: &'static str) -> u64 {
+        self.metrics.counter(name, &[]).get()
+    }
+
+    /// Returns a census that begins after this call.
+    async fn next_census(&self) -> Census {
+        let passes = self.count_of(PASSES) + 2;
+        until("two passes end", async || self.count_of(PASSES) >= passes).await;
+        let record = WorkRecords::new(self.meta.clone()).get(CENSUS_RECORD).await;
+        Census::from_record(&record.unwrap().unwrap()).unwrap()
+    }
+
+    async fn lose_shard(&self, blob: BlobId) {
+        let disk = *self.disks.first().unwrap();
+        self.shards.remove_blobs(disk, &[blob]).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn writes_deletions_and_young_orphans_cost_no_rows_but_a_lost_shard_is_found() {
+    let (cluster, blobs) = filled_cluster().await;
+    let engine = cluster.engine(0);
+    let _orphan = cluster
+        .stage(&cluster.engine(-1), &body(), Duration::ZERO)
+        .await;
+    cluster.start_collecting(0, NEVER);
+    cluster.next_census().await;
+
+    let mut keys = (1..OBJECTS).cycle();
+    until("eight passes end", async || {
+        let key = keys.next().unwrap().to_string();
+        cluster.put(&engine, &key, &body()).await.unwrap();
+        cluster.count_of(PASSES) >= 8
+    })
+    .await;
+    let whole = cluster.next_census().await;
+
+    assert_eq!(cluster.count_of(ROWS), 0);
+    assert_eq!(whole.counts.versions_by_lost_shards, [OBJECTS]);
+    cluster.lose_shard(blobs[0]).await;
+    let short = cluster.next_census().await;
+    assert_eq!(short.counts.versions_by_lost_shards, [OBJECTS - 1, 1]);
+    assert_eq!(short.member_bytes(), whole.member_bytes());
+}
+
+#[tokio::test]
+async fn old_orphan_costs_the_rows_of_its_group_once() {
+    let (cluster, _) = filled_cluster().await;
+    let engine = cluster.engine(-100);
+    let mut late = cluster
+        .stage(&engine, &body(), Duration::ZERO)
+        .await
+        .unwrap();
+
+    cluster.start_collecting(0, NEVER);
+    cluster.next_census().await;
+    cluster.next_census().await;
+
+    assert_eq!(cluster.count_of(ROWS), OBJECTS);
+    let version = cluster.commit(&engine, "late", &mut late).await.unwrap();
+    cluster.lose_shard(blob_of(&version)).await;
+    assert_eq!(cluster.next_census().await.missing_shards, 1);
+}
+
+#[tokio::test]
+async fn pass_continues_after_failed_queries_and_under_the_next_coordinator() {
+    let (cluster, blobs) = filled_cluster().await;
+    cluster.lose_shard(blobs[0]).await;
+    let records = WorkRecords::new(cluster.meta.clone());
+    let allow_pages = |count| *cluster.metadata.pages_left.lock() = Some(count);
+    let mut saved = None;
+    let mut run_until_saved = async |pages| {
+        allow_pages(pages);
+        let before = saved.clone();
+        until("the position is saved", async || {
+            saved = records.get(PASS_RECORD).await.unwrap();
+            saved != before
+        })
+        .await;
+    };
+
+    // Ten pages suffice only if none is read twice.
+    allow_pages(0);
+    tokio::select! {
+        () = cluster.coordinator(None).run() => {}
+        () = async { run_until_saved(3).await; run_until_saved(3).await; } => {}
+    }
+    tokio::select! {
+        () = cluster.coordinator(None).run() => {}
+        () = run_until_saved(4) => {}
+    }
+
+    assert_eq!((saved, cluster.count_of(ROWS)), (None, OBJECTS));
+    let census = Census::from_record(&records.get(CENSUS_RECORD).await.unwrap().unwrap()).unwrap();
+    assert_eq!(census.counts.versions_by_lost_shards, [OBJECTS - 1, 1]);
+    assert_eq!(census.placement_groups[0].blobs, OBJECTS);
+}
