@@ -79,7 +79,7 @@ impl IndexLocation<'_> {
         Err(io::Error::new(io::ErrorKind::NotFound, message))
     }
 
-    /// Moves the index to the wanted place, and returns its folder. An index that cannot be copied stays where it is.
+    /// Moves the index to the configured place, and returns its folder. If copying fails, the index stays.
     pub(super) fn settle(&self) -> io::Result<Option<Folder>> {
         let old = self.find()?.map(Folder::lock).transpose()?;
         let is_in_place = old.as_ref().and_then(|old| old.path.parent()) == self.wanted;
