@@ -27,7 +27,7 @@ pub enum Urgency {
 /// Repair of one placement group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Job {
-    /// Id of the placement group.
+    /// Placement group whose members are restored.
     pub group: PlacementGroupId,
     /// Urgency of the group's worst blob.
     pub urgency: Urgency,

@@ -44,8 +44,8 @@ pub use error::{ShardError, ShardErrorKind};
 use health::KnownDisks;
 pub use reader::{FrameStream, Frames, ShardList, Slice};
 pub use repair::{
-    BATCH_LEN_MAX, BATCH_SHARDS_MAX, Rebuild, Rebuilt, RootedShard, SOURCE_CELLS_LEN_MAX,
-    SourceCell, WantedCell, batch_len,
+    BATCH_LEN_MAX, BATCH_SHARDS_MAX, Rebuild, Rebuilt, RequestedCell, RootedShard,
+    SOURCE_CELLS_LEN_MAX, SourceCell, batch_len,
 };
 pub use writer::{Cell, CellSender, ShardHeader};
 

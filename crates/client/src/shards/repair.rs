@@ -76,7 +76,7 @@ pub struct RootedShard {
 
 /// Cell of the first stripe of a shard, which a rebuild needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct WantedCell {
+pub struct RequestedCell {
     /// Blob of the shard.
     pub blob: BlobId,
     /// Number of the shard in the blob, from 0.
@@ -271,10 +271,10 @@ impl ShardClient {
     pub fn read_source_cells<'a>(
         &'a self,
         disk: DiskId,
-        cells: &'a [WantedCell],
+        cells: &'a [RequestedCell],
         share_percent: u8,
     ) -> BoxFuture<'a, Result<Vec<SourceCell>, ShardError>> {
-        let cells = cells.iter().map(|cell| proto::WantedCell {
+        let cells = cells.iter().map(|cell| proto::RequestedCell {
             blob: blob_bytes(&cell.blob),
             shard: cell.shard.into(),
             root: Bytes::copy_from_slice(&cell.root),

@@ -8,7 +8,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use cairn_client::ShardErrorKind;
-use cairn_client::shards::{Rebuilt, SOURCE_CELLS_LEN_MAX, SourceCell, WantedCell};
+use cairn_client::shards::{Rebuilt, RequestedCell, SOURCE_CELLS_LEN_MAX, SourceCell};
 use cairn_erasure::ShardRoot;
 use cairn_runtime::{Tasks, timer_now};
 use cairn_types::id::DiskId;
@@ -29,7 +29,7 @@ const WRITE_GRACE: Duration = Duration::from_secs(2);
 struct SourceRead {
     disk: DiskId,
     place: Place,
-    cells: Vec<WantedCell>,
+    cells: Vec<RequestedCell>,
     /// For each cell, the positions of its attempt, and of the source in that attempt.
     receivers: Vec<(usize, usize)>,
     len: usize,
@@ -201,7 +201,7 @@ fn plan_reads(attempts: &[Attempt<'_>]) -> Vec<SourceRead> {
             }
             read.len += order.cell_len;
             read.receivers.push((at, position));
-            read.cells.push(WantedCell {
+            read.cells.push(RequestedCell {
                 blob: order.blob,
                 shard: source.shard.shard,
                 root: source.shard.root,

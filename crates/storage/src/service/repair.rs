@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_client::shards::{
-    BATCH_LEN_MAX, BATCH_SHARDS_MAX, Rebuilt, RootedShard, SOURCE_CELLS_LEN_MAX, SourceCell,
-    WantedCell,
+    BATCH_LEN_MAX, BATCH_SHARDS_MAX, Rebuilt, RequestedCell, RootedShard, SOURCE_CELLS_LEN_MAX,
+    SourceCell,
 };
 use cairn_erasure::CELL_LEN_MAX;
 use cairn_erasure::codec::REED_SOLOMON;
@@ -232,8 +232,8 @@ impl StorageService {
         request: &proto::ReadSourceCellsRequest,
     ) -> Result<Response<ResponseStream<proto::ReadSourceCellsResponse>>, Status> {
         let (shards, share_percent) = (self.shards(&request.disk)?, share(request.share_percent)?);
-        let cells = request.cells.iter().map(wanted_cell);
-        let cells: Vec<WantedCell> = cells.collect::<Result<_, _>>()?;
+        let cells = request.cells.iter().map(requested_cell);
+        let cells: Vec<RequestedCell> = cells.collect::<Result<_, _>>()?;
         if !(1..=BATCH_SHARDS_MAX).contains(&cells.len())
             || cells.iter().map(|cell| cell.cell_len).sum::<usize>() > SOURCE_CELLS_LEN_MAX
         {
@@ -301,8 +301,8 @@ fn share(percent: u32) -> Result<u8, Status> {
         .ok_or_else(|| Status::invalid_argument("the share must be 1 to 100"))
 }
 
-fn wanted_cell(message: &proto::WantedCell) -> Result<WantedCell, Status> {
-    Ok(WantedCell {
+fn requested_cell(message: &proto::RequestedCell) -> Result<RequestedCell, Status> {
+    Ok(RequestedCell {
         blob: blob(&message.blob)?,
         shard: shard_index(message.shard)?,
         root: to_u128("root", &message.root)?.to_be_bytes(),

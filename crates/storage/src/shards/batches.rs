@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::shards::{BATCH_SHARDS_MAX, SourceCell, WantedCell};
+use cairn_client::shards::{BATCH_SHARDS_MAX, RequestedCell, SourceCell};
 use cairn_runtime::{Mutex, Tasks, timer_now};
 use futures::future::join_all;
 use tokio::sync::oneshot;
@@ -35,7 +35,7 @@ pub(super) struct BatchReads {
 
 #[derive(Debug)]
 struct BatchRead {
-    cells: Vec<WantedCell>,
+    cells: Vec<RequestedCell>,
     share_percent: u8,
     arrived_at: Instant,
     reply: oneshot::Sender<Vec<SourceCell>>,
@@ -46,7 +46,7 @@ impl Shards {
     /// one that is missing, damaged or too long has no data.
     pub(crate) async fn read_batch(
         self: &Arc<Self>,
-        cells: Vec<WantedCell>,
+        cells: Vec<RequestedCell>,
         share_percent: u8,
         tasks: &Tasks,
     ) -> Result<Vec<SourceCell>, OutOfService> {

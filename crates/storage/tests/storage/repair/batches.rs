@@ -3,7 +3,7 @@
 use std::task::{Context, Poll};
 
 use cairn_client::ShardErrorKind;
-use cairn_client::shards::{Rebuild, Rebuilt, WantedCell};
+use cairn_client::shards::{Rebuild, Rebuilt, RequestedCell};
 use futures::future::join_all;
 use tonic::codegen::Service;
 use tonic::codegen::http::{Request, Uri};
@@ -150,7 +150,7 @@ async fn concurrent_reads_get_their_own_cells_within_the_limits() {
     let shards = [1, 2, 3].map(|number| TestShard::new(blob(number), 0, &[128]));
     join_all(shards.iter().map(|shard| cluster.write(0, shard, 1))).await;
     let read = async |shard: &TestShard, lens: &[usize]| {
-        let cells = lens.iter().map(|&cell_len| WantedCell {
+        let cells = lens.iter().map(|&cell_len| RequestedCell {
             blob: shard.blob,
             shard: 0,
             root: shard.root(),
