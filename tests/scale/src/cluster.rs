@@ -115,8 +115,9 @@ mod tests {
     fn slow_disks_and_long_reboots_miss_their_goals() {
         let args = Args {
             years: 0.02,
-            efficiency: 0.02,
-            disk_failures: 2.0,
+            disks_per_node: 2,
+            efficiency: 0.1,
+            disk_failures: 4.0,
             reboots: 10.0,
             reboot_minutes: 30,
             ..tiny()
