@@ -8,7 +8,7 @@
 use cairn_types::id::{BucketId, Epoch};
 use cairn_types::lock::BucketLock;
 use cairn_types::namespace::feed::{FeedId, Stream};
-use cairn_types::namespace::{DataReply, LIFECYCLE_VERSION, Refusal, UNCHANGED_RULES_VERSION};
+use cairn_types::namespace::{DataReply, LIFECYCLE_VERSION, Refusal};
 use cairn_types::settings::{BucketSettings, DocumentKind, SettingChange};
 use cairn_types::version::Versioning;
 
@@ -61,14 +61,9 @@ pub(super) fn change<S: Store>(
             {
                 import::begin(context, bucket, &mut row)?;
             }
-            let is_changed = set_row(context, row_key, document.as_ref())?;
-            let is_scheduled = !is_changed
-                && row.scheduling == Scheduling::AllKeys
-                && context.apply_version() >= UNCHANGED_RULES_VERSION;
             let is_rescheduled = *kind == DocumentKind::Lifecycle
-                && !is_scheduled
                 && set_scheduling(context, bucket, &mut row, document.is_some())?;
-            is_changed || is_rescheduled
+            set_row(context, row_key, document.as_ref())? || is_rescheduled
         }
         SettingChange::Feed(limits) => std::mem::replace(&mut row.feed_limits, *limits) != *limits,
         SettingChange::Quota(quota) => std::mem::replace(&mut row.quota, *quota) != *quota,

@@ -9,7 +9,7 @@ use cairn_types::namespace::data::{
 };
 use cairn_types::namespace::{DataMutation, DataReply, Mutation};
 use cairn_types::object::{Content, NewObject};
-use cairn_types::settings::{Document, DocumentKind, SettingChange};
+use cairn_types::settings::SettingChange;
 use cairn_types::storage_class::StorageClass;
 use cairn_types::time::Timestamp;
 use cairn_types::version::{NamedVersion, Versioning};
@@ -335,18 +335,8 @@ fn counts_out_of_range_are_refused() {
 }
 
 #[test]
-fn only_changed_rules_start_a_scan_since_version_9() {
+fn same_rules_start_a_scan_because_the_length_of_a_day_may_have_changed() {
     let mut group = Group::with_rules();
-    group.set(rules(true));
-    assert!(!group.is_scanning());
-    group.set(SettingChange::Document {
-        kind: DocumentKind::Lifecycle,
-        document: Document::new(Bytes::from_static(b"<Other/>")).ok(),
-    });
-    assert!(group.is_scanning());
-
-    let mut group = Group::with_rules();
-    group.apply_version = 8;
     group.set(rules(true));
     assert!(group.is_scanning());
 }

@@ -45,7 +45,6 @@ use crate::version::NamedVersion;
 /// - changes of ACLs as changes that replication copies
 /// - the document `MfaDelete`
 /// - added data groups, and the choice of the least loaded one for a new bucket
-/// - no scan after unchanged lifecycle rules are stored again
 /// - narrow blobs
 /// - imports, foreign version ids, and access keys with `@` or `+`
 /// - the count of replaced bytes, by which old copies are kept for a backup
@@ -106,9 +105,6 @@ pub const MFA_DELETE_VERSION: u32 = 9;
 
 /// Apply version from which data groups can be added, and new buckets go to the least loaded one.
 pub const DATA_GROUPS_VERSION: u32 = 9;
-
-/// Apply version from which storing the same lifecycle rules again starts no scan.
-pub const UNCHANGED_RULES_VERSION: u32 = 9;
 
 /// Apply version from which gateways read the identity records of retired ids.
 pub const RETIRED_ID_VERSION: u32 = 9;
