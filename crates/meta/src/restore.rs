@@ -43,7 +43,7 @@ use crate::watermark::{self, Position};
 const RESTORE_RECORD: &str = "restore";
 
 /// Work records that describe the disks as they were before the restore.
-const OUTDATED_RECORDS: [&str; 2] = ["census", "repair"];
+const OUTDATED_RECORDS: [&str; 3] = ["census", "unfinished-census", "repair"];
 
 /// Lowest topology epoch of a restored cluster, which continues at the time in milliseconds.
 const RESTORED_EPOCH_MIN: u64 = 1_000_000_000_000;
