@@ -63,8 +63,12 @@ pub(super) fn choose_shards(
     if profile == placement.profile {
         return shards;
     }
-    // The pool's write quorum remains, and that is enough for all shards of a narrow blob.
-    shards.retain(|shard| placement.unavailable.get(usize::from(*shard)) == Some(&false));
+    // Unavailable members are needed only if disks have failed since the group was chosen.
+    let is_unavailable =
+        |shard: &u8| placement.unavailable.get(usize::from(*shard)) != Some(&false);
+    shards.sort_by_key(is_unavailable);
+    let available = shards.partition_point(|shard| !is_unavailable(shard));
+    shards.truncate(available.max(profile.width()));
     let layout = shared.topology.current();
     shards.sort_by_key(|shard| {
         let node = layout.node_of(*placement.group.members.get(usize::from(*shard))?)?;
