@@ -9,6 +9,7 @@
 
 pub(crate) mod closing;
 mod empty;
+mod losses;
 mod rebalancing;
 pub(crate) mod retiring;
 pub(crate) mod stale;
@@ -25,6 +26,7 @@ use cairn_types::namespace::{LARGE_TOPOLOGY_VERSION, MaintenanceMutation};
 use crate::coordinator::{StepError, Term};
 use crate::disk_states::pause_until_change;
 use crate::repair::PAUSE_PER_SEARCH_TIME;
+use losses::Losses;
 pub(crate) use rebalancing::Rebalancer;
 
 /// Interval of searches for members that have to move.
@@ -37,6 +39,7 @@ const LEFTOVER_INTERVAL: Duration = Duration::from_mins(1);
 pub(crate) async fn run(term: &Term<'_>) {
     let mut changes = term.disks.changes();
     let mut rebalancer = Rebalancer::default();
+    let mut losses = Losses::default();
     let mut marked_at = None;
     let mut leftovers_due = Duration::ZERO;
     loop {
@@ -51,7 +54,7 @@ pub(crate) async fn run(term: &Term<'_>) {
                 return Ok(());
             }
             let (started, epoch) = (term.now(), term.topology.current().topology().epoch);
-            replace_leaving_members(term).await?;
+            replace_leaving_members(term, &mut losses).await?;
             mark_filled_groups(term, &mut marked_at).await?;
             rebalancer.run_round(term).await?;
             if term.topology.current().topology().epoch == epoch {
@@ -77,13 +80,17 @@ fn is_given_up(term: &Term<'_>, layout: &Layout, disk: DiskId) -> bool {
 }
 
 /// Opens the moves of all members that have to leave their groups, and publishes what prevents others.
-async fn replace_leaving_members(term: &Term<'_>) -> Result<(), StepError> {
+async fn replace_leaving_members(term: &Term<'_>, losses: &mut Losses) -> Result<(), StepError> {
     loop {
         let layout = term.topology.current();
         let situation = term.situation(&layout);
         let (mut groups, mut blocked) = (Vec::new(), Vec::new());
-        for group in situation.groups_with_leaving_members() {
-            if situation.is_readable(group) || empty::is_beyond_loss(term, &layout, group).await? {
+        let leaving = situation.groups_with_leaving_members();
+        losses.keep_only(&leaving);
+        for group in leaving {
+            if situation.is_readable(group)
+                || losses.is_beyond_loss(term, &layout, group.id).await?
+            {
                 groups.push(group);
             } else {
                 // New members could not be filled, and would only keep the old ones from serving when they return.

@@ -6,10 +6,11 @@ use cairn_dev_tests::body::Pattern;
 use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{Options, Server};
 use cairn_dev_tests::wait;
+use serde_json::Value;
 
 use crate::census::{numbers, run};
 use crate::damage::flip_in_records;
-use crate::fixture::{KIB, MIB, TestObject, check_all, runtime, write_all};
+use crate::fixture::{BUCKET, KIB, MIB, TestObject, check_all, runtime, write_all};
 use crate::healing::{replace, wait_until_healed};
 
 const TIMEOUT: Duration = Duration::from_mins(1);
@@ -38,6 +39,35 @@ fn mixed_sizes_survive_four_of_twelve_disks_as_predicted_and_four_more_after_rep
     wait_until_healed(&server, 12);
     wait_for_space(&server, &objects, 3);
     let server = replace(server, &options, [4, 6, 8, 10]);
+    runtime().block_on(check_all(&server.client(), &objects));
+}
+
+#[test]
+fn survivors_of_too_many_lost_disks_are_repaired_once_the_unreadable_objects_are_deleted() {
+    let scratch = Scratch::new("small-survivors");
+    let options = Options::new(&scratch, scratch.disks(6));
+    let (server, mut objects) = start_with_objects(&options);
+    wait_for_space(&server, &objects, 2);
+    run(&server, "repair pause", 0);
+    let server = replace(server, &options, [0, 2, 4]);
+    let fsck = server.admin(&["fsck", "--limit", "100", "--json"]).stdout;
+    let fsck: Value = serde_json::from_str(&fsck).unwrap();
+    run(&server, "repair resume", 0);
+
+    let written = objects.len();
+    for blob in fsck["affected"].as_array().unwrap() {
+        if blob["shards"].as_array().unwrap().len() > 2 {
+            let key = blob["key"].as_str().unwrap();
+            let deleted = runtime().block_on(server.client().delete(BUCKET, key));
+            assert_eq!(deleted.unwrap().status, 204);
+            objects.retain(|object| object.key != key);
+        }
+    }
+    assert!((1..written).contains(&objects.len()), "{fsck}");
+    wait_until_healed(&server, 6);
+
+    // Reads now need the new disks.
+    let server = replace(server, &options, [1, 3]);
     runtime().block_on(check_all(&server.client(), &objects));
 }
 

@@ -15,25 +15,12 @@ use cairn_types::id::{BlobId, DiskId, Epoch, PlacementGroupId};
 use cairn_types::namespace::MaintenanceMutation;
 
 use super::is_given_up;
-use super::stale::{may_clear, next_page};
+use super::stale::{by_existing_data_group, may_clear, next_page};
 use crate::backup;
 use crate::coordinator::{StepError, Term};
-use crate::repair::by_data_group;
 
 /// Start of the names of the work records that mark fences. Group and epoch follow, separated by a slash.
 const FENCE_PREFIX: &str = "fence/";
-
-/// Returns whether a group has nothing that the return of its unavailable members could save.
-pub(super) async fn is_beyond_loss(
-    term: &Term<'_>,
-    layout: &Layout,
-    group: &PlacementGroup,
-) -> Result<bool, QueryError> {
-    let is_decided =
-        |disk: &DiskId| term.disks.is_readable(*disk) || is_given_up(term, layout, *disk);
-    let are_all_decided = layout.holders(group.id).iter().all(is_decided);
-    Ok(are_all_decided && !has_blobs(term, layout, group.id).await?)
-}
 
 /// Removes a group if it has no blobs. Returns whether it has done so.
 ///
@@ -63,7 +50,9 @@ pub(super) async fn remove(
     let is_sealed = seal(term, group.id, fence, &reachable).await?;
     // A data group may have been added before the fences.
     let layout = term.topology.refresh().await?;
-    let is_empty = is_sealed && !has_blobs(term, &layout, group.id).await?;
+    let is_empty = is_sealed
+        && !layout.controls().is_collector_off
+        && !has_blobs(term, &layout, group.id).await?;
     if is_empty {
         let removal = MaintenanceMutation::RemovePlacementGroup {
             group: group.id,
@@ -137,7 +126,7 @@ async fn seal(
             after = Some(last.blob);
             let live = page.iter().filter(|listed| !listed.is_removed);
             let blobs: BTreeSet<BlobId> = live.map(|listed| listed.blob).collect();
-            for (data_group, blobs) in by_data_group(blobs) {
+            for (data_group, blobs) in by_existing_data_group(term, blobs).await? {
                 if term.blobs.condemn(data_group, &blobs).await?.len() < blobs.len() {
                     return Ok(false);
                 }

@@ -10,7 +10,7 @@ use cairn_client::ShardError;
 use cairn_client::shards::ShardSummary;
 use cairn_client::topology::Layout;
 use cairn_types::cluster::{DiskHealth, PlacementGroup};
-use cairn_types::id::{BlobId, DiskId, PlacementGroupId};
+use cairn_types::id::{BlobId, DiskId, GroupId, PlacementGroupId};
 use futures::{StreamExt, stream};
 
 use crate::coordinator::{StepError, Term};
@@ -134,6 +134,24 @@ pub(super) async fn next_page(
     Ok(Vec::new())
 }
 
+/// Sorts blobs that a disk has listed by their data group. Leaves out the data groups that a restore of the
+/// metadata has undone: nothing refers to their blobs, and nothing can commit them.
+pub(super) async fn by_existing_data_group(
+    term: &Term<'_>,
+    blobs: BTreeSet<BlobId>,
+) -> Result<BTreeMap<GroupId, Vec<BlobId>>, StepError> {
+    let (mut groups, known) = (by_data_group(blobs), term.topology.current());
+    if groups
+        .keys()
+        .any(|id| !known.topology().data_groups.contains(id))
+    {
+        // Only a topology that is newer than the list proves that a data group does not exist.
+        let newest = term.topology.refresh().await?;
+        groups.retain(|id, _| newest.topology().data_groups.contains(id));
+    }
+    Ok(groups)
+}
+
 /// Returns the live shards of `page` that their members are not known to have intact.
 async fn not_on_members(
     term: &Term<'_>,
@@ -189,7 +207,7 @@ async fn save_or_condemn(
 ) -> Result<bool, StepError> {
     let blobs: BTreeSet<BlobId> = unique.iter().map(|listed| listed.blob).collect();
     let mut extents = BTreeMap::new();
-    for (data_group, blobs) in by_data_group(blobs) {
+    for (data_group, blobs) in by_existing_data_group(term, blobs).await? {
         // The references are read after the condemnation, so each blob is either condemned or found.
         if may_condemn {
             term.blobs.condemn(data_group, &blobs).await?;

@@ -11,6 +11,7 @@ use cairn_types::cluster::{DiskHealth, PlacementGroup};
 use cairn_types::id::DiskId;
 
 use super::restore::restore;
+use super::transfer::yield_to_rebuilds;
 use super::{Backlog, PAUSE_PER_SEARCH_TIME};
 use crate::coordinator::{StepError, Term};
 use crate::moves::closing::FencedMoves;
@@ -167,7 +168,12 @@ async fn scan(
     let mut result = ScanResult::default();
     let scan = term.surveyor.scan(Arc::clone(layout), group.id);
     let mut scan = scan.with_page_len(PAGE_LEN);
+    let mut is_whole = true;
     while let Some(page) = scan.next_page().await? {
+        is_whole &= page.blobs.iter().all(|blob| blob.lost() == 0);
+        if is_whole && page.blobs.iter().any(|blob| !blob.is_in_place()) {
+            yield_to_rebuilds(term, &[group]).await;
+        }
         let restoration = restore(term, layout, &page.blobs, &is_selected).await?;
         fenced
             .copy_uncommitted(term, group, &page.unreferenced)

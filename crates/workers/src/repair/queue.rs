@@ -101,6 +101,13 @@ impl Queue {
         Arc::clone(&self.load.lock())
     }
 
+    /// Returns whether a group has no shards that are known to be lost, and no stale copy to rescue shards from.
+    pub(super) fn can_wait(&self, group: PlacementGroupId) -> bool {
+        self.groups.lock().get(&group).is_none_or(|work| {
+            work.backlog.urgency == Urgency::Whole && work.stale_copies.is_empty()
+        })
+    }
+
     /// Makes a group due whose sweep has ended.
     pub(super) fn finish_sweep(&self, group: PlacementGroupId, is_complete: bool, now: Duration) {
         if let Some(work) = self.groups.lock().get_mut(&group) {

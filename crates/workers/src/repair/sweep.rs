@@ -20,6 +20,7 @@ use futures::stream::FuturesUnordered;
 use futures::{StreamExt, TryStreamExt, stream};
 
 use super::restore::{is_restorable, restore};
+use super::transfer::yield_to_rebuilds;
 use crate::coordinator::Term;
 
 /// Number of steps in flight: one is read while the other is written.
@@ -77,6 +78,7 @@ pub(super) async fn run(term: &Term<'_>, layout: Arc<Layout>, ids: Vec<Placement
         while let Ok(room) = sender.reserve().await
             && !sweep.cursors.is_empty()
         {
+            yield_to_rebuilds(term, &sweep.groups).await;
             room.send(sweep.next_step().await);
         }
         drop(sender);

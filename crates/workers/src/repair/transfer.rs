@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use cairn_census::schedule::Job;
 use cairn_client::ShardError;
 use cairn_client::shards::{
     BATCH_LEN_MAX, BATCH_SHARDS_MAX, Rebuild, Rebuilt, ShardSummary, batch_len,
@@ -17,6 +18,9 @@ use crate::coordinator::Term;
 
 /// Interval at which a move that yields to a rebuild checks whether it may continue.
 const YIELD_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Longest wait of a move before one step.
+const YIELD_MAX: Duration = Duration::from_secs(30);
 
 /// Result of a transfer: `true` when the shard is durable, and `false` if the work was not done because repair
 /// is paused, the group has changed or the disk has become unavailable.
@@ -54,9 +58,6 @@ impl Transfer<'_> {
 
 /// Makes the members fetch their shards, which must be distinct. Returns a result for each transfer.
 pub(crate) async fn transfer(term: &Term<'_>, transfers: &[Transfer<'_>]) -> Vec<Transferred> {
-    while must_yield(term, transfers) {
-        tokio::time::sleep(YIELD_INTERVAL).await;
-    }
     let mut results = vec![Ok(false); transfers.len()];
     let mut open: BTreeMap<(DiskId, bool), Batch<'_>> = BTreeMap::new();
     let mut calls = Vec::new();
@@ -111,13 +112,25 @@ pub(crate) async fn transfer_uncommitted(
     Ok(true)
 }
 
-/// Returns whether the transfers only move shards, on disks that a rebuild needs.
-fn must_yield(term: &Term<'_>, transfers: &[Transfer<'_>]) -> bool {
-    let load = term.queue.load();
-    transfers.iter().any(|one| load.must_yield(one.group.id))
-        && transfers
-            .iter()
-            .all(|one| one.urgency == Urgency::Whole && term.may_work_on(one.group))
+/// Waits for a limited time while groups that are worked on together only move shards, on disks that a rebuild
+/// needs. The wait ends as soon as one of them changes or loses shards.
+pub(super) async fn yield_to_rebuilds(term: &Term<'_>, groups: &[&PlacementGroup]) {
+    let started = term.now();
+    while term.since(started) < YIELD_MAX && must_yield(term, groups) {
+        tokio::time::sleep(YIELD_INTERVAL).await;
+    }
+}
+
+fn must_yield(term: &Term<'_>, groups: &[&PlacementGroup]) -> bool {
+    let (load, layout) = (term.queue.load(), term.topology.current());
+    let is_readable = |disk: DiskId| term.disks.is_readable(disk);
+    // The load has the urgencies with which the jobs have started.
+    groups.iter().any(|group| load.must_yield(group.id))
+        && groups.iter().all(|group| {
+            term.may_work_on(group)
+                && term.queue.can_wait(group.id)
+                && Job::new(&layout, group, &is_readable).urgency == Urgency::Whole
+        })
 }
 
 /// Makes one call, as soon as the disk admits it.
