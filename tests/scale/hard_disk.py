@@ -48,7 +48,7 @@ class Work:
 class Counters(ctypes.Structure):
     """Memory that the FUSE process shares with the test. The arrays have reads first, then writes."""
 
-    _fields_ = (("seeks", ctypes.c_int64 * 2), ("bytes", ctypes.c_int64 * 2), ("is_paced", ctypes.c_bool))
+    _fields_ = (("seeks", ctypes.c_int64 * 2), ("bytes", ctypes.c_int64 * 2), ("slowdown", ctypes.c_double))
 
 
 class Platter(Operations):
@@ -81,15 +81,16 @@ class Platter(Operations):
         seeks, self.head = int(offset != self.head), offset + size
         self.counters.seeks[is_write] += seeks
         self.counters.bytes[is_write] += size
-        if self.counters.is_paced:
+        if self.counters.slowdown:
             now = time.monotonic()
             start = now if seeks else now - OVERHEAD_SECONDS
-            self.busy_until = max(self.busy_until, start) + seeks * SEEK_SECONDS + size / BYTES_PER_SECOND
+            seconds = (seeks * SEEK_SECONDS + size / BYTES_PER_SECOND) * self.counters.slowdown
+            self.busy_until = max(self.busy_until, start) + seconds
             time.sleep(max(0, self.busy_until - now))
 
 
 class HardDisk(Disk):
-    """File system at `path`. It always counts, and is slow while `counters.is_paced` is set."""
+    """File system at `path`. It always counts, and its times are multiplied by `counters.slowdown`, at first 0."""
 
     def format(self) -> None:
         self.counters = multiprocessing.RawValue(Counters)
@@ -108,7 +109,7 @@ class HardDisk(Disk):
         super().format()
 
     def unmount(self) -> None:
-        self.counters.is_paced = False
+        self.counters.slowdown = 0
         super().unmount()
         shell("umount", "--lazy", self.device)
         self.server.kill()

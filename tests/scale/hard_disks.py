@@ -1,5 +1,8 @@
 """Measures a cluster on 16 hard disks at 8+4: seeks and bytes per operation, and the rates of scrub and rebuild.
 
+Sixteen disks at full speed move 2.4 GB/s, which a small machine cannot simulate. So scrub and rebuild run in slow
+motion: seeks and transfers take `--slowdown` times as long, and the rates are those of the disks' own time.
+
 The exit code is 0 only if every goal is met.
 """
 
@@ -21,7 +24,7 @@ from s3 import GIB, KIB, MIB, body
 from waiting import wait_until
 
 NODES, DISKS_PER_NODE = 8, 2
-SAMPLE_COUNT = 300
+SAMPLE_COUNT, READ_COUNT = 300, 2000
 IDLE_SECONDS = 10
 TIMEOUT_SECONDS = 3600
 
@@ -29,6 +32,7 @@ TIMEOUT_SECONDS = 3600
 @dataclass
 class Measurement:
     seconds: float = 0
+    busiest_seconds: float = 0
     work: Work = field(default_factory=Work)
 
 
@@ -41,7 +45,7 @@ class Bench:
         self.disks: list[HardDisk] = [disk for name in self.nodes for disk in cluster.disks[name]]
         self.keys = [f"photos/{number:08}" for number in range(arguments.objects)]
         self.random = random.Random(1)
-        self.missed = 0
+        self.slowdown, self.missed = arguments.slowdown, 0
 
     def put(self, key: str) -> None:
         response = self.gateway.request("PUT", key, body(key, 0, self.size))
@@ -59,6 +63,10 @@ class Bench:
     def wait_until(self, condition: Callable[[], object], description: str) -> None:
         wait_until(condition, description, timeout_seconds=TIMEOUT_SECONDS, interval_seconds=0.25)
 
+    def pace(self, slowdown: float) -> None:
+        for disk in self.disks:
+            disk.counters.slowdown = slowdown
+
     def work(self) -> Work:
         return sum((disk.work() for disk in self.disks), Work())
 
@@ -75,10 +83,12 @@ class Bench:
     def measured(self, name: str, count: float) -> Iterator[Measurement]:
         """Prints the work of all disks during the block, divided by `count`."""
         result = Measurement()
-        before, start = self.work(), time.monotonic()
+        before, start = [disk.work() for disk in self.disks], time.monotonic()
         yield result
         result.seconds = time.monotonic() - start
-        work = result.work = self.work() - before
+        works = [disk.work() - earlier for disk, earlier in zip(self.disks, before, strict=True)]
+        result.busiest_seconds = max(work.seconds for work in works)
+        work = result.work = sum(works, Work())
         figures = work.read_seeks, work.write_seeks, work.read_bytes / KIB, work.written_bytes / KIB
         print(f"{name:<34}", *(f"{figure / count:>12.2f}" for figure in figures), f"{result.seconds:>12.1f}")
 
@@ -87,16 +97,19 @@ class Bench:
         self.missed += not is_met
 
     def judge_rate(self, name: str, disk_bytes: float, useful_bytes: float, result: Measurement) -> None:
-        rate, allowed = disk_bytes / result.seconds, BYTES_PER_SECOND * self.share / 100
+        seconds = result.seconds / self.slowdown
+        rate, allowed = disk_bytes / seconds, BYTES_PER_SECOND * self.share / 100
         text = f"{name} of a disk at {rate / 1e6:.1f} MB/s, {rate / allowed:.2f} of one disk's share (goal: 0.5)"
         self.judge(text, is_met=rate >= allowed / 2)
-        busy = result.work.seconds / result.seconds / len(self.disks)
+        busy, busiest = result.work.seconds / seconds / len(self.disks), result.busiest_seconds / seconds
         useful = useful_bytes / BYTES_PER_SECOND / result.work.seconds
-        print(f"  the disks were busy for {busy:.0%} of the time, and moved needed bytes in {useful:.0%} of that")
+        print(
+            f"  disks were busy {busy:.0%} of the time (at most {busiest:.0%}); needed bytes took {useful:.0%} of that"
+        )
 
     @contextlib.contextmanager
     def used_by_a_client(self) -> Iterator[None]:
-        """Keeps reading a few cached objects, because the share holds only on disks that clients use."""
+        """Slows the disks down, and keeps reading cached objects: the share holds only on disks that clients use."""
         keys, ended = self.random.sample(self.keys, 40), threading.Event()
         in_parallel(self.get, keys * 3)
 
@@ -107,9 +120,11 @@ class Bench:
 
         with ThreadPoolExecutor(1) as pool:
             reader = pool.submit(read)
+            self.pace(self.slowdown)
             try:
                 yield
             finally:
+                self.pace(1)
                 ended.set()
             reader.result()
 
@@ -118,8 +133,7 @@ class Bench:
         self.cluster.wait_until_whole()
         self.cluster.admin("repair", "share", str(self.share))
         self.cluster.admin("rebalance", "pause")
-        for disk in self.disks:
-            disk.counters.is_paced = True
+        self.pace(1)
         stored = self.metric("cairn_disk_live_bytes")
         print(f"{stored / len(self.disks) / MIB:.0f} MiB a disk, {stored / len(self.keys) / self.size:.2f} a byte")
         columns = "read seeks", "write seeks", "KiB read", "KiB written", "seconds"
@@ -134,19 +148,21 @@ class Bench:
         self.cluster.wait_until_healthy()
 
     def idle(self) -> None:
+        # After a mount, ext4 reads its bitmaps.
+        time.sleep(IDLE_SECONDS)
         with self.measured("idle, per disk and second", len(self.disks) * IDLE_SECONDS):
             time.sleep(IDLE_SECONDS)
 
     def reads(self) -> None:
-        keys = self.random.sample(self.keys, 2 * SAMPLE_COUNT)
+        keys = self.random.sample(self.keys, SAMPLE_COUNT + READ_COUNT)
         self.drop_caches()
         with self.measured("cold GET, the first ones", SAMPLE_COUNT):
             in_parallel(self.get, keys[:SAMPLE_COUNT], 2)
         self.drop_caches()
-        with self.measured("cold GET, index in memory", SAMPLE_COUNT) as result:
-            in_parallel(self.get, keys[SAMPLE_COUNT:], 2)
+        with self.measured("cold GET, index in memory", READ_COUNT) as result:
+            in_parallel(self.get, keys[SAMPLE_COUNT:], 4)
         # The count includes the health checks of that time, so it has no meaning beyond one decimal place.
-        reads = round(result.work.read_seeks / SAMPLE_COUNT, 1)
+        reads = round(result.work.read_seeks / READ_COUNT, 1)
         self.judge(f"{reads} disk reads for a cold GET (goal: 2)", is_met=reads <= 2)
 
     def writes(self) -> None:
@@ -191,7 +207,7 @@ class Bench:
         self.keys = sorted(set(self.keys) - set(keys))
 
 
-STEPS = ("restart", "idle", "reads", "writes", "scrub", "rebuild", "deletions")
+STEPS = ("idle", "reads", "writes", "scrub", "rebuild", "deletions")
 
 
 def in_parallel(action: Callable, items: Sequence, clients: int = 16) -> None:
@@ -201,9 +217,10 @@ def in_parallel(action: Callable, items: Sequence, clients: int = 16) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="make scale ARGS='disks ...'", description=__doc__)
-    parser.add_argument("--objects", type=int, default=20_000, help="number of objects, at least 600 [20000]")
+    parser.add_argument("--objects", type=int, default=20_000, help="number of objects, at least 2300 [20000]")
     parser.add_argument("--kib", type=int, default=100, help="size of an object [100]")
-    parser.add_argument("--share", type=int, default=10, help="repair's share in percent; more needs more cores [10]")
+    parser.add_argument("--share", type=int, default=30, help="repair's share in percent [30]")
+    parser.add_argument("--slowdown", type=float, default=5, help="slow motion of scrub and rebuild [5]")
     parser.add_argument("--set", action="append", default=[], metavar="SECTION.KEY=VALUE", help="a server setting")
     parser.add_argument("--only", nargs="+", choices=STEPS, default=STEPS, help="steps to run")
     arguments = parser.parse_args()
@@ -221,6 +238,7 @@ def main() -> None:
         cluster.create()
         bench = Bench(cluster, arguments)
         bench.fill()
+        bench.restart()
         for step in arguments.only:
             getattr(bench, step)()
     sys.exit(1 if bench.missed else 0)
