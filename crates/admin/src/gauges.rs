@@ -8,6 +8,7 @@ use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, Tasks};
 use cairn_types::account::CanonicalId;
 use cairn_types::name::BucketName;
+use cairn_types::namespace::feed::ConsumerPage;
 use cairn_types::settings::Quota;
 
 use crate::commands::{quotas, replication};
@@ -161,9 +162,9 @@ fn set_owner(metrics: &Metrics, owner: &CanonicalId, values: [Option<u64>; 4]) {
 /// Keeps the backlog per target and per rule of replication up to date. The gauges keep their last values while a
 /// data group is unavailable.
 async fn follow_feeds(buckets: Buckets, metrics: Metrics) {
-    let mut exported = Gauges::default();
+    let (mut exported, mut pages) = (Gauges::default(), Vec::new());
     loop {
-        match measure_feeds(&buckets).await {
+        match measure_feeds(&buckets, &mut pages).await {
             Ok((gauges, consumers)) => {
                 exported.replace(gauges, &metrics);
                 tokio::time::sleep(feeds::pause_after(consumers)).await;
@@ -177,9 +178,12 @@ async fn follow_feeds(buckets: Buckets, metrics: Metrics) {
 }
 
 /// Returns the gauges and the number of consumers.
-async fn measure_feeds(buckets: &Buckets) -> Result<(Gauges, usize), ChangeError> {
+async fn measure_feeds(
+    buckets: &Buckets,
+    pages: &mut Vec<ConsumerPage>,
+) -> Result<(Gauges, usize), ChangeError> {
     let mut gauges = Gauges::default();
-    let consumers = feeds::all(buckets).await?;
+    let consumers = feeds::refresh(buckets, pages).await?;
     let now = buckets.meta().clock().now();
     for (_, consumer) in &consumers {
         let status = ConsumerStatus::new(consumer, now);

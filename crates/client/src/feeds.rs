@@ -1,5 +1,6 @@
 //! Client for the feeds of data groups, and for their consumers.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cairn_types::id::{BucketId, GroupId};
@@ -88,6 +89,37 @@ impl Feeds {
             all.next = page.next;
         }
         Ok(all)
+    }
+
+    /// Updates `known`, which has all consumers of the group or is the default. While the group's stamp is
+    /// unchanged, reads only the consumers with work, so the `tail` of the others may be outdated.
+    ///
+    /// # Errors
+    /// When no node replies. `known` is then unchanged.
+    pub fn refresh<'a>(
+        &'a self,
+        group: GroupId,
+        known: &'a mut ConsumerPage,
+    ) -> BoxFuture<'a, Result<(), QueryError>> {
+        Box::pin(async move {
+            let page = self.consumers(group, None, true).await?;
+            if page.stamp == known.stamp {
+                // The removal of entries changes a backlog, but not the stamp.
+                let mut pending = BTreeMap::new();
+                for consumer in page.consumers {
+                    pending.insert(consumer.id.clone(), consumer);
+                }
+                for consumer in &mut known.consumers {
+                    if let Some(current) = pending.remove(&consumer.id) {
+                        *consumer = current;
+                    }
+                }
+                known.lease = page.lease;
+            } else {
+                *known = self.consumers(group, None, false).await?;
+            }
+            Ok(())
+        })
     }
 
     /// Returns a consumer with up to `limit` of its next entries; `None` if it does not exist.

@@ -14,7 +14,7 @@ use crate::group::{Group, ProposeError};
 use crate::log::{LogSizes, plan_purge};
 use crate::meta::HAND_OVER_TIMEOUT;
 use crate::node::Node;
-use crate::space::limit_feeds;
+use crate::space::{FeedTotals, limit_feeds};
 
 /// Interval of the clock checks.
 const CLOCK_INTERVAL: Duration = Duration::from_millis(200);
@@ -57,9 +57,11 @@ pub(crate) fn start(node: &Arc<Node>, tasks: &Tasks, log_bytes: u64) {
     });
     let expiry = Arc::clone(node);
     tasks.spawn_essential("meta group chores", async move {
+        let mut totals = FeedTotals::default();
         loop {
             tokio::time::sleep(CHORE_INTERVAL).await;
-            if let Err(error) = limit_feeds(&expiry, expiry.space().feed_budget()).await {
+            let budget = expiry.space().feed_budget();
+            if let Err(error) = limit_feeds(&expiry, budget, &mut totals).await {
                 tracing::warn!(error = error_chain(&error), "failed to measure the feeds");
             }
             for group in expiry.groups() {

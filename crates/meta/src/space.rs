@@ -36,7 +36,7 @@ use medium::{Medium, file_system};
 
 pub(crate) use admission::admit;
 pub(crate) use ballast::FILE as BALLAST_FILE;
-pub(crate) use feeds::limit_feeds;
+pub(crate) use feeds::{FeedTotals, limit_feeds};
 pub(crate) use peers::PeerRooms;
 pub(crate) use watch::start;
 

@@ -10,7 +10,7 @@ use cairn_client::{Buckets, QueryError};
 use cairn_runtime::Mutex;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::FEED_VERSION;
-use cairn_types::namespace::feed::{Consumer, ConsumerKind};
+use cairn_types::namespace::feed::{Consumer, ConsumerKind, ConsumerPage};
 use cairn_types::time::Timestamp;
 use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
@@ -35,19 +35,24 @@ type Report = (FeedsSummary, Vec<Finding>);
 
 /// Last report, with its expiry on the monotonic clock. Clones share it.
 #[derive(Clone, Default)]
-pub(super) struct ReportCache(Arc<Mutex<Option<(Duration, Report)>>>);
+pub(super) struct ReportCache {
+    report: Arc<Mutex<Option<(Duration, Report)>>>,
+    pages: Arc<Mutex<Vec<ConsumerPage>>>,
+}
 
 impl ReportCache {
     /// Returns the report, which is current unless there are many consumers.
     pub(super) async fn read(&self, buckets: &Buckets) -> Result<Report, QueryError> {
-        let (clock, cached) = (buckets.meta().clock(), self.0.lock().clone());
+        let (clock, cached) = (buckets.meta().clock(), self.report.lock().clone());
         if let Some((_, report)) = cached.filter(|(expiry, _)| clock.monotonic() < *expiry) {
             return Ok(report);
         }
-        let consumers = all(buckets).await?;
+        let mut pages = std::mem::take(&mut *self.pages.lock());
+        let consumers = refresh(buckets, &mut pages).await?;
+        *self.pages.lock() = pages;
         let report = check(consumers.iter().map(|(_, one)| one), clock.now());
         let expiry = clock.monotonic() + pause_after(consumers.len());
-        *self.0.lock() = Some((expiry, report.clone()));
+        *self.report.lock() = Some((expiry, report.clone()));
         Ok(report)
     }
 }
@@ -209,19 +214,30 @@ impl ConsumerStatus {
 
 /// Returns all consumers with their groups, by bucket name. There are none before their format is active.
 pub(crate) async fn all(buckets: &Buckets) -> Result<Vec<(GroupId, Consumer)>, QueryError> {
+    refresh(buckets, &mut Vec::new()).await
+}
+
+/// Like [`all`], for periodic callers. `pages` keeps the consumers of each group between calls, so that groups
+/// without changes are not read again. The `tail` of a consumer without work may be outdated.
+pub(crate) async fn refresh(
+    buckets: &Buckets,
+    pages: &mut Vec<ConsumerPage>,
+) -> Result<Vec<(GroupId, Consumer)>, QueryError> {
     let cluster = buckets.cluster().await?;
     let Some(cluster) = cluster.filter(|cluster| cluster.apply_version >= FEED_VERSION) else {
         return Ok(Vec::new());
     };
     let feeds = buckets.feeds();
     let groups = (1..=cluster.data_group_count).map(GroupId::new);
-    let reads = groups
-        .clone()
-        .map(|group| feeds.consumers(group, None, false));
-    let pages = try_join_all(reads).await?;
+    pages.resize_with(cluster.data_group_count.into(), ConsumerPage::default);
+    let mut reads = Vec::new();
+    for (group, page) in groups.clone().zip(pages.iter_mut()) {
+        reads.push(feeds.refresh(group, page));
+    }
+    try_join_all(reads).await?;
     let mut consumers = Vec::new();
     for (group, page) in groups.zip(pages) {
-        consumers.extend(page.consumers.into_iter().map(|consumer| (group, consumer)));
+        consumers.extend(page.consumers.iter().map(|one| (group, one.clone())));
     }
     consumers.sort_by(|(_, a), (_, b)| a.bucket_name.cmp(&b.bucket_name));
     Ok(consumers)

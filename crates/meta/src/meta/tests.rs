@@ -30,6 +30,7 @@ use crate::config::MetaConfig;
 use crate::consensus::Proposal;
 use crate::housekeeping::expire_records;
 use crate::service::MetadataService;
+use crate::space::{FeedTotals, limit_feeds};
 
 fn config(dir: &std::path::Path) -> MetaConfig {
     MetaConfig {
@@ -356,8 +357,11 @@ async fn largest_feed_is_shortened_when_all_exceed_their_budget() {
         )
         .await;
     }
-    for (budget, expected) in [(600_000, [2, 50]), (105_000, [2, 8])] {
-        crate::space::limit_feeds(&meta.node, budget).await.unwrap();
+    let mut totals = FeedTotals::default();
+    for (budget, expected) in [(1 << 30, [2, 50]), (600_000, [2, 50]), (105_000, [2, 8])] {
+        limit_feeds(&meta.node, budget, &mut totals).await.unwrap();
+        // No feed is read while the entries cannot fill the budget.
+        assert_eq!(totals == FeedTotals::default(), budget > 600_000);
         let group = meta.node.group(1).unwrap();
         let sizes = cairn_catalog::feed_sizes(&group.tables().freeze()).unwrap();
         let entries: Vec<_> = sizes

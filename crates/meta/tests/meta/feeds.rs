@@ -14,7 +14,7 @@ use cairn_types::id::{GroupId, Order, VersionId};
 use cairn_types::name::BucketName;
 use cairn_types::namespace::FEED_VERSION;
 use cairn_types::namespace::feed::{
-    ConsumerId, ConsumerKind, Origin, Payload, Progress, Subscription,
+    ConsumerId, ConsumerKind, ConsumerPage, Origin, Payload, Progress, Subscription,
 };
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::replication::{CopyState, RecordedCopy, ReplicatedChange};
@@ -114,6 +114,29 @@ async fn wait_ends_with_a_change_also_under_a_new_leader() {
     let mut storage = MetaClient::with_interceptor(channel, caller(Role::Storage));
     let denied = storage.watch_feeds(WatchFeedsRequest::default()).await;
     assert_eq!(denied.unwrap_err().code(), Code::FailedPrecondition);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn refresh_reads_idle_consumers_only_after_a_change_in_their_group() {
+    let test = Watched::start().await;
+    let (feeds, mut known) = (&test.feeds, ConsumerPage::default());
+    // Marks the known consumer with an impossible revision, which a read replaces.
+    let is_read = async |page: &mut ConsumerPage| {
+        page.consumers[0].revision = 0;
+        feeds.refresh(GROUP, page).await.unwrap();
+        page.consumers[0].revision > 0
+    };
+    feeds.refresh(GROUP, &mut known).await.unwrap();
+    assert!(is_read(&mut known).await, "a new consumer is busy");
+
+    let revision = known.consumers[0].revision;
+    let saved = feeds.save(GROUP, &test.consumer, revision, Progress::default());
+    saved.await.unwrap().unwrap();
+    assert!(is_read(&mut known).await);
+    assert!(!is_read(&mut known).await);
+
+    test.insert(1).await;
+    assert!(is_read(&mut known).await);
 }
 
 #[tokio::test(flavor = "multi_thread")]
