@@ -46,7 +46,7 @@ pub(super) fn add(status: &mut ClusterStatus, layout: &Layout, records: Records,
     let has_losses = has_known_losses(status);
     let census = records.census.map(|census| CensusStatus {
         is_outdated: is_behind || (has_losses && census.counts.is_whole()),
-        age_ms: now.as_millis().saturating_sub(census.finished_ms),
+        age_ms: now.as_millis().saturating_sub(census.started_ms),
         started_ms: census.started_ms,
         finished_ms: census.finished_ms,
         counts: census.counts,
@@ -185,8 +185,8 @@ mod tests {
 
     use super::*;
 
-    /// Returns the kinds of findings at topology epoch 5, where a disk has been gone since the time 1000.
-    fn kinds(census: Option<Census>) -> Vec<String> {
+    /// Returns the status at the time 3000 and topology epoch 5, where a disk has been gone since the time 1000.
+    fn status_with(census: Option<Census>) -> ClusterStatus {
         let gone = DiskCondition {
             health: DiskHealth::Gone,
             since: Timestamp::from_millis(1000),
@@ -216,6 +216,10 @@ mod tests {
         };
         add(&mut status, &layout, records, Timestamp::from_millis(3000));
         status
+    }
+
+    fn kinds(census: Option<Census>) -> Vec<String> {
+        status_with(census)
             .findings
             .into_iter()
             .map(|finding| finding.kind)
@@ -247,6 +251,17 @@ mod tests {
             });
             assert_eq!(warns(&status, 0), is_old);
         }
+    }
+
+    #[test]
+    fn resumed_census_is_as_old_as_its_first_counts() {
+        let resumed = Census {
+            started_ms: 500,
+            finished_ms: 3000,
+            ..Census::default()
+        };
+        let shown = status_with(Some(resumed)).census.unwrap();
+        assert_eq!((shown.age_ms, shown.is_outdated), (2500, true));
     }
 
     #[test]

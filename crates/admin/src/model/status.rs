@@ -105,7 +105,7 @@ pub struct CensusStatus {
     pub started_ms: u64,
     /// End of the count, in milliseconds since 1970.
     pub finished_ms: u64,
-    /// Time since the end of the count in milliseconds.
+    /// Age of the oldest counts in milliseconds: the time since the start, because a count can be interrupted.
     pub age_ms: u64,
     /// Whether a loss is known that the census does not include.
     pub is_outdated: bool,
