@@ -22,6 +22,7 @@ pub mod schedule;
 pub mod storage_classes;
 mod survey;
 mod tally;
+mod totals;
 
 pub use comparison::Comparison;
 pub use pass::{PASS_RECORD, Pass};
@@ -30,3 +31,4 @@ pub use reports::{Census, RepairReport};
 pub use scan::{GroupScan, Page};
 pub use survey::Surveyor;
 pub use tally::{BucketTotal, Tally, bucket_totals};
+pub use totals::GroupTotals;

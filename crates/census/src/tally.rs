@@ -50,7 +50,7 @@ pub(crate) struct SavedTally {
 }
 
 /// Name and size of a bucket at the end of a census.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketTotal {
     /// Id of the bucket.
     pub id: u64,
@@ -128,6 +128,11 @@ impl Tally {
     /// Returns the number of blobs that were counted so far.
     pub fn blobs(&self) -> u64 {
         self.placement_groups.values().map(|one| one.blobs).sum()
+    }
+
+    /// Returns whether no blob that was counted so far has lost a shard.
+    pub fn is_whole(&self) -> bool {
+        self.buckets.is_empty() && self.split.is_empty()
     }
 
     /// Returns the start of the census, in milliseconds since 1970.

@@ -124,16 +124,25 @@ impl Recoder {
                 class,
                 self.topology.current().topology().epoch,
             );
-            match tokio::time::timeout(CALL_TIMEOUT, calling).await {
+            let error = match tokio::time::timeout(CALL_TIMEOUT, calling).await {
                 Ok(Ok(true)) => return Ok(Recoded::Replaced),
                 Ok(Ok(false)) => return Ok(Recoded::Superseded),
-                failure => {
-                    tracing::debug!(%node, ?failure, "another node failed to re-encode a blob");
-                }
-            }
-            self.loads.lock().entry(*node).or_default().resume_at = self.now() + RETRY_INTERVAL;
+                Ok(Err(error)) => error,
+                Err(elapsed) => elapsed.to_string(),
+            };
+            self.record_failure(*node, &error);
         }
         self.recode_here(extent, class).await
+    }
+
+    /// Pauses a node. Of the blobs that fail together, only the first is logged.
+    fn record_failure(&self, node: NodeId, error: &str) {
+        let (mut loads, now) = (self.loads.lock(), self.now());
+        let load = loads.entry(node).or_default();
+        if load.resume_at <= now {
+            tracing::warn!(%node, %error, "another node failed to re-encode a blob");
+        }
+        load.resume_at = now + RETRY_INTERVAL;
     }
 
     async fn recode_here(

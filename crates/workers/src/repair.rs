@@ -22,8 +22,11 @@ mod restore;
 mod sweep;
 mod transfer;
 
+use std::time::Duration;
+
 use cairn_census::BlobSurvey;
 pub(crate) use cairn_census::schedule::Urgency;
+use cairn_runtime::timer_now;
 
 use crate::coordinator::Term;
 pub(crate) use admission::Admission;
@@ -75,4 +78,12 @@ pub(crate) async fn run(term: &Term<'_>) {
         queue::run(term),
         progress::run(term),
     );
+}
+
+/// Waits until `must_wait`, which is checked at each `interval`, returns `false`, or until `timeout` has passed.
+async fn wait_while(must_wait: impl Fn() -> bool, interval: Duration, timeout: Duration) {
+    let deadline = timer_now() + timeout;
+    while timer_now() < deadline && must_wait() {
+        tokio::time::sleep(interval).await;
+    }
 }

@@ -44,7 +44,11 @@ impl Buckets {
         })
     }
 
-    async fn group_counters(
+    /// Returns the counters of all buckets in a data group, with one query per 1,000. Needs `DIGEST_VERSION`.
+    ///
+    /// # Errors
+    /// When the group does not reply.
+    pub async fn group_counters(
         &self,
         group: GroupId,
     ) -> Result<Vec<(BucketId, Counters)>, QueryError> {

@@ -2,6 +2,7 @@
 //! finds the placement groups that need work, and finds the collector's orphans.
 
 mod counting;
+mod postponing;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cairn_census::reports::CENSUS_RECORD;
-use cairn_census::{Census, PASS_RECORD, Pass};
+use cairn_census::{Census, GroupTotals, PASS_RECORD, Pass};
 use cairn_client::QueryError;
 use cairn_runtime::Mutex;
 use cairn_types::cluster::DiskHealth;
@@ -38,6 +39,7 @@ pub(crate) struct CensusState {
     is_requested: AtomicBool,
     /// Unreferenced blobs that the last pass has found, so that they do not make the digests differ again.
     strays: Mutex<BTreeMap<PlacementGroupId, BTreeSet<BlobId>>>,
+    totals: GroupTotals,
 }
 
 /// Pass that has been interrupted.
@@ -53,6 +55,8 @@ struct UnfinishedPass {
 enum Occasion {
     /// Disks or the topology have changed, or repair has made progress.
     Change,
+    /// The search for orphans is due.
+    Collection,
     /// Shards are missing, or will be because a member takes none; or the last census is not published.
     Shortfall,
     Routine,
@@ -86,6 +90,7 @@ impl Occasion {
     fn pause(self, duration: Duration) -> Duration {
         let (factor, shortest_secs) = match self {
             Self::Change => (2, 0),
+            Self::Collection => (10, 0),
             Self::Shortfall => (10, 2),
             Self::Routine => (100, 30),
         };
@@ -105,6 +110,7 @@ pub(super) async fn run(term: &Term<'_>) {
     let mut changes = term.disks.changes();
     let mut written_at = None;
     loop {
+        postponing::await_disks(term).await;
         let (started, epoch) = (term.now(), term.topology.current().topology().epoch);
         term.census.is_requested.store(false, Ordering::Relaxed);
         changes.mark_unchanged();
@@ -149,6 +155,8 @@ pub(super) async fn run(term: &Term<'_>) {
                 || term.topology.current().topology().epoch != epoch;
             let occasion = if has_changed {
                 Occasion::Change
+            } else if term.collector.is_some_and(Collector::is_due) {
+                Occasion::Collection
             } else if written_at.is_some()
                 && term.census.is_whole()
                 && all_members_take_shards(term)
@@ -157,9 +165,7 @@ pub(super) async fn run(term: &Term<'_>) {
             } else {
                 Occasion::Shortfall
             };
-            if term.since(ended) >= occasion.pause(duration)
-                || term.collector.is_some_and(Collector::is_due)
-            {
+            if term.since(ended) >= occasion.pause(duration) {
                 break;
             }
         }
@@ -189,7 +195,7 @@ async fn publish(
         return written_at;
     }
     if let Err(error) = term.records.put(CENSUS_RECORD, census.to_record()).await {
-        tracing::debug!(%error, "failed to publish the census");
+        tracing::warn!(%error, "failed to publish the census");
         return None;
     }
     Some(term.now())
@@ -249,7 +255,19 @@ impl UnfinishedPass {
         if let Some(record) = record
             && let Err(error) = term.records.put(PASS_RECORD, record).await
         {
-            tracing::debug!(%error, "failed to save the position of the census");
+            tracing::warn!(%error, "failed to save the position of the census");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn due_collector_leaves_a_pause_that_grows_with_the_pass() {
+        for duration in [Duration::from_millis(1), Duration::from_mins(20)] {
+            assert_eq!(Occasion::Collection.pause(duration), duration * 10);
         }
     }
 }

@@ -13,7 +13,7 @@ use cairn_types::id::DiskId;
 use cairn_types::object::Extent;
 use futures::future::join_all;
 
-use super::Urgency;
+use super::{Urgency, wait_while};
 use crate::coordinator::Term;
 
 /// Interval at which a move that yields to a rebuild checks whether it may continue.
@@ -115,10 +115,7 @@ pub(crate) async fn transfer_uncommitted(
 /// Waits for a limited time while groups that are worked on together only move shards, on disks that a rebuild
 /// needs. The wait ends as soon as one of them changes or loses shards.
 pub(super) async fn yield_to_rebuilds(term: &Term<'_>, groups: &[&PlacementGroup]) {
-    let started = term.now();
-    while term.since(started) < YIELD_MAX && must_yield(term, groups) {
-        tokio::time::sleep(YIELD_INTERVAL).await;
-    }
+    wait_while(|| must_yield(term, groups), YIELD_INTERVAL, YIELD_MAX).await;
 }
 
 fn must_yield(term: &Term<'_>, groups: &[&PlacementGroup]) -> bool {
@@ -176,5 +173,22 @@ fn record(term: &Term<'_>, group: &PlacementGroup, rebuilt: Rebuilt, len_bytes: 
         term.progress.record_shard(len_bytes);
         term.queue.record_shard(group.id, len_bytes);
         term.census.record_repair();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn move_yields_until_the_rebuild_ends_but_not_for_ever() {
+        for (busy_checks, expected) in [(0, 1..=1), (3, 4..=4), (10_000, 119..=120)] {
+            let checks = Cell::new(0_u32);
+            let is_rebuilding = || checks.replace(checks.get() + 1) < busy_checks;
+            wait_while(is_rebuilding, YIELD_INTERVAL, YIELD_MAX).await;
+            assert!(expected.contains(&checks.get()), "{checks:?}");
+        }
     }
 }

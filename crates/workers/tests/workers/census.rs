@@ -1,9 +1,10 @@
 //! The periodic census reads rows only where digests differ, and continues where it was interrupted.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use cairn_census::reports::CENSUS_RECORD;
-use cairn_census::{Census, PASS_RECORD};
+use cairn_census::{Census, GroupTotals, PASS_RECORD};
 use cairn_client::WorkRecords;
 use cairn_dev_tests::body::Pattern;
 use cairn_types::id::BlobId;
@@ -133,4 +134,25 @@ async fn pass_continues_after_failed_queries_and_under_the_next_coordinator() {
     let census = Census::from_record(&records.get(CENSUS_RECORD).await.unwrap().unwrap()).unwrap();
     assert_eq!(census.counts.versions_by_lost_shards, [OBJECTS - 1, 1]);
     assert_eq!(census.placement_groups[0].blobs, OBJECTS);
+}
+
+#[tokio::test]
+async fn buckets_are_read_again_only_after_their_data_group_has_changed() {
+    let (cluster, _) = filled_cluster().await;
+    let (totals, group) = (GroupTotals::default(), cluster.bucket.group_of(""));
+    let versions_and_pages = async || {
+        let total = totals.read(&cluster.meta, group).await.unwrap();
+        (
+            total.versions,
+            cluster.metadata.counter_pages.load(Ordering::SeqCst),
+        )
+    };
+
+    assert_eq!(versions_and_pages().await, (OBJECTS, 1));
+    assert_eq!(versions_and_pages().await, (OBJECTS, 1));
+    cluster
+        .put(&cluster.engine(0), "new", &body())
+        .await
+        .unwrap();
+    assert_eq!(versions_and_pages().await, (OBJECTS + 1, 2));
 }

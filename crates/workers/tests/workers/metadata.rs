@@ -1,7 +1,7 @@
 //! Metadata node with optional defects.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use cairn_rpc::proto::meta::{BackupStatus, GroupStatus};
 use cairn_runtime::{Mutex, SystemClock};
@@ -23,6 +23,8 @@ pub(crate) struct Metadata {
     pub(crate) skips_condemning: Arc<AtomicBool>,
     /// Number of pages of blobs, of two blobs each, after which this query is refused; `None` for no limits.
     pub(crate) pages_left: Arc<Mutex<Option<u32>>>,
+    /// Number of queries for a page of the counters of all buckets.
+    pub(crate) counter_pages: Arc<AtomicU32>,
     pub(crate) backup: Arc<Mutex<Option<BackupStatus>>>,
 }
 
@@ -33,6 +35,7 @@ impl Metadata {
             loses_horizons: Arc::default(),
             skips_condemning: Arc::default(),
             pages_left: Arc::default(),
+            counter_pages: Arc::default(),
             backup: Arc::default(),
         }
     }
@@ -68,6 +71,9 @@ impl MetadataNode for Metadata {
         {
             *limit = if *left == 0 { 0 } else { 2 };
             *left = left.saturating_sub(1);
+        }
+        if matches!(query, Query::Data(DataQuery::AllCounters { .. })) {
+            self.counter_pages.fetch_add(1, Ordering::SeqCst);
         }
         self.node.query(group, query).await
     }

@@ -63,13 +63,22 @@ pub(super) async fn finish(
         }
     }
     running.try_collect::<()>().await?;
-    let totals = bucket_totals(&Buckets::new(term.meta.clone())).await?;
+    let tally = pass.lock().tally().clone();
+    // The record names only buckets with losses.
+    let totals = if has_digests && tally.is_whole() {
+        let mut totals = Vec::new();
+        for &group in &layout.topology().data_groups {
+            totals.push(term.census.totals.read(term.meta, group).await?);
+        }
+        totals
+    } else {
+        bucket_totals(&Buckets::new(term.meta.clone())).await?
+    };
     if let Some(collector) = collector {
         collector.end_round();
     }
     let mut strays = term.census.strays.lock();
     strays.retain(|group, blobs| !blobs.is_empty() && layout.placement_group(*group).is_some());
-    let tally = pass.lock().tally().clone();
     Ok(tally.into_census(&totals, term.clock.now()))
 }
 
