@@ -90,6 +90,8 @@ impl Occasion {
     fn pause(self, duration: Duration) -> Duration {
         let (factor, shortest_secs) = match self {
             Self::Change => (2, 0),
+            // A small store collects as often as configured.
+            Self::Collection if duration < Duration::from_secs(1) => (0, 0),
             Self::Collection => (10, 0),
             Self::Shortfall => (10, 2),
             Self::Routine => (100, 30),
@@ -266,7 +268,12 @@ mod tests {
 
     #[test]
     fn due_collector_leaves_a_pause_that_grows_with_the_pass() {
-        for duration in [Duration::from_millis(1), Duration::from_mins(20)] {
+        assert!(
+            Occasion::Collection
+                .pause(Duration::from_millis(999))
+                .is_zero()
+        );
+        for duration in [Duration::from_secs(1), Duration::from_mins(20)] {
             assert_eq!(Occasion::Collection.pause(duration), duration * 10);
         }
     }
