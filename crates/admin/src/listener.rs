@@ -23,12 +23,13 @@ use tokio::sync::Semaphore;
 
 use crate::commands::{Admin, Authenticate, activity};
 use crate::model::status::Readiness;
+use crate::peer::gzip;
 
 use api::Route;
 pub use base_url::{BaseUrl, UrlError};
 pub use controls::{ControlHandler, FAULTS_PATH, RESET_PATH};
 pub use local::LocalCall;
-use messages::{ErrorResponse, admit, json_of, response, with_type};
+use messages::{ErrorResponse, admit, compressed_response, json_of, response, with_type};
 pub use messages::{status_of, text};
 use pages::{CONTROLS_PREFIX, HEALTH_ALIASES, MountedPages};
 pub use pages::{PageBody, Pages, Peer, Transport, is_reserved_path, page_body};
@@ -131,12 +132,12 @@ impl AdminListener {
     async fn respond(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
         let path = request.uri().path();
         if let Some(route) = Route::of(path) {
-            let result = self.run(route, request).await;
-            return response(
-                result.unwrap_or_else(|| {
-                    Err((StatusCode::SERVICE_UNAVAILABLE, "starting".to_owned()))
-                }),
-            );
+            let accepts_gzip = gzip::is_listed(request.headers(), header::ACCEPT_ENCODING);
+            return match self.run(route, request).await {
+                Some(Ok(json)) if accepts_gzip => compressed_response(json).await,
+                Some(result) => response(result),
+                None => text(StatusCode::SERVICE_UNAVAILABLE, "starting\n"),
+            };
         }
         let is_dev = self.dev_s3_port.is_some();
         if path.starts_with(CONTROLS_PREFIX) {

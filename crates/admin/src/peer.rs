@@ -1,5 +1,7 @@
 //! One signed request to the listener of another process.
 
+pub(crate) mod gzip;
+
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -10,7 +12,7 @@ use cairn_remote::HttpClient;
 use cairn_s3::auth::{Purpose, sign_request};
 use cairn_types::time::Timestamp;
 use futures::future::BoxFuture;
-use http::{Method, Request, StatusCode, header};
+use http::{HeaderValue, Method, Request, StatusCode, header};
 use sha2::{Digest, Sha256};
 
 /// Service name in the signatures of admin requests.
@@ -177,16 +179,24 @@ pub fn get(path: &'static str) -> Request<Bytes> {
 
 async fn send(
     address: SocketAddr,
-    request: Request<Bytes>,
+    mut request: Request<Bytes>,
     timeout: Duration,
 ) -> Result<Bytes, CommandError> {
+    let accepted = HeaderValue::from_static(gzip::NAME);
+    request
+        .headers_mut()
+        .insert(header::ACCEPT_ENCODING, accepted);
     let unreachable = |reason: String| CommandError::Unreachable { address, reason };
     let exchange = async {
         let endpoint = format!("http://{address}")
             .parse()
             .map_err(io::Error::other)?;
         let client = HttpClient::with_tls(endpoint, None)?;
-        client.send_unpooled(request, RESPONSE_LIMIT).await
+        let mut response = client.send_unpooled(request, RESPONSE_LIMIT).await?;
+        if gzip::is_listed(response.headers(), header::CONTENT_ENCODING) {
+            *response.body_mut() = gzip::decompress(response.body(), RESPONSE_LIMIT)?;
+        }
+        Ok::<_, io::Error>(response)
     };
     let response = tokio::time::timeout(timeout, exchange)
         .await

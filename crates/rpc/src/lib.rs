@@ -56,3 +56,51 @@ pub mod proto {
         tonic::include_proto!("cairn.raft.v1");
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use prost::Message;
+
+    use super::proto::meta::{ListedProcess, ProcessList, ProcessReport};
+    use super::proto::storage::{DescribeResponse, DiskSummary};
+
+    #[test]
+    fn reports_of_100_nodes_with_24_disks_stay_far_below_a_mebibyte() {
+        let text = |len| "x".repeat(len);
+        let disk = DiskSummary {
+            path: text(255),
+            reason: text(1_000),
+            health_reason: text(1_000),
+            ..DiskSummary::default()
+        };
+        let node = DescribeResponse {
+            disks: vec![disk; 24],
+            ..DescribeResponse::default()
+        };
+        // The id and the numbers of a disk take less than 256 bytes.
+        assert!(node.encoded_len() + 24 * 256 < 64 << 10);
+
+        let report = ProcessReport {
+            name: text(255),
+            release: text(64),
+            master_keys: vec![u64::MAX; 16],
+            address: text(255),
+            admin_address: text(255),
+            tiers: vec![text(63); 16],
+            write_failure: text(400),
+            ..ProcessReport::default()
+        };
+        let process = ListedProcess {
+            node: u64::MAX,
+            role: text(7),
+            report: Some(report),
+            is_caller: true,
+        };
+        // Each node also runs a gateway, and five run a metadata node.
+        let list = ProcessList {
+            processes: vec![process; 205],
+            ..ProcessList::default()
+        };
+        assert!(list.encoded_len() < 512 << 10);
+    }
+}

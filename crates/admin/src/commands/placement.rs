@@ -2,14 +2,32 @@
 
 use std::collections::HashMap;
 
+use cairn_client::topology::Layout;
+use cairn_types::cluster::PlacementGroup;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
 use crate::manage::outlook::node_name;
 use crate::model::error::ChangeError;
+use crate::model::status::ClusterStatus;
 
 /// Path of the endpoint that returns a [`Placement`] for each placement group, in the order of their ids.
 pub const PATH: &str = "/admin/v1/placement-groups";
+
+/// Path of the endpoint that takes the lowest id to include, and returns a [`PlacementPage`]. It changes nothing.
+pub const PAGE_PATH: &str = "/admin/v1/placement-groups-page";
+
+/// Number of members at which a page ends. Each takes about 200 bytes, and under 500 with the longest node name.
+const PAGE_MEMBERS: usize = 2_000;
+
+/// Part of the list of placement groups.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PlacementPage {
+    /// Groups in the order of their ids.
+    pub groups: Vec<Placement>,
+    /// Id at which the next page starts; `None` on the last page.
+    pub next: Option<u32>,
+}
 
 /// Placement group, in the format of `cairn admin placement-groups --json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,13 +77,50 @@ impl Placement {
 /// Uses the cached topology, so that it also works while the root group has no leader.
 pub(crate) async fn list(admin: &Admin) -> Result<Vec<Placement>, ChangeError> {
     let status = admin.monitor.recent().await;
-    let disks: HashMap<_, _> = status.disks.iter().map(|one| (&one.disk, one)).collect();
     let layout = admin.manager.topology.current();
-    let groups = layout.topology().placement_groups.iter().map(|group| {
+    Ok(describe(
+        &layout,
+        &status,
+        layout.topology().placement_groups.iter(),
+    ))
+}
+
+/// Returns the part of `list` that starts at the id `from`. Only the first page causes a check of the cluster.
+pub(crate) async fn page(admin: &Admin, from: u32) -> Result<PlacementPage, ChangeError> {
+    let status = match admin.monitor.latest() {
+        Some(status) if from > 0 => status,
+        _ => admin.monitor.recent().await,
+    };
+    Ok(page_of(&admin.manager.topology.current(), &status, from))
+}
+
+fn page_of(layout: &Layout, status: &ClusterStatus, from: u32) -> PlacementPage {
+    let all = layout.topology().placement_groups.iter();
+    let mut rest = all.skip_while(|group| group.id.get() < from);
+    let (mut groups, mut members) = (Vec::new(), 0);
+    while members < PAGE_MEMBERS
+        && let Some(group) = rest.next()
+    {
+        members += group.members.len();
+        groups.push(group);
+    }
+    PlacementPage {
+        groups: describe(layout, status, groups.into_iter()),
+        next: rest.next().map(|group| group.id.get()),
+    }
+}
+
+fn describe<'a>(
+    layout: &Layout,
+    status: &ClusterStatus,
+    groups: impl Iterator<Item = &'a PlacementGroup>,
+) -> Vec<Placement> {
+    let disks: HashMap<_, _> = status.disks.iter().map(|one| (&one.disk, one)).collect();
+    let groups = groups.map(|group| {
         let members = group.members.iter().zip(0..).map(|(id, shard)| {
             let (disk, sources) = (id.to_string(), layout.sources(group.id, shard));
             Member {
-                node: node_name(&layout, *id),
+                node: node_name(layout, *id),
                 is_in_service: disks.get(&disk).is_some_and(|disk| disk.is_in_service()),
                 sources: sources.iter().map(ToString::to_string).collect(),
                 disk,
@@ -82,5 +137,24 @@ pub(crate) async fn list(admin: &Admin) -> Result<Vec<Placement>, ChangeError> {
             is_filled: group.is_filled,
         }
     });
-    Ok(groups.collect())
+    groups.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::status::{example, large_topology};
+
+    #[test]
+    fn pages_list_each_of_22000_groups_once_and_stay_below_a_mebibyte() {
+        let (layout, status) = (Layout::new(large_topology(22_000)), example());
+        let (mut ids, mut next) = (Vec::new(), Some(0));
+        while let Some(from) = next {
+            let page = page_of(&layout, &status, from);
+            assert!(serde_json::to_vec_pretty(&page).unwrap().len() < 1 << 20);
+            ids.extend(page.groups.iter().map(|one| one.group));
+            next = page.next;
+        }
+        assert!(ids.into_iter().eq(1..=22_000));
+    }
 }

@@ -183,6 +183,7 @@ endpoints! {
         UpgradeWithout = UPGRADE_WITHOUT => change_cluster(admin.monitor.inspector.upgrade_without(&node(body)?)),
         TransferLeader = TRANSFER_LEADER => change_cluster(transfer_leader(admin, read(body)?)),
         EditQuota = EDIT_QUOTA => admin.buckets.edit_quota(&read(body)?),
+        PlacementPage = placement::PAGE_PATH => placement::page(admin, read(body)?),
         FinishImport = import::FINISH_PATH => import::finish(admin),
         AddUser = users::ADD_USER => change_user(admin, Change::Add(User), path, body),
         EditUser = users::EDIT_USER => change_user(admin, Change::Edit(User), path, body),

@@ -13,10 +13,13 @@ use serde::de::DeserializeOwned;
 use super::audit;
 use crate::commands::Authenticate;
 use crate::model::error::ChangeError;
-use crate::peer::signed_query;
+use crate::peer::{gzip, signed_query};
 
 /// Maximum length of a request body in bytes.
 pub(super) const BODY_LIMIT: usize = 4096;
+
+/// Length in bytes above which a response is compressed, if the client accepts that.
+const PLAIN_LEN_MAX: usize = 256 * 1024;
 
 /// Status and body of an error response.
 pub(super) type ErrorResponse = (StatusCode, String);
@@ -61,6 +64,27 @@ pub(super) fn response(result: Result<String, ErrorResponse>) -> Response<Full<B
     match result {
         Ok(json) => with_type(StatusCode::OK, "application/json", json + "\n"),
         Err((status, reason)) => text(status, reason + "\n"),
+    }
+}
+
+/// Creates the response for a JSON text, which is compressed if it is long.
+pub(super) async fn compressed_response(json: String) -> Response<Full<Bytes>> {
+    if json.len() <= PLAIN_LEN_MAX {
+        return response(Ok(json));
+    }
+    match tokio::task::spawn_blocking(move || gzip::compress(json.as_bytes())).await {
+        Ok(body) => {
+            let mut compressed = with_type(StatusCode::OK, "application/json", body);
+            let encoding = HeaderValue::from_static(gzip::NAME);
+            compressed
+                .headers_mut()
+                .insert(header::CONTENT_ENCODING, encoding);
+            compressed
+        }
+        Err(error) => text(
+            StatusCode::INTERNAL_SERVER_ERROR,
+            format!("compress the response: {error}\n"),
+        ),
     }
 }
 
@@ -131,5 +155,55 @@ pub(super) fn with_type(
 impl From<ChangeError> for ErrorResponse {
     fn from(error: ChangeError) -> Self {
         (status_of(&error), error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sha2::{Digest, Sha256};
+
+    use super::*;
+    use crate::model::status::{DiskStatus, FindingKind, example};
+
+    #[tokio::test]
+    async fn status_of_2400_disks_with_a_problem_each_is_sent_in_less_than_a_mebibyte() {
+        let mut status = example();
+        status.nodes = vec![status.nodes[0].clone(); 200];
+        for number in 0..2_400_u64 {
+            let hash = Sha256::digest(number.to_le_bytes());
+            let bytes = |at: usize| u64::from_le_bytes(hash[at..at + 8].try_into().unwrap()) >> 20;
+            let disk = DiskStatus {
+                disk: hex::encode(&hash[..16]),
+                node: format!("storage-{}", number / 24),
+                path: format!("/var/lib/cairn/disk-{}", number % 24),
+                available_bytes: bytes(16),
+                live_bytes: bytes(24),
+                removed_bytes: bytes(8),
+                ..status.disks[0].clone()
+            };
+            let message = format!(
+                "disk {} of {} is full: delete objects or add disks",
+                disk.disk, disk.node
+            );
+            status.problems.push(message.clone());
+            status
+                .findings
+                .push(FindingKind::DiskFull.about(&disk.disk, message));
+            status.disks.push(disk);
+        }
+        let json = json_of(&status);
+
+        let (parts, body) = compressed_response(json.clone()).await.into_parts();
+
+        let body = body.collect().await.unwrap().to_bytes();
+        assert!(
+            json.len() > 1 << 20 && body.len() < 1 << 20,
+            "{} of {}",
+            body.len(),
+            json.len()
+        );
+        assert!(gzip::is_listed(&parts.headers, header::CONTENT_ENCODING));
+        assert_eq!(gzip::decompress(&body, json.len()).unwrap(), json);
+        assert!(gzip::decompress(&body, json.len() - 1).is_err());
     }
 }

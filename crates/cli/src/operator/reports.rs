@@ -1,10 +1,12 @@
 //! `cairn admin capacity` and `placement-groups`.
 
 use anyhow::Result;
-use cairn_admin::placement::{self, Member, Placement};
+use cairn_admin::peer::CommandError;
+use cairn_admin::placement::{self, Member, Placement, PlacementPage};
 use cairn_admin::units::{Size, Time, counted};
 use cairn_admin::usage::{CAPACITY_PATH, Capacity, Trend};
 use cairn_census::storage_classes::disk_class_name;
+use http::StatusCode;
 
 use super::{Cli, request};
 use crate::text::Table;
@@ -16,8 +18,25 @@ pub(super) fn capacity(cli: &Cli) -> Result<()> {
 }
 
 pub(super) fn placement_groups(cli: &Cli) -> Result<()> {
-    let groups: Vec<Placement> = request(cli.api.get(placement::PATH))?;
+    let groups = request(read_placement(cli))?;
     cli.print(&groups, || placement_table(&groups))
+}
+
+async fn read_placement(cli: &Cli) -> Result<Vec<Placement>, CommandError> {
+    let (mut groups, mut next) = (Vec::new(), Some(0_u32));
+    while let Some(from) = next {
+        let page: PlacementPage = match cli.api.post(placement::PAGE_PATH, &from).await {
+            // Servers of earlier releases return the list only as a whole.
+            Err(CommandError::Refused {
+                status: StatusCode::METHOD_NOT_ALLOWED | StatusCode::NOT_FOUND,
+                ..
+            }) => return cli.api.get(placement::PATH).await,
+            page => page?,
+        };
+        groups.extend(page.groups);
+        next = page.next;
+    }
+    Ok(groups)
 }
 
 fn capacity_text(capacity: &Capacity) -> String {
