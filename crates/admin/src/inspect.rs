@@ -6,6 +6,7 @@ pub(crate) mod clock;
 pub(crate) mod feeds;
 mod inventory;
 mod keys;
+mod memo;
 pub(crate) mod meta_scrub;
 pub(crate) mod metadata;
 mod processes;
@@ -19,6 +20,8 @@ mod upgrade_without;
 mod write_probes;
 pub(crate) mod writes;
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_census::conversion::Conversions;
@@ -31,7 +34,7 @@ use cairn_client::{
 };
 use cairn_crypto::KeyId;
 use cairn_types::cluster::{ChosenVoters, StorageNode};
-use cairn_types::id::{GroupId, NodeId};
+use cairn_types::id::{DiskId, GroupId, NodeId};
 use cairn_types::namespace::data;
 use cairn_types::storage_class::StorageClass;
 use futures::future::{join_all, try_join_all};
@@ -62,6 +65,10 @@ pub struct Inspector {
     reports: Reports,
     shards: ShardClient,
     counter: BlobCounter,
+    summary: Arc<inventory::SummaryMemo>,
+    margins: Arc<survival::MarginMemo>,
+    /// Last prediction of writes, with the disks that were not writable.
+    writes: Arc<memo::Memo<BTreeSet<DiskId>, Writes>>,
     feeds: feeds::ReportCache,
     pub(crate) surveyor: Surveyor,
     pub(crate) keys: KeyChecks,
@@ -92,6 +99,9 @@ impl Inspector {
             reports: Reports::new(meta.clone()),
             created_at: meta.clock().monotonic(),
             counter: BlobCounter::new(&meta),
+            summary: Arc::default(),
+            margins: Arc::default(),
+            writes: Arc::default(),
             feeds: feeds::ReportCache::default(),
             surveyor: Surveyor::new(Blobs::new(meta.clone()), shards.clone()),
             meta,
@@ -130,6 +140,7 @@ impl Inspector {
                     &layout,
                     census.as_ref(),
                     &self.blobs,
+                    &self.margins,
                 ))
                 .await;
             }
@@ -184,15 +195,16 @@ impl Inspector {
             self.probed_report(),
         );
         let inventory = Inventory::new(layout, described);
-        let affected = inventory.affected_groups();
+        let summary = inventory.summarize(&self.summary);
         let (counts, root_keys, (master_keys, master_key)) = futures::join!(
-            self.counter.count(data_groups, &affected, STATUS_TIMEOUT),
+            self.counter
+                .count(data_groups, &summary.affected, STATUS_TIMEOUT),
             self.keys
                 .check_root_keys(&metadata, self.meta.clock().now()),
             self.keys.check_master_keys(list.as_ref()),
         );
         let server = self.server.as_ref().map(|server| server.borrow().clone());
-        let mut storage = StorageReport::new(&inventory, &counts, server.as_ref());
+        let mut storage = StorageReport::new(&inventory, &summary, &counts, server.as_ref());
 
         let (groups, mut findings) = self.groups(layout, &metadata, is_root_led, pending);
         findings.extend(self.check_metadata(layout, &metadata, chosen.as_ref()));
@@ -396,8 +408,14 @@ impl Inspector {
     }
 
     fn accepts_shards(&self, layout: &Layout) -> bool {
-        let is_live = |disk| self.shards.is_writable(disk);
-        writes::predict(layout, StorageClass::Standard, is_live) != Writes::Stopped
+        let disks = layout.topology().disks.iter().map(|disk| disk.id);
+        let unwritable = disks.filter(|disk| !self.shards.is_writable(*disk));
+        let predicted = self.writes.get(layout, unwritable.collect(), |unwritable| {
+            writes::predict(layout, StorageClass::Standard, |disk| {
+                !unwritable.contains(&disk)
+            })
+        });
+        *predicted != Writes::Stopped
     }
 
     /// Returns the leader of a group: the node that claims to be the leader, or else the node that last

@@ -1,13 +1,27 @@
 //! Compares the registered storage nodes and disks with those that the nodes report. Does no I/O.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use cairn_client::shards::{DiskSummary, NodeDescription};
 use cairn_client::topology::Layout;
 use cairn_types::cluster::{PlacementGroup, StorageNode};
-use cairn_types::id::{DiskId, NodeId};
+use cairn_types::id::{DiskId, NodeId, PoolId};
 
 use super::blob_counts::AffectedGroups;
+use super::memo::Memo;
+
+/// Last summary, with the disks that were not in service and whether each was replaced.
+pub(super) type SummaryMemo = Memo<Vec<(DiskId, bool)>, GroupSummary>;
+
+/// Effects of the disks that are not in service on the placement groups.
+#[derive(Default)]
+pub(super) struct GroupSummary {
+    /// Groups with a member or a source that is not in service.
+    pub(super) affected: AffectedGroups,
+    /// For each pool, the number of its groups, and of those with all members in service.
+    pub(super) pools: HashMap<PoolId, (usize, usize)>,
+}
 
 /// Description of a storage node, or the reason why it did not respond.
 pub(super) type NodeReport = Result<NodeDescription, String>;
@@ -75,12 +89,6 @@ impl<'a> Inventory<'a> {
         matches!(self.state(disk), DiskState::Reported(summary) if summary.out_of_service.is_none())
     }
 
-    /// Returns the number of disks of a placement group that are not in service.
-    pub(super) fn unavailable_members(&self, group: &PlacementGroup) -> usize {
-        let members = group.members.iter();
-        members.filter(|disk| !self.is_in_service(**disk)).count()
-    }
-
     /// Returns the number of shards of a placement group whose member and sources are all out of service.
     pub(super) fn unavailable_shards(&self, group: &PlacementGroup) -> usize {
         let shards = group.members.iter().zip(0..=u8::MAX);
@@ -93,14 +101,30 @@ impl<'a> Inventory<'a> {
         unavailable.count()
     }
 
-    /// Returns the placement groups with a member or a source that is not in service.
-    pub(super) fn affected_groups(&self) -> AffectedGroups {
+    /// Summarizes the placement groups. Visits them only if the topology or the state of a disk has changed.
+    pub(super) fn summarize(&self, memo: &SummaryMemo) -> Arc<GroupSummary> {
+        let topology = self.layout.topology();
         let is_replaced = |disk: &DiskId| self.state(*disk) == DiskState::Replaced;
-        let groups = self.layout.topology().placement_groups.iter();
-        groups
-            .map(|group| (group.id, self.layout.holders(group.id)))
-            .filter(|(_, holders)| !holders.iter().all(|disk| self.is_in_service(*disk)))
-            .map(|(id, holders)| (id, holders.iter().any(is_replaced)))
-            .collect()
+        let is_in_service = |disk: &DiskId| self.is_in_service(*disk);
+        let impaired = topology
+            .disks
+            .iter()
+            .filter(|disk| !is_in_service(&disk.id));
+        let impaired = impaired.map(|disk| (disk.id, is_replaced(&disk.id)));
+        memo.get(self.layout, impaired.collect(), |_| {
+            let mut summary = GroupSummary::default();
+            for group in &topology.placement_groups {
+                let (all, whole) = summary.pools.entry(group.pool).or_default();
+                *all += 1;
+                *whole += usize::from(group.members.iter().all(is_in_service));
+                let holders = self.layout.holders(group.id);
+                if !holders.iter().all(is_in_service) {
+                    summary
+                        .affected
+                        .insert(group.id, holders.iter().any(is_replaced));
+                }
+            }
+            summary
+        })
     }
 }

@@ -6,7 +6,7 @@ use cairn_types::id::DiskId;
 use cairn_types::time::Timestamp;
 
 use super::blob_counts::BlobCounts;
-use super::inventory::{DiskState, Inventory};
+use super::inventory::{DiskState, GroupSummary, Inventory};
 use super::{server, space};
 use crate::model::status::{
     DirectoryStatus, DiskStatus, Finding, FindingKind, NodeRole, NodeState, NodeStatus, PoolStatus,
@@ -30,6 +30,7 @@ impl<'a> StorageReport<'a> {
     /// disk.
     pub(super) fn new(
         inventory: &'a Inventory<'a>,
+        groups: &GroupSummary,
         counts: &'a BlobCounts,
         server: Option<&'a ServerStatus>,
     ) -> Self {
@@ -45,7 +46,7 @@ impl<'a> StorageReport<'a> {
         for node in &inventory.layout.topology().nodes {
             storage.add_node(node);
         }
-        storage.add_pools();
+        storage.add_pools(groups);
         if let Some(blobs @ 1..) = storage.unreadable_blobs() {
             let message = format!(
                 "up to {} cannot be read, because too many disks are unavailable: bring back those listed above",
@@ -81,12 +82,16 @@ impl<'a> StorageReport<'a> {
         let (inventory, name) = (self.inventory, &node.name);
         let disks = inventory.layout.topology().disks.iter();
         let disks: Vec<&Disk> = disks.filter(|disk| disk.node == node.id).collect();
-        let blobs = self.blobs_in(|group| {
-            let holders = inventory.layout.holders(group.id);
-            disks.iter().any(|disk| holders.contains(&disk.id))
-        });
         let replaced = inventory.is_replaced(node);
         let report = inventory.report(node);
+        let blobs = if report.is_ok() {
+            Some(0)
+        } else {
+            self.blobs_in(|group| {
+                let holders = inventory.layout.holders(group.id);
+                disks.iter().any(|disk| holders.contains(&disk.id))
+            })
+        };
         match report {
             Err(_) if replaced && blobs == Some(0) => return,
             // A replaced node needs no finding of its own, because its disks are reported separately.
@@ -290,18 +295,11 @@ impl<'a> StorageReport<'a> {
         }
     }
 
-    fn add_pools(&mut self) {
-        let inventory = self.inventory;
-        let layout = inventory.layout;
+    fn add_pools(&mut self, groups: &GroupSummary) {
+        let layout = self.inventory.layout;
         let (topology, written) = (layout.topology(), layout.written_pools());
         for pool in &topology.pools {
-            let groups = || {
-                let groups = topology.placement_groups.iter();
-                groups.filter(|group| group.pool == pool.id)
-            };
-            let whole = groups()
-                .filter(|group| inventory.unavailable_members(group) == 0)
-                .count();
+            let (all, whole) = groups.pools.get(&pool.id).copied().unwrap_or_default();
             // Other pools receive no new blobs. Problems of existing blobs are reported per disk.
             if whole == 0 && written.contains(&pool.id) {
                 let message = format!(
@@ -317,7 +315,7 @@ impl<'a> StorageReport<'a> {
                 pool: pool.id.get(),
                 name: pool.name.clone(),
                 profile: pool.profile.to_string(),
-                placement_groups: groups().count(),
+                placement_groups: all,
                 whole_placement_groups: whole,
                 disk_class: layout.disk_class_of(pool.id).to_owned(),
                 storage_classes: classes.map(|class| class.name().to_owned()).collect(),

@@ -6,14 +6,35 @@ use cairn_census::Census;
 use cairn_client::Blobs;
 use cairn_client::topology::Layout;
 use cairn_types::cluster::{PlacementGroup, Profile};
-use cairn_types::id::{BlobId, DiskId, GroupId};
+use cairn_types::id::{BlobId, DiskId, GroupId, PlacementGroupId};
 use futures::future::join_all;
 use tokio::time::timeout;
 
+use super::memo::Memo;
 use crate::model::status::{ClusterStatus, GroupStatus, NodeState, STATUS_TIMEOUT, Survival};
 
 /// Numbers of disks, nodes and zones that can be lost; `None` if too many are lost already.
 type Margin = Option<[usize; 3]>;
+
+/// Last margins of the placement groups.
+pub(super) type MarginMemo = Memo<MarginInputs, GroupMargins>;
+
+/// Inputs of the groups' margins besides the topology.
+#[derive(PartialEq, Eq)]
+pub(super) struct MarginInputs {
+    serving: BTreeSet<DiskId>,
+    /// Largest number of shards that a blob lacks, by the ids of the groups in which the census found losses.
+    most_lost: BTreeMap<u32, usize>,
+    has_uncounted_loss: bool,
+}
+
+/// Margins of all placement groups.
+pub(super) struct GroupMargins {
+    /// Weakest margin of the groups that take new objects, which count even if they are empty.
+    written: Margin,
+    /// Other groups that are weaker, the weakest last. They count unless they are found empty in time.
+    doubtful: Vec<(Margin, PlacementGroupId)>,
+}
 
 /// Returns the survival of a cluster whose status is otherwise complete. Takes a second at most.
 pub(super) async fn count(
@@ -21,6 +42,7 @@ pub(super) async fn count(
     layout: &Layout,
     census: Option<&Census>,
     blobs: &Blobs,
+    memo: &MarginMemo,
 ) -> Option<Survival> {
     let topology = layout.topology();
     let profile = layout.pool(topology.write_pool)?.profile;
@@ -29,28 +51,15 @@ pub(super) async fn count(
         .filter_map(|disk| DiskId::parse(&disk.disk).ok())
         .collect();
     let counted = census.iter().flat_map(|census| &census.placement_groups);
-    let most_lost: BTreeMap<_, _> = counted.map(|one| (one.group, one.most_lost)).collect();
-    let margin_of = |group: &PlacementGroup| {
-        let lost = most_lost.get(&group.id.get()).copied().unwrap_or(0);
-        data_margin(
-            layout,
-            group,
-            &serving,
-            lost.max(uncounted_loss(status, layout, group)),
-        )
+    let short = counted.filter(|one| one.most_lost > 0);
+    let inputs = MarginInputs {
+        serving,
+        most_lost: short.map(|one| (one.group, one.most_lost)).collect(),
+        has_uncounted_loss: has_uncounted_loss(status),
     };
-    // Groups that take new objects count even if they are empty. Others count unless they are found empty in time.
-    let (written, mut margin) = (layout.written_pools(), metadata_margin(status));
-    let mut doubtful = Vec::new();
-    for group in &topology.placement_groups {
-        match margin_of(group) {
-            Some(own) if written.contains(&group.pool) && !layout.is_crowded(group.id) => {
-                margin = weaker(margin, Some(own));
-            }
-            own => doubtful.push((own, group)),
-        }
-    }
-    doubtful.sort_by_key(|(own, _)| std::cmp::Reverse(*own));
+    let groups = memo.get(layout, inputs, |inputs| group_margins(layout, inputs));
+    let mut margin = weaker(metadata_margin(status), groups.written);
+    let mut doubtful = groups.doubtful.clone();
     let checking = async {
         while let Some(&(own, group)) = doubtful.last() {
             if weaker(margin, own) != margin && !is_empty(blobs, layout, group).await {
@@ -107,22 +116,39 @@ pub(crate) fn storable_bytes(mut free: Vec<u64>, profile: Profile) -> u64 {
     shard_bytes.min().unwrap_or(0) * data as u64
 }
 
-/// Returns the shards that blobs may lack although no census shows it: a write needs only one more than a read.
-fn uncounted_loss(status: &ClusterStatus, layout: &Layout, group: &PlacementGroup) -> usize {
+fn group_margins(layout: &Layout, inputs: &MarginInputs) -> GroupMargins {
+    let pools = layout.written_pools();
+    let (mut written, mut doubtful) = (Some([usize::MAX; 3]), Vec::new());
+    for group in &layout.topology().placement_groups {
+        let mut lost = inputs.most_lost.get(&group.id.get()).copied().unwrap_or(0);
+        if inputs.has_uncounted_loss {
+            // A write needs only one shard more than a read.
+            let parity = layout.pool(group.pool).map_or(0, |pool| pool.profile.m());
+            lost = lost.max(parity.saturating_sub(1));
+        }
+        match data_margin(layout, group, &inputs.serving, lost) {
+            Some(own) if pools.contains(&group.pool) && !layout.is_crowded(group.id) => {
+                written = weaker(written, Some(own));
+            }
+            own => doubtful.push((own, group.id)),
+        }
+    }
+    doubtful.retain(|(own, _)| weaker(written, *own) != written);
+    doubtful.sort_by_key(|(own, _)| std::cmp::Reverse(*own));
+    GroupMargins { written, doubtful }
+}
+
+/// Returns whether blobs may lack shards although no census shows it.
+fn has_uncounted_loss(status: &ClusterStatus) -> bool {
     let mut backlogs = status
         .groups
         .iter()
         .filter_map(|group| group.backlog.as_ref());
-    let parity = layout.pool(group.pool).map_or(0, |pool| pool.profile.m());
     let is_outdated = status
         .census
         .as_ref()
         .is_none_or(|census| census.is_outdated);
-    if is_outdated && backlogs.any(|backlog| backlog.degraded_blobs > 0) {
-        parity.saturating_sub(1)
-    } else {
-        0
-    }
+    is_outdated && backlogs.any(|backlog| backlog.degraded_blobs > 0)
 }
 
 /// `counted_loss` is the largest number of shards that a blob of the group is known to lack.
@@ -205,8 +231,8 @@ fn weaker(one: Margin, other: Margin) -> Margin {
     ])
 }
 
-async fn is_empty(blobs: &Blobs, layout: &Layout, group: &PlacementGroup) -> bool {
-    let first = BlobId::new(group.id, GroupId::ROOT, 0, 0);
+async fn is_empty(blobs: &Blobs, layout: &Layout, group: PlacementGroupId) -> bool {
+    let first = BlobId::new(group, GroupId::ROOT, 0, 0);
     let counts = layout
         .topology()
         .data_groups
