@@ -80,6 +80,9 @@ pub struct Bucket {
     pub quota: QuotaLimits,
     /// Number that increases with each change of the bucket's settings.
     pub settings_epoch: u64,
+    /// Number of the data group that stores the bucket's metadata; `None` from earlier releases.
+    #[serde(default)]
+    pub group: Option<u16>,
 }
 
 /// Request to change the quota of a bucket. A limit that is `None` keeps its current value.
@@ -429,6 +432,7 @@ impl BucketAdmin {
             stored_bytes: counters.version_bytes.saturating_add(counters.part_bytes),
             quota: settings.quota.into(),
             settings_epoch: settings.epoch.get(),
+            group: Some(bucket.group_of("").get()),
         })
     }
 }

@@ -35,6 +35,14 @@ fn resources(config: &Config, default_bytes: u64, replicas: usize) -> Resources 
         0 => default_bytes.max(32 * MIB),
         bytes => bytes,
     };
+    let available_bytes = process::memory_bytes();
+    if config.meta.memory_bytes > available_bytes {
+        tracing::warn!(
+            memory_bytes,
+            available_bytes,
+            "meta.memory_bytes exceeds the memory of the machine or container: lower it, or the process may be killed"
+        );
+    }
     let threads = match config.meta.compaction_threads {
         0 => u16::try_from((process::cores() / 2).min(8)).expect("at most 8"),
         threads => threads,

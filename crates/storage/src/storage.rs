@@ -123,13 +123,17 @@ pub enum OpenError {
         "storage.index_directory: {0} must be an existing, writable directory outside the disks; is it mounted?"
     )]
     IndexDirectory(PathBuf),
-    /// The index of a disk is on another medium, and is not found there.
-    #[error("{path}: the disk cannot be opened")]
+    /// The indexes of disks are on another medium, and are not found there.
+    #[error(
+        "{reason}: mount that medium, and check storage.index_directory. If the medium is lost, delete these files, \
+         and the next start rebuilds the indexes, which may read the whole disks: {}",
+        .files.join(" ")
+    )]
     IndexMissing {
-        /// Directory of the disk.
-        path: PathBuf,
-        /// Place of the index, and the remedy.
-        source: std::io::Error,
+        /// Description of one of the missing indexes, with its path.
+        reason: String,
+        /// Path of the file `index-location` of each disk whose index is missing.
+        files: Vec<String>,
     },
     /// The file system is too small.
     #[error(

@@ -213,8 +213,14 @@ fn groups_that_were_added_while_a_node_was_down_get_the_new_buckets_and_are_rest
     );
     let mut kept = write(&runtime, &cluster, "before");
     json(&cluster, &["backup", "now", "--wait"], 0);
-    for total in ["--total=1", "--total=1001"] {
-        assert_refused(&cluster.admin(&["add-groups", total]), "must be 2 to 1000");
+    for (total, reason) in [
+        (
+            "--total=1",
+            "2 to 1000, not 1: data groups cannot be removed",
+        ),
+        ("--total=1001", "cannot have more data groups"),
+    ] {
+        assert_refused(&cluster.admin(&["add-groups", total]), reason);
     }
     json(&cluster, &["add-groups", "--total=9", "--dry-run"], 0);
     cluster.control("stop", &["meta-3"]);

@@ -94,6 +94,11 @@ fn check_what_if(server: &Server) {
         (&json!("reduced"), &Value::Null)
     );
     assert!(two["no_place"].as_str().unwrap().contains("add a"), "{two}");
+    let text = server.admin(&lose(2).split(' ').collect::<Vec<_>>()).stdout;
+    assert!(
+        text.contains("cannot finish until there is a place"),
+        "{text}"
+    );
     // Each of the two disks has a quarter of the seven small blobs and of the large part. Encryption
     // adds 32 bytes to each of their 2 and 81 packages.
     let stored_len = 7 * (BLOB_LEN + 2 * 32) + (5 << 20) + 81 * 32;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use cairn_dev_tests::body::Pattern;
 use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{Options, Server, run_until_exit};
+use cairn_dev_tests::wait;
 
 use crate::fixture::{BUCKET, KIB, runtime};
 
@@ -86,4 +87,35 @@ fn index_follows_the_setting_and_is_never_used_when_outdated() {
     fs::remove_file(disk.join("index-location")).unwrap();
     serve(&at(&outdated));
     assert_eq!(places(&outdated), (false, 1));
+}
+
+#[test]
+fn one_start_without_the_medium_names_the_files_of_all_disks() {
+    let scratch = Scratch::new("index-lost");
+    let ssd = scratch.path().join("ssd");
+    fs::create_dir(&ssd).unwrap();
+    let options = Options::new(&scratch, scratch.disks(3))
+        .env("CAIRN_STORAGE_INDEX_DIRECTORY", ssd.to_str().unwrap());
+    let server = Server::start(&options);
+    let is_placed = || {
+        options
+            .disks
+            .iter()
+            .all(|disk| disk.join("disk/index-location").exists())
+    };
+    assert!(wait::until(Duration::from_secs(30), is_placed));
+    server.kill();
+    fs::remove_dir_all(&ssd).unwrap();
+    fs::create_dir(&ssd).unwrap();
+
+    let exit = run_until_exit(&options, Duration::from_secs(30)).unwrap();
+
+    for disk in &options.disks {
+        let file = disk.join("disk/index-location");
+        assert!(
+            exit.stderr.contains(file.to_str().unwrap()),
+            "{}",
+            exit.stderr
+        );
+    }
 }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use cairn_dev_tests::body::Pattern;
 use cairn_dev_tests::connection::{Connection, Response};
 use cairn_dev_tests::request::Request;
+use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{Options, Server};
 use cairn_dev_tests::wait;
 use rustix::process::{Resource, getrlimit, setrlimit};
@@ -197,4 +198,14 @@ fn two_thousand_idle_connections_need_little_memory_and_hinder_nobody() {
     let body = Pattern::of("key", 0, MIB).bytes();
     assert_eq!(exchange(&server, put("key", &body)).status, 200);
     assert!(exchange(&server, get("key")).body == body);
+}
+
+#[test]
+fn memory_setting_above_that_of_the_machine_causes_a_warning() {
+    let scratch = Scratch::new("memory-setting");
+    let pebibyte = (1_u64 << 50).to_string();
+    let options =
+        Options::new(&scratch, scratch.disks(1)).env("CAIRN_META_MEMORY_BYTES", &pebibyte);
+    let log = Server::start(&options).log();
+    assert!(log.contains("meta.memory_bytes exceeds"), "{log}");
 }

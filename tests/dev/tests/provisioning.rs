@@ -368,8 +368,8 @@ fn operator_sees_usage_and_sets_each_limit_of_a_quota() {
     );
     assert_eq!(
         store.admin(&["bucket", "list"]),
-        "BUCKET  OWNER  OBJECTS  SIZE  STORED  QUOTA\n\
-         site    root   1        5 B   10 B    1.0 KiB, 1 object\n"
+        "BUCKET  OWNER  OBJECTS  SIZE  STORED  GROUP  QUOTA\n\
+         site    root   1        5 B   10 B    1      1.0 KiB, 1 object\n"
     );
     assert_eq!(put("b"), 403);
     assert_eq!(

@@ -59,8 +59,13 @@ pub(crate) async fn run(admin: &Admin, request: AddGroups) -> Result<AddedGroups
         .last()
         .map_or(0, |last| last.get());
     if !(present..=MAX_DATA_GROUPS).contains(&total) {
+        let reason = if total < present {
+            "data groups cannot be removed"
+        } else {
+            "a cluster cannot have more data groups"
+        };
         return Err(ChangeError::Refused(format!(
-            "the total must be {present} to {MAX_DATA_GROUPS}, not {total}: data groups cannot be removed"
+            "the total must be {present} to {MAX_DATA_GROUPS}, not {total}: {reason}"
         )));
     }
     let added = total - present;

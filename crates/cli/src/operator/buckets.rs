@@ -33,7 +33,7 @@ pub(crate) enum BucketCommand {
         #[arg(long)]
         lock: bool,
     },
-    /// Show the buckets of all users, with their owners, sizes and quotas.
+    /// Show the buckets of all users, with their owners, sizes, data groups and quotas.
     ///
     /// SIZE is the size of the current objects. STORED also includes older versions and the parts of
     /// unfinished uploads; the quota applies to this size.
@@ -175,6 +175,7 @@ pub(crate) fn buckets_table(buckets: &[Bucket]) -> String {
         .column("OBJECTS", |bucket| bucket.objects)
         .column("SIZE", |bucket| Size(bucket.bytes))
         .column("STORED", |bucket| Size(bucket.stored_bytes))
+        .optional("GROUP", |bucket| bucket.group)
         .column("QUOTA", |bucket| limits_text(bucket.quota))
         .finish()
 }

@@ -19,7 +19,8 @@ use cairn_types::id::DiskId;
 use super::Disk;
 use super::posix::sync_dir;
 
-const FILE_NAME: &str = "index-location";
+/// Name of the file on the disk that has the path of the folder.
+pub(crate) const FILE_NAME: &str = "index-location";
 
 /// Name of the index, on the disk and in a folder.
 pub(super) const INDEX: &str = "index";
@@ -70,12 +71,7 @@ impl IndexLocation<'_> {
                 return Ok(Some(found));
             }
         }
-        let message = format!(
-            "its index {} is missing; mount that medium, and check storage.index_directory. If the index is lost, \
-             delete {}: the next start then rebuilds the index, which may read the whole disk",
-            recorded.display(),
-            self.dir.join(FILE_NAME).display()
-        );
+        let message = format!("the index {} is missing", recorded.display());
         Err(io::Error::new(io::ErrorKind::NotFound, message))
     }
 

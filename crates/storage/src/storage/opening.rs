@@ -11,7 +11,7 @@ use cairn_types::id::{ClusterId, DiskId, NodeId};
 use super::{DiskInfo, DiskSlot, OpenError, SlotState};
 use crate::config::StorageConfig;
 use crate::disk::Disk;
-use crate::disk::index_location::IndexLocation;
+use crate::disk::index_location::{self, IndexLocation};
 use crate::disk::memory::MemoryDisk;
 use crate::disk::posix::{self, DirectoryError, PosixDisk};
 use crate::identity::run_on_each;
@@ -86,6 +86,15 @@ impl DiskOpener {
                     Ok(()) => labelled.push((index, disk)),
                     Err(error) => operator_error = Some(error),
                 },
+                Err(OpenError::IndexMissing { reason, mut files }) => {
+                    if let Some(OpenError::IndexMissing { files: earlier, .. }) =
+                        &mut operator_error
+                    {
+                        files.append(earlier);
+                        files.sort_unstable();
+                    }
+                    operator_error = Some(OpenError::IndexMissing { reason, files });
+                }
                 Err(error) if is_operator_error(&error) && !self.tolerates(&error) => {
                     operator_error = Some(error);
                 }
@@ -285,8 +294,8 @@ impl DiskOpener {
         };
         location.find().map_err(|source| match source.kind() {
             std::io::ErrorKind::NotFound => OpenError::IndexMissing {
-                path: path.to_owned(),
-                source,
+                reason: source.to_string(),
+                files: vec![path.join(index_location::FILE_NAME).display().to_string()],
             },
             _ => unusable(source.into()),
         })?;

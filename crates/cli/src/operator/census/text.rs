@@ -93,6 +93,9 @@ impl LossReport {
             .zip(self.outlook.repair_bytes_per_second);
         match (expected, last) {
             _ if self.repair_bytes == 0 => "nothing that it could rebuild".to_owned(),
+            _ if self.outlook.no_place.is_some() => {
+                format!("{bytes}; it cannot finish until there is a place")
+            }
             (Some((seconds, rate)), _) => {
                 let origin = match rate.measured_by {
                     RateOrigin::Rebuild => "the last rebuild",
