@@ -669,6 +669,7 @@ fn blob_fixtures() -> Vec<(&'static str, DataMutation)> {
         ),
         ("replace_blob", DataMutation::ReplaceBlob { old, new }),
         ("probe_commit", DataMutation::ProbeCommit(extent("2+1", 2))),
+        ("narrow_extent", DataMutation::ProbeCommit(narrow_extent())),
         ("import", DataMutation::Import(BUCKET, imported_deletion())),
     ]
 }
@@ -720,6 +721,16 @@ fn extent(profile: &str, random: u32) -> Extent {
         narrow_shards: Vec::new(),
         roots: (0..profile.width()).map(root).collect(),
         missing_shards: if profile.m() > 1 { vec![0] } else { Vec::new() },
+    }
+}
+
+fn narrow_extent() -> Extent {
+    Extent {
+        profile: Profile::of_blob(2, 4).expect("the narrow form of 8+4"),
+        narrow_shards: vec![9, 11, 1, 3, 5, 7],
+        roots: (0..6).map(|cell| [cell; 16]).collect(),
+        missing_shards: vec![1, 11],
+        ..extent("8+4", 2)
     }
 }
 

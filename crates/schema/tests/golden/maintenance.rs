@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use cairn_types::cluster::DiskHealth;
-use cairn_types::id::{DiskId, Epoch, PlacementGroupId};
+use cairn_types::id::{DiskId, Epoch, NodeId, PlacementGroupId};
 use cairn_types::namespace::{Control, MaintenanceMutation as Change, RootMutation};
 
 pub(super) fn fixtures() -> impl Iterator<Item = (&'static str, RootMutation)> {
@@ -43,7 +43,12 @@ pub(super) fn fixtures() -> impl Iterator<Item = (&'static str, RootMutation)> {
         topology_epoch: Epoch::new(7),
     };
     let all = healths.chain(controls).chain(others());
-    let all = all.chain([("retire_groups", retire)]);
+    let (total, voters) = (300, [5, 400].map(NodeId::new).into());
+    let all = all.chain([
+        ("retire_groups", retire),
+        ("add_groups", Change::AddDataGroups { total, voters }),
+        ("open_groups", Change::OpenDataGroups { total }),
+    ]);
     all.map(|(name, change)| (name, RootMutation::Maintenance(change)))
 }
 
