@@ -15,7 +15,7 @@ use cairn_rpc::proto::storage::{
     PinBlobsRequest, PinBlobsResponse, ReadShardRequest, ReadShardResponse, RemoveBlobsRequest,
     RemoveBlobsResponse, WriteShardRequest, WriteShardResponse, write_shard_request,
 };
-use cairn_types::id::{BlobId, DiskId};
+use cairn_types::id::{BlobId, DiskId, Epoch};
 use tokio_stream::{Stream, StreamExt};
 use tonic::{Request, Response, Status, Streaming};
 
@@ -53,6 +53,8 @@ struct DiskStates {
     removed: HashSet<(DiskId, BlobId)>,
     pinned: HashSet<(DiskId, BlobId)>,
     requests: usize,
+    /// Lowest epoch of a write that the disks accept.
+    epoch_min: u64,
     read_grace: Option<Duration>,
 }
 
@@ -74,6 +76,11 @@ impl Disks {
 
     pub(crate) fn set_fault(&self, disk: DiskId, fault: DiskFault) {
         self.state().faults.insert(disk, fault);
+    }
+
+    /// Makes all disks refuse the writes of this epoch and of earlier ones.
+    pub(crate) fn fence(&self, epoch: Epoch) {
+        self.state().epoch_min = epoch.get() + 1;
     }
 
     /// Sets the time for which the node reports that it keeps removed data.
@@ -262,6 +269,9 @@ impl Storage for Disks {
         let blob = cairn_rpc::bytes::blob(&header.blob)?;
         let fault = self.fault(disk)?;
         let cells = self.receive_cells(&header, &fault, &mut messages).await?;
+        if header.epoch < self.state().epoch_min {
+            return Err(Status::failed_precondition("a newer epoch is known"));
+        }
         let mut root = ShardRoot::new();
         for cell in cells.values() {
             root.update(&cell.frame_hashes);

@@ -2,12 +2,16 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
+use cairn_client::TopologyCache;
+use cairn_engine::{DeclaredChecksums, Source};
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::namespace::data::extents;
 use cairn_types::namespace::{DataMutation, MaintenanceMutation, Mutation, NARROW_BLOB_VERSION};
 use cairn_types::object::Extent;
+use tokio::sync::{Notify, Semaphore};
 
-use super::cluster::{Cluster, Pieces, Setup, disk, pattern};
+use super::cluster::{Cluster, Cut, Pieces, Setup, disk, pattern};
 use super::disks::DiskFault;
 use super::reductions::check_sum;
 
@@ -155,4 +159,93 @@ async fn reads_and_reductions_follow_a_moving_member() {
         LEN as u64 - 8
     );
     assert_eq!(cluster.counter("cairn_engine_degraded_reads_total"), 0);
+}
+
+/// Body that pauses after 50,000 bytes, when the engine has chosen the placement group but not the members.
+struct PausingBody<'a> {
+    pieces: Pieces,
+    sent_count: usize,
+    paused: &'a Notify,
+    resumed: &'a Semaphore,
+}
+
+impl Source for PausingBody<'_> {
+    type Error = Cut;
+
+    async fn next(&mut self) -> Result<Option<Bytes>, Cut> {
+        if self.sent_count == 5 {
+            self.paused.notify_one();
+            self.resumed.acquire().await.unwrap().forget();
+        }
+        self.sent_count += 1;
+        self.pieces.next().await
+    }
+
+    fn declared(&self) -> DeclaredChecksums {
+        self.pieces.declared()
+    }
+}
+
+/// Opens moves of the members 0 and 1 to the disks 12 and 13, without refreshing the engine's topology.
+async fn open_two_moves(cluster: &Cluster) {
+    for shard in [0, 1] {
+        let topology = TopologyCache::load(cluster.meta.clone()).await;
+        let group = topology.unwrap().current().topology().placement_groups[0].clone();
+        let open = MaintenanceMutation::OpenMove {
+            group: group.id,
+            epoch: group.epoch,
+            shard,
+            to: disk(12 + shard),
+        };
+        cluster.meta.maintain(open).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn write_during_a_move_uses_the_old_members_until_the_disks_are_fenced() {
+    for (is_refreshed, is_fenced) in [(false, false), (true, false), (false, true), (true, true)] {
+        let cluster = start(|setup| {
+            setup.spare_disks = 2;
+            setup.config.stragglers.min_grace = setup.config.stragglers.grace;
+        })
+        .await;
+        let old_epoch = cluster.topology.current().topology().placement_groups[0].epoch;
+        let (bytes, paused, resumed) = (pattern(LEN), Notify::new(), Semaphore::new(0));
+        let body = PausingBody {
+            pieces: Pieces::of(&bytes),
+            sent_count: 0,
+            paused: &paused,
+            resumed: &resumed,
+        };
+        let change = async {
+            paused.notified().await;
+            open_two_moves(&cluster).await;
+            if is_refreshed {
+                cluster.topology.refresh().await.unwrap();
+            }
+            if is_fenced {
+                cluster.disks.fence(old_epoch);
+            }
+            resumed.add_permits(1);
+        };
+        let write = async {
+            cluster.write("key", LEN as u64, body).await.unwrap();
+        };
+        futures::join!(write, change);
+
+        // A blob takes every other member, so one of its members has moved.
+        let extent = extent(&cluster).await;
+        assert_eq!(extent.shards().filter(|shard| *shard < 2).count(), 1);
+        let holder = |shard: u8| match shard {
+            0 | 1 if is_fenced => disk(12 + shard),
+            _ => disk(shard),
+        };
+        let mut expected: Vec<_> = extent.shards().map(holder).collect();
+        expected.sort_unstable();
+        let case = format!("refreshed: {is_refreshed}, fenced: {is_fenced}");
+        assert_eq!(cluster.disks.holders(extent.blob), expected, "{case}");
+        assert!(extent.missing_shards.is_empty(), "{case}");
+        cluster.topology.refresh().await.unwrap();
+        assert!(cluster.get("key").await.unwrap() == bytes, "{case}");
+    }
 }
