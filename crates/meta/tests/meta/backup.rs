@@ -63,6 +63,13 @@ impl BackupStore for Place {
 }
 
 impl Place {
+    /// Returns a copy of the present files.
+    pub(crate) fn copy(&self) -> Arc<dyn BackupStore> {
+        let copy = Self::default();
+        copy.files.lock().clone_from(&self.files.lock());
+        Arc::new(copy)
+    }
+
     /// Returns the names of the snapshots that were begun.
     async fn snapshots(&self) -> Vec<String> {
         self.list(&format!("{CLUSTER}/{:013}/rows/", 0))
@@ -110,7 +117,7 @@ async fn start_cluster(dir: &Path, ids: &[u64], net: &Net, place: &Arc<Place>) -
     nodes
 }
 
-async fn view(node: &Running) -> BackupStatus {
+pub(crate) async fn view(node: &Running) -> BackupStatus {
     let status = node.client().status(StatusRequest::default()).await;
     status.unwrap().into_inner().backup.unwrap()
 }

@@ -19,7 +19,7 @@ use crate::harness::{
     CLUSTER, Net, RetryingClient, Running, config, data, eventually, mutate, now, query,
 };
 
-fn row(id: u64, name: u64) -> MetaNode {
+pub(crate) fn row(id: u64, name: u64) -> MetaNode {
     MetaNode {
         id: NodeId::new(id),
         name: format!("m{name}"),
@@ -30,7 +30,7 @@ fn row(id: u64, name: u64) -> MetaNode {
     }
 }
 
-async fn info(net: &Net, ids: &[u64]) -> ClusterInfo {
+pub(crate) async fn info(net: &Net, ids: &[u64]) -> ClusterInfo {
     let (mut client, wanted) = (
         RetryingClient::new(net, ids),
         Query::Root(RootQuery::Cluster),
@@ -44,10 +44,10 @@ async fn info(net: &Net, ids: &[u64]) -> ClusterInfo {
     }
 }
 
-async fn change(net: &Net, mutation: RootMutation) {
+pub(crate) async fn change(net: &Net, ids: &[u64], mutation: RootMutation) {
     let mut request = data(DataMutation::RunCleanup);
     request.mutation = Mutation::Root(mutation);
-    let mut client = RetryingClient::new(net, &[1, 2, 3]);
+    let mut client = RetryingClient::new(net, ids);
     client
         .retry(async |client| mutate(client, 0, &request).await)
         .await
@@ -74,6 +74,7 @@ async fn start_growing(dir: &Path, net: &Net, place: Option<&Arc<Place>>) -> Vec
     let (total, voters) = (3, ids.map(NodeId::new).into());
     change(
         net,
+        &ids,
         RootMutation::Maintenance(MaintenanceMutation::AddDataGroups { total, voters }),
     )
     .await;
@@ -97,7 +98,7 @@ async fn wait_until_equal(nodes: &[Running], count: usize) {
     .await;
 }
 
-async fn wait_until_open(net: &Net, ids: &[u64]) {
+pub(crate) async fn wait_until_open(net: &Net, ids: &[u64]) {
     eventually("the groups are open", async || {
         info(net, ids).await.data_group_count == 3
     })
@@ -129,7 +130,12 @@ async fn groups_wait_for_the_backup_and_survive_a_restart_and_a_replaced_node() 
     assert!(nodes[1].meta.is_initialized().await);
     let outdated = nodes[0].meta.cluster_identity().unwrap();
     nodes[2].meta.join(outdated).await.unwrap();
-    change(&net, RootMutation::RegisterMeta { node: row(4, 3) }).await;
+    change(
+        &net,
+        &[1, 2, 3],
+        RootMutation::RegisterMeta { node: row(4, 3) },
+    )
+    .await;
 
     for node in &nodes {
         node.meta.keep_members();

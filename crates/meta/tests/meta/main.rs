@@ -12,5 +12,6 @@ mod feeds;
 mod growth;
 mod harness;
 mod identities;
+mod restore;
 mod single;
 mod sockets;
