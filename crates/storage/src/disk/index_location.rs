@@ -81,6 +81,10 @@ impl IndexLocation<'_> {
         let is_in_place = old.as_ref().and_then(|old| old.path.parent()) == self.wanted;
         remove_if_present(&self.dir.join(PARTIAL))?;
         if !is_in_place {
+            if let Some(wanted) = self.wanted {
+                // The new copy may need the space of interrupted ones.
+                self.remove_outdated(wanted);
+            }
             let from = old.as_ref().map_or(self.dir, |old| &old.path);
             let to = self.wanted.map_or_else(
                 || self.dir.to_owned(),
@@ -113,7 +117,6 @@ impl IndexLocation<'_> {
                 rename(&self.dir.join(INDEX), &self.dir.join(PARTIAL))?;
                 fs::remove_dir_all(self.dir.join(PARTIAL))?;
             }
-            self.remove_outdated(wanted);
             Some(folder)
         } else {
             self.forget_folder()?;

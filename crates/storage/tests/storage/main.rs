@@ -11,6 +11,8 @@ mod golden;
 #[cfg(test)]
 mod hard_disk;
 #[cfg(test)]
+mod index_location;
+#[cfg(test)]
 mod reopen;
 #[cfg(test)]
 mod repair;
