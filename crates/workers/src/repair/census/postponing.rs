@@ -4,6 +4,7 @@
 //! needs no census meanwhile: it reports the unavailable disks and their blobs, and marks the last census as outdated.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use cairn_types::cluster::DiskHealth;
@@ -31,7 +32,11 @@ struct AffectedGroup {
 
 /// Waits for a limited time while the return of disks would spare the census many rows.
 pub(super) async fn await_disks(term: &Term<'_>) {
-    let must_wait = || affected_groups(term).is_some_and(|groups| is_worth_waiting(&groups));
+    // After a request, the losses in the last census are outdated, so they cannot prove that blobs are readable.
+    let must_wait = || {
+        !term.census.is_requested.load(Ordering::Relaxed)
+            && affected_groups(term).is_some_and(|groups| is_worth_waiting(&groups))
+    };
     wait_while(must_wait, CHECK_INTERVAL, RETURN_TIMEOUT).await;
 }
 
