@@ -486,6 +486,8 @@ fn options(resources: &DiskResources) -> Result<Options, IndexError> {
     options.set_write_buffer_size(4 * MIB);
     options.set_max_write_buffer_number(2);
     options.set_target_file_size_base(16 * 1024 * 1024);
+    // Every fourth flush rewrites the whole first level, which has 256 MiB by default.
+    options.set_max_bytes_for_level_base(32 * 1024 * 1024);
     options.set_max_open_files(i32::try_from(resources.open_tables()).unwrap_or(i32::MAX));
     options.set_skip_stats_update_on_db_open(true);
     // This allows one flush and one compaction, as `pools` assumes.
