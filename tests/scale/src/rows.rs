@@ -11,10 +11,12 @@ use std::fs;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use cairn_dev_tests::ports;
 use cairn_dev_tests::request::Request;
+use cairn_dev_tests::server::Server;
+use cairn_dev_tests::{connection, ports};
 use serde_json::Value;
 
 use crate::large::objects::{self, BUCKET, CONTENTS};
@@ -119,10 +121,38 @@ fn load(args: &RunArgs, dir: &Path, rows: u64) -> Result<Store> {
             rows / ROWS_PER_OBJECT,
         )?;
         store.set_objects(rows / ROWS_PER_OBJECT)?;
-        eprintln!("the storage node indexes the shards");
+        start_after_load(args, &mut store)?;
+    } else {
+        start(args, &mut store, &[])?;
     }
-    start(args, &mut store, &[])?;
     Ok(store)
+}
+
+/// Starts the cluster. The metadata node is down while the storage node indexes the shards, because its census of a
+/// closed disk would read every row.
+fn start_after_load(args: &RunArgs, store: &mut Store) -> Result<()> {
+    eprintln!("the storage node indexes the shards");
+    spawn(args, store, "storage", "storage", &[])?;
+    spawn(args, store, "meta", "meta", &[])?;
+    let console = store
+        .servers
+        .first()
+        .context("no process runs")?
+        .options()
+        .console;
+    store.until("the registration of the storage node", || {
+        let response = connection::fetch(console, "/-/ready", Duration::from_secs(2));
+        Ok(response.is_ok_and(|it| it.status == 200 || it.text().contains("no-disk-in-service")))
+    })?;
+    store.servers.pop();
+    store.until("the index", || {
+        Ok(store.servers.iter().all(Server::is_ready))
+    })?;
+    spawn(args, store, "meta", "meta", &[])?;
+    // The first process must have the metadata.
+    store.servers.reverse();
+    spawn(args, store, "gateway", "gateway", &[])?;
+    store.await_service()
 }
 
 /// Creates the cluster, uploads one object for each content, and stops the cluster.
