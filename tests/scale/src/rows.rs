@@ -11,12 +11,11 @@ use std::fs;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use cairn_dev_tests::ports;
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::server::Server;
-use cairn_dev_tests::{connection, ports};
 use serde_json::Value;
 
 use crate::large::objects::{self, BUCKET, CONTENTS};
@@ -134,19 +133,13 @@ fn start_after_load(args: &RunArgs, store: &mut Store) -> Result<()> {
     eprintln!("the storage node indexes the shards");
     spawn(args, store, "storage", "storage", &[])?;
     spawn(args, store, "meta", "meta", &[])?;
-    let console = store
-        .servers
-        .first()
-        .context("no process runs")?
-        .options()
-        .console;
-    store.until("the registration of the storage node", || {
-        let response = connection::fetch(console, "/-/ready", Duration::from_secs(2));
-        Ok(response.is_ok_and(|it| it.status == 200 || it.text().contains("no-disk-in-service")))
+    // A storage node is ready once it is registered, even if its disk is still being opened.
+    store.until("the start", || {
+        Ok(store.servers.iter().all(Server::is_ready))
     })?;
     store.servers.pop();
     store.until("the index", || {
-        Ok(store.servers.iter().all(Server::is_ready))
+        Ok(store.metric("cairn_disk_in_service")? > 0.0)
     })?;
     spawn(args, store, "meta", "meta", &[])?;
     // The first process must have the metadata.
