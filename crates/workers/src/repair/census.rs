@@ -132,11 +132,7 @@ pub(super) async fn run(term: &Term<'_>) {
                 {
                     unfinished.saved_blobs = None;
                 }
-                let gauge = term
-                    .metrics
-                    .gauge("cairn_census_last_pass_milliseconds", &[]);
-                gauge.set(duration_ms.try_into().unwrap_or(i64::MAX));
-                term.metrics.counter("cairn_census_passes_total", &[]).inc();
+                record_pass(term, duration_ms);
             }
             Err(error) => {
                 tracing::debug!(%error, "failed to take a census");
@@ -172,6 +168,14 @@ pub(super) async fn run(term: &Term<'_>) {
             }
         }
     }
+}
+
+fn record_pass(term: &Term<'_>, duration_ms: u64) {
+    let gauge = term
+        .metrics
+        .gauge("cairn_census_last_pass_milliseconds", &[]);
+    gauge.set(duration_ms.try_into().unwrap_or(i64::MAX));
+    term.metrics.counter("cairn_census_passes_total", &[]).inc();
 }
 
 fn all_members_take_shards(term: &Term<'_>) -> bool {
