@@ -10,7 +10,7 @@ use anyhow::{Result, ensure};
 
 use crate::large::store::{Store, allocated_bytes};
 use crate::large::table::{Goal, Table, float};
-use crate::large::{Cost, MIB, RunArgs, measure_requests, measure_restarts};
+use crate::large::{Cost, MIB, MIN_RATE_SHARE, RunArgs, measure_requests, measure_restarts};
 
 /// Number of objects after which a load saves its position.
 const STEP: u64 = 100_000;
@@ -66,7 +66,7 @@ pub(crate) fn run(args: &Args) -> Result<bool> {
         loads.map(Cost::cpu_micros),
         Goal::None,
     );
-    measure_requests(&args.run, &mut stores, 0.7, &mut table)?;
+    measure_requests(&args.run, &mut stores, MIN_RATE_SHARE, &mut table)?;
     measure_restarts(&args.run, &mut stores, &mut table)?;
     for (name, part) in [
         ("bytes per object: metadata and its log", "data/meta"),

@@ -18,6 +18,9 @@ use table::{Goal, Table, float};
 
 pub(crate) const MIB: f64 = 1_048_576.0;
 
+/// Share of the rates at 200,000 objects that a large store must reach.
+pub(crate) const MIN_RATE_SHARE: f64 = 0.7;
+
 /// Memory that a process may use besides `meta.memory_bytes`: the limit for an idle server.
 const OTHER_MEMORY_MIB: f64 = 100.0;
 

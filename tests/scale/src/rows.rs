@@ -21,10 +21,13 @@ use serde_json::Value;
 use crate::large::objects::{self, BUCKET, CONTENTS};
 use crate::large::store::{COUNT_FILE, Store, allocated_bytes};
 use crate::large::table::{Goal, Table, float};
-use crate::large::{Cost, RunArgs, both, measure_requests, measure_restarts};
+use crate::large::{Cost, MIN_RATE_SHARE, RunArgs, both, measure_requests, measure_restarts};
 
 /// Current object, object key, version and blob.
 const ROWS_PER_OBJECT: u64 = 4;
+
+/// Number of rows in the store with whose rates the large one is compared at the end.
+const FEW_ROWS: u64 = 200_000 * ROWS_PER_OBJECT;
 
 /// Highest allowed ratio of costs, for ten times the rows.
 const MAX_RATIO: f64 = 12.0;
@@ -51,10 +54,10 @@ pub(crate) fn run(args: &Args) -> Result<bool> {
         return Ok(true);
     }
     let mut table = Table::default();
-    let rows = |store: &Store| float(store.objects * ROWS_PER_OBJECT);
+    let count = |store: &Store| float(store.objects * ROWS_PER_OBJECT);
     table.add(
         "rows, four per object",
-        stores.each_ref().map(rows),
+        stores.each_ref().map(count),
         Goal::None,
     );
     let share = |store: &Store| float(allocated_bytes(&store.meta_dir) / store.objects);
@@ -81,14 +84,26 @@ pub(crate) fn run(args: &Args) -> Result<bool> {
     let caught_up = both(&mut stores, |store| catch_up(args, store))?;
     add_costs(&mut table, "catch-up of a new replica", caught_up);
     measure_restarts(args, &mut stores, &mut table)?;
-    let storage = both(&mut stores, |store| {
-        let seconds = store.restart(1, false)?;
-        store.stop();
-        Ok(seconds)
-    })?;
+    let storage = both(&mut stores, |store| store.restart(1, false))?;
     table.add("restart of the storage node, s", storage, Goal::None);
     let retries = stores.each_ref().map(|store| float(store.retries.get()));
     table.add("failed requests", retries, Goal::AtMost(0.0));
+    let are_costs_met = table.finish();
+
+    stores[0].stop();
+    stores[0] = load(args, &dir, FEW_ROWS.min(rows / 10))?;
+    Ok(compare_rates(args, stores)? && are_costs_met)
+}
+
+/// Compares the rates of requests as `bucket` does, whose load takes far longer. Returns whether the goals are met.
+fn compare_rates(args: &RunArgs, mut stores: [Store; 2]) -> Result<bool> {
+    let mut table = Table::default();
+    let objects = stores.each_ref().map(|store| float(store.objects));
+    table.add("objects", objects, Goal::None);
+    measure_requests(args, &mut stores, MIN_RATE_SHARE, &mut table)?;
+    let retries = stores.each_ref().map(|store| float(store.retries.get()));
+    table.add("failed requests", retries, Goal::AtMost(0.0));
+    stores.iter_mut().for_each(Store::stop);
     Ok(table.finish())
 }
 
