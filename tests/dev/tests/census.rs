@@ -99,6 +99,8 @@ fn check_what_if(server: &Server) {
         text.contains("cannot finish until there is a place"),
         "{text}"
     );
+    assert!(text.contains("redundancy: none is left"), "{text}");
+    assert_eq!(run(server, &lose(1), 0)["leaves_no_redundancy"], false);
     // Each of the two disks has a quarter of the seven small blobs and of the large part. Encryption
     // adds 32 bytes to each of their 2 and 81 packages.
     let stored_len = 7 * (BLOB_LEN + 2 * 32) + (5 << 20) + 81 * 32;

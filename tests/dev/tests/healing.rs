@@ -63,6 +63,8 @@ fn small_objects_of_all_groups_are_rebuilt_together_and_give_a_rate() {
         report["expected_rate"]["measured_by"] == "rebuild" && report["expected_seconds"].is_u64()
     };
     assert!(wait::until(TIMEOUT, has_estimate));
+    let text = server.admin(&what_if.split(' ').collect::<Vec<_>>()).stdout;
+    assert!(text.contains("lost disk is replaced, about "), "{text}");
 
     let server = replace(server, &options, [1, 2]);
     for (number, bucket) in objects() {

@@ -64,7 +64,8 @@ fn index_follows_the_setting_and_is_never_used_when_outdated() {
     };
 
     serve(&plain);
-    assert!(refusal(&at(&ssd)).contains("must be an existing"));
+    let text = refusal(&at(&ssd));
+    assert!(text.contains("must be an existing") && text.contains("lost for good"));
     fs::create_dir(&ssd).unwrap();
     serve(&at(&ssd));
     assert_eq!(places(&ssd), (false, 1));

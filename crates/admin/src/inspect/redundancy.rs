@@ -139,6 +139,10 @@ fn check_census(census: &CensusStatus, repair: &RepairStatus) -> Vec<Finding> {
         _ if is_all_unreadable => "too few shards are left for repair",
         _ if repair.is_paused => "run `cairn admin repair resume`",
         Some(obstacle) => obstacle.advice.as_str(),
+        None if !repair.report.grace_ends_ms.is_empty() => {
+            "bring back or replace the disks that are away; otherwise repair waits for cluster.away_grace, and then \
+             needs other disks to rebuild on"
+        }
         None => "repair rebuilds them by itself; `cairn admin census --wait` waits for it",
     };
     let short = amount(

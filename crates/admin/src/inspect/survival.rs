@@ -84,8 +84,34 @@ pub(super) async fn count(
         nodes: status.server.is_none().then_some(nodes),
         zones: (names.len() > 1).then(|| zones.min(names.len() - 1)),
         is_exceeded: margin.is_none(),
-        storable_bytes: storable_bytes(free_bytes(status, &[]), profile),
+        storable_bytes: room_bytes(status, profile),
     })
+}
+
+/// Returns the bytes of further objects that fit. Directories on one file system inherit the free space of a
+/// missing one, but its shards will need that space.
+fn room_bytes(status: &ClusterStatus, profile: Profile) -> u64 {
+    let free = free_bytes(status, &[]);
+    let with_all_shards = free.iter().sum::<u64>() / profile.width() as u64 * profile.k() as u64;
+    let is_shared = status.server.as_ref().is_some_and(|server| {
+        let mut directories = server.directories.iter();
+        directories.any(|one| !one.is_for_metadata && server.sharing(one) > 1)
+    });
+    let storable = storable_bytes(free, profile);
+    if is_shared {
+        storable.min(with_all_shards)
+    } else {
+        storable
+    }
+}
+
+/// Returns the survival for a status with assumed losses. Shards that working disks lack may be overlooked.
+pub(crate) async fn predict(
+    status: &ClusterStatus,
+    layout: &Layout,
+    blobs: &Blobs,
+) -> Option<Survival> {
+    count(status, layout, None, blobs, &MarginMemo::default()).await
 }
 
 /// Returns the free space of each disk of the default class that takes data, except for those in `leaving`.
@@ -247,6 +273,33 @@ async fn is_empty(blobs: &Blobs, layout: &Layout, group: PlacementGroupId) -> bo
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::status::{DirectoryStatus, DiskStatus, ServerStatus, example};
+
+    #[test]
+    fn missing_directory_does_not_change_the_space() {
+        for (file_systems, storable) in
+            [(&[1, 1, 1, 1][..], 60), (&[1, 1, 1], 60), (&[1, 2, 3], 240)]
+        {
+            let (mut status, mut server) = (example(), ServerStatus::default());
+            let template = std::mem::take(&mut status.disks).remove(0);
+            for (file_system, id) in file_systems.iter().zip(1..) {
+                let disk = DiskId::new(id).to_string();
+                server.directories.push(DirectoryStatus {
+                    disk: Some(disk.clone()),
+                    file_system: Some(*file_system),
+                    ..DirectoryStatus::default()
+                });
+                status.disks.push(DiskStatus {
+                    disk,
+                    state: "in service".to_owned(),
+                    available_bytes: 120,
+                    ..template.clone()
+                });
+            }
+            status.server = Some(server);
+            assert_eq!(room_bytes(&status, Profile::new(2, 2).unwrap()), storable);
+        }
+    }
 
     #[test]
     fn space_is_counted_after_parity_and_without_what_a_large_disk_cannot_use() {

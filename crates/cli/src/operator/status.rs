@@ -294,6 +294,12 @@ fn repair_line(repair: &RepairStatus) -> String {
     } else if report.pending_shards > 0 && report.bytes_per_second == 0 {
         parts.push("no rate measured yet".to_owned());
     }
+    if let Some(end_ms) = report.grace_ends_ms.values().min() {
+        parts.push(format!(
+            "waiting until {} (cluster.away_grace) before it rebuilds a disk that is away",
+            Time(*end_ms)
+        ));
+    }
     if !report.stuck.is_empty() {
         parts.push("waiting for an operator".to_owned());
     }
@@ -388,6 +394,24 @@ mod tests {
     use cairn_admin::status::FindingKind;
 
     use super::*;
+
+    #[test]
+    fn repair_line_has_the_end_of_the_grace_and_the_expected_time() {
+        let mut repair = RepairStatus {
+            report: cairn_census::RepairReport::default(),
+            seconds_left: None,
+            is_paused: false,
+            is_rebalancing_paused: false,
+        };
+        assert_eq!(repair_line(&repair), "repair: idle");
+        repair
+            .report
+            .grace_ends_ms
+            .insert("disk".to_owned(), 1_200_000);
+        assert!(repair_line(&repair).starts_with("repair: waiting until 1970-01-01T00:20:00Z"));
+        repair.seconds_left = Some(180);
+        assert!(repair_line(&repair).contains("done in about 3 min"));
+    }
 
     #[test]
     fn status_of_a_large_broken_cluster_is_short_and_the_full_one_is_complete() {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_census::placement::{PlannedMove, drain_plan};
 use cairn_census::schedule::{Job, parallelism};
+use cairn_client::Blobs;
 use cairn_client::topology::Layout;
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::{DiskId, NodeId};
@@ -11,7 +12,7 @@ use cairn_types::storage_class::StorageClass;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::Admin;
-use crate::inspect::writes;
+use crate::inspect::{survival, writes};
 use crate::manage::ClusterManager;
 use crate::model::error::ChangeError;
 use crate::model::status::{ClusterStatus, GroupStatus, NodeRole, NodeState, Survival, Writes};
@@ -25,6 +26,9 @@ pub struct Outlook {
     /// Losses that the cluster survives now.
     #[serde(default)]
     pub survives: Option<Survival>,
+    /// Whether the loss is survived, but that of one more disk may not be.
+    #[serde(default)]
+    pub leaves_no_redundancy: bool,
     /// Directories of a single server that are assumed to be lost.
     #[serde(default)]
     pub lost_directories: Vec<String>,
@@ -122,8 +126,13 @@ pub(crate) async fn outlook(admin: &Admin, names: Vec<String>) -> Result<Outlook
         .map(|class| (class.name().to_owned(), predict(class)))
         .collect();
     let writes = predict(StorageClass::Standard);
+    let assumed = status_without(status.clone(), &lost, &lost_directories);
+    let blobs = Blobs::new(manager.meta.clone());
+    let after = Box::pin(survival::predict(&assumed, layout, &blobs)).await;
     Ok(Outlook {
         survives: status.survives,
+        leaves_no_redundancy: groups_without_majority.is_empty()
+            && after.is_some_and(|after| after.disks == 0 && !after.is_exceeded),
         lost_directories: lost_directories.into_iter().map(str::to_owned).collect(),
         lost_disks: lost.disks.iter().map(DiskId::to_string).collect(),
         lost_meta_nodes,
@@ -138,6 +147,26 @@ pub(crate) async fn outlook(admin: &Admin, names: Vec<String>) -> Result<Outlook
         no_place: plan.err().map(|no_place| no_place.to_string()),
         repair_bytes_per_second: Some(present.report.bytes_per_second).filter(|rate| *rate > 0),
     })
+}
+
+/// Removes the lost disks, metadata nodes and directories from a status.
+fn status_without(
+    mut status: ClusterStatus,
+    lost: &Losses,
+    directories: &BTreeSet<&str>,
+) -> ClusterStatus {
+    status
+        .disks
+        .retain(|one| DiskId::parse(&one.disk).is_ok_and(|id| !lost.disks.contains(&id)));
+    status
+        .nodes
+        .retain(|node| lost.meta_nodes.iter().all(|one| one.name != node.name));
+    if let Some(server) = &mut status.server {
+        server
+            .directories
+            .retain(|one| !directories.contains(one.path.as_str()));
+    }
+    status
 }
 
 /// Returns a job for each group with a lost member. Without a planned move, the lost disk stands for its

@@ -87,15 +87,17 @@ impl LossReport {
 
     fn repair_text(&self) -> String {
         let bytes = Size(self.repair_bytes);
+        let condition = if self.outlook.no_place.is_some() {
+            "; it cannot finish until there is a place; once each lost disk is replaced"
+        } else {
+            ""
+        };
         let expected = self.expected_seconds.zip(self.outlook.expected_rate);
         let last = self
             .repair_seconds
             .zip(self.outlook.repair_bytes_per_second);
         match (expected, last) {
             _ if self.repair_bytes == 0 => "nothing that it could rebuild".to_owned(),
-            _ if self.outlook.no_place.is_some() => {
-                format!("{bytes}; it cannot finish until there is a place")
-            }
             (Some((seconds, rate)), _) => {
                 let origin = match rate.measured_by {
                     RateOrigin::Rebuild => "the last rebuild",
@@ -104,14 +106,14 @@ impl LossReport {
                     }
                 };
                 let (time, rate) = (Seconds(seconds), Size(rate.bytes_per_second));
-                format!("{bytes}, about {time} at {rate}/s, estimated from {origin}")
+                format!("{bytes}{condition}, about {time} at {rate}/s, estimated from {origin}")
             }
             (None, Some((seconds, rate))) => {
                 let (time, rate) = (Seconds(seconds), Size(rate));
-                format!("{bytes}, about {time} at the last measured rate of {rate}/s")
+                format!("{bytes}{condition}, about {time} at the last measured rate of {rate}/s")
             }
             (None, None) => {
-                format!("{bytes}; no rate has been measured yet, so its duration is unknown")
+                format!("{bytes}{condition}, duration unknown: no rate has been measured yet")
             }
         }
     }
@@ -227,6 +229,12 @@ impl fmt::Display for LossReport {
                 f,
                 "metadata: requests fail, because these groups have no majority: {groups}"
             )?,
+        }
+        if outlook.leaves_no_redundancy {
+            writeln!(
+                f,
+                "redundancy: none is left, so one more lost disk can make objects unreadable"
+            )?;
         }
         let describe = |writes| match writes {
             Writes::Full => "go on with full redundancy",
