@@ -33,7 +33,7 @@ pub(crate) enum BucketCommand {
         #[arg(long)]
         lock: bool,
     },
-    /// Show the buckets of all users, with their owners, sizes, data groups and quotas.
+    /// Show the buckets of all users, with owner, size, group and quota.
     ///
     /// SIZE is the size of the current objects. STORED also includes older versions and the parts of
     /// unfinished uploads; the quota applies to this size.
