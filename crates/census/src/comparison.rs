@@ -17,7 +17,9 @@ use cairn_types::time::Timestamp;
 use futures::future::{BoxFuture, try_join_all};
 
 use crate::presence::BlobSurvey;
+use crate::reports::GroupCensus;
 use crate::survey::Surveyor;
+use crate::tally::Tally;
 
 /// Age in seconds up to which a blob counts as recent, for each attempt. The later attempts succeed after a removal
 /// between the two instants, during slow writes, and if failed writes have left orphans.
@@ -40,6 +42,8 @@ pub struct Comparison {
     pub strays: BTreeSet<BlobId>,
     /// Ids that must be scanned.
     pub rows: Option<RangeInclusive<BlobId>>,
+    /// Whether `rows` is due to a move or to a member that did not reply, so that their digests may well agree.
+    pub is_blocked: bool,
 }
 
 /// Digest of a data group that the members have confirmed.
@@ -56,6 +60,7 @@ struct Attempts<'a> {
     /// Data groups that get another attempt, with their known strays.
     open: BTreeMap<GroupId, Vec<BlobId>>,
     confirmed: BTreeMap<GroupId, Confirmation>,
+    is_blocked: bool,
 }
 
 impl Comparison {
@@ -63,7 +68,23 @@ impl Comparison {
     pub fn by_rows(group: PlacementGroupId) -> Self {
         Self {
             rows: Some(BlobId::first_in(group)..=BlobId::last_in(group)),
+            is_blocked: true,
             ..Self::default()
+        }
+    }
+
+    /// Counts the blobs of `group` outside `rows`.
+    pub fn add_to(&self, tally: &mut Tally, group: &PlacementGroup) {
+        if self.whole.blobs > 0 {
+            tally.add_group(GroupCensus {
+                group: group.id.get(),
+                blobs: self.whole.blobs,
+                member_bytes: self.whole.shard_bytes / group.members.len().max(1) as u64,
+                ..GroupCensus::default()
+            });
+        }
+        for blob in &self.degraded {
+            tally.add_blob(blob);
         }
     }
 }
@@ -93,6 +114,7 @@ impl Surveyor {
                 group,
                 open: BTreeMap::new(),
                 confirmed: BTreeMap::new(),
+                is_blocked: false,
             };
             let data_groups = &layout.topology().data_groups;
             for &data in data_groups {
@@ -116,6 +138,7 @@ impl Surveyor {
             if let Some((&first, &last)) = differing.clone().min().zip(differing.max()) {
                 let bounds = |data| BlobId::new(group.id, data, 0, 0).group_bounds();
                 result.rows = Some(bounds(first).0..=bounds(last).1);
+                result.is_blocked = attempts.is_blocked;
                 confirmed.retain(|data, _| !(first..=last).contains(data));
             }
             for (data, mut one) in confirmed {
@@ -153,6 +176,7 @@ impl Attempts<'_> {
             }
         }
         let Some(replies) = self.query_members(&selections).await else {
+            self.is_blocked |= !selections.is_empty();
             return Ok(());
         };
         for (index, (data, known, expected)) in candidates.into_iter().enumerate() {

@@ -1,6 +1,6 @@
 //! Position and counts of a periodic census, which outlast a failed query, an election and a restart. Does no I/O.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
@@ -10,7 +10,7 @@ use cairn_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::comparison::Comparison;
-use crate::reports::{GroupCensus, MAX_RECORD_LEN, encode};
+use crate::reports::{MAX_RECORD_LEN, encode};
 use crate::scan::Page;
 use crate::tally::{SavedTally, Tally};
 
@@ -24,7 +24,10 @@ const MAX_STANDSTILL_MS: u64 = 6 * 60 * 60 * 1000;
 /// together, so work can be dropped at any moment without counting a blob twice.
 #[derive(Debug, Clone)]
 pub struct Pass {
+    /// Counts of the finished placement groups.
     tally: Tally,
+    /// Counts of each placement group that is being scanned. A later comparison may replace them.
+    partial: BTreeMap<u32, Tally>,
     position: Position,
 }
 
@@ -34,6 +37,8 @@ struct Position {
     next_group: u64,
     /// Unfinished placement groups. After their comparison, they have the first and last blob id left to scan.
     open: BTreeMap<u32, Option<(u128, u128)>>,
+    /// Unfinished placement groups whose comparison was blocked.
+    blocked: BTreeSet<u32>,
     /// Time of the last progress, in milliseconds since 1970.
     advanced_ms: u64,
     collects: bool,
@@ -44,16 +49,23 @@ impl Pass {
     pub fn new(now: Timestamp, topology_epoch: Epoch, collects: bool) -> Self {
         Self {
             tally: Tally::new(now, topology_epoch),
+            partial: BTreeMap::new(),
             position: Position {
                 next_group: 0,
                 open: BTreeMap::new(),
+                blocked: BTreeSet::new(),
                 advanced_ms: now.as_millis(),
                 collects,
             },
         }
     }
 
-    /// Returns the counts so far.
+    /// Returns the number of blobs that were counted so far.
+    pub fn blobs(&self) -> u64 {
+        self.tally.blobs() + self.partial.values().map(Tally::blobs).sum::<u64>()
+    }
+
+    /// Returns the counts of the finished placement groups.
     pub fn tally(&self) -> &Tally {
         &self.tally
     }
@@ -65,8 +77,7 @@ impl Pass {
 
     /// Returns whether the pass has counted blobs, and recently enough to be continued.
     pub fn is_worth_continuing(&self, now: Timestamp) -> bool {
-        self.tally.blobs() > 0
-            && now.as_millis().abs_diff(self.position.advanced_ms) < MAX_STANDSTILL_MS
+        self.blobs() > 0 && now.as_millis().abs_diff(self.position.advanced_ms) < MAX_STANDSTILL_MS
     }
 
     /// Begins or continues a placement group. Returns `false` if it is finished. Groups must be begun in order.
@@ -85,18 +96,22 @@ impl Pass {
         Some(BlobId::from_bits(first)..=BlobId::from_bits(last))
     }
 
-    /// Counts the result of a group's comparison.
+    /// Returns whether a comparison of an unfinished group is better than the group's scan so far. A scan begins
+    /// again at most once, so the pass ends even if a member keeps leaving and returning.
+    pub fn is_improved_by(&self, group: PlacementGroupId, result: &Comparison) -> bool {
+        let is_unblocked = self.position.blocked.contains(&group.get()) && !result.is_blocked;
+        self.rows(group).is_none() || result.rows.is_none() || is_unblocked
+    }
+
+    /// Replaces the counts of an unfinished group by the result of its comparison.
     pub fn add_comparison(&mut self, group: &PlacementGroup, result: &Comparison, now: Timestamp) {
-        if result.whole.blobs > 0 {
-            self.tally.add_group(GroupCensus {
-                group: group.id.get(),
-                blobs: result.whole.blobs,
-                member_bytes: result.whole.shard_bytes / group.members.len().max(1) as u64,
-                ..GroupCensus::default()
-            });
-        }
-        for blob in &result.degraded {
-            self.tally.add_blob(blob);
+        let id = group.id.get();
+        self.partial.remove(&id);
+        result.add_to(self.partial_tally(id, now), group);
+        if result.is_blocked {
+            self.position.blocked.insert(id);
+        } else {
+            self.position.blocked.remove(&id);
         }
         self.add_page(group.id, &Page::default(), result.rows.clone(), now);
     }
@@ -109,27 +124,53 @@ impl Pass {
         rest: Option<RangeInclusive<BlobId>>,
         now: Timestamp,
     ) {
-        self.tally.add(page);
+        let id = group.get();
+        self.partial_tally(id, now).add(page);
         self.position.advanced_ms = now.as_millis();
-        match rest.map(|rest| (rest.start().get(), rest.end().get())) {
-            None => self.position.open.remove(&group.get()),
-            rest => self.position.open.insert(group.get(), rest),
-        };
+        if let Some(rest) = rest {
+            let bounds = (rest.start().get(), rest.end().get());
+            self.position.open.insert(id, Some(bounds));
+        } else if let Some(finished) = self.partial.remove(&id) {
+            self.position.open.remove(&id);
+            self.position.blocked.remove(&id);
+            self.tally.merge(finished);
+        }
     }
 
     /// Encodes the pass for its work record; `None` if it is too long, as with about 5,000 buckets that lack shards.
+    /// Scans whose counts do not fit are saved as not begun.
     pub fn to_record(&self) -> Option<Bytes> {
-        let record = encode(&(&self.position, self.tally.to_saved()));
-        (record.len() <= MAX_RECORD_LEN).then_some(record)
+        let (mut position, finished) = (self.position.clone(), self.tally.to_saved());
+        let partial = self.partial.iter();
+        let mut partial: Vec<_> = partial.map(|(id, one)| (*id, one.to_saved())).collect();
+        loop {
+            let record = encode(&(&position, &finished, &partial));
+            if record.len() <= MAX_RECORD_LEN {
+                return Some(record);
+            }
+            position.open.insert(partial.pop()?.0, None);
+        }
     }
 
     /// Decodes a work record; `None` if it is not valid.
     pub fn from_record(record: &[u8]) -> Option<Self> {
-        let (position, saved): (Position, SavedTally) = serde_json::from_slice(record).ok()?;
+        let (position, finished, scans): (Position, SavedTally, Vec<(u32, SavedTally)>) =
+            serde_json::from_slice(record).ok()?;
+        let mut partial = BTreeMap::new();
+        for (id, saved) in scans {
+            partial.insert(id, saved.into_tally());
+        }
         Some(Self {
-            tally: saved.into_tally(),
+            tally: finished.into_tally(),
+            partial,
             position,
         })
+    }
+
+    fn partial_tally(&mut self, group: u32, now: Timestamp) -> &mut Tally {
+        // A merge ignores the time and the epoch.
+        let empty = || Tally::new(now, Epoch::new(0));
+        self.partial.entry(group).or_insert_with(empty)
     }
 }
 
@@ -169,6 +210,7 @@ mod tests {
         );
         assert!(pass.collects() && pass.is_worth_continuing(now));
         assert!(!pass.is_worth_continuing(now.plus_millis(MAX_STANDSTILL_MS)));
+        pass.add_page(id(7), &Page::default(), None, now);
         let total = BucketTotal {
             id: 1,
             name: String::new(),

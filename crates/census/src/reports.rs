@@ -151,7 +151,8 @@ impl Counts {
         self.under_replicated_versions == 0 && self.under_replicated_parts == 0
     }
 
-    pub(crate) fn add(&mut self, other: &Self) {
+    /// Adds the counts of other versions and parts.
+    pub fn add(&mut self, other: &Self) {
         self.versions += other.versions;
         self.under_replicated_versions += other.under_replicated_versions;
         self.unreadable_versions += other.unreadable_versions;

@@ -253,7 +253,7 @@ impl UnfinishedPass {
 
     /// Writes the work record if the pass has counted more blobs since the last attempt.
     async fn save(&mut self, term: &Term<'_>, pass: &Mutex<Pass>) {
-        let blobs = pass.lock().tally().blobs();
+        let blobs = pass.lock().blobs();
         if blobs == 0 || self.saved_blobs.replace(blobs) == Some(blobs) {
             return;
         }

@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use cairn_census::reports::CENSUS_RECORD;
 use cairn_census::{Census, GroupTotals, PASS_RECORD};
-use cairn_client::WorkRecords;
+use cairn_client::{Peers, ShardClient, WorkRecords};
 use cairn_dev_tests::body::Pattern;
+use cairn_rpc::socket::Dialer;
+use cairn_testkit::catalog_node::gateway;
 use cairn_types::id::BlobId;
 use cairn_types::namespace::{Control, MaintenanceMutation};
 
@@ -155,4 +157,36 @@ async fn buckets_are_read_again_only_after_their_data_group_has_changed() {
         .await
         .unwrap();
     assert_eq!(versions_and_pages().await, (OBJECTS + 1, 2));
+}
+
+#[tokio::test]
+async fn scan_without_members_is_replaced_by_a_comparison_after_their_return() {
+    for (lost, further_rows) in [(0, 0), (1, OBJECTS)] {
+        let (cluster, blobs) = filled_cluster().await;
+        if lost > 0 {
+            cluster.lose_shard(blobs[0]).await;
+        }
+        let records = WorkRecords::new(cluster.meta.clone());
+        let read = async |name: &'static str| records.get(name).await.unwrap();
+        let mut isolated = cluster.coordinator(None);
+        let peers = Peers::new(gateway(), Dialer::new(&cluster.metrics), []);
+        isolated.shards = ShardClient::new(peers, cluster.topology.clone(), isolated.clock.clone());
+        *cluster.metadata.pages_left.lock() = Some(3);
+        tokio::select! {
+            () = isolated.run() => {}
+            () = until("the pass is saved", async || read(PASS_RECORD).await.is_some()) => {}
+        }
+        assert_eq!(cluster.count_of(ROWS), 6);
+
+        *cluster.metadata.pages_left.lock() = Some(if lost > 0 { 10 } else { 0 });
+        tokio::select! {
+            () = cluster.coordinator(None).run() => {}
+            () = until("the pass ends", async || cluster.count_of(PASSES) > 0) => {}
+        }
+
+        assert_eq!(cluster.count_of(ROWS), 6 + further_rows);
+        let census = Census::from_record(&read(CENSUS_RECORD).await.unwrap()).unwrap();
+        assert_eq!(census.counts.under_replicated_versions, lost);
+        assert_eq!(census.placement_groups[0].blobs, OBJECTS);
+    }
 }

@@ -1,8 +1,10 @@
 //! Work of a pass on each placement group: first its digests, and then the rows that these have not confirmed.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use cairn_census::{BlobSurvey, Census, Comparison, Pass, bucket_totals};
+use cairn_census::reports::Counts;
+use cairn_census::{BlobSurvey, Census, Comparison, GroupScan, Pass, bucket_totals};
 use cairn_client::topology::Layout;
 use cairn_client::{Buckets, QueryError};
 use cairn_runtime::Mutex;
@@ -22,6 +24,12 @@ const CONCURRENCY: usize = 4;
 /// Maximum number of strays that are remembered per placement group; 16 bytes each.
 const MAX_STRAYS: usize = 500;
 
+/// Ratio of the time that a scan runs before the next comparison to the time that the last one took.
+const SCAN_PER_COMPARISON_TIME: u32 = 20;
+
+/// Longest time that a scan runs without a comparison.
+const MAX_COMPARISON_INTERVAL: Duration = Duration::from_mins(1);
+
 /// Count of one placement group.
 struct GroupCount<'a> {
     term: &'a Term<'a>,
@@ -30,6 +38,8 @@ struct GroupCount<'a> {
     group: PlacementGroupId,
     backlog: Backlog,
     strays: BTreeSet<BlobId>,
+    /// Time of the term at which the digests are compared again.
+    comparison_due: Duration,
 }
 
 /// Counts the placement groups that the pass has not finished. `layout` must not be older than the pass, so that it
@@ -58,6 +68,7 @@ pub(super) async fn finish(
                 group: group.id,
                 backlog: Backlog::default(),
                 strays: BTreeSet::new(),
+                comparison_due: Duration::ZERO,
             };
             running.push(count.run(has_digests));
         }
@@ -65,12 +76,12 @@ pub(super) async fn finish(
     running.try_collect::<()>().await?;
     let tally = pass.lock().tally().clone();
     // The record names only buckets with losses.
+    let mut whole = Counts::default();
     let totals = if has_digests && tally.is_whole() {
-        let mut totals = Vec::new();
         for &group in &layout.topology().data_groups {
-            totals.push(term.census.totals.read(term.meta, group).await?);
+            whole.add(&term.census.totals.read(term.meta, group).await?);
         }
-        totals
+        Vec::new()
     } else {
         bucket_totals(&Buckets::new(term.meta.clone())).await?
     };
@@ -79,7 +90,9 @@ pub(super) async fn finish(
     }
     let mut strays = term.census.strays.lock();
     strays.retain(|group, blobs| !blobs.is_empty() && layout.placement_group(*group).is_some());
-    Ok(tally.into_census(&totals, term.clock.now()))
+    let mut census = tally.into_census(&totals, term.clock.now());
+    census.counts.add(&whole);
+    Ok(census)
 }
 
 impl GroupCount<'_> {
@@ -88,26 +101,33 @@ impl GroupCount<'_> {
         let (term, group) = (self.term, self.group);
         let epoch = || Some(term.topology.current().placement_group(group)?.epoch);
         let first_epoch = epoch();
-        if self.pass.lock().rows(group).is_none() {
-            self.compare(has_digests).await?;
-        }
-        let rows = self.pass.lock().rows(group);
-        if let Some(rows) = rows {
-            let scan = term
-                .surveyor
-                .scan_from(term.topology.current(), *rows.start());
-            let mut scan = scan.through(*rows.end()).following(term.topology.clone());
-            while let Some(page) = scan.next_page().await? {
-                let strays = page
-                    .unreferenced
-                    .iter()
-                    .map(|(_, shard)| shard.blob)
-                    .collect();
-                self.find_work(&page.blobs, &strays).await;
-                let rest = scan.position().map(|next| next..=*rows.end());
-                self.pass
-                    .lock()
-                    .add_page(group, &page, rest, term.clock.now());
+        let mut running: Option<GroupScan> = None;
+        loop {
+            let is_due = running.is_none() || (has_digests && self.is_comparison_due());
+            if is_due && self.compare(has_digests).await? {
+                running = None;
+            }
+            let rows = self.pass.lock().rows(group);
+            let Some(rows) = rows else { break };
+            let scan = running.get_or_insert_with(|| {
+                let scan = term
+                    .surveyor
+                    .scan_from(term.topology.current(), *rows.start());
+                scan.through(*rows.end()).following(term.topology.clone())
+            });
+            let page = scan.next_page().await?.unwrap_or_default();
+            let strays = page
+                .unreferenced
+                .iter()
+                .map(|(_, shard)| shard.blob)
+                .collect();
+            self.find_work(&page.blobs, &strays).await;
+            let rest = scan.position().map(|next| next..=*rows.end());
+            self.pass
+                .lock()
+                .add_page(group, &page, rest, term.clock.now());
+            if scan.position().is_none() {
+                break;
             }
         }
         // A change of the group outdates the backlog, and causes another census.
@@ -118,12 +138,22 @@ impl GroupCount<'_> {
         Ok(())
     }
 
-    async fn compare(&mut self, has_digests: bool) -> Result<(), QueryError> {
+    /// Returns whether to interrupt the scan for a comparison, since the cause of the scan may be gone.
+    fn is_comparison_due(&self) -> bool {
+        let holders = self.term.topology.current().holders(self.group);
+        self.term.now() >= self.comparison_due
+            && holders
+                .iter()
+                .all(|disk| self.term.disks.is_readable(*disk))
+    }
+
+    /// Compares the digests. Returns whether the result has replaced the group's counts and position.
+    async fn compare(&mut self, has_digests: bool) -> Result<bool, QueryError> {
         let (term, id, layout) = (self.term, self.group, self.term.topology.current());
         let Some(group) = layout.placement_group(id) else {
-            return Ok(());
+            return Ok(false);
         };
-        let mut result = Comparison::by_rows(id);
+        let (started, mut result) = (term.now(), Comparison::by_rows(id));
         if has_digests {
             let known = term
                 .census
@@ -144,6 +174,12 @@ impl GroupCount<'_> {
                 result = compared;
             }
         }
+        let pause = term.since(started) * SCAN_PER_COMPARISON_TIME;
+        self.comparison_due = term.now() + pause.min(MAX_COMPARISON_INTERVAL);
+        if !self.pass.lock().is_improved_by(id, &result) {
+            return Ok(false);
+        }
+        self.backlog = Backlog::default();
         self.find_work(&result.degraded, &result.strays).await;
         let digested = term
             .metrics
@@ -152,7 +188,7 @@ impl GroupCount<'_> {
         self.pass
             .lock()
             .add_comparison(group, &result, term.clock.now());
-        Ok(())
+        Ok(true)
     }
 
     /// Notes the shards that repair can restore, and passes the strays to the collector.
