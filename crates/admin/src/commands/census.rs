@@ -4,25 +4,29 @@
 //! state between steps: any console can take the next one, and an interrupted command leaves no work behind.
 
 pub mod affected;
+mod cursor;
 pub mod outlook;
 pub mod strays;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_census::{BucketTotal, Tally, bucket_totals};
-use cairn_client::topology::Layout;
+use cairn_census::{BucketTotal, GroupScan, Page, Tally, bucket_totals};
 use cairn_client::{Buckets, QueryError};
-use cairn_types::id::{BlobId, GroupId};
+use cairn_types::id::BlobId;
 use cairn_types::name::BucketName;
-use cairn_types::namespace::Refusal;
 use cairn_types::namespace::root::BucketEntry;
+use cairn_types::namespace::{DIGEST_VERSION, Refusal};
+use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
 
 use super::Admin;
 use crate::model::error::ChangeError;
 
 use affected::{AffectedBlob, Namer};
+use cursor::Cursor;
 
 /// Path of the endpoint that makes one step of a count. It changes nothing.
 pub const STEP_PATH: &str = "/admin/v1/census-step";
@@ -30,7 +34,13 @@ pub const STEP_PATH: &str = "/admin/v1/census-step";
 /// Time after which a step begins no further page.
 const STEP_INTERVAL: Duration = Duration::from_secs(4);
 
-/// Number of blobs after which a step ends, which limits the length of its response.
+/// Time after which a placement group is scanned instead, as while its members build their digests.
+const COMPARISON_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Number of placement groups that are counted at the same time.
+const CONCURRENCY: usize = 4;
+
+/// Number of scanned blobs after which a step ends, which limits the length of its response.
 const STEP_BLOBS: u64 = 100_000;
 
 /// Number of listed blobs or shards after which a step ends.
@@ -52,9 +62,9 @@ pub struct Scope {
 pub struct StepRequest {
     /// Versions to count.
     pub scope: Scope,
-    /// Blob id at which the step starts; `None` for the first step.
+    /// Position at which the step starts; `None` for the first step.
     pub from: Option<String>,
-    /// Maximum number of short blobs to list.
+    /// Maximum number of short blobs to list. Unless it is 0, every row is read.
     pub list_limit: usize,
 }
 
@@ -75,7 +85,7 @@ pub struct Step {
 pub enum StepEnd {
     /// The count goes on.
     Paused {
-        /// Blob id at which the next step starts.
+        /// Position at which the next step starts.
         next: String,
         /// Number of placement groups that are not finished.
         groups_left: u64,
@@ -89,7 +99,7 @@ pub enum StepEnd {
     },
 }
 
-/// Counts blobs in the order of their ids for a few seconds.
+/// Counts blobs for a few seconds.
 pub(crate) async fn step(admin: &Admin, request: StepRequest) -> Result<Step, ChangeError> {
     let manager = &admin.manager;
     manager.require_maintenance().await?;
@@ -102,48 +112,53 @@ pub(crate) async fn step(admin: &Admin, request: StepRequest) -> Result<Step, Ch
         None => None,
     };
     let lost = outlook::resolve(manager, &layout, &request.scope.lose).await?;
-    let from = request.from.as_deref().map(parse_blob).transpose()?;
+    let has_digests = manager.meta.apply_version().await? >= DIGEST_VERSION;
+    // A digest has nothing about single buckets or disks.
+    let uses_digests =
+        has_digests && bucket.is_none() && lost.disks.is_empty() && request.list_limit == 0;
+    // The console of an older release can continue only one scan.
+    let concurrency = if has_digests { CONCURRENCY } else { 1 };
+    let groups = layout.topology().placement_groups.iter();
+    let mut cursor = Cursor::parse(request.from.as_deref(), groups.map(|group| group.id))?;
 
     let mut tally = Tally::new(started, layout.topology().epoch);
     let mut namer = Namer::new(buckets.clone(), request.list_limit);
-    let mut starts = group_starts(&layout, from).into_iter();
-    while let Some(start) = starts.next() {
-        let scan = &admin.monitor.inspector.surveyor;
-        let scan = scan.scan_from(manager.topology.current(), start);
-        let mut scan = scan.following(manager.topology.clone());
-        while let Some(position) = scan.position() {
-            let is_full = tally.blobs() >= STEP_BLOBS || namer.listed.len() >= STEP_LIST_LEN;
-            // Each step makes progress, however long its preparation took.
-            if (is_full || clock.monotonic() >= deadline) && Some(position) != from {
-                let end = StepEnd::Paused {
-                    next: position.to_string(),
-                    groups_left: starts.len() as u64 + 1,
-                };
-                let affected = namer.listed;
-                return Ok(Step {
-                    tally,
-                    affected,
-                    end,
-                });
-            }
-            let mut page = scan.next_page().await?.unwrap_or_default();
+    let (mut scans, mut scanned) = (Vec::new(), 0);
+    loop {
+        let mut starts = cursor.take(concurrency - scans.len());
+        if uses_digests {
+            starts = count_by_digests(admin, starts, &mut tally).await?;
+        }
+        for start in starts {
+            let surveyor = &admin.monitor.inspector.surveyor;
+            let scan = surveyor.scan_from(manager.topology.current(), start);
+            scans.push(scan.following(manager.topology.clone()));
+        }
+        for mut page in next_pages(&mut scans).await? {
             if let Some(bucket) = &bucket {
                 page.blobs.retain(|blob| blob.entry.bucket == bucket.bucket);
             }
             for blob in &mut page.blobs {
                 blob.assume_lost(&lost.disks);
             }
+            scanned += page.blobs.len() as u64;
             tally.add(&page);
             namer.add(&manager.topology.current(), &page).await?;
         }
+        let positions = scans.iter().filter_map(GroupScan::position).collect();
+        let Some(end) = cursor.pause(positions) else {
+            break;
+        };
+        let is_full = scanned >= STEP_BLOBS || namer.listed.len() >= STEP_LIST_LEN;
+        if is_full || clock.monotonic() >= deadline {
+            return Ok(Step {
+                tally,
+                affected: namer.listed,
+                end,
+            });
+        }
     }
-    let totals = match &bucket {
-        Some(bucket) => BucketTotal::read(&buckets, bucket)
-            .await?
-            .into_iter()
-            .collect(),
-        None => bucket_totals(&buckets).await?,
-    };
+    let totals = read_totals(&buckets, bucket.as_deref()).await?;
     let now_ms = clock.now().as_millis();
     Ok(Step {
         tally,
@@ -152,14 +167,59 @@ pub(crate) async fn step(admin: &Admin, request: StepRequest) -> Result<Step, Ch
     })
 }
 
-/// Returns the first blob id to count in each placement group, beginning with `from`.
-fn group_starts(layout: &Layout, from: Option<BlobId>) -> Vec<BlobId> {
-    let from = from.unwrap_or(BlobId::from_bits(0));
-    let groups = layout.topology().placement_groups.iter();
-    groups
-        .filter(|group| group.id >= from.placement_group())
-        .map(|group| from.max(BlobId::new(group.id, GroupId::ROOT, 0, 0)))
-        .collect()
+/// Counts the placement groups that are not begun and that their digests prove whole, which spares the lookup of
+/// each blob's version. Returns the other `starts`.
+async fn count_by_digests(
+    admin: &Admin,
+    mut starts: Vec<BlobId>,
+    tally: &mut Tally,
+) -> Result<Vec<BlobId>, QueryError> {
+    let (layout, strays) = (admin.manager.topology.current(), BTreeSet::new());
+    let (surveyor, now) = (
+        &admin.monitor.inspector.surveyor,
+        admin.manager.meta.clock().now(),
+    );
+    let mut comparisons = Vec::new();
+    for &start in &starts {
+        if let Some(group) = layout.placement_group(start.placement_group())
+            && start == BlobId::first_in(group.id)
+        {
+            let comparing = surveyor.compare(&layout, group, &strays, false, now);
+            comparisons.push(async move {
+                let result = timeout(COMPARISON_TIMEOUT, comparing).await.ok();
+                result.transpose().map(|result| (group, result))
+            });
+        }
+    }
+    for (group, result) in try_join_all(comparisons).await? {
+        if let Some(result) = result
+            && result.rows.is_none()
+            && result.degraded.is_empty()
+        {
+            result.add_to(tally, group);
+            starts.retain(|start| start.placement_group() != group.id);
+        }
+    }
+    Ok(starts)
+}
+
+/// Reads a page of each scan, and removes the scans that have ended.
+async fn next_pages(scans: &mut Vec<GroupScan>) -> Result<Vec<Page>, QueryError> {
+    let reads: Vec<_> = scans.iter_mut().map(GroupScan::next_page).collect();
+    let pages = try_join_all(reads).await?;
+    scans.retain(|scan| scan.position().is_some());
+    Ok(pages.into_iter().flatten().collect())
+}
+
+async fn read_totals(
+    buckets: &Buckets,
+    only: Option<&BucketEntry>,
+) -> Result<Vec<BucketTotal>, QueryError> {
+    let Some(bucket) = only else {
+        return bucket_totals(buckets).await;
+    };
+    let total = BucketTotal::read(buckets, bucket).await?;
+    Ok(total.into_iter().collect())
 }
 
 async fn find_bucket(buckets: &Buckets, name: &str) -> Result<Arc<BucketEntry>, ChangeError> {

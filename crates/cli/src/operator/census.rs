@@ -63,7 +63,7 @@ pub(super) fn run(cli: &Cli, arguments: &CensusArguments) -> Result<ExitCode> {
     let census = if arguments.wait.wait {
         count_until_whole(cli, scope, arguments.wait)?
     } else {
-        Some(count("census", cli, scope, 0)?.0)
+        Some(count("census", cli, scope, None)?.0)
     };
     let Some(census) = census else {
         return Ok(ExitCode::from(EXIT_PROBLEMS));
@@ -74,7 +74,7 @@ pub(super) fn run(cli: &Cli, arguments: &CensusArguments) -> Result<ExitCode> {
 
 /// Lists the versions that lack shards, and the shards that lack a version.
 pub(super) fn fsck(cli: &Cli, arguments: &FsckArguments) -> Result<ExitCode> {
-    let (census, affected) = count("fsck", cli, Scope::default(), arguments.limit)?;
+    let (census, affected) = count("fsck", cli, Scope::default(), Some(arguments.limit))?;
     let mut search = StraySearch::new(arguments.limit);
     let progress = |left: &u64| {
         (*left > 0).then(|| {
@@ -99,7 +99,7 @@ pub(super) fn forecast(cli: &Cli, command: &ForecastCommand) -> Result<ExitCode>
         bucket: None,
         lose: names.clone(),
     };
-    let report = LossReport::new(count("what-if", cli, scope, 0)?.0, outlook);
+    let report = LossReport::new(count("what-if", cli, scope, None)?.0, outlook);
     cli.print(&report, || report.to_string())?;
     Ok(exit_code(report.is_survivable()))
 }
@@ -108,7 +108,7 @@ fn count(
     label: &str,
     cli: &Cli,
     scope: Scope,
-    list_limit: usize,
+    list_limit: Option<usize>,
 ) -> Result<(Census, Vec<AffectedBlob>)> {
     let mut count = Count::new(scope, list_limit);
     let progress = |state: &CountState| match state {
@@ -130,7 +130,7 @@ fn count(
 
 /// Repeats the count until it finds no short version or the time is over. Returns the last complete census.
 fn count_until_whole(cli: &Cli, scope: Scope, wait: WaitArguments) -> Result<Option<Census>> {
-    let mut count = Count::new(scope, 0);
+    let mut count = Count::new(scope, None);
     let (mut last, mut is_between_counts) = (None::<Census>, false);
     // Returns the short versions of the last complete count, and a note on the current one.
     let poll = async || {

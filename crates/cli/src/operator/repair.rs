@@ -86,7 +86,7 @@ pub(super) fn run(cli: &Cli, arguments: &RepairArguments) -> Result<ExitCode> {
 /// Waits until a census that has begun since the start of the command finds all shards. The coordinator's
 /// report may be from before a loss, and also counts moves that leave every object whole.
 fn follow(cli: &Cli, wait: WaitArguments) -> Result<Waited<RepairPoll>> {
-    let mut count = Count::new(Scope::default(), 0);
+    let mut count = Count::new(Scope::default(), None);
     let (mut short, mut polls_to_skip) = (None, 0);
     let poll = async || {
         let body = RepairRequest::default();

@@ -13,7 +13,7 @@ use crate::client::AdminClient;
 #[derive(Debug)]
 pub(crate) struct Count {
     scope: Scope,
-    list_limit: usize,
+    list_limit: Option<usize>,
     next: Option<String>,
     tally: Option<Tally>,
     affected: Vec<AffectedBlob>,
@@ -34,8 +34,8 @@ pub(crate) enum CountState {
 }
 
 impl Count {
-    /// Prepares a count that also lists up to `list_limit` short blobs.
-    pub(crate) fn new(scope: Scope, list_limit: usize) -> Self {
+    /// Prepares a count. With a `list_limit`, it reads every row, and lists up to that many short blobs.
+    pub(crate) fn new(scope: Scope, list_limit: Option<usize>) -> Self {
         Self {
             scope,
             list_limit,
@@ -50,13 +50,16 @@ impl Count {
     /// # Errors
     /// See `AdminClient::post`. A failed step changes nothing, so it can be repeated.
     pub(crate) async fn step(&mut self, client: &AdminClient) -> Result<CountState, CommandError> {
+        let room = self.list_limit.map(|limit| limit - self.affected.len());
         let request = StepRequest {
             scope: self.scope.clone(),
             from: self.next.clone(),
-            list_limit: self.list_limit.saturating_sub(self.affected.len()),
+            // A limit of 0 would let the server skip rows.
+            list_limit: room.map_or(0, |room| room.max(1)),
         };
         let step: Step = client.post(STEP_PATH, &request).await?;
         self.affected.extend(step.affected);
+        self.affected.truncate(self.list_limit.unwrap_or(0));
         let tally = match self.tally.take() {
             Some(mut tally) => {
                 tally.merge(step.tally);
