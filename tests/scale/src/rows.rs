@@ -26,7 +26,7 @@ use crate::large::{Cost, MIN_RATE_SHARE, RunArgs, both, measure_requests, measur
 /// Current object, object key, version and blob.
 const ROWS_PER_OBJECT: u64 = 4;
 
-/// Number of rows in the store with whose rates the large one is compared at the end.
+/// Number of rows in the store with whose rates the large one is compared first.
 const FEW_ROWS: u64 = 200_000 * ROWS_PER_OBJECT;
 
 /// Highest allowed ratio of costs, for ten times the rows.
@@ -40,6 +40,9 @@ pub(crate) struct Args {
     /// Number of rows in the large store, four per object. The small store has a tenth
     #[arg(long, default_value_t = 100_000_000, value_parser = clap::value_parser!(u64).range(4_000..))]
     rows: u64,
+    /// Also measure a census that reads every row, which takes longer than all the rest
+    #[arg(long)]
+    every_row: bool,
     #[command(flatten)]
     run: RunArgs,
 }
@@ -47,8 +50,12 @@ pub(crate) struct Args {
 /// Returns whether all goals are met.
 pub(crate) fn run(args: &Args) -> Result<bool> {
     let (dir, _temporary) = args.run.directory()?;
-    let (rows, args) = (args.rows, &args.run);
-    let mut stores = [load(args, &dir, rows / 10)?, load(args, &dir, rows)?];
+    let (rows, every_row, args) = (args.rows, args.every_row, &args.run);
+    let few_rows = FEW_ROWS.min(rows / 10);
+    let mut stores = [load(args, &dir, few_rows)?, load(args, &dir, rows)?];
+    let are_rates_met = args.load_only || compare_rates(args, &mut stores)?;
+    stores[0].stop();
+    stores[0] = load(args, &dir, rows / 10)?;
     if args.load_only {
         stores.iter_mut().for_each(Store::stop);
         return Ok(true);
@@ -78,8 +85,17 @@ pub(crate) fn run(args: &Args) -> Result<bool> {
         periodic.map(|it| it.1),
         Goal::None,
     );
-    let full = both(&mut stores, |store| store.cost(|| full_census(store)))?;
-    add_costs(&mut table, "census of every row", full);
+    let counted = both(&mut stores, |store| {
+        store.cost(|| count_versions(store, &["census"]))
+    })?;
+    add_costs(&mut table, "census command, by digests", counted);
+    if every_row {
+        let command = ["census", "--bucket", BUCKET];
+        let full = both(&mut stores, |store| {
+            store.cost(|| count_versions(store, &command))
+        })?;
+        add_costs(&mut table, "census of every row", full);
+    }
     measure_requests(args, &mut stores, 1.0 / MAX_RATIO, &mut table)?;
     let caught_up = both(&mut stores, |store| catch_up(args, store))?;
     add_costs(&mut table, "catch-up of a new replica", caught_up);
@@ -88,22 +104,22 @@ pub(crate) fn run(args: &Args) -> Result<bool> {
     table.add("restart of the storage node, s", storage, Goal::None);
     let retries = stores.each_ref().map(|store| float(store.retries.get()));
     table.add("failed requests", retries, Goal::AtMost(0.0));
-    let are_costs_met = table.finish();
-
-    stores[0].stop();
-    stores[0] = load(args, &dir, FEW_ROWS.min(rows / 10))?;
-    Ok(compare_rates(args, stores)? && are_costs_met)
+    stores.iter_mut().for_each(Store::stop);
+    Ok(table.finish() && are_rates_met)
 }
 
 /// Compares the rates of requests as `bucket` does, whose load takes far longer. Returns whether the goals are met.
-fn compare_rates(args: &RunArgs, mut stores: [Store; 2]) -> Result<bool> {
+fn compare_rates(args: &RunArgs, stores: &mut [Store; 2]) -> Result<bool> {
+    // The first census makes the storage node build its digests, which would slow the requests down.
+    for store in &*stores {
+        await_census(store)?;
+    }
     let mut table = Table::default();
     let objects = stores.each_ref().map(|store| float(store.objects));
     table.add("objects", objects, Goal::None);
-    measure_requests(args, &mut stores, MIN_RATE_SHARE, &mut table)?;
+    measure_requests(args, stores, MIN_RATE_SHARE, &mut table)?;
     let retries = stores.each_ref().map(|store| float(store.retries.get()));
     table.add("failed requests", retries, Goal::AtMost(0.0));
-    stores.iter_mut().for_each(Store::stop);
     Ok(table.finish())
 }
 
@@ -256,9 +272,7 @@ fn periodic_census(args: &RunArgs, store: &mut Store) -> Result<(f64, f64)> {
     // A restart spares the pause of a hundred times the last duration. The first pass may be a resumed one.
     for _ in 0..3 {
         store.restart(0, false)?;
-        store.until("a census", || {
-            Ok(store.metric("cairn_census_passes_total")? > 0.0)
-        })?;
+        await_census(store)?;
         let millis = store.metric("cairn_census_last_pass_milliseconds")?;
         eprintln!("{} objects: a census took {millis} ms", store.objects);
         args.settle(store);
@@ -271,9 +285,16 @@ fn periodic_census(args: &RunArgs, store: &mut Store) -> Result<(f64, f64)> {
     ))
 }
 
+fn await_census(store: &Store) -> Result<()> {
+    store.until("a census", || {
+        Ok(store.metric("cairn_census_passes_total")? > 0.0)
+    })?;
+    Ok(())
+}
+
 /// Returns the number of versions, all of which must have their shard.
-fn full_census(store: &Store) -> Result<u64> {
-    let census = store.admin(&["census"])?;
+fn count_versions(store: &Store, command: &[&str]) -> Result<u64> {
+    let census = store.admin(command)?;
     let number = |name| census.get(name).and_then(Value::as_u64);
     let is_whole =
         |versions: &u64| *versions >= store.objects && number("missing_shards") == Some(0);
