@@ -105,13 +105,27 @@ fn room_bytes(status: &ClusterStatus, profile: Profile) -> u64 {
     }
 }
 
-/// Returns the survival for a status with assumed losses. Shards that working disks lack may be overlooked.
+/// Returns the survival for a status from which the working disks `lost` were removed. The shards that `census`
+/// has found missing are taken to be those of other disks, as far as the blobs then stay readable.
 pub(crate) async fn predict(
     status: &ClusterStatus,
     layout: &Layout,
+    mut census: Census,
+    lost: &[DiskId],
     blobs: &Blobs,
 ) -> Option<Survival> {
-    count(status, layout, None, blobs, &MarginMemo::default()).await
+    for counted in &mut census.placement_groups {
+        if let Some(group) = layout.placement_group(PlacementGroupId::new(counted.group))
+            && let Some(pool) = layout.pool(group.pool)
+            && counted.most_lost > 0
+        {
+            let further = group.members.iter().filter(|disk| lost.contains(disk));
+            counted.most_lost += further
+                .count()
+                .min(pool.profile.m().saturating_sub(counted.most_lost));
+        }
+    }
+    count(status, layout, Some(&census), blobs, &MarginMemo::default()).await
 }
 
 /// Returns the free space of each disk of the default class that takes data, except for those in `leaving`.

@@ -21,6 +21,8 @@ pub(crate) struct Outlook {
     pub(crate) layout: Arc<Layout>,
     /// Disks that have just reported to be in service, and the groups' sizes from the last periodic census.
     pub(crate) usage: Usage,
+    /// Last periodic census; empty before the first one.
+    pub(crate) census: Census,
     pub(crate) report: RepairReport,
     /// Bytes per second at which the scrub reads each disk, where that was measured.
     pub(crate) read_rates: Vec<(DiskId, u64)>,
@@ -66,7 +68,8 @@ impl ClusterManager {
         });
         let read_rates = read_rates.collect();
         let census = census?.and_then(|record| Census::from_record(&record));
-        let sizes = census.unwrap_or_default().member_bytes().into_iter();
+        let census = census.unwrap_or_default();
+        let sizes = census.member_bytes().into_iter();
         let usage = Usage {
             disks: in_service
                 .into_iter()
@@ -80,6 +83,7 @@ impl ClusterManager {
         Ok(Outlook {
             layout,
             usage,
+            census,
             report: report.unwrap_or_default(),
             read_rates,
         })

@@ -128,7 +128,10 @@ pub(crate) async fn outlook(admin: &Admin, names: Vec<String>) -> Result<Outlook
     let writes = predict(StorageClass::Standard);
     let assumed = status_without(status.clone(), &lost, &lost_directories);
     let blobs = Blobs::new(manager.meta.clone());
-    let after = Box::pin(survival::predict(&assumed, layout, &blobs)).await;
+    let mut working = lost.disks.clone();
+    working.retain(|disk| present.usage.disks.contains_key(disk));
+    let after = survival::predict(&assumed, layout, present.census.clone(), &working, &blobs);
+    let after = Box::pin(after).await;
     Ok(Outlook {
         survives: status.survives,
         leaves_no_redundancy: groups_without_majority.is_empty()
