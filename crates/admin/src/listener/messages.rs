@@ -160,10 +160,37 @@ impl From<ChangeError> for ErrorResponse {
 
 #[cfg(test)]
 mod tests {
+    use hyper::server::conn::http1;
+    use hyper::service::service_fn;
+    use hyper_util::rt::TokioIo;
     use sha2::{Digest, Sha256};
 
     use super::*;
     use crate::model::status::{DiskStatus, FindingKind, example};
+
+    #[tokio::test]
+    async fn client_accepts_and_decodes_a_compressed_reply_over_a_socket() {
+        let socket = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let json = "1".repeat(PLAIN_LEN_MAX + 1);
+        let service = service_fn(|request: http::Request<hyper::body::Incoming>| {
+            assert!(gzip::is_listed(request.headers(), header::ACCEPT_ENCODING));
+            let reply = compressed_response(json.clone());
+            async move { Ok::<_, std::io::Error>(reply.await) }
+        });
+        let serving = async {
+            let stream = TokioIo::new(socket.accept().await.unwrap().0);
+            let mut builder = http1::Builder::new();
+            builder
+                .keep_alive(false)
+                .serve_connection(stream, service)
+                .await
+        };
+
+        let reading = crate::peer::check_ready(socket.local_addr().unwrap());
+        let (body, _) = futures::join!(reading, serving);
+
+        assert_eq!(body.unwrap(), json);
+    }
 
     #[tokio::test]
     async fn status_of_2400_disks_with_a_problem_each_is_sent_in_less_than_a_mebibyte() {
