@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result, bail};
 use cairn_admin::Admin;
 use cairn_admin::status::ServerStatus;
 use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
@@ -15,7 +15,7 @@ use cairn_rpc::identity::{COMPUTE_CALLERS, CallerCheck, CallerIdentity, Role, ST
 use cairn_rpc::in_process::{Listener, in_process};
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::Tasks;
-use cairn_storage::{Compute, OpenError, Repair, Storage, StorageConfig};
+use cairn_storage::{Compute, Repair, Storage, StorageConfig};
 use cairn_types::cluster::{Location, StorageNode};
 use cairn_types::id::{ClusterId, NodeId};
 use tokio::sync::watch;
@@ -240,21 +240,7 @@ async fn open_storage(
     let opening = tokio::task::spawn_blocking(move || {
         Storage::open(&storage_config, NODE, cluster, clock, &tasks, &metrics)
     });
-    opening
-        .await
-        .context("open the disks")?
-        .map_err(with_advice)
-}
-
-/// Adds the remedy for a lost medium to the error about the directory of the indexes.
-pub(crate) fn with_advice(error: OpenError) -> anyhow::Error {
-    if matches!(error, OpenError::IndexDirectory(_)) {
-        return anyhow!(
-            "{error} If its medium is lost for good, create the directory on a new one or remove the setting: the \
-             next start lists the files to delete so that the indexes are rebuilt"
-        );
-    }
-    error.into()
+    Ok(opening.await.context("open the disks")??)
 }
 
 /// Copies the settings that a single server and a storage node have in common.

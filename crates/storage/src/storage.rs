@@ -120,7 +120,9 @@ pub enum OpenError {
     },
     /// The directory for the indexes is missing or unsuitable.
     #[error(
-        "storage.index_directory: {0} must be an existing, writable directory outside the disks; is it mounted?"
+        "storage.index_directory: {0} must be an existing, writable directory outside the disks; is it mounted? \
+         If its medium is lost for good, create the directory on a new one or remove the setting: the next start \
+         lists the files to delete so that the indexes are rebuilt"
     )]
     IndexDirectory(PathBuf),
     /// The indexes of disks are on another medium, and are not found there.

@@ -215,7 +215,7 @@ async fn open(
     let (tasks, metrics) = (tasks.clone(), process.context.metrics.clone());
     let opening =
         blocking(move || Storage::open(&config, node, cluster, clock, &tasks, &metrics)).await;
-    opening?.map_err(crate::composition::with_advice)
+    Ok(opening??)
 }
 
 /// Whether disks of a node with this name are registered.
