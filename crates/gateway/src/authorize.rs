@@ -120,6 +120,7 @@ impl AuthorizationStage {
             | Operation::AbortMultipartUpload
             | Operation::ListParts
             | Operation::DeleteObjects
+            | Operation::RenameObject
             | Operation::PutBucketTagging
             | Operation::TagResource
             // Browsers send preflight requests without a signature; the bucket's CORS rules decide.

@@ -44,6 +44,7 @@ pub(crate) mod post_object;
 mod public_access_block;
 mod put_object;
 mod quota;
+mod rename_object;
 mod replica;
 mod resource_tags;
 mod restore_object;
@@ -216,6 +217,7 @@ pub(crate) fn dispatch(
 
         Operation::PutObject => put_object::serve(context, body).boxed(),
         Operation::CopyObject => copy_object::serve(context).boxed(),
+        Operation::RenameObject => rename_object::serve(context).boxed(),
         Operation::GetObject | Operation::HeadObject => get_object::serve(context).boxed(),
         Operation::DeleteObject => delete_object::serve(context).boxed(),
         Operation::DeleteObjects => delete_objects::serve(context, body).boxed(),
@@ -273,7 +275,6 @@ pub(crate) fn dispatch(
         | Operation::DeleteObjectAnnotation
         | Operation::UpdateObjectEncryption
         | Operation::GetPart
-        | Operation::RenameObject
         | Operation::SelectObjectContent
         | Operation::GetObjectTorrent => {
             future::err(not_implemented(context.route.operation)).boxed()

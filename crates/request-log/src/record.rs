@@ -91,7 +91,7 @@ pub struct RequestRecord {
     pub version: Option<String>,
     /// Whole length of the object or part.
     pub object_len: Option<u64>,
-    /// Object that `CopyObject` or `UploadPartCopy` reads.
+    /// Object that `CopyObject` or `UploadPartCopy` reads, or that `RenameObject` moves.
     pub copy_source: Option<ObjectRecord>,
     /// Entries of `DeleteObjects`.
     pub deleted: Vec<ObjectRecord>,

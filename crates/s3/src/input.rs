@@ -24,6 +24,7 @@ mod policy;
 mod put_object;
 mod range;
 mod read_object;
+mod rename;
 mod request;
 mod tag_rules;
 mod tags;
@@ -60,6 +61,8 @@ pub use policy::PutBucketPolicyInput;
 pub use put_object::{DeleteObjectInput, PutObjectInput};
 pub use range::{ByteRange, RangeSpec};
 pub use read_object::{ReadObjectInput, ReadPlan, ResponseOverrides};
+pub(crate) use rename::RENAME_SOURCE_HEADERS;
+pub use rename::RenameObjectInput;
 pub(crate) use request::header_text;
 pub use request::{BucketInput, Request, check_expected_owner, check_expected_source_owner};
 pub use tags::{

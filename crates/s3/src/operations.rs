@@ -213,7 +213,7 @@ operations! {
     UpdateObjectEncryption: PUT Object [Parameter("encryption")] "s3:UpdateObjectEncryption" Document(MIB) no;
     GetObjectLegalHold: GET Object [Parameter("legal-hold")] "s3:GetObjectLegalHold" None yes;
     PutObjectLegalHold: PUT Object [Parameter("legal-hold")] "s3:PutObjectLegalHold" Document(MIB) yes;
-    RenameObject: PUT Object [Parameter("renameObject")] "s3express:RenameObject" None no;
+    RenameObject: PUT Object [Parameter("renameObject")] "s3:PutObject" None yes;
     RestoreObject: POST Object [Parameter("restore")] "s3:RestoreObject" Document(MIB) yes;
     GetObjectRetention: GET Object [Parameter("retention")] "s3:GetObjectRetention" None yes;
     PutObjectRetention: PUT Object [Parameter("retention")] "s3:PutObjectRetention" Document(MIB) yes;

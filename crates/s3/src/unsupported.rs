@@ -8,6 +8,7 @@ use http::{HeaderMap, Method};
 
 use crate::encryption::{self, AWS_KMS_DSSE};
 use crate::error::S3Error;
+use crate::input::RENAME_SOURCE_HEADERS;
 use crate::query::Query;
 
 /// Rule for an unsupported header.
@@ -28,7 +29,7 @@ const LOCK_HEADERS: [&str; 3] = [
 ];
 
 /// Unsupported headers. A `*` at the end matches all headers with this prefix, except the supported
-/// headers of object lock and encryption.
+/// headers of object lock, encryption and `RenameObject`.
 const HEADERS: &[(&str, HeaderRule)] = &[
     ("x-amz-bucket-namespace", HeaderRule::AllowOnly(&["global"])),
     (
@@ -61,6 +62,7 @@ pub fn refuse(parts: &Parts, query: &Query) -> Result<(), S3Error> {
         if !name.starts_with("x-amz-")
             || LOCK_HEADERS.contains(&name)
             || encryption::is_request_header(name)
+            || (RENAME_SOURCE_HEADERS.contains(&name) && query.contains("renameObject"))
         {
             continue;
         }

@@ -138,6 +138,7 @@ pub(super) fn compares_etag(operation: Operation, headers: &HeaderMap) -> bool {
             | Operation::CreateMultipartUpload
             | Operation::CompleteMultipartUpload
             | Operation::DeleteObject
+            | Operation::RenameObject
     );
     let mut values = ["if-match", "if-none-match"]
         .into_iter()

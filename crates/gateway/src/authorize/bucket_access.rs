@@ -4,6 +4,7 @@
 mod effective;
 mod import;
 mod prefix;
+mod rename;
 mod replication;
 mod stored;
 

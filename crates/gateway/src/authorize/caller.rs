@@ -166,7 +166,7 @@ impl RequestCaller {
             host_id: HOST_ID.to_owned(),
             created_by: match operation {
                 Some(Operation::PostObject) => Some(ChangeKind::Post),
-                Some(Operation::CopyObject) => Some(ChangeKind::Copy),
+                Some(Operation::CopyObject | Operation::RenameObject) => Some(ChangeKind::Copy),
                 _ => None,
             },
         }

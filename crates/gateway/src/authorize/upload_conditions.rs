@@ -17,9 +17,10 @@ use cairn_s3::route::Route;
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::id::UploadId;
 use cairn_types::namespace::root::BucketEntry;
-use cairn_types::object::{Content, ObjectVersion};
+use cairn_types::object::{Content, ObjectHeaders, ObjectVersion};
 use cairn_types::settings::ObjectSettings;
 use cairn_types::storage_class::StorageClass;
+use cairn_types::time::Timestamp;
 use cairn_types::version::NamedVersion;
 
 use super::context::{legal_hold_conditions, retention_conditions, tag_conditions};
@@ -116,6 +117,19 @@ pub(super) async fn inherited_conditions(
         }
         Err(error) => return Err(error),
     };
+    Ok(creating_conditions(
+        &headers, &settings, created, rules, key_arn,
+    ))
+}
+
+/// Returns the values of `INHERITED_KEYS` for each request that results in these headers and settings.
+pub(super) fn creating_conditions(
+    headers: &ObjectHeaders,
+    settings: &ObjectSettings,
+    created: Timestamp,
+    rules: &BucketRules,
+    key_arn: impl Fn(&str) -> String,
+) -> Vec<Context> {
     let mut common = tag_conditions(&settings.tags);
     add_encryption(
         &mut common,
@@ -135,7 +149,7 @@ pub(super) async fn inherited_conditions(
         .settings
         .lock
         .is_some_and(|lock| lock.default.is_some());
-    let mut requests = acl_spellings(&settings, &rules.owner);
+    let mut requests = acl_spellings(settings, &rules.owner);
     for (keys, may_be_default) in [
         (common, false),
         (class, headers.storage_class == StorageClass::Standard),
@@ -154,7 +168,7 @@ pub(super) async fn inherited_conditions(
         }
         requests.extend(without);
     }
-    Ok(requests)
+    requests
 }
 
 fn add_encryption(

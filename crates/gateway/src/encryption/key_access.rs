@@ -60,6 +60,24 @@ impl Gateway {
             .await
     }
 
+    /// Authorizes the use of a version's KMS key as for a copy to the object that the request addresses.
+    ///
+    /// # Errors
+    /// `AccessDenied`.
+    pub(crate) fn authorize_renamed_key(
+        &self,
+        access: &BucketAccess,
+        version: &ObjectVersion,
+    ) -> Result<(), ApiError> {
+        let Some(encryption) = &version.headers.encryption else {
+            return Ok(());
+        };
+        let (bucket, caller) = (access.entry(), access.caller());
+        let source = Resource::Object(&bucket.name, &version.key);
+        authorize_for(source, &self.keys, caller, DECRYPT, &encryption.mode)?;
+        authorize_key(&self.keys, caller, GENERATE_DATA_KEY, &encryption.mode)
+    }
+
     /// Authorizes reading the checksums of the request's object or upload. They confirm a guess of the content,
     /// so they need the permission to decrypt it.
     ///

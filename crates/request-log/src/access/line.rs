@@ -60,10 +60,11 @@ pub(super) fn of_request(record: &RequestRecord, dialect: Dialect) -> String {
     fields.0
 }
 
-/// Returns the line for the reading half of a copy.
+/// Returns the line for the reading half of a copy, or for the old key of a rename.
 pub(super) fn of_copy_source(record: &RequestRecord, dialect: Dialect) -> String {
     let operation = match record.s3_operation {
         Some(Operation::UploadPartCopy) => "REST.COPY.PART_GET",
+        Some(Operation::RenameObject) => "REST.PUT.RENAME_OBJECT_SOURCE",
         _ => "REST.COPY.OBJECT_GET",
     };
     let mut fields = Fields::default();

@@ -76,13 +76,61 @@ impl ReadConditions {
     /// # Errors
     /// `PreconditionFailed` if a condition fails. This includes the cases in which a read would return 304.
     pub fn check_copy_source(&self, source: &ObjectVersion, now: Timestamp) -> Result<(), S3Error> {
-        let name = match evaluate_read(self, &source.etag, source.last_modified, now) {
+        self.require(
+            "x-amz-copy-source-",
+            evaluate_read(self, &source.etag, source.last_modified, now),
+        )
+    }
+
+    /// Parses the conditions on one key of a rename from the headers with these names. A malformed date is
+    /// rejected, because the rename could otherwise replace an object that the condition should protect.
+    pub(super) fn parse_rename(
+        headers: &HeaderMap,
+        [if_match, if_none_match, modified, unmodified]: [&'static str; 4],
+    ) -> Result<Self, S3Error> {
+        let date = |name: &'static str| -> Result<Option<Timestamp>, S3Error> {
+            let parsed = header_text(headers, name)?.map(|text| {
+                condition_time(&text).ok_or_else(|| {
+                    S3Error::invalid_argument(name, &text, "The time must be an HTTP date")
+                })
+            });
+            parsed.transpose()
+        };
+        Ok(Self {
+            if_match: etag_list(headers, if_match)?,
+            if_none_match: etag_list(headers, if_none_match)?,
+            modified_since: date(modified)?,
+            unmodified_since: date(unmodified)?,
+        })
+    }
+
+    /// Checks the conditions on one key of a rename. Unlike in a read, a date in the future is not ignored.
+    pub(super) fn check_rename(
+        &self,
+        prefix: &str,
+        object: Option<&ObjectVersion>,
+    ) -> Result<(), S3Error> {
+        let now = self.modified_since.unwrap_or_default();
+        let verdict = match object {
+            Some(object) => evaluate_read(self, &object.etag, object.last_modified, now),
+            None if self.if_match.is_some() => return Err(S3Error::new(Code::NoSuchKey)),
+            None if self.if_none_match.is_none() && self.modified_since.is_some() => {
+                Verdict::NotModified
+            }
+            None => Verdict::Proceed,
+        };
+        self.require(prefix, verdict)
+    }
+
+    /// Converts a verdict to an error that names the failed condition's header, which starts with `prefix`.
+    fn require(&self, prefix: &str, verdict: Verdict) -> Result<(), S3Error> {
+        let name = match verdict {
             Verdict::Proceed => return Ok(()),
             Verdict::NotModified if self.if_none_match.is_some() => "If-None-Match",
             Verdict::NotModified => "If-Modified-Since",
             Verdict::PreconditionFailed(name) => name,
         };
-        let condition = format!("x-amz-copy-source-{name}");
+        let condition = format!("{prefix}{name}");
         Err(S3Error::new(Code::PreconditionFailed).detail("Condition", condition))
     }
 }

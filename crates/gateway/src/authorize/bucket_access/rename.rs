@@ -1,0 +1,111 @@
+//! Permissions for `RenameObject`: those of a copy that keeps all settings, and of the source's deletion.
+
+use cairn_policy::authorization::AllowReason;
+use cairn_policy::context::{Context, Value};
+use cairn_s3::operations::Operation;
+use cairn_types::name::ObjectKey;
+use cairn_types::object::ObjectVersion;
+use http::HeaderMap;
+
+use super::BucketAccess;
+use crate::api_error::ApiError;
+use crate::authorize::PermissionCheck;
+use crate::authorize::action::compares_etag;
+use crate::authorize::context::text;
+use crate::authorize::upload_conditions::creating_conditions;
+
+impl BucketAccess {
+    /// Authorizes the removal of a rename's source.
+    ///
+    /// # Errors
+    /// Those of `authorize`.
+    pub(crate) async fn authorize_rename_from(
+        &self,
+        source: &ObjectKey,
+        headers: &HeaderMap,
+    ) -> Result<(), ApiError> {
+        let mut check = PermissionCheck::on_object(Operation::DeleteObject.row().action, source);
+        if let Some(etag) = text(headers, "x-amz-rename-source-if-match") {
+            check.conditions.add_text("s3:if-match", &etag);
+        }
+        self.authorize(check).await.map(drop)
+    }
+
+    /// Authorizes the creation of `key`, as if the request named the tags, ACL, class and encryption of `source`.
+    ///
+    /// # Errors
+    /// Those of `authorize` and of `authorize_etag_comparison`.
+    pub(crate) async fn authorize_rename_to(
+        &self,
+        key: &ObjectKey,
+        source: &ObjectVersion,
+        headers: &HeaderMap,
+    ) -> Result<(), ApiError> {
+        let write = self.renaming_write(key, source, headers);
+        let is_included = matches!(self.authorize(write.clone()).await?, AllowReason::Acl(_));
+        let setting = |operation: Operation| PermissionCheck {
+            action: operation.row().action,
+            ..write.clone()
+        };
+        if !source.settings.tags.is_empty() {
+            let read = Operation::GetObjectTagging.row().action;
+            self.authorize(self.check_on(read, source, None)).await?;
+            self.authorize_setting(setting(Operation::PutObjectTagging), is_included)
+                .await?;
+        }
+        let rules = self.rules();
+        if let Some(acl) = &source.settings.acl
+            && rules.ownership.has_acls()
+        {
+            rules.check_public_acl(acl)?;
+            self.authorize_setting(setting(Operation::PutObjectAcl), is_included)
+                .await?;
+        }
+        if compares_etag(Operation::RenameObject, headers) {
+            self.authorize_etag_comparison(key, None, &Context::new())
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the check for an upload with the settings of `source`. Several sets of headers have that effect,
+    /// and an allowed one is preferred.
+    fn renaming_write(
+        &self,
+        key: &ObjectKey,
+        source: &ObjectVersion,
+        headers: &HeaderMap,
+    ) -> PermissionCheck {
+        let mut write = PermissionCheck::on_object(Operation::RenameObject.row().action, key);
+        write
+            .conditions
+            .add("s3:ObjectCreationOperation", Value::Flag(true));
+        // Only the forms that protect the target satisfy a policy that requires conditional writes.
+        if let Some(etag) = text(headers, "if-match").filter(|etag| etag != "*") {
+            write.conditions.add_text("s3:if-match", &etag);
+        }
+        if text(headers, "if-none-match").as_deref() == Some("*") {
+            write.conditions.add_text("s3:if-none-match", "*");
+        }
+        let mut uploads = creating_conditions(
+            &source.headers,
+            &source.settings,
+            source.last_modified,
+            &self.rules(),
+            |id| self.caller.kms_key_arn(&self.authorizer.keys, id),
+        );
+        // A policy that denies `public-read` need not deny the equivalent grants too.
+        let is_canned = |upload: &Context| !upload.get("s3:x-amz-acl").is_empty();
+        if source.settings.acl.is_some() && uploads.iter().any(is_canned) {
+            uploads.retain(is_canned);
+        }
+        let mut check = write.clone();
+        for upload in &uploads {
+            check = write.clone().with_conditions(upload);
+            if self.decide(&check).0.is_allowed() {
+                break;
+            }
+        }
+        check
+    }
+}
