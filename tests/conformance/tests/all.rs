@@ -13,6 +13,7 @@
 )]
 
 mod encryption_requests;
+mod rename_object;
 mod request_members;
 mod samples;
 mod upload_requests;

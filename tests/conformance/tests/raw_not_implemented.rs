@@ -195,7 +195,7 @@ fn operations_of_other_missing_features_are_rejected() {
         annotation("GET"),
         annotation("PUT").query("annotationName", "note"),
         annotation("DELETE").query("annotationName", "note"),
-        on_key("PUT").query("renameObject", ""),
+        on_key("PUT").header("x-amz-rename-source", "other"),
     ] {
         let name = format!("{} {}", request.method, request.target());
         let response = endpoint().exchange(request);

@@ -38,6 +38,7 @@ EXEMPT = {
     "*.Token": "no token is needed to enable Object Lock",
     "*.UploadIdMarker": "needs a key marker: list_multipart_uploads.rs",
     "ListBucket*Configurations.ContinuationToken": "these lists are always empty",
+    "RenameObject.ClientToken": "needs a second request: rename_object.rs",
     "RestoreObject.RestoreRequest.Description": "has no effect on AWS either",
 }
 # Members that botocore fills in, or needs in order to build the request.
@@ -183,6 +184,9 @@ class Trial:
         if needs_bucket:
             s3.create_bucket(Bucket=BUCKET, ObjectOwnership="ObjectWriter", ObjectLockEnabledForBucket=is_locked)
         values = OBJECT | {"Id": "id", "PartNumber": 1, "CopySource": OBJECT, "ObjectAttributes": ["ETag"]}
+        if self.name == "RenameObject":
+            values["RenameSource"] = "source"
+            s3.put_object(Bucket=BUCKET, Key="source")
         if "Bucket" not in self.name:
             s3.put_object(**OBJECT, Body=b"content", **COLD)
         if re.search("Upload|Parts", self.name):

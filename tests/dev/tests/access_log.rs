@@ -141,6 +141,20 @@ fn logged(root: &Caller, response: &Response, numbers: &[usize]) -> Vec<String> 
 }
 
 #[test]
+fn rename_has_a_line_for_each_key() {
+    let (_scratch, _server, root) = start("log-rename", &[], "");
+    root.send(put("a")).ok();
+    let renamed = root.send(crate::shared_data::rename(BUCKET, "a", "b"));
+    assert_eq!(
+        logged(&root, &renamed, &[7, 8, 13]),
+        [
+            "REST.PUT.RENAME_OBJECT_SOURCE a 5",
+            "REST.PUT.RENAME_OBJECT b 5"
+        ]
+    );
+}
+
+#[test]
 fn each_request_has_its_operation_result_and_bytes() {
     let (_scratch, _server, root) = start("log-lines", &[], "");
     let get = || Request::key("GET", BUCKET, "a b");

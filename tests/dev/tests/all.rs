@@ -68,6 +68,7 @@ mod retirement;
 mod s3_port;
 mod serve;
 mod session_tokens;
+mod shared_data;
 mod shutdown;
 mod small_objects;
 mod space;

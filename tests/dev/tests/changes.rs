@@ -63,6 +63,19 @@ fn begin_poll_after(root: &Caller, position: &str) -> Connection {
 }
 
 #[test]
+fn rename_is_a_copy_and_a_deletion() {
+    let (_scratch, server) = one_disk_server("changes-rename", &[]);
+    let root = server.root();
+    create_bucket(&root);
+    root.send(put("a")).ok();
+    root.send(crate::shared_data::rename("bucket", "a", "b"))
+        .ok();
+    let all = json(&root.send(changes("")));
+    assert_eq!(column(&all, "operation"), ["put", "copy", "delete"]);
+    assert_eq!(column(&all, "key"), ["a", "b", "a"]);
+}
+
+#[test]
 fn changes_are_listed_in_order_with_their_requests_and_can_be_replayed() {
     let (_scratch, server) = one_disk_server("changes-order", &[]);
     let root = server.root();

@@ -7,6 +7,7 @@ mod disclosure;
 mod key_terms;
 mod keys;
 mod owners;
+mod renames;
 mod tags;
 
 use cairn_dev_tests::caller::Caller;

@@ -16,6 +16,7 @@ pub(crate) mod lock;
 pub(crate) mod part;
 pub(crate) mod put_object;
 pub(crate) mod read_object;
+pub(crate) mod rename_object;
 mod rows;
 mod settings;
 pub(crate) mod tagging;

@@ -16,6 +16,7 @@ use crate::calls::lock::Lock;
 use crate::calls::part::{UploadPart, UploadPartCopy};
 use crate::calls::put_object::PutObject;
 use crate::calls::read_object::ReadObject;
+use crate::calls::rename_object::RenameObject;
 use crate::calls::tagging::Tagging;
 use crate::calls::upload::{AbortUpload, CreateUpload};
 use crate::calls::versioning::{GetVersioning, PutVersioning};
@@ -31,6 +32,7 @@ const CALLS: &[(u64, DrawCall)] = &[
     (16, |draw| Box::new(DeleteObject::draw(draw))),
     (5, |draw| Box::new(DeleteObjects::draw(draw))),
     (14, |draw| Box::new(CopyObject::draw(draw))),
+    (10, |draw| Box::new(RenameObject::draw(draw))),
     (20, |draw| Box::new(ListObjects::draw(draw))),
     (12, |draw| Box::new(ListVersions::draw(draw))),
     (8, |draw| Box::new(ListUploads::draw(draw))),

@@ -167,6 +167,9 @@ fn copy_object_cases(bucket: &Bucket) -> Vec<ErrorCase> {
     bucket.endpoint().exchange(existing).ok();
     vec![
         copy.no_such_key(base_request(own("absent"))),
+        ErrorsOf("RenameObject").no_such_key(
+            key_request("PUT", bucket, "copy", "renameObject").header("x-amz-rename-source", "absent"),
+        ),
         copy.no_such_bucket(base_request(format!("/{}/key", unique_name()))),
         copy.invalid(
             base_request("nonsense".to_owned()),

@@ -49,6 +49,8 @@ RestoreObject RestoreRequest/Days 1";
 pub(super) enum BucketState {
     Absent,
     Empty,
+    /// Without versioning, with the object `source`.
+    Unversioned,
     /// With Object Lock, configurations, the objects `key` and `source`, and an upload of `key` with one part.
     Filled,
 }
@@ -84,6 +86,8 @@ impl<'a> TestBucket<'a> {
         owner.send(create).ok();
         if is_filled {
             bucket.fill();
+        } else if state == BucketState::Unversioned {
+            owner.send(bucket.request("PUT", "/source")).ok();
         }
         bucket
     }

@@ -114,6 +114,12 @@ impl Case {
                 case.selectors.push("x-amz-object-attributes:ETag");
                 case.permissions.push(("s3:GetObject".to_owned(), resource));
             }
+            "RenameObject" => {
+                case.selectors.push("x-amz-rename-source:source");
+                for action in ["s3:GetObject", "s3:DeleteObject"] {
+                    case.permissions.push((action.to_owned(), "/bucket/source"));
+                }
+            }
             "UntagResource" => case.selectors.push("?tagKeys=state"),
             _ => {}
         }
@@ -124,6 +130,7 @@ impl Case {
         match self.operation {
             "ListBuckets" | "CreateBucket" => BucketState::Absent,
             "DeleteBucket" | "PutBucketVersioning" => BucketState::Empty,
+            "RenameObject" => BucketState::Unversioned,
             _ => BucketState::Filled,
         }
     }

@@ -18,8 +18,11 @@ use super::{
     assert_refused, has, serve, start_with_objects, wait_for_status, wait_until_safe, write,
 };
 use crate::census::run;
-use crate::fixture::{BUCKET, KIB, MIB, TestObject, in_batches, one_disk_server, runtime};
+use crate::fixture::{
+    BUCKET, KIB, MIB, TestObject, check_all, in_batches, one_disk_server, runtime,
+};
 use crate::load::{Load, SMALL_PERCENT};
+use crate::shared_data::write_shared;
 
 const LONG_TIMEOUT: Duration = Duration::from_mins(30);
 
@@ -32,6 +35,21 @@ fn backup_under_load_is_incremental_and_restores_onto_other_disks() {
 #[ignore = "needs 45 GiB of disk and minutes: make endurance"]
 fn backup_of_10_gib_in_200_000_objects_is_incremental_and_restores() {
     back_up_and_restore(200_000, 100 * MIB);
+}
+
+#[test]
+fn copies_and_renamed_objects_are_restored_and_still_share_their_data() {
+    let (_scratch, options) = with_backup(1);
+    let server = Server::start(&options);
+    let objects = write_shared(&server);
+    run(&server, "backup now --wait", 0);
+    server.kill();
+    let (_new, new) = successor(&options, 1);
+    restore(&new, &[], 0);
+    let restored = Server::start(&new);
+    runtime().block_on(check_all(&restored.client(), &objects));
+    let live = restored.scrape().count("cairn_disk_live_bytes", &[]);
+    assert!(live < 22 * MIB, "{live}");
 }
 
 #[test]

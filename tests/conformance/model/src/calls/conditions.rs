@@ -133,6 +133,13 @@ impl ReadConditions {
         request
     }
 
+    /// Adds the errors of a rename whose conditions refer to a key without an object.
+    pub(crate) fn add_refusals_without_object(&self, refusals: &mut Refusals) {
+        refusals.add_if(self.matches.is_some(), NO_SUCH_KEY);
+        let needs_change = self.none_match.is_none() && self.modified_since.is_some();
+        refusals.add_if(needs_change, PRECONDITION_FAILED);
+    }
+
     /// Evaluates the conditions. Source for combined conditions: RFC 9110, 13.2.2, and AWS, "`GetObject`".
     pub(crate) fn evaluate(&self, etag: &str, modified: &ObservedTime) -> Verdict {
         let names = |tags: &str| {

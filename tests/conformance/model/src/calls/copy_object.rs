@@ -8,10 +8,14 @@ use super::copy_source::CopySource;
 use super::rows::observe_time;
 use super::settings;
 use crate::call::{
-    Access, Call, CheckResult, ErrorForm, FollowUp, INVALID_REQUEST, Refusals, new_version, root,
+    Access, Call, CheckResult, ErrorForm, FollowUp, INVALID_REQUEST, Refusals, new_version, quoted,
+    root,
 };
 use crate::draw::Draw;
 use crate::model::{Encryption, Model, Object, Settings};
+
+/// Length up to which the copy of a multipart object never has parts.
+const JOINED_LEN_MAX: usize = 16 << 20;
 
 #[derive(Clone, Debug)]
 pub(crate) struct CopyObject {
@@ -30,7 +34,11 @@ impl CopyObject {
         let (bucket, key) = if draw.chance(12) {
             (source.bucket.clone(), source.key.clone())
         } else {
-            let bucket = draw.bucket();
+            let bucket = if draw.chance(50) {
+                source.bucket.clone()
+            } else {
+                draw.bucket()
+            };
             let key = draw.key(&bucket);
             (bucket, key)
         };
@@ -64,9 +72,8 @@ impl CopyObject {
         refusals
     }
 
-    /// Returns the object that the copy is expected to create. It has no parts, even if the source does. Its
-    /// locks, storage class and encryption come from the request.
-    fn copied(&self, original: &Object, etag: String) -> Object {
+    /// Returns the settings of the copy. Its locks, storage class and encryption come from the request.
+    fn copied_settings(&self, original: &Object) -> Settings {
         let mut settings = self.settings.clone();
         if !self.replaces_headers {
             settings.headers.clone_from(&original.settings.headers);
@@ -74,8 +81,7 @@ impl CopyObject {
         if !self.replaces_tags {
             settings.tags.clone_from(&original.settings.tags);
         }
-        let algorithm = original.checksum.as_ref().map(|kept| kept.algorithm);
-        Object::whole(original.body.clone(), etag, settings, algorithm)
+        settings
     }
 }
 
@@ -119,8 +125,21 @@ impl Call for CopyObject {
         let root = root(response, "CopyObjectResult")?;
         let encryption = self.settings.encryption;
         encryption.check(response)?;
-        let etag = encryption.new_etag(&original.body, root.child("ETag"))?;
-        let copied = self.copied(original, etag);
+        let keeps_parts = self.bucket == self.source.bucket
+            && !original.parts.is_empty()
+            && original.body.len() > JOINED_LEN_MAX
+            && root.child("ETag") == Some(quoted(&original.etag).as_str());
+        let settings = self.copied_settings(original);
+        let copied = if keeps_parts {
+            Object {
+                settings,
+                ..original.clone()
+            }
+        } else {
+            let etag = encryption.new_etag(&original.body, root.child("ETag"))?;
+            let algorithm = original.checksum.as_ref().map(|kept| kept.algorithm);
+            Object::whole(original.body.clone(), etag, settings, algorithm)
+        };
         let returned = response.header("x-amz-version-id");
         let id = new_version(model, &self.bucket, returned)?;
         model.commit(&self.bucket, &self.key, &id, Some(copied));

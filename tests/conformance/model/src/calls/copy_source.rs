@@ -26,7 +26,22 @@ pub(crate) struct CopySource {
 impl CopySource {
     pub(crate) fn draw(draw: &mut Draw<'_>) -> Self {
         let bucket = draw.bucket();
-        let key = draw.known_key(&bucket);
+        // Most objects are inline, but only the others share their data with copies.
+        let model = draw.model;
+        let keys = model
+            .buckets
+            .get(&bucket)
+            .into_iter()
+            .flat_map(|known| known.keys.keys());
+        let large = keys.filter(|key| {
+            model
+                .current(&bucket, key)
+                .is_some_and(|object| object.body.len() > 16 << 10)
+        });
+        let key = match draw.one_of(large) {
+            Some(key) if draw.chance(40) => key.clone(),
+            _ => draw.known_key(&bucket),
+        };
         let version = draw.version(&bucket, &key);
         Self {
             customer_key: CustomerKey::of(draw.model.find(&bucket, &key, version.as_deref()))

@@ -77,6 +77,9 @@ impl UploadPart {
         let body = if draw.chance(3) {
             let len = MIN_PART_BYTES - 1 + draw.rng.below(3);
             Body::from_seed(draw.rng.below(u64::MAX), len)
+        } else if draw.chance(2) {
+            // Long enough for copies to share the parts.
+            Body::from_seed(draw.rng.below(u64::MAX), (16 << 20) + 1)
         } else {
             draw.body()
         };
