@@ -5,6 +5,7 @@
 //! channel, a node that receives a snapshot slowly would delay heartbeats, and unrelated groups would lose
 //! their leaders.
 
+mod commits;
 mod snapshots;
 
 use std::collections::HashMap;
@@ -18,14 +19,16 @@ use cairn_rpc::proto::raft::raft_client::RaftClient;
 use cairn_rpc::server::MAX_MESSAGE_LEN;
 use cairn_runtime::RwLock;
 use cairn_types::id::{ClusterId, GroupId, NodeId};
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use futures::{Stream, StreamExt};
 use openraft::error::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::RPCOption;
+use openraft::network::{RPCOption, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-use openraft::{BasicNode, RaftNetworkFactory};
-use openraft_multi::{GroupNetworkAdapter, GroupRouter};
+use openraft::{BasicNode, OptionalSend, RaftNetworkFactory};
 use tonic::service::interceptor::InterceptedService;
 use tonic::{Code, Request, Response, Status};
 
@@ -53,6 +56,7 @@ const REDIAL_INTERVAL: Duration = Duration::from_secs(1);
 
 type Client = RaftClient<InterceptedService<Channel, CallerIdentity>>;
 type RpcError = RPCError<TypeConfig>;
+type AppendResults<'a> = BoxStream<'a, Result<StreamAppendResult<TypeConfig>, RpcError>>;
 
 /// Connections to all other nodes. Clones share them.
 #[derive(Clone)]
@@ -167,6 +171,14 @@ impl Peers {
             self.shared.mark_broken(group.get(), node.get());
         }
         identity
+    }
+
+    fn member(&self, group: u16, target: u64) -> MemberNetwork {
+        MemberNetwork {
+            peers: self.clone(),
+            group,
+            target,
+        }
     }
 
     fn connection_for(
@@ -327,28 +339,34 @@ fn malformed(error: &MessageError) -> RpcError {
     RPCError::Network(NetworkError::new(error))
 }
 
-impl GroupRouter<TypeConfig, u16> for Peers {
+/// Connection of one group to one of its members.
+pub(crate) struct MemberNetwork {
+    peers: Peers,
+    group: u16,
+    target: u64,
+}
+
+impl RaftNetworkV2<TypeConfig> for MemberNetwork {
     type SnapshotData = SnapshotData;
 
     async fn append_entries(
-        &self,
-        target: u64,
-        group: u16,
+        &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
-        if self.shared.stand_ins.contains(group, target) {
+        let (peers, group, target) = (&self.peers, self.group, self.target);
+        if peers.shared.stand_ins.contains(group, target) {
             return Ok(AppendEntriesResponse::Success);
         }
         if request.entries.is_empty() {
-            return self
+            return peers
                 .send_heartbeat((group, target), &request, option.soft_ttl())
                 .await;
         }
-        let request = self
+        let request = peers
             .shared
             .request(messages::append_request(group, &request));
-        let (channel, caller) = self.connection(group, target).map_err(unreachable)?;
+        let (channel, caller) = peers.connection(group, target).map_err(unreachable)?;
         let call = async {
             match channel.direct_metadata() {
                 Some(direct) => direct.append_entries(&caller, request).await,
@@ -356,54 +374,81 @@ impl GroupRouter<TypeConfig, u16> for Peers {
             }
         };
         let timeout = option.hard_ttl() * APPEND_TIMEOUT_FACTOR;
-        let response = self.shared.response((group, target), timeout, call).await?;
+        let response = peers
+            .shared
+            .response((group, target), timeout, call)
+            .await?;
         messages::read_append_response(response).map_err(|error| malformed(&error))
     }
 
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<AppendResults<'s>, RpcError>>
+    where
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
+    {
+        // Followers act on their own tables of the root group, so its commits are announced at once.
+        let requests = if self.group == GroupId::ROOT.get() {
+            input.boxed()
+        } else {
+            commits::batch_commits(input.boxed())
+        };
+        stream_append_sequential::<TypeConfig, _, _>(self, requests, option)
+    }
+
     async fn vote(
-        &self,
-        target: u64,
-        group: u16,
+        &mut self,
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        if self.shared.stand_ins.contains(group, target) {
+        let (peers, group, target) = (&self.peers, self.group, self.target);
+        if peers.shared.stand_ins.contains(group, target) {
             return Ok(VoteResponse::new(request.vote, None, true));
         }
-        let mut client = self.client(Purpose::Messages, group, target)?;
-        let request = self.shared.request(messages::vote_request(group, &request));
+        let mut client = peers.client(Purpose::Messages, group, target)?;
+        let request = peers
+            .shared
+            .request(messages::vote_request(group, &request));
         let (timeout, call) = (option.hard_ttl(), client.vote(request));
-        let response = self.shared.response((group, target), timeout, call).await?;
+        let response = peers
+            .shared
+            .response((group, target), timeout, call)
+            .await?;
         messages::read_vote_response(response).map_err(|error| malformed(&error))
     }
 
     async fn pre_vote(
-        &self,
-        target: u64,
-        group: u16,
+        &mut self,
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        if self.shared.stand_ins.contains(group, target) {
+        let (peers, group, target) = (&self.peers, self.group, self.target);
+        if peers.shared.stand_ins.contains(group, target) {
             return Ok(VoteResponse::new(request.vote, None, true));
         }
-        let mut client = self.client(Purpose::Messages, group, target)?;
-        let request = self.shared.request(messages::vote_request(group, &request));
+        let mut client = peers.client(Purpose::Messages, group, target)?;
+        let request = peers
+            .shared
+            .request(messages::vote_request(group, &request));
         let (timeout, call) = (option.hard_ttl(), client.pre_vote(request));
-        let response = self.shared.response((group, target), timeout, call).await?;
+        let response = peers
+            .shared
+            .response((group, target), timeout, call)
+            .await?;
         messages::read_vote_response(response).map_err(|error| malformed(&error))
     }
 
     async fn full_snapshot(
-        &self,
-        target: u64,
-        group: u16,
+        &mut self,
         vote: Vote,
         snapshot: Snapshot,
-        cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        if self.shared.stand_ins.contains(group, target) {
+        let (peers, group, target) = (&self.peers, self.group, self.target);
+        if peers.shared.stand_ins.contains(group, target) {
             return Ok(SnapshotResponse::new(vote));
         }
         let SnapshotData::Local(rows) = snapshot.snapshot else {
@@ -416,7 +461,7 @@ impl GroupRouter<TypeConfig, u16> for Peers {
             meta: snapshot.meta,
             state_hash: rows.state_hash,
         };
-        let sending = self.transfer_snapshot(target, &header, rows);
+        let sending = peers.transfer_snapshot(target, &header, rows);
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             sent = sending => sent,
@@ -424,18 +469,20 @@ impl GroupRouter<TypeConfig, u16> for Peers {
     }
 
     async fn transfer_leader(
-        &self,
-        target: u64,
-        group: u16,
+        &mut self,
         request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RpcError> {
-        let mut client = self.client(Purpose::Messages, group, target)?;
-        let request = self
+        let (peers, group, target) = (&self.peers, self.group, self.target);
+        let mut client = peers.client(Purpose::Messages, group, target)?;
+        let request = peers
             .shared
             .request(messages::transfer_request(group, &request));
         let (timeout, call) = (option.hard_ttl(), client.transfer_leader(request));
-        self.shared.response((group, target), timeout, call).await?;
+        peers
+            .shared
+            .response((group, target), timeout, call)
+            .await?;
         Ok(Ok(()))
     }
 }
@@ -447,11 +494,11 @@ pub(crate) struct GroupNetwork {
 }
 
 impl RaftNetworkFactory<TypeConfig> for GroupNetwork {
-    type Network = GroupNetworkAdapter<TypeConfig, u16, Peers>;
+    type Network = MemberNetwork;
 
     async fn new_client(&mut self, target: u64, node: &BasicNode) -> Self::Network {
         self.peers.set_address(self.group, target, &node.addr);
-        GroupNetworkAdapter::new(self.peers.clone(), target, self.group)
+        self.peers.member(self.group, target)
     }
 }
 

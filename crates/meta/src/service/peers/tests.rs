@@ -8,9 +8,8 @@ use cairn_rpc::server::MAX_MESSAGE_LEN;
 use cairn_rpc::socket::{connect, listen};
 use cairn_runtime::{Metrics, SystemClock, Tasks};
 use cairn_types::id::{ClusterId, NodeId};
-use openraft::network::RPCOption;
+use openraft::network::{RPCOption, RaftNetworkV2};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
-use openraft_multi::GroupRouter;
 use tokio::sync::mpsc;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -96,12 +95,12 @@ async fn send_until_stalled(peers: &Peers, group: u16, tasks: &Tasks) {
         },
         snapshot: SnapshotData::Local(SnapshotRows::of(batches)),
     };
-    let peers = peers.clone();
+    let mut member = peers.member(group, 2);
     tasks.spawn("send", async move {
         let option = RPCOption::new(Duration::from_secs(5));
         let never = std::future::pending();
         let vote = Vote::new_committed(1, 1);
-        let sent = peers.full_snapshot(2, group, vote, snapshot, never, option);
+        let sent = member.full_snapshot(vote, snapshot, never, option);
         panic!("the transfer ended: {:?}", sent.await.map(|_| ()));
     });
     let batch = || Ok(SnapshotBatch::Rows(Bytes::from(vec![0; 1024 * 1024])));
@@ -140,7 +139,7 @@ async fn stalled_snapshots_do_not_delay_heartbeats() {
         leader_commit: None,
     };
     let option = RPCOption::new(Duration::from_secs(5));
-    let answer = peers.append_entries(2, 1, heartbeat, option).await;
+    let answer = peers.member(1, 2).append_entries(heartbeat, option).await;
     assert!(
         matches!(answer, Ok(AppendEntriesResponse::Success)),
         "{answer:?}"
