@@ -212,17 +212,17 @@ impl GroupStarter {
         let node_label = node.id().to_string();
         let labels = [("group", label.as_str()), ("node", &node_label)];
         let leads = self.parts.metrics.gauge("cairn_raft_is_leader", &labels);
-        let mut metrics = group.raft().metrics();
+        // Unlike the full metrics, the server metrics do not change with each message.
+        let (metrics, mut changes) = (group.raft().metrics(), group.raft().server_metrics());
         let node = Arc::clone(node);
         let tasks = &self.parts.tasks;
         tasks.spawn_essential("meta group watch", async move {
             let mut members = None;
             loop {
-                let (fatal, is_leader, current) = {
-                    let now = metrics.borrow_watched();
-                    let fatal = now.running_state.as_ref().err().cloned();
+                let (is_leader, current) = {
+                    let now = changes.borrow_watched();
                     let is_leader = now.current_leader == Some(now.id);
-                    (fatal, is_leader, Arc::clone(&now.membership_config))
+                    (is_leader, Arc::clone(&now.membership_config))
                 };
                 leads.set(i64::from(is_leader));
                 if members.as_ref() != Some(&current) {
@@ -231,15 +231,17 @@ impl GroupStarter {
                     }
                     members = Some(current);
                 }
-                match fatal {
-                    None | Some(openraft::error::Fatal::Stopped) => {}
-                    Some(fatal) => {
-                        let reason = format!("group {id}: {}", error_chain(&fatal));
-                        node.failure().report(reason);
-                    }
+                if changes.changed().await.is_err() {
+                    break;
                 }
-                if metrics.changed().await.is_err() {
-                    return;
+            }
+            // Raft publishes the cause of its end before it closes the channels.
+            let fatal = metrics.borrow_watched().running_state.clone().err();
+            match fatal {
+                None | Some(openraft::error::Fatal::Stopped) => {}
+                Some(fatal) => {
+                    let reason = format!("group {id}: {}", error_chain(&fatal));
+                    node.failure().report(reason);
                 }
             }
         });
