@@ -44,6 +44,10 @@ const REQUEST_THREADS: usize = 4;
 /// cause elections.
 const RAFT_THREADS: usize = 2;
 
+/// Replaces `RAFT_THREADS` if all nodes run in this process. Their messages need no network work, and a second
+/// thread is mostly woken in vain. Applying entries still runs on further threads (see `blocking`).
+const IN_PROCESS_RAFT_THREADS: usize = 1;
+
 /// Failure to start a metadata node.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
@@ -185,9 +189,14 @@ pub(crate) struct Opened {
 pub(crate) struct RaftRuntime(Option<Runtime>);
 
 impl RaftRuntime {
-    fn start() -> std::io::Result<Self> {
+    fn start(config: &MetaConfig) -> std::io::Result<Self> {
+        let threads = if config.frontiers.is_some() {
+            IN_PROCESS_RAFT_THREADS
+        } else {
+            RAFT_THREADS
+        };
         let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(RAFT_THREADS)
+            .worker_threads(threads)
             .thread_name("meta-raft")
             .enable_all()
             .build()?;
@@ -240,7 +249,7 @@ pub(crate) async fn open(
         return Err(OpenError::Config(reason));
     }
     let failure = FailureCell::new();
-    let runtime = RaftRuntime::start().map_err(OpenError::Threads)?;
+    let runtime = RaftRuntime::start(&config).map_err(OpenError::Threads)?;
     // The first histogram that openraft creates computes lookup tables of 26 MiB, which takes about as long
     // as opening the database. Creating a histogram here lets both run at the same time.
     let prepare_histograms = || drop(base2histogram::Histogram::<()>::new());
