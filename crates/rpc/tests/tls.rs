@@ -10,10 +10,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use cairn_rpc::bulk;
 use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::{self, CallerIdentity, Role};
 use cairn_rpc::proto::storage::storage_client::StorageClient;
-use cairn_rpc::proto::storage::{DescribeRequest, PinBlobsRequest};
+use cairn_rpc::proto::storage::{DescribeRequest, PinBlobsRequest, ReadShardResponse};
 use cairn_rpc::socket::{Dialer, listen};
 use cairn_rpc::status::outcome;
 use cairn_rpc::tls::{Credentials, CredentialsError, NodeName, Tls};
@@ -21,6 +22,7 @@ use cairn_runtime::{Metrics, SystemClock, Tasks, error_chain, random};
 use cairn_types::id::{ClusterId, NodeId};
 use cairn_types::outcome::Outcome;
 use futures::future::BoxFuture;
+use futures::{StreamExt, stream};
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa,
     KeyPair, SanType,
@@ -94,7 +96,7 @@ fn load(ca: &str, certificate: &str, key: &str) -> Result<Credentials, Credentia
 }
 
 /// Storage service that responds to each call with `NOT_FOUND` and the name in the caller's certificate.
-/// `PinBlobs` waits for `release` first.
+/// `PinBlobs` waits for `release` first. `ReadShard` returns the messages of its request instead.
 #[derive(Clone, Default)]
 struct Echo {
     calls: Arc<AtomicUsize>,
@@ -118,6 +120,9 @@ impl tower::Service<http::Request<Body>> for Echo {
         self.calls.fetch_add(1, Ordering::SeqCst);
         let release = Arc::clone(&self.release);
         Box::pin(async move {
+            if request.uri().path() == bulk::READ_SHARD {
+                return Ok(http::Response::new(request.into_body()));
+            }
             if request.uri().path().ends_with("PinBlobs") {
                 release.notified().await;
             }
@@ -426,4 +431,28 @@ fn unusable_files_are_refused_with_the_reason() {
     ] {
         assert!(error.to_string().contains(reason), "{reason}: {error}");
     }
+}
+
+#[tokio::test]
+async fn open_call_delivers_each_message_at_once() {
+    let ca = Ca::new();
+    let server = Server::start(Some(&ca.tls(STORAGE))).await;
+    let channel = server.channel(Some(&ca.tls(GATEWAY)));
+    let caller = CallerIdentity::new(ClusterId::new(1), CALLER, Role::Gateway);
+    let (sender, mut queue) = tokio::sync::mpsc::channel::<ReadShardResponse>(1);
+    let requests = stream::poll_fn(move |cx| queue.poll_recv(cx));
+    let call = bulk::call((channel, caller), bulk::READ_SHARD, requests);
+    let mut echoes: bulk::Messages<ReadShardResponse> = call.await.unwrap();
+    // If each message waited for a ping to flush it, they would take several times the timeout.
+    let exchange = async {
+        for len in [1, 300, 20_000, 300_000].repeat(20) {
+            let message = ReadShardResponse {
+                data: vec![7; len].into(),
+                ..ReadShardResponse::default()
+            };
+            sender.send(message).await.unwrap();
+            assert_eq!(echoes.next().await.unwrap().unwrap().data.len(), len);
+        }
+    };
+    tokio::time::timeout(TIMEOUT, exchange).await.unwrap();
 }

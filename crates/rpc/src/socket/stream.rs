@@ -23,13 +23,19 @@ const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(3);
 const PEER_USES_TLS: &str = "the peer uses TLS, but this process does not: set tls.ca_file, \
                              tls.certificate_file and tls.key_file in all processes of the cluster";
 
-/// Connection to another process.
+/// Connection to another process, for HTTP/2 only.
+///
+/// The crate `h2` writes each data frame of 256 bytes or more as header and payload, and flushes it. It always
+/// flushes once more when no frame is left. The first kind of flush is skipped, so that with TLS the frames
+/// that are ready together share a system call. `open_call_delivers_each_message_at_once` guards this.
 #[derive(Debug)]
 pub struct Connection {
     stream: Stream,
     info: ConnectionInfo,
     /// Whether the connection has no TLS, and has not received anything yet.
     may_meet_tls: bool,
+    /// Whether the last write was a data frame whose own flush has yet to come.
+    skips_flush: bool,
 }
 
 /// Peer of a connection. Servers find it in the extensions of each request.
@@ -75,6 +81,7 @@ impl Connection {
     ) -> Self {
         Self {
             may_meet_tls: matches!(stream, Stream::Plain(_)),
+            skips_flush: false,
             stream,
             info: ConnectionInfo(Arc::new(Peer {
                 address,
@@ -149,6 +156,7 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         data: &[u8],
     ) -> Poll<io::Result<usize>> {
+        self.skips_flush = false;
         self.writer().poll_write(cx, data)
     }
 
@@ -157,6 +165,7 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         pieces: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        self.skips_flush = pieces.len() > 1;
         self.writer().poll_write_vectored(cx, pieces)
     }
 
@@ -165,6 +174,9 @@ impl AsyncWrite for Connection {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if std::mem::take(&mut self.skips_flush) {
+            return Poll::Ready(Ok(()));
+        }
         self.writer().poll_flush(cx)
     }
 

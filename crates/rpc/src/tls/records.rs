@@ -64,7 +64,7 @@ struct Buffers {
 
 #[derive(Default)]
 struct Outgoing {
-    /// Grows to the longest write, and is never cleared.
+    /// Grows to the longest queue, and is never cleared.
     bytes: Vec<u8>,
     unsent: Range<usize>,
 }
@@ -153,6 +153,11 @@ impl Records {
     pub(super) fn unsent(&self) -> &[u8] {
         let Outgoing { bytes, unsent } = &self.buffers.outgoing;
         bytes.get(unsent.clone()).expect("within the buffer")
+    }
+
+    /// Returns the number of bytes that were queued since the queue was last empty.
+    pub(super) const fn queued_len(&self) -> usize {
+        self.buffers.outgoing.unsent.end
     }
 
     pub(super) fn record_sent(&mut self, len: usize) {

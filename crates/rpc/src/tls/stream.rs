@@ -11,11 +11,12 @@ use tokio_rustls::rustls::CommonState;
 use super::records::{Outbound, Progress, Records, Side};
 use crate::socket::CountedStream;
 
-/// Maximum number of bytes that one write encrypts. It exceeds the largest HTTP/2 frame, so that a frame
-/// takes one system call.
+/// Maximum number of bytes that are encrypted before they are sent. It exceeds the largest HTTP/2 frame,
+/// so that a frame takes at most one system call.
 const WRITE_LEN_MAX: usize = 272 * 1024;
 
-/// Encrypted connection. Failures of TLS are I/O errors that contain the error of rustls.
+/// Encrypted connection. Failures of TLS are I/O errors that contain the error of rustls. Writes are queued
+/// until a flush, or until the queue is full.
 #[derive(Debug)]
 pub(crate) struct TlsStream<Socket = CountedStream> {
     socket: Socket,
@@ -163,8 +164,10 @@ impl<Socket: AsyncRead + AsyncWrite + Unpin> AsyncWrite for TlsStream<Socket> {
         cx: &mut Context<'_>,
         pieces: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        // Nothing is accepted before the previous write is in the socket, which bounds the queue.
-        ready!(self.poll_send(cx))?;
+        let offered_len: usize = pieces.iter().map(|piece| piece.len()).sum();
+        if self.records.queued_len() + offered_len > WRITE_LEN_MAX {
+            ready!(self.poll_send(cx))?;
+        }
         let mut len = 0;
         for piece in pieces {
             let (data, _) = piece.split_at(piece.len().min(WRITE_LEN_MAX - len));
@@ -174,8 +177,6 @@ impl<Socket: AsyncRead + AsyncWrite + Unpin> AsyncWrite for TlsStream<Socket> {
             }
             len += data.len();
         }
-        // If the socket is full, the next write or flush sends the rest.
-        let _ = self.poll_send(cx)?;
         Poll::Ready(Ok(len))
     }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::FutureExt;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream as PeerStream;
@@ -113,6 +114,18 @@ async fn forged_record_fails_after_the_good_ones_and_is_reported_to_the_peer() {
     assert!(stream.write(b"reply").await.is_err());
     let alert = peer.read(&mut buffer).await.unwrap_err();
     assert!(alert.to_string().contains("BadRecordMac"), "{alert}");
+}
+
+#[tokio::test]
+async fn short_writes_are_sent_together_by_the_flush() {
+    let (mut stream, mut peer) = connect(1 << 16).await;
+    stream.write_all(b"one").await.unwrap();
+    stream.write_all(b"two").await.unwrap();
+    let mut buffer = [0; 6];
+    assert!(peer.read_exact(&mut buffer).now_or_never().is_none());
+    stream.flush().await.unwrap();
+    peer.read_exact(&mut buffer).await.unwrap();
+    assert_eq!(&buffer, b"onetwo");
 }
 
 #[tokio::test]
