@@ -6,6 +6,8 @@ use bytes::{Bytes, BytesMut};
 use cairn_types::cluster::Profile;
 use reed_solomon_erasure::galois_8::{ReedSolomon, mul_slice_xor};
 
+use crate::frame::FRAME_LEN;
+
 /// Id under which stored extents record this erasure code: systematic Reed–Solomon over GF(2⁸) with a
 /// Vandermonde-derived matrix.
 pub const REED_SOLOMON: u8 = 1;
@@ -44,6 +46,9 @@ pub enum Restore {
     All,
 }
 
+/// Receiver of the number of a frame, and of that frame of each of the `k + m` cells, data first.
+pub type FrameVisitor<'a> = dyn FnMut(u32, &[&[u8]]) + 'a;
+
 /// Encoder and decoder for one erasure profile.
 ///
 /// Encoding and restoring are CPU-bound, at 1 to 6 GB/s per core. Use the CPU pool for large cells.
@@ -61,7 +66,20 @@ pub trait ErasureCodec: Send + Sync + std::fmt::Debug {
     ///
     /// # Errors
     /// The number of cells is not `k`, or the cells are empty or of different lengths.
-    fn encode(&self, data: &[Bytes]) -> Result<Vec<Bytes>, CodecError>;
+    fn encode(&self, data: &[Bytes]) -> Result<Vec<Bytes>, CodecError> {
+        self.encode_frames(data, &mut |_, _| {})
+    }
+
+    /// Like `encode`, one frame at a time. Passes each row of frames to `visit` in order, while the row is
+    /// still in the processor's cache.
+    ///
+    /// # Errors
+    /// See [`Self::encode`].
+    fn encode_frames(
+        &self,
+        data: &[Bytes],
+        visit: &mut FrameVisitor<'_>,
+    ) -> Result<Vec<Bytes>, CodecError>;
 
     /// Restores missing cells (`None`) in place.
     ///
@@ -197,10 +215,20 @@ impl ErasureCodec for Mirror {
         self.profile
     }
 
-    fn encode(&self, data: &[Bytes]) -> Result<Vec<Bytes>, CodecError> {
+    fn encode_frames(
+        &self,
+        data: &[Bytes],
+        visit: &mut FrameVisitor<'_>,
+    ) -> Result<Vec<Bytes>, CodecError> {
         match data {
             [cell] if cell.is_empty() => Err(CodecError::CellLen),
-            [cell] => Ok(vec![cell.clone(); self.profile.m()]),
+            [cell] => {
+                for (number, frame) in (0..).zip(cell.chunks(FRAME_LEN)) {
+                    let row = vec![frame; self.profile.width()];
+                    visit(number, &row);
+                }
+                Ok(vec![cell.clone(); self.profile.m()])
+            }
             _ => Err(CodecError::CellCount {
                 expected: 1,
                 got: data.len(),
@@ -249,7 +277,11 @@ impl ErasureCodec for ReedSolomonCodec {
         self.profile
     }
 
-    fn encode(&self, data: &[Bytes]) -> Result<Vec<Bytes>, CodecError> {
+    fn encode_frames(
+        &self,
+        data: &[Bytes],
+        visit: &mut FrameVisitor<'_>,
+    ) -> Result<Vec<Bytes>, CodecError> {
         let Some(first) = data.first().filter(|_| data.len() == self.profile.k()) else {
             return Err(CodecError::CellCount {
                 expected: self.profile.k(),
@@ -260,10 +292,26 @@ impl ErasureCodec for ReedSolomonCodec {
         if cell_len == 0 || data.iter().any(|cell| cell.len() != cell_len) {
             return Err(CodecError::CellLen);
         }
-        let mut parity = vec![BytesMut::zeroed(cell_len); self.profile.m()];
-        self.code
-            .encode_sep(data, &mut parity)
-            .expect("k data and m parity buffers of equal length, as checked above");
+        let mut parity: Vec<BytesMut> = (0..self.profile.m())
+            .map(|_| BytesMut::with_capacity(cell_len))
+            .collect();
+        for (number, start) in (0..).zip((0..cell_len).step_by(FRAME_LEN)) {
+            let end = cell_len.min(start + FRAME_LEN);
+            let mut computed: Vec<&mut [u8]> = Vec::new();
+            for cell in &mut parity {
+                cell.resize(end, 0);
+                computed.push(cell.split_at_mut(start).1);
+            }
+            let mut row: Vec<&[u8]> = data
+                .iter()
+                .filter_map(|cell| cell.get(start..end))
+                .collect();
+            self.code
+                .encode_sep(&row, &mut computed)
+                .expect("k data and m parity buffers of equal length, as checked above");
+            row.extend(computed.iter().map(|frame| &**frame));
+            visit(number, &row);
+        }
         Ok(parity.into_iter().map(BytesMut::freeze).collect())
     }
 
@@ -368,6 +416,32 @@ mod tests {
                     .collect()
             })
             .collect()
+    }
+
+    #[test]
+    fn encoding_by_frames_visits_every_byte_and_gives_the_parity_of_whole_cells() {
+        let cell_len = 2 * FRAME_LEN + 64;
+        for profile in Profile::ALL {
+            let bytes = blob(profile.k() * cell_len);
+            let mut cells: Vec<Bytes> =
+                bytes.chunks(cell_len).map(Bytes::copy_from_slice).collect();
+            let mut restored: Vec<Option<Bytes>> = cells.iter().cloned().map(Some).collect();
+            restored.resize(profile.width(), None);
+            codec(profile)
+                .reconstruct(&mut restored, Restore::All)
+                .unwrap();
+
+            let mut visited = vec![Vec::<u8>::new(); profile.width()];
+            let parity = codec(profile).encode_frames(&cells, &mut |number, row| {
+                for (cell, frame) in visited.iter_mut().zip(row) {
+                    assert_eq!(cell.len(), usize::try_from(number).unwrap() * FRAME_LEN);
+                    cell.extend_from_slice(frame);
+                }
+            });
+            cells.extend(parity.unwrap());
+            assert!(restored.iter().flatten().eq(&cells), "{profile}");
+            assert!(cells.iter().eq(&visited), "{profile}");
+        }
     }
 
     /// Encodes, erases each selected set of up to m cells, reconstructs, and compares.

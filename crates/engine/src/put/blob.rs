@@ -334,12 +334,16 @@ fn encode_blocking(
 ) -> Result<EncodedStripe, CodecError> {
     let cell_len = stripe.cell_len;
     let mut cells = stripe.cells;
-    cells.extend(codec(blob.profile).encode(&cells)?);
-    let hashed = blob.shards.iter().zip(cells).map(|(shard, cell)| {
-        let hashes = frame::frame_hashes(blob.id, stripe.number, *shard, &cell);
-        (cell, hashes)
-    });
-    let cells: Vec<_> = hashed.collect();
+    let mut tables = vec![Vec::<u8>::new(); blob.shards.len()];
+    let parity = codec(blob.profile).encode_frames(&cells, &mut |number, row| {
+        for ((table, shard), bytes) in tables.iter_mut().zip(&blob.shards).zip(row) {
+            let hash = frame::frame_hash(blob.id, stripe.number, *shard, number, bytes);
+            table.extend_from_slice(&hash);
+        }
+    })?;
+    cells.extend(parity);
+    let tables = tables.into_iter().map(Bytes::from);
+    let cells: Vec<_> = cells.into_iter().zip(tables).collect();
     let cell_memory = cells
         .iter()
         .map(|_| Arc::new(memory.split(IN_FLIGHT_COPIES * cell_len)));
