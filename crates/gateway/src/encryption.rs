@@ -3,6 +3,7 @@
 mod chosen;
 mod key_access;
 
+use bytes::Bytes;
 use cairn_crypto::{DataKey, WrappingKey};
 use cairn_engine::StageOptions;
 use cairn_keys::{KeyError, key_name};
@@ -73,6 +74,25 @@ impl Gateway {
                 .map(Some)
                 .map_err(|error| key_failure(&self.config.region, error)),
         }
+    }
+
+    /// Seals the data key of an SSE-KMS version anew; `None` for other versions. A rename could otherwise move
+    /// an outdated sealed key to a place that a running rotation has passed.
+    ///
+    /// # Errors
+    /// The key provider fails.
+    pub(crate) async fn reseal_kms_key(
+        &self,
+        stored: &ObjectHeaders,
+    ) -> Result<Option<Bytes>, ApiError> {
+        let encryption = stored.encryption.as_deref();
+        let Some(old) = encryption.filter(|old| matches!(old.mode, EncryptionMode::Kms(_))) else {
+            return Ok(None);
+        };
+        let failure = |error: KeyError| key_failure(&self.config.region, error);
+        let key = self.keys.open(old, None).await.map_err(failure)?;
+        let sealed = self.keys.seal(&key, old.mode.clone(), None).await;
+        Ok(Some(sealed.map_err(failure)?.sealed_key))
     }
 
     /// Verifies the SSE-C key of a request that needs no data key. Never calls a key provider.

@@ -38,21 +38,25 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let user = access.caller().identity().map_or("", Identity::user_id);
     let token = input.token(&format!("{}/{user}", access.entry().bucket), headers);
     for _ in context.request_engine.read_attempts() {
-        let (source, target, refusal) = match checked_versions(context, &input).boxed().await {
-            Ok((source, target)) => (Some(source.version), target, None),
-            // Without a source, the command only looks up the token.
-            Err(error) if token.is_some() && may_follow_success(&error) => {
-                (None, RenameTarget::Any, Some(error))
+        // Without a source, the command only looks up the token.
+        let mut command = Rename {
+            from: input.source.key.clone(),
+            source: None,
+            to: input.key.clone(),
+            target: RenameTarget::Any,
+            token,
+            sealed_key: None,
+        };
+        let refusal = match checked_versions(context, &input).boxed().await {
+            Ok((source, target)) => {
+                (command.source, command.target) = (Some(source.version), target);
+                command.sealed_key = context.gateway.reseal_kms_key(&source.headers).await?;
+                None
             }
+            Err(error) if token.is_some() && may_follow_success(&error) => Some(error),
             Err(error) => return Err(error),
         };
-        let command = &Rename {
-            from: input.source.key.clone(),
-            source,
-            to: input.key.clone(),
-            target,
-            token,
-        };
+        let command = &command;
         let rename = |engine: Engine, bucket: Arc<BucketEntry>| async move {
             Ok(engine.objects().rename(&bucket, command).await?)
         };
