@@ -1,9 +1,11 @@
 //! Difference between two documents, line by line.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use askama::Template;
-use similar::{ChangeTag, TextDiff};
+use similar::algorithms::myers::diff_deadline_raw;
+use similar::algorithms::{Capture, Compact, Replace};
+use similar::{ChangeTag, DiffableStr, group_diff_ops};
 
 use crate::text;
 
@@ -22,16 +24,19 @@ pub(crate) struct Difference {
 
 impl Difference {
     pub(crate) fn new(before: &str, after: &str) -> Self {
-        let compared = TextDiff::configure()
-            .timeout(COMPARISON_TIMEOUT)
-            .diff_lines(before, after);
-        let hunks = compared
-            .grouped_ops(CONTEXT_LINES)
+        let [old, new] = [before, after].map(str::tokenize_lines);
+        // `TextDiff` chooses its algorithm at run time, and so adds 2 MB of code to the binary.
+        let mut compared = Compact::new(Replace::new(Capture::new()), &old, &new);
+        let deadline = Some(Instant::now() + COMPARISON_TIMEOUT);
+        let (old_range, new_range) = (0..old.len(), 0..new.len());
+        let Ok(()) = diff_deadline_raw(&mut compared, &old, old_range, &new, new_range, deadline);
+        let operations = compared.into_inner().into_inner().into_ops();
+        let hunks = group_diff_ops(operations, CONTEXT_LINES)
             .into_iter()
             .map(|group| {
                 let changes = group
                     .iter()
-                    .flat_map(|operation| compared.iter_changes(operation));
+                    .flat_map(|operation| operation.iter_changes(&old, &new));
                 changes
                     .map(|change| (change.tag(), visible(change.value())))
                     .collect()
