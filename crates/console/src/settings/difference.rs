@@ -1,6 +1,6 @@
 //! Difference between two documents, line by line.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use askama::Template;
 use similar::algorithms::myers::diff_deadline_raw;
@@ -27,7 +27,7 @@ impl Difference {
         let [old, new] = [before, after].map(str::tokenize_lines);
         // `TextDiff` chooses its algorithm at run time, and so adds 2 MB of code to the binary.
         let mut compared = Compact::new(Replace::new(Capture::new()), &old, &new);
-        let deadline = Some(Instant::now() + COMPARISON_TIMEOUT);
+        let deadline = Some(cairn_runtime::timer_now().into_std() + COMPARISON_TIMEOUT);
         let (old_range, new_range) = (0..old.len(), 0..new.len());
         let Ok(()) = diff_deadline_raw(&mut compared, &old, old_range, &new, new_range, deadline);
         let operations = compared.into_inner().into_inner().into_ops();
