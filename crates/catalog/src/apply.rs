@@ -29,6 +29,7 @@ mod quota;
 mod repair;
 mod replication;
 mod request;
+mod sharing;
 mod topology;
 mod upload;
 mod version;
@@ -209,7 +210,7 @@ fn execute<S: Store>(
         }
         Err(Error::Store(error)) => return Err(error),
     };
-    request::remember(context, request, &result);
+    request::remember(context, request.request, request.id_created_at, &result);
     Ok(result)
 }
 
@@ -412,7 +413,8 @@ fn mutate_data<S: Store>(
             confirm_clock::confirm(context, *today, *was_behind)
         }
         DataMutation::MarkRepaired { blobs } => repair::mark_repaired(context, blobs),
-        DataMutation::ReplaceBlob { old, new } => repair::replace(context, *old, new),
+        DataMutation::ReplaceBlob { old, new } => repair::replace(context, *old, new, None),
+        DataMutation::Sharing(mutation) => sharing::change(context, mutation),
         DataMutation::ProbeCommit(extent) => {
             blob::check_new(context, std::slice::from_ref(extent)).map(|()| DataReply::Done)
         }

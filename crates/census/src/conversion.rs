@@ -324,7 +324,8 @@ pub fn offer(layout: &Layout, census: &Census) -> Option<String> {
 }
 
 /// Returns the page of referenced blobs at or after `from` in the selected placement groups, and the start of
-/// the next page. A page has blobs of one placement group only, and may be empty.
+/// the next page. A page has blobs of one placement group only, and may be empty. A shared blob has one entry
+/// for each storage class among its versions.
 ///
 /// # Errors
 /// When a data group does not reply.
@@ -343,7 +344,25 @@ pub async fn page(
         let after = BlobId::from_bits(last.get().checked_add(1)?);
         first_position(layout, &is_selected, after)
     });
-    Ok((entries, next))
+    Ok((entries.into_iter().flat_map(by_class).collect(), next))
+}
+
+fn by_class(entry: BlobEntry) -> Vec<BlobEntry> {
+    let mut entries: Vec<BlobEntry> = Vec::new();
+    for storage_class in entry.sharers.iter().map(|sharer| sharer.storage_class) {
+        if entries
+            .iter()
+            .chain([&entry])
+            .all(|one| one.storage_class != storage_class)
+        {
+            entries.push(BlobEntry {
+                storage_class,
+                ..entry.clone()
+            });
+        }
+    }
+    entries.push(entry);
+    entries
 }
 
 /// Returns the lowest id, from `from` on, that a blob of a data group in a selected placement group can have.

@@ -144,6 +144,7 @@ pub(crate) fn example(order: u64, states: &[Presence]) -> BlobSurvey {
             is_null: false,
         },
         is_only_blob: true,
+        sharers: Vec::new(),
         storage_class: cairn_types::storage_class::StorageClass::Standard,
     };
     BlobSurvey {

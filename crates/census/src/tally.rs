@@ -227,24 +227,28 @@ impl Tally {
         } else {
             Loss::Unreadable
         };
-        let (id, kind) = match entry.holder {
-            BlobHolder::Version { version, .. } => (
-                version.order().get().into(),
-                HolderKind::Version(entry.extent.blob.group().get()),
-            ),
-            BlobHolder::Part {
-                upload,
-                is_completed: true,
-                ..
-            } => (upload.get(), HolderKind::CompletedUpload),
-            BlobHolder::Part { upload, number, .. } => (upload.get(), HolderKind::OpenPart(number)),
-        };
-        let bucket = entry.bucket.get();
-        let holder = Holder { bucket, id, kind };
-        if entry.is_only_blob && !matches!(kind, HolderKind::OpenPart(_)) {
-            self.count(holder, loss);
-        } else {
-            self.add_split(holder, loss);
+        for (_, holder) in entry.holders() {
+            let (id, kind) = match holder {
+                BlobHolder::Version { version, .. } => (
+                    version.order().get().into(),
+                    HolderKind::Version(entry.extent.blob.group().get()),
+                ),
+                BlobHolder::Part {
+                    upload,
+                    is_completed: true,
+                    ..
+                } => (upload.get(), HolderKind::CompletedUpload),
+                BlobHolder::Part { upload, number, .. } => {
+                    (upload.get(), HolderKind::OpenPart(number))
+                }
+            };
+            let bucket = entry.bucket.get();
+            let holder = Holder { bucket, id, kind };
+            if entry.is_only_blob && !matches!(kind, HolderKind::OpenPart(_)) {
+                self.count(holder, loss);
+            } else {
+                self.add_split(holder, loss);
+            }
         }
     }
 
@@ -363,6 +367,7 @@ mod pairs {
 #[cfg(test)]
 mod tests {
     use cairn_types::id::UploadId;
+    use cairn_types::namespace::data::BlobSharer;
 
     use super::*;
     use crate::presence::Presence::Absent;
@@ -386,6 +391,19 @@ mod tests {
             is_completed,
         };
         blob
+    }
+
+    #[test]
+    fn shared_blob_counts_once_and_each_of_its_versions_is_short() {
+        let (mut blob, other) = (example(1, &[Absent]), example(2, &[]).entry);
+        blob.entry.sharers.push(BlobSharer {
+            key: other.key,
+            holder: other.holder,
+            storage_class: other.storage_class,
+        });
+        let counted = tally(vec![blob]);
+        assert_eq!((counted.blobs(), counted.missing_shards), (1, 1));
+        assert_eq!(counted.buckets[&1].under_replicated_versions, 2);
     }
 
     #[test]

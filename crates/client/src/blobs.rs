@@ -3,8 +3,8 @@
 
 use cairn_types::digest::BlobDigest;
 use cairn_types::id::{BlobId, GroupId};
-use cairn_types::namespace::data::{BlobEntry, FreedBlob, GroupStatus};
-use cairn_types::namespace::{DataMutation, DataQuery, DataReply, DataView};
+use cairn_types::namespace::data::{BlobEntry, FreedBlob, GroupStatus, Sharers, SharingMutation};
+use cairn_types::namespace::{DataMutation, DataQuery, DataReply, DataView, Refusal};
 use cairn_types::object::Extent;
 use cairn_types::time::Timestamp;
 
@@ -240,15 +240,29 @@ impl Blobs {
         Ok(())
     }
 
-    /// Replaces the blob `old` by the durable blobs `new`, which hold the same bytes, and frees `old`.
+    /// Replaces the blob `old` by the durable blobs `new`, which hold the same bytes, and frees `old` unless
+    /// versions other than `sharers` refer to it. A class selects only if the blob is shared.
     ///
     /// # Errors
     /// Refused with `NoSuchVersion` if nothing refers to `old` any more; otherwise see `MutateError`.
-    pub async fn replace(&self, old: BlobId, new: Vec<Extent>) -> Result<(), MutateError> {
-        self.meta
-            .mutate_data(old.group(), DataMutation::ReplaceBlob { old, new })
-            .await
-            .map(drop)
+    pub async fn replace(
+        &self,
+        old: BlobId,
+        new: Vec<Extent>,
+        sharers: Sharers,
+    ) -> Result<(), MutateError> {
+        if matches!(sharers, Sharers::All | Sharers::Class(_)) {
+            let unshared = DataMutation::ReplaceBlob {
+                old,
+                new: new.clone(),
+            };
+            match self.meta.mutate_data(old.group(), unshared).await {
+                Err(MutateError::Refused(Refusal::InvalidObjectState)) => {}
+                result => return result.map(drop),
+            }
+        }
+        let mutation = DataMutation::Sharing(SharingMutation::Replace { old, new, sharers });
+        self.meta.mutate_data(old.group(), mutation).await.map(drop)
     }
 
     /// Sends a commit of a new blob through the log of the blob's group, without any effect.

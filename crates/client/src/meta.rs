@@ -101,6 +101,8 @@ struct SharedMetaClient {
     clock_offsets: Mutex<HashMap<GroupId, i64>>,
     /// Time of the first failed attempt since the last reply, on the monotonic clock.
     unanswered_since: Mutex<Option<Duration>>,
+    /// Apply version that the root group has last reported; 0 before the first report.
+    known_format: Mutex<u32>,
 }
 
 impl MetaClient {
@@ -174,6 +176,7 @@ impl MetaClient {
                 leaders: Mutex::default(),
                 clock_offsets: Mutex::default(),
                 unanswered_since: Mutex::default(),
+                known_format: Mutex::default(),
             }),
         }
     }

@@ -7,11 +7,14 @@ use std::time::Duration;
 use cairn_types::id::GroupId;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{
-    Committed, DeleteTarget, Deleted, ListObjects, ListedObject, WriteCondition, extents,
+    Committed, DeleteTarget, Deleted, ListObjects, ListedObject, Rename, SharedCopy,
+    SharingMutation, WriteCondition, extents,
 };
 use cairn_types::namespace::feed::Origin;
 use cairn_types::namespace::root::BucketEntry;
-use cairn_types::namespace::{DataMutation, DataQuery, DataReply, DataView, SettingsGuard};
+use cairn_types::namespace::{
+    DataMutation, DataQuery, DataReply, DataView, Refusal, SHARING_VERSION, SettingsGuard,
+};
 use cairn_types::object::{Content, NewObject, ObjectVersion};
 use cairn_types::version::NamedVersion;
 
@@ -98,6 +101,32 @@ impl Objects {
             })
         };
         self.buckets.with_current(bucket, commit).await
+    }
+
+    /// Commits a copy by reference: see [`SharingMutation::Copy`].
+    ///
+    /// # Errors
+    /// See `MutateError`. After `NotShareable` or `UpgradeIncomplete`, the bytes can still be copied.
+    pub async fn copy(
+        &self,
+        bucket: &BucketEntry,
+        copy: &SharedCopy,
+    ) -> Result<Indexed<Committed>, MutateError> {
+        let mutation = SharingMutation::Copy(bucket.bucket, Box::new(copy.clone()));
+        self.share(bucket, &copy.from, &copy.to, mutation).await
+    }
+
+    /// Moves an object to another key in one step: see [`SharingMutation::Rename`].
+    ///
+    /// # Errors
+    /// See `MutateError`.
+    pub async fn rename(
+        &self,
+        bucket: &BucketEntry,
+        rename: &Rename,
+    ) -> Result<Indexed<Committed>, MutateError> {
+        let mutation = SharingMutation::Rename(bucket.bucket, Box::new(rename.clone()));
+        self.share(bucket, &rename.from, &rename.to, mutation).await
     }
 
     /// Returns the complete record of a version; `None` stands for the newest one.
@@ -208,6 +237,30 @@ impl Objects {
             })
         };
         self.buckets.with_current(bucket, list).await
+    }
+
+    async fn share(
+        &self,
+        bucket: &BucketEntry,
+        from: &ObjectKey,
+        to: &ObjectKey,
+        change: SharingMutation,
+    ) -> Result<Indexed<Committed>, MutateError> {
+        // A leader of an earlier release cannot decode the mutation.
+        self.buckets.require_format(SHARING_VERSION).await?;
+        let group = bucket.group_of(to.as_str());
+        if group != bucket.group_of(from.as_str()) {
+            return Err(Refusal::NotShareable.into());
+        }
+        let mutation = || DataMutation::Sharing(change.clone());
+        let reply = self
+            .buckets
+            .mutate_within_quota(bucket, group, mutation)
+            .await?;
+        reply.try_map(|reply| match reply {
+            DataReply::Committed(committed) => Ok(committed),
+            _ => Err(MutateError::unexpected_reply(group)),
+        })
     }
 
     /// Deletes the elements of `targets` at `positions`, which must all be in `group`. Stores each result at

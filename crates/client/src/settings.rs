@@ -78,7 +78,7 @@ impl Buckets {
     /// # Errors
     /// `UpgradeIncomplete` if the format is not active yet.
     pub async fn require_format(&self, format: u32) -> Result<(), MutateError> {
-        if format > 1 && self.meta().apply_version().await? < format {
+        if format > 1 && !self.meta().has_format(format).await? {
             return Err(Refusal::UpgradeIncomplete.into());
         }
         Ok(())

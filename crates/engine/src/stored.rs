@@ -8,6 +8,7 @@ use bytes::Bytes;
 use cairn_client::{Blobs, MutateError, RestoreAttempt, Schedule};
 use cairn_types::encryption::encrypted_len;
 use cairn_types::id::{BucketId, GroupId};
+use cairn_types::namespace::data::Sharers;
 use cairn_types::object::{Content, Extent, ObjectVersion};
 use cairn_types::storage_class::StorageClass;
 use futures::future::BoxFuture;
@@ -107,7 +108,7 @@ impl Engine {
         let new = Box::pin(writer.write_blobs(old.stored_len)).await?;
         let uncommitted = writer.finish().await?;
         Blobs::new(self.shared.meta.clone())
-            .replace(old.blob, new)
+            .replace(old.blob, new, Sharers::All)
             .await?;
         uncommitted.keep();
         Ok(())

@@ -149,7 +149,10 @@ impl OpenPoint {
             match reader.prefetch().await {
                 Err(Error::Damaged(_)) => {}
                 source => {
-                    writes.push(engine.restore_blob(&entry.extent, entry.storage_class, source?));
+                    // A shared blob is stored once, for `STANDARD` if any of its versions has that class.
+                    let classes = entry.sharers.iter().map(|sharer| sharer.storage_class);
+                    let class = classes.fold(entry.storage_class, Ord::min);
+                    writes.push(engine.restore_blob(&entry.extent, class, source?));
                 }
             }
             if range.len() > SMALL_ITEM_LEN || writes.len() == CONCURRENCY || count == entries.len()

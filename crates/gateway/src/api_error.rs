@@ -559,6 +559,8 @@ impl From<Refusal> for ApiError {
             }
             Refusal::ReplicaConflict => Code::ReplicaConflict,
             Refusal::ReplicaFromFuture => Code::ReplicaFromFuture,
+            Refusal::NotShareable => Code::InvalidObjectState,
+            Refusal::TokenMismatch => Code::IdempotencyParameterMismatch,
             Refusal::ObjectTooLarge => Code::EntityTooLarge,
             Refusal::ChecksumMismatch => {
                 return Self::with_message(

@@ -13,6 +13,8 @@ mod kinds;
 mod maintenance;
 #[path = "golden/quota.rs"]
 mod quota;
+#[path = "golden/sharing.rs"]
+mod sharing;
 #[path = "golden/version_6.rs"]
 mod version_6;
 #[path = "golden/version_8.rs"]
@@ -158,7 +160,8 @@ fn fixtures() -> Vec<(&'static str, Mutation)> {
         .chain(settings_fixtures())
         .chain(version_fixtures())
         .chain(upload_fixtures())
-        .chain(blob_fixtures());
+        .chain(blob_fixtures())
+        .chain(sharing::fixtures());
     root.chain(data.map(|(name, mutation)| (name, Mutation::Data(mutation))))
         .chain(version_6::fixtures())
         .chain(quota::fixtures())

@@ -169,6 +169,8 @@ pub fn refusal() -> impl Strategy<Value = Refusal> {
         Just(Refusal::InvalidObjectState),
         Just(Refusal::ReplicaConflict),
         Just(Refusal::ReplicaFromFuture),
+        Just(Refusal::NotShareable),
+        Just(Refusal::TokenMismatch),
         account_refusal().prop_map(Refusal::Account),
         text().prop_map(|reason| Refusal::Malformed { reason }),
     ]

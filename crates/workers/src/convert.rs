@@ -384,7 +384,7 @@ impl Converter {
                     .recoder
                     .recode(&entry.extent, entry.storage_class)
                     .await;
-                (entry.extent.blob, (entry, result))
+                ((entry.extent.blob, entry.storage_class), (entry, result))
             });
         }
         while let Some((blob, outcome)) = running.next().await {
@@ -392,7 +392,7 @@ impl Converter {
         }
         let mut stalled = None;
         // A failure after the first blob that is tried again would be counted twice.
-        for (blob, (entry, result)) in results {
+        for ((blob, _), (entry, result)) in results {
             if (stalled.is_none() || result.is_ok()) && !self.record(entry, result, job) {
                 stalled = Some((RoundResult::Stalled, blob));
                 note = Some(job.note.clone());

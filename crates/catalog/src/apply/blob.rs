@@ -62,7 +62,7 @@ pub(super) fn add_references<S: Store>(
     extents: &[Extent],
 ) -> Result<(), StoreError> {
     for extent in extents {
-        let row = BlobRow::Referenced(referrer.clone());
+        let row = BlobRow::Referenced(referrer.clone().into());
         context.put(key::data::blob(extent.blob), &row);
         digest::add(context, extent.blob, Digest::of(extent))?;
         if !extent.missing_shards.is_empty() {
@@ -76,15 +76,35 @@ pub(super) fn add_references<S: Store>(
     Ok(())
 }
 
-/// Marks blobs as freed, because the version or part that referred to them is removed.
+/// Adds a referrer to referenced blobs. Refuses if a blob would then have more than `limit` referrers.
+pub(super) fn share<S: Store>(
+    context: &mut CommandContext<'_, S>,
+    referrer: &BlobReferrer,
+    extents: &[Extent],
+    limit: usize,
+) -> Result<(), Error> {
+    for extent in extents {
+        let row_key = key::data::blob(extent.blob);
+        match context.get(&row_key)? {
+            Some(BlobRow::Referenced(mut referrers)) if referrers.all().count() < limit => {
+                referrers.others.push(referrer.clone());
+                context.put(row_key, &BlobRow::Referenced(referrers));
+            }
+            _ => return Err(Refusal::NotShareable.into()),
+        }
+    }
+    Ok(())
+}
+
+/// Removes the references of a version or part that is removed, and frees the blobs that have no others.
 pub(super) fn free<S: Store>(
     context: &mut CommandContext<'_, S>,
+    referrer: &BlobReferrer,
     extents: &[Extent],
 ) -> Result<(), StoreError> {
-    for extent in extents {
-        digest::add(context, extent.blob, Digest::of(extent).negated())?;
-    }
-    free_unreferenced(context, extents)
+    extents
+        .iter()
+        .try_for_each(|extent| release(context, referrer, extent, false))
 }
 
 /// Marks blobs as freed that are in no digest, such as new ones that turn out not to be needed.
@@ -97,26 +117,50 @@ pub(super) fn free_unreferenced<S: Store>(
         .try_for_each(|extent| mark_freed(context, extent, 0))
 }
 
-/// Marks blobs as freed whose version or part lives on with another copy of their bytes. Restored metadata may
-/// refer to them, so they are counted in `ReplacedBytes`.
+/// Like [`free`] for a version or part that lives on with another copy of the bytes. Restored metadata may refer
+/// to the blobs, so they are counted in `ReplacedBytes` when they are freed.
 pub(super) fn free_replaced<S: Store>(
     context: &mut CommandContext<'_, S>,
+    referrer: &BlobReferrer,
     extents: &[Extent],
 ) -> Result<(), StoreError> {
-    if context.apply_version() < REPLACED_BYTES_VERSION {
-        return free(context, extents);
+    let is_counted = context.apply_version() >= REPLACED_BYTES_VERSION;
+    extents
+        .iter()
+        .try_for_each(|extent| release(context, referrer, extent, is_counted))
+}
+
+/// Removes one reference, and frees the blob if that was the last one.
+fn release<S: Store>(
+    context: &mut CommandContext<'_, S>,
+    referrer: &BlobReferrer,
+    extent: &Extent,
+    mut is_replaced: bool,
+) -> Result<(), StoreError> {
+    let row_key = key::data::blob(extent.blob);
+    if let Some(BlobRow::Referenced(mut left)) = context.get(&row_key)? {
+        is_replaced |= left.was_replaced;
+        if !left.others.is_empty() {
+            if left.first == *referrer {
+                left.first = left.others.remove(0);
+            }
+            left.others.retain(|other| other != referrer);
+            left.was_replaced = is_replaced;
+            context.put(row_key, &BlobRow::Referenced(left));
+            return Ok(());
+        }
     }
-    for extent in extents {
-        let shard_len = extent.stored_len.div_ceil(extent.profile.k() as u64).max(1);
-        let replaced = &mut context.collection()?.replaced;
-        let replaced_at = replaced
-            .total
-            .saturating_add(shard_len.saturating_mul(extent.profile.width() as u64));
-        replaced.total = replaced_at;
-        digest::add(context, extent.blob, Digest::of(extent).negated())?;
-        mark_freed(context, extent, replaced_at)?;
+    digest::add(context, extent.blob, Digest::of(extent).negated())?;
+    if !is_replaced {
+        return mark_freed(context, extent, 0);
     }
-    Ok(())
+    let shard_len = extent.stored_len.div_ceil(extent.profile.k() as u64).max(1);
+    let replaced = &mut context.collection()?.replaced;
+    let replaced_at = replaced
+        .total
+        .saturating_add(shard_len.saturating_mul(extent.profile.width() as u64));
+    replaced.total = replaced_at;
+    mark_freed(context, extent, replaced_at)
 }
 
 fn mark_freed<S: Store>(

@@ -51,8 +51,8 @@ pub(super) fn build<S: Store>(
     context.group_row().digested = digested;
     for (blob, row) in rows {
         match row {
-            BlobRow::Referenced(referrer) => {
-                let digest = referrer.digest(context.rows(), blob)?;
+            BlobRow::Referenced(referrers) => {
+                let digest = referrers.first.digest(context.rows(), blob)?;
                 add(context, blob, digest)?;
             }
             BlobRow::Freed { .. } => context.put_index_row(key::data::freed_id(blob)),

@@ -27,6 +27,7 @@ use super::{blob, order, upload};
 use crate::key;
 use crate::query;
 use crate::record;
+use crate::record::blob::BlobReferrer;
 use crate::record::bucket::BucketRow;
 use crate::record::import::ForeignIdRow;
 use crate::record::object::{
@@ -528,7 +529,14 @@ fn delete_version<S: Store>(
     }
     match version.object().map(|object| &object.content) {
         None | Some(Content::Inline(_) | Content::Archived) => {}
-        Some(Content::Extents(extents)) => blob::free(context, extents)?,
+        Some(Content::Extents(extents)) => {
+            let key = key.clone();
+            blob::free(
+                context,
+                &BlobReferrer::Version { bucket, key, order },
+                extents,
+            )?;
+        }
         Some(Content::Parts { upload, parts }) => {
             let upload = UploadKey {
                 bucket,

@@ -176,7 +176,7 @@ fn check_encryption(encryption: &Encryption) -> Result<(), Refusal> {
     check_sealed_key(&encryption.sealed_key)
 }
 
-fn check_headers(headers: &ObjectHeaders) -> Result<(), Refusal> {
+pub(super) fn check_headers(headers: &ObjectHeaders) -> Result<(), Refusal> {
     if let Some(encryption) = &headers.encryption {
         check_encryption(encryption)?;
     }

@@ -2,8 +2,10 @@
 
 use cairn_types::encryption::AES_256_GCM;
 use cairn_types::id::BlobId;
+use cairn_types::namespace::data::Sharers;
 use cairn_types::namespace::{DataReply, Refusal};
 use cairn_types::object::{Content, Extent};
+use cairn_types::storage_class::StorageClass;
 
 use super::context::CommandContext;
 use super::limits::BodyForm;
@@ -12,6 +14,7 @@ use crate::error::Error;
 use crate::key;
 use crate::record::blob::{BlobReferrer, BlobRow};
 use crate::record::object::VersionRow;
+use crate::record::upload::UploadRow;
 use crate::store::{Store, StoreError};
 
 /// Removes blobs from the table of degraded blobs. The extents keep the list of shards that were missing at
@@ -27,27 +30,53 @@ pub(super) fn mark_repaired<S: Store>(
     Ok(DataReply::Done)
 }
 
-/// Replaces a blob by `new` in the version or part that refers to it, and frees the blob. Lengths stay the
-/// same, so no counter changes.
+/// Replaces a blob by `new` in the selected versions or parts, and frees the blob if no others refer to it. Without
+/// a selection, the blob must not be shared. Lengths stay the same, so no counter changes.
 pub(super) fn replace<S: Store>(
     context: &mut CommandContext<'_, S>,
     old: BlobId,
     new: &[Extent],
+    sharers: Option<Sharers>,
 ) -> Result<DataReply, Error> {
     limits::check_item_count(new.len())?;
     if new.iter().any(|extent| !extent.missing_shards.is_empty()) {
         return Err(limits::malformed("a replacement must not have missing shards").into());
     }
-    let Some(referrer) = referrer_of(context, old)? else {
+    let mut selected = Vec::new();
+    for referrer in referrers_of(context, old)? {
+        match sharers {
+            None if !selected.is_empty() => return Err(Refusal::InvalidObjectState.into()),
+            Some(sharers) if !is_selected(context, &referrer, sharers)? => {}
+            _ => selected.push(referrer),
+        }
+    }
+    let Some((first, others)) = selected.split_first() else {
         for extent in new {
-            if referrer_of(context, extent.blob)?.is_none() {
+            if referrers_of(context, extent.blob)?.is_empty() {
                 return Err(Refusal::NoSuchVersion.into());
             }
         }
         return Ok(DataReply::Done);
     };
     blob::check_new(context, new)?;
-    let replaced = match &referrer {
+    for referrer in &selected {
+        rewrite(context, referrer, old, new)?;
+    }
+    blob::add_references(context, first, new)?;
+    for referrer in others {
+        blob::share(context, referrer, new, selected.len())?;
+    }
+    Ok(DataReply::Done)
+}
+
+/// Puts `new` into the row of one version or part, and removes its reference to `old`.
+fn rewrite<S: Store>(
+    context: &mut CommandContext<'_, S>,
+    referrer: &BlobReferrer,
+    old: BlobId,
+    new: &[Extent],
+) -> Result<(), Error> {
+    let replaced = match referrer {
         BlobReferrer::Version { bucket, key, order } => {
             let row_key = key::data::version(*bucket, key, *order);
             let row = context.get(&row_key)?.and_then(VersionRow::into_object);
@@ -70,19 +99,43 @@ pub(super) fn replace<S: Store>(
             replaced
         }
     };
-    blob::free_replaced(context, &replaced)?;
-    blob::add_references(context, &referrer, new)?;
-    Ok(DataReply::Done)
+    Ok(blob::free_replaced(context, referrer, &replaced)?)
 }
 
-fn referrer_of<S: Store>(
+fn referrers_of<S: Store>(
     context: &CommandContext<'_, S>,
     blob: BlobId,
-) -> Result<Option<BlobReferrer>, StoreError> {
+) -> Result<Vec<BlobReferrer>, StoreError> {
     Ok(match context.get(&key::data::blob(blob))? {
-        Some(BlobRow::Referenced(referrer)) => Some(referrer),
-        Some(BlobRow::Freed { .. } | BlobRow::Condemned { .. }) | None => None,
+        Some(BlobRow::Referenced(referrers)) => referrers.all().cloned().collect(),
+        Some(BlobRow::Freed { .. } | BlobRow::Condemned { .. }) | None => Vec::new(),
     })
+}
+
+/// Whether a referrer is among `sharers`. A part that awaits its cleanup counts as `STANDARD`, as in a `BlobEntry`.
+fn is_selected<S: Store>(
+    context: &CommandContext<'_, S>,
+    referrer: &BlobReferrer,
+    sharers: Sharers,
+) -> Result<bool, StoreError> {
+    if sharers == Sharers::All {
+        return Ok(true);
+    }
+    let (bucket, key, order) = match referrer {
+        BlobReferrer::Version { bucket, key, order } => (*bucket, key, *order),
+        BlobReferrer::Part { upload, .. } => match context.get(&key::data::upload(upload))? {
+            Some(UploadRow::Completed { order }) => (upload.bucket, &upload.key, order),
+            Some(UploadRow::Open(info)) => {
+                return Ok(sharers == Sharers::Class(info.headers.storage_class));
+            }
+            None => return Ok(sharers == Sharers::Class(StorageClass::Standard)),
+        },
+    };
+    let row = context.get(&key::data::version(bucket, key, order))?;
+    let object = row.and_then(VersionRow::into_object);
+    let object = object.ok_or_else(BlobReferrer::dangling)?;
+    Ok(sharers == Sharers::Class(object.headers.storage_class)
+        || sharers == Sharers::Version(object.id(order)))
 }
 
 /// Puts `new` in the place of the extent of `old`, and returns that extent as a list of one.

@@ -1,10 +1,12 @@
 //! Applies each request exactly once: replies are remembered for as long as a request may be repeated.
 
 use cairn_types::id::RequestId;
-use cairn_types::namespace::{MutationRequest, Refusal, Reply};
+use cairn_types::namespace::data::RenameToken;
+use cairn_types::namespace::{DataReply, Refusal, Reply};
 use cairn_types::time::Timestamp;
 
 use super::context::CommandContext;
+use crate::error::Error;
 use crate::key;
 use crate::record::group::{GroupRow, RequestRow};
 use crate::store::{Cursor, Store, StoreError};
@@ -50,22 +52,52 @@ pub(super) fn find_reply<S: Store>(
 /// releases must write the same rows.
 pub(super) fn remember<S: Store>(
     context: &mut CommandContext<'_, S>,
-    request: &MutationRequest,
+    id: RequestId,
+    id_created_at: Timestamp,
     result: &Result<Reply, Refusal>,
 ) {
     let applied = context.clock();
     // The client's clock may be up to ten minutes ahead of the group's. Retries then pass `check_time` for
     // longer, so the result must be remembered for longer too. Otherwise, a late retry could be applied again.
-    let remembered_until = applied
-        .max(request.id_created_at)
-        .plus_millis(MAX_REQUEST_AGE_MS);
+    let remembered_until = applied.max(id_created_at).plus_millis(MAX_REQUEST_AGE_MS);
     let row = RequestRow {
         applied,
         remembered_until,
         result: result.clone().map_err(Refusal::without_reason),
     };
-    context.put(key::request(request.request), &row);
-    context.put_index_row(key::request_expiry(remembered_until, request.request));
+    context.put(key::request(id), &row);
+    context.put_index_row(key::request_expiry(remembered_until, id));
+}
+
+/// Returns the reply to an earlier request with a client's token. Refuses if that request had other parameters.
+pub(super) fn find_token<S: Store>(
+    context: &CommandContext<'_, S>,
+    token: RenameToken,
+) -> Result<Option<DataReply>, Error> {
+    if find_reply(context, RequestId::new(token.id))?.is_none() {
+        return Ok(None);
+    }
+    match find_reply(context, RequestId::new(token.parameters))? {
+        Some(Ok(Reply::Data(reply))) => Ok(Some(reply)),
+        _ => Err(Refusal::TokenMismatch.into()),
+    }
+}
+
+/// Remembers a reply under both hashes of a token, as if they were request ids.
+pub(super) fn remember_token<S: Store>(
+    context: &mut CommandContext<'_, S>,
+    token: RenameToken,
+    reply: &DataReply,
+) -> Result<(), StoreError> {
+    let (now, result) = (context.clock(), Ok(Reply::Data(reply.clone())));
+    for id in [token.id, token.parameters].map(RequestId::new) {
+        // Unlike a request id, a token can be used again before the cleanup has reached its expired row.
+        if let Some(expired) = context.get(&key::request(id))? {
+            context.delete(key::request_expiry(expired.remembered_until, id));
+        }
+        remember(context, id, now, &result);
+    }
+    Ok(())
 }
 
 /// Whether [`expire`] would delete the stored result of any request at `now`.

@@ -106,8 +106,9 @@ pub(super) fn put_part<S: Store>(
     let quota = QuotaCheck::begin(context, upload.bucket, bucket.quota)?;
     let mut range = context.range(upload.bucket)?;
     let row_key = key::data::part(upload, number);
+    let referrer = BlobReferrer::part(upload, number);
     if let Some(replaced) = context.get(&row_key)? {
-        blob::free(context, extents(&replaced.content))?;
+        blob::free(context, &referrer, extents(&replaced.content))?;
         subtract_part(&mut range.counters, replaced.len)?;
     }
     range.counters.parts += 1;
@@ -119,10 +120,6 @@ pub(super) fn put_part<S: Store>(
         last_modified: context.date(),
         content: part.content.clone(),
         default_checksum: part.default_checksum.clone(),
-    };
-    let referrer = BlobReferrer::Part {
-        upload: upload.clone(),
-        number,
     };
     blob::add_references(context, &referrer, extents(&part.content))?;
     context.put(row_key, &row);
@@ -335,7 +332,8 @@ pub(super) fn remove_part<S: Store>(
     part: &StoredPart,
 ) -> Result<(), StoreError> {
     context.delete(key::data::part(upload, part.number));
-    blob::free(context, extents(&part.row.content))
+    let referrer = BlobReferrer::part(upload, part.number);
+    blob::free(context, &referrer, extents(&part.row.content))
 }
 
 /// Subtracts a part of an open upload from the counters.

@@ -503,7 +503,7 @@ fn check_extents<S: Store>(
     let mut sum = 0;
     for extent in extents {
         let blob = row.get(&key::data::blob(extent.blob))?;
-        let is_referenced = matches!(&blob, Some(BlobRow::Referenced(by)) if by == referrer);
+        let is_referenced = matches!(&blob, Some(BlobRow::Referenced(by)) if by.all().filter(|one| *one == referrer).count() == 1);
         row.require(
             is_referenced,
             "a blob's row does not refer back to the version or part that uses the blob",
@@ -524,10 +524,20 @@ fn check_blob<S: Store>(
 ) -> Result<(), StoreError> {
     let digested = row.get(&key::group())?.unwrap_or_default().digested;
     match row.decode()? {
-        BlobRow::Referenced(referrer) => {
-            let content = referrer_content(row, &referrer)?;
-            let extents = content.as_ref().map(extents).unwrap_or_default();
-            let extent = extents.iter().find(|extent| extent.blob == blob);
+        BlobRow::Referenced(referrers) => {
+            let content = referrer_content(row, &referrers.first)?;
+            let extent = content
+                .iter()
+                .flat_map(extents)
+                .find(|extent| extent.blob == blob);
+            for other in &referrers.others {
+                let shared = referrer_content(row, other)?;
+                let is_same = shared
+                    .iter()
+                    .flat_map(extents)
+                    .any(|one| Some(one) == extent);
+                row.require(is_same, "the sharers of a blob differ in its extent");
+            }
             if let Some(extent) = extent.filter(|_| digested.contains(blob)) {
                 let digest = tally.digests.entry(blob.placement_group()).or_default();
                 digest.add(Digest::of(extent));

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use bytes::Bytes;
 use cairn_types::id::{BlobId, BucketId, Order};
 use cairn_types::namespace::DataView;
-use cairn_types::namespace::data::{BlobEntry, BlobHolder, UploadKey, extents};
+use cairn_types::namespace::data::{BlobEntry, BlobHolder, BlobSharer, UploadKey, extents};
 use cairn_types::object::Content;
 use cairn_types::storage_class::StorageClass;
 
@@ -126,14 +126,28 @@ impl<'a, S: Store> EntryPage<'a, S> {
     /// Adds the entry of a blob if its row marks it as referenced.
     fn visit(&mut self, blob: BlobId, row: Option<BlobRow>) -> Result<(), StoreError> {
         self.visited += 1;
-        let Some(BlobRow::Referenced(referrer)) = row else {
+        let Some(BlobRow::Referenced(referrers)) = row else {
             return Ok(());
         };
-        if !self.known.contains_key(&blob) {
-            self.load(&referrer)?;
+        // The entry of a shared blob may be known from another of its referrers.
+        if !self.known.contains_key(&blob) || !referrers.others.is_empty() {
+            self.load(&referrers.first)?;
         }
         let entry = self.known.remove(&blob);
         let mut entry = entry.ok_or_else(BlobReferrer::dangling)?;
+        for other in &referrers.others {
+            let (holder, _, storage_class) = self.read_holder(other)?;
+            let key = match other {
+                BlobReferrer::Version { key, .. } => key.clone(),
+                BlobReferrer::Part { upload, .. } => upload.key.clone(),
+            };
+            self.read_len += key.as_str().len();
+            entry.sharers.push(BlobSharer {
+                key,
+                holder,
+                storage_class,
+            });
+        }
         let missing = &mut entry.extent.missing_shards;
         if !missing.is_empty() && record::get(self.store, &key::data::degraded(blob))?.is_none() {
             missing.clear();
@@ -159,6 +173,7 @@ impl<'a, S: Store> EntryPage<'a, S> {
                 holder,
                 is_only_blob,
                 storage_class,
+                sharers: Vec::new(),
             };
             self.known.insert(extent.blob, entry);
         }

@@ -68,11 +68,12 @@ pub(super) fn with_lists<S: Store>(
         }
     }
     for &blob in &view.degraded {
-        let Some(BlobRow::Referenced(referrer)) = record::get(store, &key::data::blob(blob))?
+        let Some(BlobRow::Referenced(referrers)) = record::get(store, &key::data::blob(blob))?
         else {
             return Err(BlobReferrer::dangling());
         };
-        view.digest.add(referrer.digest(store, blob)?.negated());
+        view.digest
+            .add(referrers.first.digest(store, blob)?.negated());
     }
     Ok(Some(view))
 }

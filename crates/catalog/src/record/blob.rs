@@ -3,7 +3,7 @@
 use cairn_schema::DecodeError;
 use cairn_schema::field::Field;
 use cairn_schema::proto;
-use cairn_schema::proto::blob_record;
+use cairn_schema::proto::blob_record::{self, sharer};
 use cairn_types::digest::Digest;
 use cairn_types::id::{BlobId, BucketId, Order};
 use cairn_types::name::ObjectKey;
@@ -71,7 +71,7 @@ impl Record for CollectionRow {
 /// State of a blob. A blob has no row before its commit, or after garbage collection has deleted the row.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum BlobRow {
-    Referenced(BlobReferrer),
+    Referenced(Referrers),
     /// Nothing refers to the blob any more, and its shards can be removed.
     Freed {
         /// Time at which the last reference was removed.
@@ -84,6 +84,31 @@ pub(crate) enum BlobRow {
         /// Time at which the blob was condemned.
         condemned: Timestamp,
     },
+}
+
+/// All versions or parts that contain a blob. They are in one bucket and have the same extent of the blob.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Referrers {
+    pub(crate) first: BlobReferrer,
+    pub(crate) others: Vec<BlobReferrer>,
+    /// Whether a former referrer lives on with another copy of the bytes. A backup may still have it with this blob.
+    pub(crate) was_replaced: bool,
+}
+
+impl Referrers {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &BlobReferrer> {
+        std::iter::once(&self.first).chain(&self.others)
+    }
+}
+
+impl From<BlobReferrer> for Referrers {
+    fn from(first: BlobReferrer) -> Self {
+        Self {
+            first,
+            others: Vec::new(),
+            was_replaced: false,
+        }
+    }
 }
 
 /// Version or part that refers to a blob.
@@ -99,6 +124,13 @@ pub(crate) enum BlobReferrer {
 }
 
 impl BlobReferrer {
+    pub(crate) fn part(upload: &UploadKey, number: u16) -> Self {
+        Self::Part {
+            upload: upload.clone(),
+            number,
+        }
+    }
+
     /// Reads the version or part, and returns the digest of its blob. A dangling reference gets a digest that no
     /// disk has: it must not stop all replicas, and the census then finds it in the rows.
     pub(crate) fn digest<S: Store>(&self, store: &S, blob: BlobId) -> Result<Digest, StoreError> {
@@ -123,6 +155,36 @@ impl BlobReferrer {
         Ok(extent.map_or(dangling, Digest::of))
     }
 
+    fn to_holder(&self) -> sharer::Holder {
+        match self {
+            Self::Version { bucket, key, order } => {
+                sharer::Holder::Version(blob_record::VersionHolder {
+                    bucket: bucket.get(),
+                    key: key.as_str().to_owned(),
+                    order: order.get(),
+                })
+            }
+            Self::Part { upload, number } => sharer::Holder::Part(blob_record::PartHolder {
+                upload: Some(upload.into()),
+                number: (*number).into(),
+            }),
+        }
+    }
+
+    fn from_holder(holder: sharer::Holder) -> Result<Self, DecodeError> {
+        Ok(match holder {
+            sharer::Holder::Version(version) => Self::Version {
+                bucket: BucketId::new(version.bucket),
+                key: Field::new("VersionHolder", "key").object_key(&version.key)?,
+                order: Order::new(version.order),
+            },
+            sharer::Holder::Part(part) => Self::Part {
+                upload: Field::new("PartHolder", "upload").decode(part.upload)?,
+                number: Field::new("PartHolder", "number").narrow(part.number)?,
+            },
+        })
+    }
+
     /// Returns the error for a referrer that does not exist, or does not contain the blob.
     pub(crate) fn dangling() -> StoreError {
         StoreError::Inconsistent {
@@ -136,19 +198,17 @@ impl Record for BlobRow {
     type Message = proto::BlobRecord;
 
     fn to_message(&self) -> proto::BlobRecord {
+        let (mut sharers, mut was_replaced) = (Vec::new(), false);
         let state = match self {
-            Self::Referenced(BlobReferrer::Version { bucket, key, order }) => {
-                blob_record::State::Version(blob_record::VersionHolder {
-                    bucket: bucket.get(),
-                    key: key.as_str().to_owned(),
-                    order: order.get(),
-                })
-            }
-            Self::Referenced(BlobReferrer::Part { upload, number }) => {
-                blob_record::State::Part(blob_record::PartHolder {
-                    upload: Some(upload.into()),
-                    number: (*number).into(),
-                })
+            Self::Referenced(referrers) => {
+                sharers.extend(referrers.others.iter().map(|other| blob_record::Sharer {
+                    holder: Some(other.to_holder()),
+                }));
+                was_replaced = referrers.was_replaced;
+                match referrers.first.to_holder() {
+                    sharer::Holder::Version(version) => blob_record::State::Version(version),
+                    sharer::Holder::Part(part) => blob_record::State::Part(part),
+                }
             }
             Self::Freed { freed, replaced_at } => blob_record::State::Freed(blob_record::Freed {
                 freed_ms: freed.as_millis(),
@@ -160,21 +220,33 @@ impl Record for BlobRow {
                 })
             }
         };
-        proto::BlobRecord { state: Some(state) }
+        proto::BlobRecord {
+            state: Some(state),
+            sharers,
+            was_replaced,
+        }
     }
 
     fn from_message(message: proto::BlobRecord) -> Result<Self, DecodeError> {
         let state = Field::new(Self::KIND, "state").required(message.state)?;
+        let mut others = Vec::new();
+        for other in message.sharers {
+            let holder = Field::new(Self::KIND, "sharers").required(other.holder)?;
+            others.push(BlobReferrer::from_holder(holder)?);
+        }
+        let was_replaced = message.was_replaced;
+        let referenced = |holder| {
+            BlobReferrer::from_holder(holder).map(|first| {
+                Self::Referenced(Referrers {
+                    first,
+                    others,
+                    was_replaced,
+                })
+            })
+        };
         Ok(match state {
-            blob_record::State::Version(version) => Self::Referenced(BlobReferrer::Version {
-                bucket: BucketId::new(version.bucket),
-                key: Field::new("VersionHolder", "key").object_key(&version.key)?,
-                order: Order::new(version.order),
-            }),
-            blob_record::State::Part(part) => Self::Referenced(BlobReferrer::Part {
-                upload: Field::new("PartHolder", "upload").decode(part.upload)?,
-                number: Field::new("PartHolder", "number").narrow(part.number)?,
-            }),
+            blob_record::State::Version(version) => referenced(sharer::Holder::Version(version))?,
+            blob_record::State::Part(part) => referenced(sharer::Holder::Part(part))?,
             blob_record::State::Freed(freed) => Self::Freed {
                 freed: Timestamp::from_millis(freed.freed_ms),
                 replaced_at: freed.replaced_at,

@@ -44,6 +44,7 @@ mod restore;
 mod root;
 mod schedule;
 mod script;
+mod sharing;
 mod storage_classes;
 mod upload;
 mod versions;

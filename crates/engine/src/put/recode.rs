@@ -7,6 +7,7 @@
 use cairn_client::{Blobs, MutateError};
 use cairn_types::id::GroupId;
 use cairn_types::namespace::Refusal;
+use cairn_types::namespace::data::Sharers;
 use cairn_types::object::Extent;
 use cairn_types::storage_class::StorageClass;
 use futures::future::BoxFuture;
@@ -57,6 +58,7 @@ impl RecodeError {
 
 impl Engine {
     /// Re-encodes a committed blob with the profile of the pool of `class`. Nothing changes for clients.
+    /// Of the versions that share a blob, only those of `class` get the copy.
     ///
     /// Memory: as for a server-side copy. Dropping the future abandons the copy, unless the commit was
     /// already sent and succeeds.
@@ -67,6 +69,19 @@ impl Engine {
         &'a self,
         old: &'a Extent,
         class: StorageClass,
+    ) -> BoxFuture<'a, Result<Recoded, RecodeError>> {
+        self.recode_for(old, class, Sharers::Class(class))
+    }
+
+    /// Like [`Self::recode`], for these of the versions that share the blob.
+    ///
+    /// # Errors
+    /// See `RecodeError`.
+    pub fn recode_for<'a>(
+        &'a self,
+        old: &'a Extent,
+        class: StorageClass,
+        sharers: Sharers,
     ) -> BoxFuture<'a, Result<Recoded, RecodeError>> {
         Box::pin(async move {
             let (blobs, group) = (Blobs::new(self.shared.meta.clone()), old.blob.group());
@@ -86,7 +101,7 @@ impl Engine {
             if !new.iter().all(|new| self.may_replace(old, new, class)) {
                 return Err(RecodeError::Unprotected);
             }
-            match blobs.replace(old.blob, new).await {
+            match blobs.replace(old.blob, new, sharers).await {
                 Ok(()) => {
                     uncommitted.keep();
                     Ok(Recoded::Replaced)

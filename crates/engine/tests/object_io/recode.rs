@@ -3,8 +3,9 @@
 use cairn_engine::{RecodeError, Recoded};
 use cairn_types::cluster::Profile;
 use cairn_types::id::PoolId;
+use cairn_types::name::ObjectKey;
 use cairn_types::namespace::RootMutation;
-use cairn_types::namespace::data::extents;
+use cairn_types::namespace::data::{SharedCopy, Sharers, WriteCondition, extents};
 use cairn_types::object::{Extent, ObjectVersion};
 use cairn_types::storage_class::ClassTarget;
 use cairn_types::storage_class::StorageClass::{self, Standard, StandardIa};
@@ -131,6 +132,29 @@ async fn encrypted_blobs_are_written_and_moved_to_the_pool_of_their_class() {
     for key in ["moved", "written"] {
         let content = cluster.record(key).await.content;
         assert_eq!(extents(&content)[0].profile.to_string(), "2+1");
+        assert!(cluster.get(key).await.unwrap() == pattern(LEN));
+    }
+}
+
+#[tokio::test]
+async fn transition_of_one_sharer_leaves_the_other_in_its_pool() {
+    let (cluster, old) = with_object().await;
+    let (engine, source) = (&cluster.engine, cluster.record("key").await);
+    let copy = SharedCopy {
+        from: source.key.clone(),
+        source: source.version,
+        to: ObjectKey::parse("copy").unwrap(),
+        headers: source.headers.clone(),
+        settings: source.settings.clone(),
+        condition: WriteCondition::Always,
+    };
+    engine.objects().copy(&cluster.bucket, &copy).await.unwrap();
+    select_pool(&cluster, "2+1", StandardIa).await;
+    let only = Sharers::Version(source.version);
+    engine.recode_for(&old, StandardIa, only).await.unwrap();
+    for (key, profile) in [("key", "2+1"), ("copy", "4+2")] {
+        let content = cluster.record(key).await.content;
+        assert_eq!(extents(&content)[0].profile.to_string(), profile);
         assert!(cluster.get(key).await.unwrap() == pattern(LEN));
     }
 }

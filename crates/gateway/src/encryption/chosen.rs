@@ -122,6 +122,45 @@ impl ChosenEncryption {
         Ok(())
     }
 
+    /// Whether a copy with this encryption may keep the data key and the ETag of its source. Another KMS key or a
+    /// customer's key calls for a data key that the old key cannot open.
+    pub(crate) fn can_share(&self, source: Option<&Encryption>) -> bool {
+        use EncryptionMode::{ClusterDefault, Kms, S3};
+        match (
+            source.map(|one| &one.mode),
+            self.encryption().map(|one| &one.mode),
+        ) {
+            (None, None) | (Some(ClusterDefault | S3), Some(ClusterDefault | S3)) => true,
+            (Some(Kms(old)), Some(Kms(new))) => old == new,
+            _ => false,
+        }
+    }
+
+    /// Whether the choice is still the one that the bucket's configuration calls for.
+    pub(crate) fn is_current(&self, bucket: &BucketEncryption) -> bool {
+        self.requested
+            .mode_in(bucket)
+            .is_ok_and(|named| named == self.named)
+    }
+
+    /// Like [`Self::stored`], with the data key of a copy's source. Sealing it anew keeps an outdated version of
+    /// the wrapping key from spreading behind a running rotation.
+    ///
+    /// # Errors
+    /// The key provider fails.
+    pub(crate) async fn seal_shared(
+        &self,
+        caller: &RequestCaller,
+        key: Option<&DataKey>,
+    ) -> Result<Option<Box<Encryption>>, ApiError> {
+        let Some((key, chosen)) = key.zip(self.encryption()) else {
+            return Ok(None);
+        };
+        let sealed = self.keys.seal(key, chosen.mode.clone(), None).await;
+        let sealed = sealed.map_err(|error| key_failure(caller.region(), error))?;
+        Ok(Some(Box::new(sealed)))
+    }
+
     /// Adds the response headers, which makes the choice final.
     pub(crate) fn report(&mut self, gateway: &Gateway, headers: &mut HeaderMap) {
         self.is_reported = true;

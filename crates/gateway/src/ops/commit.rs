@@ -1,10 +1,11 @@
 //! Commit of staged objects and parts, under the settings guard.
 
-use cairn_client::Indexed;
-use cairn_engine::{CommittedPart, ObjectMetadata, StagedBody, Target};
+use cairn_client::{Indexed, MutateError};
+use cairn_engine::{CommittedPart, CopyFrom, ObjectMetadata, StagedBody, Target};
 use cairn_s3::input::UploadInput;
 use cairn_types::name::ObjectKey;
-use cairn_types::namespace::data::{Committed, WriteCondition};
+use cairn_types::namespace::Refusal;
+use cairn_types::namespace::data::{Committed, SharedCopy, WriteCondition};
 use cairn_types::object::ObjectHeaders;
 use http::HeaderMap;
 
@@ -71,6 +72,50 @@ pub(super) async fn commit(
             Ok(committed) => {
                 note::object_len(committed.value.len);
                 return Ok(committed);
+            }
+            Err(error) => retries.reauthorize(access, error.into()).await?,
+        }
+    }
+}
+
+/// Like [`commit`] for a copy by reference. Returns `None` if the bytes have to be copied instead.
+pub(super) async fn commit_shared(
+    access: &BucketAccess,
+    object: &NewObject,
+    from: &CopyFrom,
+) -> Result<Option<Indexed<Committed>>, ApiError> {
+    let (chosen, source) = (&object.encryption, &from.version);
+    let mut retries = SettingsRetries::default();
+    loop {
+        let (engine, bucket) = access.guarded_engine();
+        let is_possible = bucket.bucket == from.bucket.bucket
+            && object.headers.storage_class == source.headers.storage_class
+            && chosen.can_share(source.headers.encryption.as_deref())
+            && chosen.is_current(&access.rules().encryption);
+        if !is_possible {
+            return Ok(None);
+        }
+        let encryption = chosen
+            .seal_shared(access.caller(), from.key.as_ref())
+            .await?;
+        let copy = SharedCopy {
+            from: source.key.clone(),
+            source: source.version,
+            to: object.key.clone(),
+            headers: ObjectHeaders {
+                encryption,
+                ..object.headers.clone()
+            },
+            settings: access.new_object_settings(&object.settings).await?,
+            condition: object.condition.clone(),
+        };
+        match engine.objects().copy(&bucket, &copy).await {
+            Ok(committed) => {
+                note::object_len(committed.value.len);
+                return Ok(Some(committed));
+            }
+            Err(MutateError::Refused(Refusal::NotShareable | Refusal::UpgradeIncomplete)) => {
+                return Ok(None);
             }
             Err(error) => retries.reauthorize(access, error.into()).await?,
         }

@@ -13,14 +13,14 @@ use cairn_s3::input::{
 };
 use cairn_s3::operations::Operation;
 use cairn_s3::output::{object_copied, set_committed_version, set_copied_version, set_version};
-use cairn_types::checksum::ChecksumAlgorithm;
+use cairn_types::checksum::{ChecksumAlgorithm, ChecksumKind};
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::namespace::data::Committed;
-use cairn_types::object::{ObjectHeaders, ObjectVersion};
+use cairn_types::object::{Content, ObjectHeaders, ObjectVersion};
 use cairn_types::version::{NamedVersion, Versioning};
 use http::HeaderMap;
 
-use super::commit::{NewObject, commit};
+use super::commit::{NewObject, commit, commit_shared};
 use super::{OperationContext, OperationResult, quota};
 use crate::api_error::ApiError;
 use crate::bucket_headers::add_bucket_charge;
@@ -34,12 +34,15 @@ use crate::rules::BucketRules;
 /// Maximum length of a copied object: 5 GiB. Larger ones need `UploadPartCopy`.
 const COPY_LEN_MAX: u64 = 5 << 30;
 
+/// Length up to which the bytes are copied if a reference would have another ETag or checksum than a copy on AWS.
+const CHEAP_COPY_LEN_MAX: u64 = 16 << 20;
+
 /// Permission needed for the copy source.
 const GET_OBJECT: Action = Action::new("s3:GetObject");
 
 /// Source object of a copy.
 pub(super) struct CopyOriginal {
-    pub(super) version: ObjectVersion,
+    pub(super) from: CopyFrom,
     /// Bytes of the source in the requested range.
     pub(super) bytes: CopyBytes,
     /// Response headers that depend on the source: its version id, and whether the caller pays for reading it.
@@ -86,12 +89,11 @@ pub(super) async fn open_source(
         };
         match context.engine().copy_source(&from).await {
             Ok(bytes) => {
-                let version = from.version;
                 let mut response_headers = HeaderMap::new();
-                set_copied_version(&mut response_headers, source.version, &version);
+                set_copied_version(&mut response_headers, source.version, &from.version);
                 add_bucket_charge(&mut response_headers, &access);
                 return Ok(CopyOriginal {
-                    version,
+                    from,
                     bytes,
                     response_headers,
                 });
@@ -104,8 +106,7 @@ pub(super) async fn open_source(
     Err(ReadError::Superseded.into())
 }
 
-/// Copies an object and computes a full-object checksum for the copy. The algorithm is the requested one. If
-/// none is requested, it is the source's algorithm, or CRC-64/NVME if the source has no checksum.
+/// Copies an object, by reference if possible. A copy of the bytes gets a new full-object checksum.
 pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let input = context.parse_write(CopyObjectInput::parse).await?;
     let access = Arc::clone(context.bucket_access()?);
@@ -116,12 +117,12 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     access.new_object_settings(&settings).await?;
     let checks_tags = input.tagging == TaggingDirective::Copy;
     let CopyOriginal {
-        version,
+        from,
         bytes,
         mut response_headers,
     } = open_source(context, &input.source, checks_tags, full_range).await?;
     // The encryption is not copied, so a version with SSE-KMS changes even if the request names none.
-    if !(version.headers.encryption.as_ref())
+    if !(from.version.headers.encryption.as_ref())
         .is_some_and(|stored| matches!(stored.mode, EncryptionMode::Kms(_)))
     {
         change?;
@@ -131,12 +132,12 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
         MetadataDirective::Copy => ObjectHeaders {
             website_redirect: input.website_redirect,
             storage_class: input.storage_class,
-            ..version.headers
+            ..from.version.headers.clone()
         },
         MetadataDirective::Replace(headers) => *headers,
     };
     settings.tags = match input.tagging {
-        TaggingDirective::Copy => version.settings.tags,
+        TaggingDirective::Copy => from.version.settings.tags.clone(),
         TaggingDirective::Replace(tags) => tags,
     };
     if checks_tags {
@@ -144,11 +145,8 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
             .authorize_copied_tags(&input.key, &settings.tags)
             .await?;
     }
-    let original_checksum = version.checksum.as_ref();
-    let algorithm = input
-        .checksum
-        .or(original_checksum.map(|original| original.checksum.algorithm()))
-        .unwrap_or(ChecksumAlgorithm::DEFAULT);
+    let algorithm = checksum_algorithm(&from.version, input.checksum);
+    let is_shared = prefers_reference(&from.version, input.checksum);
     let len = bytes.len();
     let body = CopyBody::new(bytes, algorithm, context.engine().cpu().clone());
     let encryption =
@@ -164,6 +162,9 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
         condition: input.condition,
     };
     let work = async move {
+        if is_shared && let Some(stored) = commit_shared(&access, &object, &from).await? {
+            return Ok(completed(&access.rules(), &object, &stored));
+        }
         let staged = access.engine().stage(&target, len, body, &options).await?;
         let stored = commit(&access, &mut object, staged).await?;
         Ok(completed(&access.rules(), &object, &stored))
@@ -171,6 +172,27 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     context
         .respond_delayed(Box::pin(work), response_headers)
         .await
+}
+
+/// Returns the requested algorithm, or else that of the source, or else CRC-64/NVME.
+fn checksum_algorithm(
+    source: &ObjectVersion,
+    requested: Option<ChecksumAlgorithm>,
+) -> ChecksumAlgorithm {
+    let stored = source.checksum.as_ref().map(|sum| sum.checksum.algorithm());
+    requested.or(stored).unwrap_or(ChecksumAlgorithm::DEFAULT)
+}
+
+/// Whether the copy should keep the blobs of its source, and with them the parts, the ETag and the checksum.
+fn prefers_reference(source: &ObjectVersion, requested: Option<ChecksumAlgorithm>) -> bool {
+    let algorithm = checksum_algorithm(source, requested);
+    let has_checksum = source.checksum.as_ref().is_some_and(|sum| {
+        sum.kind == ChecksumKind::FullObject && sum.checksum.algorithm() == algorithm
+    });
+    if source.len > CHEAP_COPY_LEN_MAX {
+        return has_checksum || requested.is_none();
+    }
+    has_checksum && matches!(source.content, Content::Extents(_)) && source.etag.part_count() == 0
 }
 
 /// Returns the end of the response for a committed copy.

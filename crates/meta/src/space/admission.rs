@@ -113,6 +113,7 @@ fn growth(mutation: &Mutation) -> Growth {
         | DataMutation::PutPart { .. }
         | DataMutation::ReplaceBlob { .. }
         | DataMutation::ProbeCommit(_)
+        | DataMutation::Sharing(_)
         | DataMutation::Feed(FeedMutation::Append { .. })
         | DataMutation::ResealDataKeys(_) => Growth::Data,
         DataMutation::ChangeSettings { change, .. } => settings_growth(change),

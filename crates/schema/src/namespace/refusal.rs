@@ -71,6 +71,8 @@ impl From<&Refusal> for proto::Refusal {
             Refusal::InvalidObjectState => Kind::InvalidObjectState(Empty {}),
             Refusal::ReplicaConflict => Kind::ReplicaConflict(Empty {}),
             Refusal::ReplicaFromFuture => Kind::ReplicaFromFuture(Empty {}),
+            Refusal::NotShareable => Kind::NotShareable(Empty {}),
+            Refusal::TokenMismatch => Kind::TokenMismatch(Empty {}),
             Refusal::Account(refusal) => Kind::Account(account_refusal_message(*refusal).into()),
             Refusal::Malformed { reason } => Kind::Malformed(Reason {
                 reason: reason.clone(),
@@ -142,6 +144,8 @@ impl TryFrom<proto::Refusal> for Refusal {
                 Kind::InvalidObjectState(Empty {}) => Self::InvalidObjectState,
                 Kind::ReplicaConflict(Empty {}) => Self::ReplicaConflict,
                 Kind::ReplicaFromFuture(Empty {}) => Self::ReplicaFromFuture,
+                Kind::NotShareable(Empty {}) => Self::NotShareable,
+                Kind::TokenMismatch(Empty {}) => Self::TokenMismatch,
                 Kind::Account(number) => {
                     Self::Account(account_refusal(Field::new("Refusal", "account"), number)?)
                 }

@@ -2,7 +2,7 @@
 
 use cairn_types::namespace::{AccountMutation, DataMutation, Mutation, RootMutation};
 
-pub(super) const KINDS: [&str; 56] = [
+pub(super) const KINDS: [&str; 57] = [
     "genesis",
     "register_storage",
     "retire_storage",
@@ -59,6 +59,7 @@ pub(super) const KINDS: [&str; 56] = [
     "feed",
     "replication",
     "import",
+    "sharing",
 ];
 
 /// Returns the mutation's name as listed in `KINDS`. The match is exhaustive, so adding a kind of mutation
@@ -126,6 +127,7 @@ pub(super) fn kind(mutation: &Mutation) -> &'static str {
             DataMutation::Feed(_) => "feed",
             DataMutation::Replication(_) => "replication",
             DataMutation::Import(..) => "import",
+            DataMutation::Sharing(_) => "sharing",
         },
     }
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use cairn_types::cluster::{Controls, DiskCondition, DiskHealth, Maintenance, MemberMove};
 use cairn_types::id::PlacementGroupId;
-use cairn_types::namespace::data::{BlobEntry, BlobHolder};
+use cairn_types::namespace::data::{BlobEntry, BlobHolder, BlobSharer};
 use cairn_types::namespace::{Control, MaintenanceMutation, WorkRecord};
 use proptest::collection::vec;
 use proptest::option;
@@ -120,6 +120,14 @@ pub fn blob_entry() -> BoxedStrategy<BlobEntry> {
     )
         .prop_map(
             |(extent, bucket, key, holder, is_only_blob, storage_class)| BlobEntry {
+                sharers: vec![
+                    BlobSharer {
+                        key: key.clone(),
+                        holder,
+                        storage_class
+                    };
+                    usize::from(is_only_blob)
+                ],
                 extent,
                 bucket,
                 key,

@@ -46,6 +46,7 @@ use crate::version::NamedVersion;
 /// - the document `MfaDelete`
 /// - added data groups, and the choice of the least loaded one for a new bucket
 /// - narrow blobs
+/// - blobs that several versions share, and renames
 /// - imports, foreign version ids, and access keys with `@` or `+`
 /// - the count of replaced bytes, by which old copies are kept for a backup
 ///
@@ -116,6 +117,9 @@ pub const KEY_TERMS_VERSION: u32 = 9;
 /// Apply version that introduced imports, with the version ids and access keys of other servers.
 pub const IMPORT_VERSION: u32 = 9;
 
+/// Apply version that introduced copies by reference and renames.
+pub const SHARING_VERSION: u32 = 9;
+
 impl Mutation {
     /// Returns the lowest apply version that supports every feature that the mutation uses.
     ///
@@ -170,6 +174,7 @@ impl Mutation {
             | Self::Data(DataMutation::MarkRepaired { .. } | DataMutation::ReplaceBlob { .. }) => {
                 return MAINTENANCE_VERSION;
             }
+            Self::Data(DataMutation::Sharing(_)) => return SHARING_VERSION,
             Self::Data(DataMutation::ProbeCommit(_)) => return WRITE_PROBE_VERSION,
             Self::Data(DataMutation::ChangeSettings {
                 change:

@@ -4,6 +4,7 @@ mod data_keys;
 mod lifecycle;
 mod mutation;
 mod query;
+mod sharing;
 mod view;
 
 use crate::object::{Content, Extent};
@@ -18,9 +19,12 @@ pub use mutation::{
     DeleteTarget, Deleted, ETagCondition, UploadKey, VersionTarget, WriteCondition,
 };
 pub use query::{DataQuery, ListObjects, ListUploads, ListVersions};
+pub use sharing::{
+    MAX_SHARERS, Rename, RenameTarget, RenameToken, SharedCopy, Sharers, SharingMutation,
+};
 pub use view::{
-    BlobEntry, BlobHolder, ClockStep, Counters, DataView, FreedBlob, GroupStatus, ListedContent,
-    ListedObject, ListedPart, ListedUpload, ListedVersion, PartContent, UploadInfo,
+    BlobEntry, BlobHolder, BlobSharer, ClockStep, Counters, DataView, FreedBlob, GroupStatus,
+    ListedContent, ListedObject, ListedPart, ListedUpload, ListedVersion, PartContent, UploadInfo,
 };
 
 /// Returns the extents of `content`; empty for inline bytes, parts and archived bodies.

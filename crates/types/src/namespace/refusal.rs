@@ -152,6 +152,12 @@ pub enum Refusal {
     /// The id or a time of a replica is far ahead of the group's clock.
     #[error("the version id or time of the replica is too far in the future")]
     ReplicaFromFuture,
+    /// The source of a copy by reference does not qualify. The caller has to copy the bytes.
+    #[error("the bytes of the source cannot be shared")]
+    NotShareable,
+    /// The client's token was used for a request with other parameters.
+    #[error("the token was used with other parameters")]
+    TokenMismatch,
     /// A change of an account or an access key was refused.
     #[error(transparent)]
     Account(#[from] AccountRefusal),

@@ -1,11 +1,11 @@
 //! Re-encoding of a version to the pool of another storage class, blob by blob.
 
-use cairn_client::QueryError;
 use cairn_client::topology::Layout;
+use cairn_client::{Blobs, QueryError};
 use cairn_engine::Recoded;
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{DiskId, PoolId};
-use cairn_types::namespace::data::{UploadKey, extents};
+use cairn_types::namespace::data::{Sharers, UploadKey, extents};
 use cairn_types::namespace::{DataQuery, DataView};
 use cairn_types::object::{Content, ObjectVersion};
 use cairn_types::storage_class::StorageClass;
@@ -24,7 +24,7 @@ impl Transfers {
         class: StorageClass,
     ) -> Result<(), TransferError> {
         let Content::Parts { upload, parts } = &version.content else {
-            return self.recode_body(&version.content, class).await;
+            return self.recode_body(target, &version.content, class).await;
         };
         let mut from = 1;
         while parts.last().is_some_and(|last| from <= last.number) {
@@ -43,7 +43,7 @@ impl Transfers {
             };
             from = page.last().ok_or(TransferError::Superseded)?.number + 1;
             for part in &page {
-                self.recode_body(&part.content, class).await?;
+                self.recode_body(target, &part.content, class).await?;
             }
         }
         Ok(())
@@ -51,6 +51,7 @@ impl Transfers {
 
     async fn recode_body(
         &self,
+        target: &VersionRef,
         content: &Content,
         class: StorageClass,
     ) -> Result<(), TransferError> {
@@ -64,7 +65,17 @@ impl Transfers {
             {
                 return Err(TransferError::Postponed);
             }
-            if self.recoder.recode(extent, class).await? == Recoded::Superseded {
+            let blobs = Blobs::new(self.meta.clone());
+            let entries = blobs.entries(target.group, &[extent.blob]).await?;
+            let entry = entries.first().ok_or(TransferError::Superseded)?;
+            let recoded = if entry.sharers.is_empty() && entry.key == target.key {
+                self.recoder.recode(extent, class).await?
+            } else {
+                // The other versions keep their class, and with it the old blob.
+                let only = Sharers::Version(target.version);
+                self.engine.recode_for(extent, class, only).await?
+            };
+            if recoded == Recoded::Superseded {
                 return Err(TransferError::Superseded);
             }
             let moved = self.metrics.counter("cairn_transitioned_bytes_total", &[]);

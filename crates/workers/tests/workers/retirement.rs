@@ -7,6 +7,7 @@ use cairn_client::meta::MetaBackup;
 use cairn_dev_tests::body::Pattern;
 use cairn_engine::Engine;
 use cairn_types::id::{BlobId, PlacementGroupId, PoolId};
+use cairn_types::namespace::data::{SharedCopy, WriteCondition};
 use cairn_types::namespace::{MaintenanceMutation, RootMutation};
 
 use crate::cluster::{Cluster, until};
@@ -127,4 +128,33 @@ async fn replaced_blob_and_its_group_stay_until_the_backup_has_the_replacement()
     cluster.await_group_count(12).await;
     assert_eq!(cluster.shard_count(old).await, 0);
     cluster.check(&engine, "kept").await;
+}
+
+#[tokio::test]
+async fn shared_blob_leaves_a_retiring_group_and_stays_shared() {
+    let cluster = Cluster::start(0).await;
+    let engine = cluster.engine(0);
+    let body = Pattern::of("copy", 0, LEN);
+    let source = cluster.put(&engine, "source", &body).await.unwrap();
+    let copy = SharedCopy {
+        from: source.key.clone(),
+        source: source.version,
+        to: cluster.target("copy").key,
+        headers: source.headers.clone(),
+        settings: source.settings.clone(),
+        condition: WriteCondition::Always,
+    };
+    engine.objects().copy(&cluster.bucket, &copy).await.unwrap();
+    cluster.replace_first_group(12).await;
+    cluster.start_workers(0, Duration::from_hours(1));
+    cluster.start_leader();
+
+    cluster.await_group_count(12).await;
+    let moved = cluster.check(&engine, "copy").await;
+    assert_ne!(moved.placement_group(), FIRST);
+    let after = engine
+        .objects()
+        .get(&cluster.bucket, &source.key, None)
+        .await;
+    assert_eq!(blob_of(&after.unwrap().value), moved);
 }

@@ -12,7 +12,7 @@ use super::{
     CLASS, TIMEOUT, admin, all_have_class, eventually, object, put_parts, start_with_bucket,
     succeed, transition_all, with_short_days,
 };
-use crate::fixture::MIB;
+use crate::fixture::{BUCKET, MIB};
 
 const MAP_CLASS: &str = "storage-class set GLACIER_IR --profile 2+1 --disk-class hdd";
 
@@ -51,6 +51,26 @@ fn writes_and_transitions_put_shards_on_the_disks_of_the_class_while_reads_go_on
         14 * MIB
     );
     assert_eq!(server.error_lines(), Vec::<String>::new());
+}
+
+#[test]
+fn transition_gives_each_sharer_its_own_blob_and_frees_the_shared_one() {
+    let scratch = Scratch::new("class-shared");
+    let server = &start_with_bucket(&options(&scratch, 2..5));
+    admin(server, MAP_CLASS);
+    let body = put(server, "source", "STANDARD");
+    succeed(
+        server,
+        object("PUT", "copy").header("x-amz-copy-source", format!("{BUCKET}/source")),
+    );
+    eventually(server, || stored_mib(server) == [4, 0]);
+
+    transition_all(server, "GLACIER_IR");
+    eventually(server, || {
+        all_have_class(server, "GLACIER_IR") && stored_mib(server) == [0, 6]
+    });
+    check(server, "source", &body);
+    check(server, "copy", &body);
 }
 
 #[test]

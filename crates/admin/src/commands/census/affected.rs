@@ -81,7 +81,7 @@ impl Namer {
         }
     }
 
-    /// Lists the short blobs of a page, up to the limit.
+    /// Lists the short blobs of a page, once for each of their versions, up to the limit.
     pub(super) async fn add(&mut self, layout: &Layout, page: &Page) -> Result<(), QueryError> {
         for blob in &page.blobs {
             if self.listed.len() >= self.limit || blob.lost() == 0 {
@@ -91,35 +91,39 @@ impl Namer {
             let Some(bucket) = self.bucket(entry.bucket).await? else {
                 continue;
             };
-            let (version, part) = match entry.holder {
-                BlobHolder::Version { version, is_null } => {
-                    (Some(NamedVersion::of(version, is_null)), None)
-                }
-                BlobHolder::Part {
-                    upload,
-                    number,
-                    is_completed,
-                } => {
-                    let version = if is_completed {
-                        self.version_of(&bucket, &entry.key, upload).await?
-                    } else {
-                        None
-                    };
-                    (version, Some((upload, number, is_completed)))
-                }
-            };
-            self.listed.push(AffectedBlob {
-                bucket: bucket.name.as_str().to_owned(),
-                key: entry.key.as_str().to_owned(),
-                version: version.map(|version| version.to_string()),
-                upload: part.map(|(upload, ..)| upload.to_string()),
-                part: part.map(|(_, number, _)| number),
-                is_open_upload: part.is_some_and(|(.., is_completed)| !is_completed),
-                blob: entry.extent.blob.to_string(),
-                lost_shards: blob.lost(),
-                is_readable: blob.is_readable(),
-                shards: missing_shards(layout, blob),
-            });
+            let room = self.limit - self.listed.len();
+            let holders: Vec<_> = entry.holders().take(room).collect();
+            for (key, holder) in holders {
+                let (version, part) = match holder {
+                    BlobHolder::Version { version, is_null } => {
+                        (Some(NamedVersion::of(version, is_null)), None)
+                    }
+                    BlobHolder::Part {
+                        upload,
+                        number,
+                        is_completed,
+                    } => {
+                        let version = if is_completed {
+                            self.version_of(&bucket, key, upload).await?
+                        } else {
+                            None
+                        };
+                        (version, Some((upload, number, is_completed)))
+                    }
+                };
+                self.listed.push(AffectedBlob {
+                    bucket: bucket.name.as_str().to_owned(),
+                    key: key.as_str().to_owned(),
+                    version: version.map(|version| version.to_string()),
+                    upload: part.map(|(upload, ..)| upload.to_string()),
+                    part: part.map(|(_, number, _)| number),
+                    is_open_upload: part.is_some_and(|(.., is_completed)| !is_completed),
+                    blob: entry.extent.blob.to_string(),
+                    lost_shards: blob.lost(),
+                    is_readable: blob.is_readable(),
+                    shards: missing_shards(layout, blob),
+                });
+            }
         }
         Ok(())
     }

@@ -28,6 +28,8 @@ pub(in crate::apply) struct Recorder {
     pub(in crate::apply) bucket: BucketId,
     pub(in crate::apply) cause: Cause,
     has_feed: bool,
+    /// Whether new objects are copies by reference, which may have parts without an upload.
+    is_copy: bool,
 }
 
 impl Recorder {
@@ -36,6 +38,15 @@ impl Recorder {
             bucket,
             cause,
             has_feed: row.has_feed && cause != Cause::Import,
+            is_copy: false,
+        }
+    }
+
+    /// Creates a recorder for a request that copies by reference or renames.
+    pub(in crate::apply) fn of_copy(bucket: BucketId, row: &BucketRow) -> Self {
+        Self {
+            is_copy: true,
+            ..Self::new(bucket, row, Cause::Request)
         }
     }
 
@@ -56,6 +67,7 @@ impl Recorder {
         }
         let origin = context.origin();
         let kind = match (kind, self.cause) {
+            (ChangeKind::Put | ChangeKind::CompleteUpload, _) if self.is_copy => ChangeKind::Copy,
             (ChangeKind::Put, _) => origin.and_then(|one| one.created_by).unwrap_or(kind),
             (ChangeKind::Delete, Cause::Lifecycle) => ChangeKind::Expire,
             (ChangeKind::DeleteMarker, Cause::Lifecycle) => ChangeKind::ExpireMarker,

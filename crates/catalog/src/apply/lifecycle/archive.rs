@@ -167,11 +167,7 @@ impl<'a> StoredObject<'a> {
             (BlobReferrer::Part { upload, number }, replaced)
         } else if number == 0 {
             limits::check_content(self.row.len, body, form)?;
-            let referrer = BlobReferrer::Version {
-                bucket: self.bucket,
-                key: self.key.clone(),
-                order: self.order,
-            };
+            let referrer = self.referrer();
             let replaced = mem::replace(&mut self.row.content, body.clone());
             self.write(context);
             (referrer, replaced)
@@ -181,7 +177,7 @@ impl<'a> StoredObject<'a> {
         // A repetition must succeed, because the caller removes the shards of blobs that are refused.
         if replaced != *body {
             blob::check_new(context, extents(body))?;
-            blob::free_replaced(context, extents(&replaced))?;
+            blob::free_replaced(context, &referrer, extents(&replaced))?;
             blob::add_references(context, &referrer, extents(body))?;
         }
         Ok(())
@@ -224,6 +220,14 @@ impl<'a> StoredObject<'a> {
         }
     }
 
+    fn referrer(&self) -> BlobReferrer {
+        BlobReferrer::Version {
+            bucket: self.bucket,
+            key: self.key.clone(),
+            order: self.order,
+        }
+    }
+
     fn is_latest_attempt(&self, attempt: u64) -> bool {
         attempt != 0 && attempt == self.row.restore_attempt
     }
@@ -260,11 +264,12 @@ impl<'a> StoredObject<'a> {
     ) -> Result<(), StoreError> {
         let Some(upload) = self.upload() else {
             let body = mem::replace(&mut self.row.content, Content::Archived);
-            return blob::free_replaced(context, extents(&body));
+            return blob::free_replaced(context, &self.referrer(), extents(&body));
         };
         for mut part in upload::stored_parts(context, &upload, self.part_count())? {
             let body = mem::replace(&mut part.row.content, Content::Archived);
-            blob::free_replaced(context, extents(&body))?;
+            let referrer = BlobReferrer::part(&upload, part.number);
+            blob::free_replaced(context, &referrer, extents(&body))?;
             context.put(key::data::part(&upload, part.number), &part.row);
         }
         Ok(())

@@ -15,7 +15,7 @@ use cairn_types::tag::Tags;
 
 use super::{BUCKET, Golden, ORDER, TIME, account, object_key, profile};
 use crate::key;
-use crate::record::blob::{BlobReferrer, BlobRow, CollectionRow, DegradedRow};
+use crate::record::blob::{BlobReferrer, BlobRow, CollectionRow, DegradedRow, Referrers};
 use crate::record::object::{
     CurrentObjectRow, DeleteMarkerRow, ObjectKeyRow, ObjectRow, VersionRow,
 };
@@ -155,17 +155,28 @@ fn blob_rows(golden: &mut Golden) {
         ..CollectionRow::default()
     };
     golden.row("collection", &key::data::collection(), &collection);
-    let by_version = BlobRow::Referenced(BlobReferrer::Version {
+    let first = BlobReferrer::Version {
         bucket: BUCKET,
         key: object_key(),
         order: ORDER,
-    });
-    golden.row("blob-of-version", &key::data::blob(blob), &by_version);
-    let by_part = BlobRow::Referenced(BlobReferrer::Part {
-        upload: upload_key(),
-        number: 3,
-    });
-    golden.row("blob-of-part", &key::data::blob(blob), &by_part);
+    };
+    let part = BlobReferrer::part(&upload_key(), 3);
+    let shared = Referrers {
+        first: first.clone(),
+        others: vec![part.clone()],
+        was_replaced: true,
+    };
+    for (name, referrers) in [
+        ("blob-of-version", first.into()),
+        ("blob-of-part", part.into()),
+        ("blob-shared", shared),
+    ] {
+        golden.row(
+            name,
+            &key::data::blob(blob),
+            &BlobRow::Referenced(referrers),
+        );
+    }
     let freed = BlobRow::Freed {
         freed: TIME,
         replaced_at: 0,

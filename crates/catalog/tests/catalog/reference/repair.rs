@@ -50,6 +50,7 @@ impl Model {
                     bucket,
                     key: key.clone(),
                     holder,
+                    sharers: Vec::new(),
                     is_only_blob: is_version && extents(content).len() == 1,
                     storage_class,
                 }));

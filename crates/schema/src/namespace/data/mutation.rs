@@ -1,6 +1,7 @@
 //! Conversion of data mutations.
 
 mod lifecycle;
+mod sharing;
 mod version;
 
 use cairn_types::checksum::Checksum;
@@ -119,6 +120,7 @@ impl From<&DataMutation> for proto::DataMutation {
             DataMutation::ProbeCommit(extent) => Kind::ProbeCommit(extent.into()),
             DataMutation::SetAllowance(change) => Kind::SetAllowance(change.into()),
             DataMutation::Lifecycle(change) => Kind::Lifecycle(change.into()),
+            DataMutation::Sharing(change) => Kind::Sharing(change.into()),
             DataMutation::Feed(change) => Kind::Feed(change.into()),
             DataMutation::Import(bucket, step) => Kind::Import((*bucket, step).into()),
             DataMutation::Replication(change) => Kind::Replication(change.into()),
@@ -335,6 +337,7 @@ impl TryFrom<proto::DataMutation> for DataMutation {
             Kind::SetAllowance(change) => Ok(Self::SetAllowance(change.try_into()?)),
             Kind::Lifecycle(change) => Ok(Self::Lifecycle(change.try_into()?)),
             Kind::Feed(change) => Ok(Self::Feed(change.try_into()?)),
+            Kind::Sharing(change) => Ok(Self::Sharing(change.try_into()?)),
             Kind::Import(step) => step.try_into(),
             Kind::Replication(change) => Ok(Self::Replication(change.try_into()?)),
         }

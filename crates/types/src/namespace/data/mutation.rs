@@ -1,6 +1,6 @@
 //! Mutations of data groups, and their replies.
 
-use super::{LifecycleMutation, ResealedDataKey};
+use super::{LifecycleMutation, ResealedDataKey, SharingMutation};
 use crate::account::CanonicalId;
 use crate::acl::Acl;
 use crate::archive::RestoreState;
@@ -352,7 +352,8 @@ pub enum DataMutation {
     },
     /// Replaces a blob by other blobs with the same bytes, and frees the old blob. Nothing that clients see
     /// changes, so object lock, quotas and fences do not apply. Refused with `NoSuchVersion` if nothing
-    /// refers to the old blob any more, unless the same replacement is in effect already.
+    /// refers to the old blob any more, unless the same replacement is in effect already. Refused with
+    /// `InvalidObjectState` if the blob is shared: see [`SharingMutation::Replace`].
     ReplaceBlob {
         /// Blob to replace.
         old: BlobId,
@@ -374,6 +375,8 @@ pub enum DataMutation {
     Replication(ReplicationMutation),
     /// Applies a step of a bucket's import.
     Import(BucketId, ImportMutation),
+    /// Changes which versions refer to committed blobs.
+    Sharing(SharingMutation),
 }
 
 /// Committed version, as reported to the client that wrote it.

@@ -217,6 +217,32 @@ pub struct BlobEntry {
     pub is_only_blob: bool,
     /// Storage class of the version or upload.
     pub storage_class: StorageClass,
+    /// Further versions or parts of the same bucket that refer to the blob.
+    pub sharers: Vec<BlobSharer>,
+}
+
+impl BlobEntry {
+    /// Returns every version or part that refers to the blob, with its key.
+    pub fn holders(&self) -> impl Iterator<Item = (&ObjectKey, BlobHolder)> {
+        std::iter::once((&self.key, self.holder)).chain(self.sharers.iter().map(BlobSharer::named))
+    }
+}
+
+/// Further version or part that refers to a blob.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BlobSharer {
+    /// Key of the version or part.
+    pub key: ObjectKey,
+    /// Identity within the key.
+    pub holder: BlobHolder,
+    /// Storage class of the version.
+    pub storage_class: StorageClass,
+}
+
+impl BlobSharer {
+    fn named(&self) -> (&ObjectKey, BlobHolder) {
+        (&self.key, self.holder)
+    }
 }
 
 /// Version or part that refers to a blob.

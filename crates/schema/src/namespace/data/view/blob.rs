@@ -2,17 +2,17 @@
 
 use cairn_types::digest::{BlobDigest, Digest};
 use cairn_types::id::{BucketId, UploadId};
-use cairn_types::namespace::data::{BlobEntry, BlobHolder};
+use cairn_types::namespace::data::{BlobEntry, BlobHolder, BlobSharer};
 
-use crate::field::{DecodeError, Field, bits_128};
+use crate::field::{DecodeError, Field, bits_128, decode_all, encode_all};
 use crate::object::{storage_class, storage_class_number, version_id, version_id_bytes};
 use crate::proto;
 use crate::proto::blob_entry::{Holder, Part, Version};
 
-impl From<&BlobEntry> for proto::BlobEntry {
-    fn from(entry: &BlobEntry) -> Self {
-        let holder = match entry.holder {
-            BlobHolder::Version { version, is_null } => Holder::Version(Version {
+impl From<BlobHolder> for Holder {
+    fn from(holder: BlobHolder) -> Self {
+        match holder {
+            BlobHolder::Version { version, is_null } => Self::Version(Version {
                 version: version_id_bytes(version),
                 is_null,
             }),
@@ -20,24 +20,41 @@ impl From<&BlobEntry> for proto::BlobEntry {
                 upload,
                 number,
                 is_completed,
-            } => Holder::Part(Part {
+            } => Self::Part(Part {
                 upload: bits_128(upload.get()),
                 number: number.into(),
                 is_completed,
             }),
-        };
+        }
+    }
+}
+
+impl From<&BlobSharer> for proto::BlobEntry {
+    fn from(sharer: &BlobSharer) -> Self {
+        Self {
+            key: sharer.key.as_str().to_owned(),
+            holder: Some(sharer.holder.into()),
+            storage_class: storage_class_number(sharer.storage_class),
+            ..Self::default()
+        }
+    }
+}
+
+impl From<&BlobEntry> for proto::BlobEntry {
+    fn from(entry: &BlobEntry) -> Self {
         Self {
             extent: Some((&entry.extent).into()),
             bucket: entry.bucket.get(),
             key: entry.key.as_str().to_owned(),
-            holder: Some(holder),
+            holder: Some(entry.holder.into()),
+            sharers: encode_all(&entry.sharers),
             is_only_blob: entry.is_only_blob,
             storage_class: storage_class_number(entry.storage_class),
         }
     }
 }
 
-impl TryFrom<proto::BlobEntry> for BlobEntry {
+impl TryFrom<proto::BlobEntry> for BlobSharer {
     type Error = DecodeError;
 
     fn try_from(message: proto::BlobEntry) -> Result<Self, DecodeError> {
@@ -54,12 +71,33 @@ impl TryFrom<proto::BlobEntry> for BlobEntry {
             },
         };
         Ok(Self {
-            extent: at("extent").decode(message.extent)?,
-            bucket: BucketId::new(message.bucket),
             key: at("key").object_key(&message.key)?,
             holder,
-            is_only_blob: message.is_only_blob,
             storage_class: storage_class(at("storage_class"), message.storage_class)?,
+        })
+    }
+}
+
+impl TryFrom<proto::BlobEntry> for BlobEntry {
+    type Error = DecodeError;
+
+    fn try_from(mut message: proto::BlobEntry) -> Result<Self, DecodeError> {
+        let extent = Field::new("BlobEntry", "extent").decode(message.extent.take())?;
+        let sharers = decode_all(std::mem::take(&mut message.sharers))?;
+        let (bucket, is_only_blob) = (BucketId::new(message.bucket), message.is_only_blob);
+        let BlobSharer {
+            key,
+            holder,
+            storage_class,
+        } = message.try_into()?;
+        Ok(Self {
+            extent,
+            bucket,
+            key,
+            holder,
+            is_only_blob,
+            storage_class,
+            sharers,
         })
     }
 }

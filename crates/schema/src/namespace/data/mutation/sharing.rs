@@ -1,0 +1,116 @@
+//! Conversion of copies by reference, renames, and replacements of shared blobs.
+
+use bytes::Bytes;
+use cairn_types::id::{BlobId, BucketId};
+use cairn_types::namespace::data::{
+    Rename, RenameTarget, RenameToken, SharedCopy, Sharers, SharingMutation,
+};
+
+use crate::field::{DecodeError, Field, bits_128, decode_all, encode_all};
+use crate::object::{storage_class, storage_class_number, version_id, version_id_bytes};
+use crate::proto::sharing_mutation::{self, Kind, replace};
+use crate::{object_settings, object_settings_message, proto};
+
+impl From<&SharingMutation> for proto::SharingMutation {
+    fn from(change: &SharingMutation) -> Self {
+        let kind = match change {
+            SharingMutation::Copy(bucket, copy) => Kind::SharedCopy(sharing_mutation::SharedCopy {
+                bucket: bucket.get(),
+                from: copy.from.as_str().to_owned(),
+                source: version_id_bytes(copy.source),
+                to: copy.to.as_str().to_owned(),
+                headers: Some((&copy.headers).into()),
+                settings: object_settings_message(&copy.settings),
+                condition: Some((&copy.condition).into()),
+            }),
+            SharingMutation::Rename(bucket, rename) => Kind::Rename(sharing_mutation::Rename {
+                bucket: bucket.get(),
+                from: rename.from.as_str().to_owned(),
+                source: rename.source.map(version_id_bytes),
+                to: rename.to.as_str().to_owned(),
+                target: match rename.target {
+                    RenameTarget::Any => None,
+                    RenameTarget::Absent => Some(Bytes::new()),
+                    RenameTarget::Is(version) => Some(version_id_bytes(version)),
+                },
+                token: rename.token.map(|token| sharing_mutation::Token {
+                    id: bits_128(token.id),
+                    parameters: bits_128(token.parameters),
+                }),
+                sealed_key: rename.sealed_key.clone(),
+            }),
+            SharingMutation::Replace { old, new, sharers } => {
+                Kind::Replace(sharing_mutation::Replace {
+                    old: bits_128(old.get()),
+                    replacements: encode_all(new),
+                    sharers: Some(match *sharers {
+                        Sharers::All => replace::Sharers::All(proto::Empty {}),
+                        Sharers::Class(class) => {
+                            replace::Sharers::StorageClass(storage_class_number(class))
+                        }
+                        Sharers::Version(id) => replace::Sharers::Version(version_id_bytes(id)),
+                    }),
+                })
+            }
+        };
+        Self { kind: Some(kind) }
+    }
+}
+
+impl TryFrom<proto::SharingMutation> for SharingMutation {
+    type Error = DecodeError;
+
+    fn try_from(message: proto::SharingMutation) -> Result<Self, DecodeError> {
+        let at = |name| Field::new("SharingMutation", name);
+        Ok(match at("kind").required(message.kind)? {
+            Kind::SharedCopy(copy) => Self::Copy(
+                BucketId::new(copy.bucket),
+                Box::new(SharedCopy {
+                    from: at("from").object_key(&copy.from)?,
+                    source: version_id(at("source"), &copy.source)?,
+                    to: at("to").object_key(&copy.to)?,
+                    headers: at("headers").decode(copy.headers)?,
+                    settings: object_settings(copy.settings)?,
+                    condition: at("condition").decode(copy.condition)?,
+                }),
+            ),
+            Kind::Rename(rename) => Self::Rename(
+                BucketId::new(rename.bucket),
+                Box::new(Rename {
+                    from: at("from").object_key(&rename.from)?,
+                    source: rename
+                        .source
+                        .map(|id| version_id(at("source"), &id))
+                        .transpose()?,
+                    to: at("to").object_key(&rename.to)?,
+                    target: match rename.target.as_deref() {
+                        None => RenameTarget::Any,
+                        Some([]) => RenameTarget::Absent,
+                        Some(id) => RenameTarget::Is(version_id(at("target"), id)?),
+                    },
+                    token: match rename.token {
+                        None => None,
+                        Some(token) => Some(RenameToken {
+                            id: at("token.id").bits_128(&token.id)?,
+                            parameters: at("token.parameters").bits_128(&token.parameters)?,
+                        }),
+                    },
+                    sealed_key: rename.sealed_key,
+                }),
+            ),
+            Kind::Replace(change) => Self::Replace {
+                old: BlobId::from_bits(at("old").bits_128(&change.old)?),
+                new: decode_all(change.replacements)?,
+                sharers: match at("sharers").required(change.sharers)? {
+                    replace::Sharers::All(proto::Empty {}) => Sharers::All,
+                    replace::Sharers::StorageClass(class) => {
+                        Sharers::Class(storage_class(at("storage_class"), class)?)
+                    }
+                    replace::Sharers::Version(id) => {
+                        Sharers::Version(version_id(at("version"), &id)?)
+                    }
+                },
+            },
+        })
+    }
+}

@@ -1,0 +1,48 @@
+//! Commands for shared blobs.
+
+use bytes::Bytes;
+use cairn_types::id::{Order, VersionId};
+use cairn_types::name::ObjectKey;
+use cairn_types::namespace::DataMutation;
+use cairn_types::namespace::data::{
+    Rename, RenameTarget, RenameToken, SharedCopy, Sharers, SharingMutation, WriteCondition,
+};
+use cairn_types::object::ObjectHeaders;
+use cairn_types::settings::ObjectSettings;
+
+use super::{BUCKET, blob, key};
+
+pub(super) fn fixtures() -> [(&'static str, DataMutation); 3] {
+    let source = VersionId::new(Order::new(5), 7);
+    let to = ObjectKey::parse("to").expect("a valid key");
+    let copy = SharedCopy {
+        from: key(),
+        source,
+        to: to.clone(),
+        headers: ObjectHeaders::default(),
+        settings: ObjectSettings::default(),
+        condition: WriteCondition::IfAbsent,
+    };
+    let rename = Rename {
+        from: key(),
+        source: Some(source),
+        to,
+        target: RenameTarget::Absent,
+        token: Some(RenameToken {
+            id: 1,
+            parameters: 2,
+        }),
+        sealed_key: Some(Bytes::from_static(b"key")),
+    };
+    let replace = SharingMutation::Replace {
+        old: blob(1),
+        new: Vec::new(),
+        sharers: Sharers::Version(source),
+    };
+    [
+        ("shared_copy", SharingMutation::Copy(BUCKET, Box::new(copy))),
+        ("rename", SharingMutation::Rename(BUCKET, Box::new(rename))),
+        ("replace_shared", replace),
+    ]
+    .map(|(name, mutation)| (name, DataMutation::Sharing(mutation)))
+}

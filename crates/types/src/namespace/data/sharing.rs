@@ -1,0 +1,99 @@
+//! Mutations of blobs that several versions of one bucket share: copies by reference, renames and replacements.
+
+use bytes::Bytes;
+
+use super::WriteCondition;
+use crate::id::{BlobId, BucketId, VersionId};
+use crate::name::ObjectKey;
+use crate::object::{Extent, ObjectHeaders};
+use crate::settings::ObjectSettings;
+use crate::storage_class::StorageClass;
+
+/// Maximum number of versions that share a blob. The blob's row lists them all, and one command rewrites them all.
+pub const MAX_SHARERS: usize = 16;
+
+/// Change of the versions that refer to committed blobs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SharingMutation {
+    /// Commits a version like `PutObject`, with the bytes, parts, ETag and checksum of another one. Refused with
+    /// `NotShareable` if the source is gone, archived, of another class, or has [`MAX_SHARERS`] already.
+    Copy(BucketId, Box<SharedCopy>),
+    /// Moves an object to another key. Refused with `PreconditionFailed` if source or target are not as expected,
+    /// with `InvalidBucketState` if the bucket ever had versioning, and with `InvalidObjectState` if the source is
+    /// archived.
+    Rename(BucketId, Box<Rename>),
+    /// Like `ReplaceBlob`, for some of the blob's versions. The others keep the old blob.
+    Replace {
+        /// Blob to replace.
+        old: BlobId,
+        /// New blobs in the order of their bytes.
+        new: Vec<Extent>,
+        /// Versions that get the new blobs.
+        sharers: Sharers,
+    },
+}
+
+/// Selection among the versions that share a blob.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Sharers {
+    /// All versions.
+    All,
+    /// All versions of this storage class.
+    Class(StorageClass),
+    /// One version.
+    Version(VersionId),
+}
+
+/// New version that refers to the bytes of an existing one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SharedCopy {
+    /// Key of the source.
+    pub from: ObjectKey,
+    /// Id of the source.
+    pub source: VersionId,
+    /// Key to write to, which may equal `from`.
+    pub to: ObjectKey,
+    /// Headers to store. Their encryption must seal the data key of the source.
+    pub headers: ObjectHeaders,
+    /// Owner, ACL, tags and lock of the copy.
+    pub settings: ObjectSettings,
+    /// Condition on the current object of `to`.
+    pub condition: WriteCondition,
+}
+
+/// Move of an object with all its metadata, including the modification time.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Rename {
+    /// Old key.
+    pub from: ObjectKey,
+    /// Expected object of `from`. With `None`, only the repetition of a token succeeds.
+    pub source: Option<VersionId>,
+    /// New key. If it equals `from`, nothing changes.
+    pub to: ObjectKey,
+    /// Expected object of `to`.
+    pub target: RenameTarget,
+    /// Token under which a success is remembered for ten minutes.
+    pub token: Option<RenameToken>,
+    /// Data key of the source, sealed anew, because a running rotation may have passed `to` already.
+    pub sealed_key: Option<Bytes>,
+}
+
+/// Object that a rename may replace.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RenameTarget {
+    /// Any object, or none.
+    Any,
+    /// No object.
+    Absent,
+    /// Only this version.
+    Is(VersionId),
+}
+
+/// Cryptographic hashes that identify the repetitions of a client's request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RenameToken {
+    /// Hash of bucket, caller and token.
+    pub id: u128,
+    /// Hash of the same values together with the parameters of the request.
+    pub parameters: u128,
+}
