@@ -2,7 +2,6 @@
 //!
 //! Source: AWS, "Using server-side encryption with AWS KMS keys (SSE-KMS)", section "Permissions".
 
-use bytes::Bytes;
 use cairn_crypto::DataKey;
 use cairn_keys::{DEFAULT_KEY, Keys, key_name};
 use cairn_policy::context::Context;
@@ -13,7 +12,6 @@ use cairn_s3::error::S3Error;
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::object::{ObjectHeaders, ObjectVersion};
 
-use super::key_failure;
 use crate::Gateway;
 use crate::api_error::ApiError;
 use crate::authorize::{BucketAccess, RequestCaller};
@@ -78,26 +76,6 @@ impl Gateway {
         let source = Resource::Object(&bucket.name, &version.key);
         authorize_for(source, &self.keys, caller, DECRYPT, &encryption.mode)?;
         authorize_key(&self.keys, caller, GENERATE_DATA_KEY, &encryption.mode)
-    }
-
-    /// Seals the data key of a version with SSE-KMS anew: see `Rename::sealed_key`. Other versions need no new
-    /// seal, because only Vault retires the versions of its keys.
-    ///
-    /// # Errors
-    /// The key provider fails.
-    pub(crate) async fn reseal_renamed_key(
-        &self,
-        caller: &RequestCaller,
-        version: &ObjectVersion,
-    ) -> Result<Option<Bytes>, ApiError> {
-        let stored = version.headers.encryption.as_deref();
-        let Some(stored) = stored.filter(|one| matches!(one.mode, EncryptionMode::Kms(_))) else {
-            return Ok(None);
-        };
-        let failure = |error| key_failure(caller.region(), error);
-        let key = self.keys.open(stored, None).await.map_err(failure)?;
-        let sealed = self.keys.seal(&key, stored.mode.clone(), None).await;
-        Ok(Some(sealed.map_err(failure)?.sealed_key))
     }
 
     /// Authorizes reading the checksums of the request's object or upload. They confirm a guess of the content,

@@ -45,7 +45,6 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
             to: input.key.clone(),
             target: RenameTarget::Any,
             token,
-            sealed_key,
             sealed_key: None,
         };
         let refusal = match checked_versions(context, &input).boxed().await {
