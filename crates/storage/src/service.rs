@@ -195,7 +195,7 @@ impl proto::storage_server::Storage for StorageService {
         if request.slices.len() > SLICES_MAX {
             return Err(Status::invalid_argument("too many slices"));
         }
-        let slices = stream::iter(request.slices).map(|slice| CellSlice {
+        let mut slices = request.slices.into_iter().map(|slice| CellSlice {
             stripe: slice.stripe,
             first_frame: slice.first_frame,
             frame_count: slice.frame_count,
@@ -203,13 +203,21 @@ impl proto::storage_server::Storage for StorageService {
         if blob.is_probe() {
             let answers =
                 slices.map(move |slice| read_response(shards.read_probe((blob, shard), slice)));
-            return Ok(Response::new(Box::pin(answers)));
+            return Ok(Response::new(Box::pin(stream::iter(answers))));
+        }
+        if slices.len() == 1
+            && let Some(slice) = slices.next()
+        {
+            shards.record_client_use();
+            let read = shards.locate_and_read(blob, shard, slice).await;
+            let answer = read_response(read.map_err(|error| read_status(&error))?);
+            return Ok(Response::new(Box::pin(stream::iter([answer]))));
         }
         let located = shards
             .locate(blob, shard)
             .await
             .map_err(|error| read_status(&error))?;
-        let answers = slices
+        let answers = stream::iter(slices)
             .map(move |slice| {
                 let (shards, located) = (Arc::clone(&shards), located.clone());
                 async move {

@@ -328,6 +328,21 @@ impl Shards {
             .await?
     }
 
+    /// Does `locate` and `read` in one job, which saves two switches between threads. The outer error is that
+    /// of the lookup.
+    pub(crate) async fn locate_and_read(
+        &self,
+        blob: BlobId,
+        shard: u8,
+        slice: CellSlice,
+    ) -> Result<Result<CellFrames, ReadError>, ReadError> {
+        let core = Arc::clone(&self.core);
+        let job = move || {
+            reader::locate(&core, blob, shard).map(|located| reader::read(&core, &located, slice))
+        };
+        self.threads.run(job).await?
+    }
+
     /// Removes all shards of these blobs. The removal is durable when this method returns. The shards stay
     /// readable for the grace period `read_grace`.
     ///

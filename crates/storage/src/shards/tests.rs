@@ -128,3 +128,22 @@ async fn aborted_cells_that_a_stalled_index_does_not_cover_are_not_settled() {
     assert_eq!(rows, [row(indexed), removed]);
     shards.close();
 }
+
+#[tokio::test]
+async fn cell_is_located_and_read_in_one_job() {
+    let dir = tempfile::tempdir().unwrap();
+    let shards = open(dir.path());
+    let (blob, cell) = (BlobId::from_bits(7), Bytes::from_static(b"bytes"));
+    let read = |stripe| shards.locate_and_read(blob, 0, CellSlice::whole(stripe));
+    assert_eq!(read(0).await, Err(ReadError::Missing));
+    let mut writer = shards.begin(blob, 0, Epoch::new(1)).unwrap();
+    let hashes = frame_hashes(blob, 0, 0, &cell);
+    writer.write_cell(0, cell.clone(), hashes).await.unwrap();
+    writer.finish().await.unwrap();
+
+    let before = shards.threads.finished_jobs();
+    assert_eq!(read(0).await.unwrap().unwrap().data, cell);
+    assert_eq!(shards.threads.finished_jobs(), before + 1);
+    assert_eq!(read(1).await, Ok(Err(ReadError::OutOfRange)));
+    shards.close();
+}
