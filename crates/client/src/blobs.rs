@@ -241,7 +241,7 @@ impl Blobs {
     }
 
     /// Replaces the blob `old` by the durable blobs `new`, which hold the same bytes, and frees `old` unless
-    /// versions other than `sharers` refer to it. A class selects only if the blob is shared.
+    /// versions other than `sharers` refer to it. The selection applies only if the blob is shared.
     ///
     /// # Errors
     /// Refused with `NoSuchVersion` if nothing refers to `old` any more; otherwise see `MutateError`.
@@ -251,16 +251,28 @@ impl Blobs {
         new: Vec<Extent>,
         sharers: Sharers,
     ) -> Result<(), MutateError> {
-        if matches!(sharers, Sharers::All | Sharers::Class(_)) {
-            let unshared = DataMutation::ReplaceBlob {
-                old,
-                new: new.clone(),
-            };
-            match self.meta.mutate_data(old.group(), unshared).await {
-                Err(MutateError::Refused(Refusal::InvalidObjectState)) => {}
-                result => return result.map(drop),
+        let unshared = DataMutation::ReplaceBlob {
+            old,
+            new: new.clone(),
+        };
+        match self.meta.mutate_data(old.group(), unshared).await {
+            Err(MutateError::Refused(Refusal::InvalidObjectState)) => {
+                self.replace_shared(old, new, sharers).await
             }
+            result => result.map(drop),
         }
+    }
+
+    /// Like [`Self::replace`] for a blob that is or was shared. Never changes a version outside `sharers`.
+    ///
+    /// # Errors
+    /// Refused with `NoSuchVersion` if none of `sharers` refers to `old` any more; otherwise see `MutateError`.
+    pub async fn replace_shared(
+        &self,
+        old: BlobId,
+        new: Vec<Extent>,
+        sharers: Sharers,
+    ) -> Result<(), MutateError> {
         let mutation = DataMutation::Sharing(SharingMutation::Replace { old, new, sharers });
         self.meta.mutate_data(old.group(), mutation).await.map(drop)
     }

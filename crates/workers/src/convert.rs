@@ -380,10 +380,7 @@ impl Converter {
                 break;
             }
             running.push(async move {
-                let result = self
-                    .recoder
-                    .recode(&entry.extent, entry.storage_class)
-                    .await;
+                let result = self.recoder.convert(entry).await;
                 ((entry.extent.blob, entry.storage_class), (entry, result))
             });
         }

@@ -12,6 +12,7 @@ use cairn_client::TopologyCache;
 use cairn_engine::{Engine, RecodeError, Recoded};
 use cairn_runtime::{Metrics, Mutex, error_chain};
 use cairn_types::id::{Epoch, NodeId};
+use cairn_types::namespace::data::{BlobEntry, Sharers};
 use cairn_types::object::Extent;
 use cairn_types::storage_class::StorageClass;
 use futures::future::BoxFuture;
@@ -98,7 +99,7 @@ impl Recoder {
                     .await
                     .map_err(|error| error_chain(&error))?;
             }
-            let recoded = self.recode_here(&extent, class).await;
+            let recoded = self.recode_here(&extent, class, None).await;
             Ok(recoded.map_err(|error| error_chain(&error))? == Recoded::Replaced)
         })
     }
@@ -106,6 +107,17 @@ impl Recoder {
     /// Returns the number of nodes that take blobs now, at least 1.
     pub(crate) fn node_count(&self) -> usize {
         self.available(&self.loads.lock()).len().max(1)
+    }
+
+    /// Re-encodes a blob for its versions of the entry's class. A shared blob is copied in this process: calls to
+    /// other nodes carry no selection, and could move the last remaining version to the pool of another class.
+    pub(crate) async fn convert(&self, entry: &BlobEntry) -> Result<Recoded, RecodeError> {
+        let (extent, class) = (&entry.extent, entry.storage_class);
+        if entry.sharers.is_empty() {
+            return self.recode(extent, class).await;
+        }
+        self.recode_here(extent, class, Some(Sharers::Class(class)))
+            .await
     }
 
     /// Like `Engine::recode`, on any node. An error is always that of an attempt in this process.
@@ -132,7 +144,7 @@ impl Recoder {
             };
             self.record_failure(*node, &error);
         }
-        self.recode_here(extent, class).await
+        self.recode_here(extent, class, None).await
     }
 
     /// Pauses a node. Of the blobs that fail together, only the first is logged.
@@ -149,8 +161,9 @@ impl Recoder {
         &self,
         extent: &Extent,
         class: StorageClass,
+        only: Option<Sharers>,
     ) -> Result<Recoded, RecodeError> {
-        let recoded = self.engine.recode(extent, class).await?;
+        let recoded = self.engine.recode_for(extent, class, only).await?;
         self.metrics
             .counter("cairn_worker_recoded_blobs_total", &[])
             .inc();

@@ -90,9 +90,14 @@ fn put_parts(server: &Server, key: &str, class: &str, parts: Vec<Bytes>) {
 
 /// Stores a rule that moves objects of all sizes to `class` at once.
 fn transition_all(server: &Server, class: &str) {
+    let filter = "<ObjectSizeLessThan>1000000000</ObjectSizeLessThan>";
+    transition(server, filter, class);
+}
+
+fn transition(server: &Server, filter: &str, class: &str) {
     let rules = format!(
         "<LifecycleConfiguration><Rule><Status>Enabled</Status>\
-         <Filter><ObjectSizeLessThan>1000000000</ObjectSizeLessThan></Filter>\
+         <Filter>{filter}</Filter>\
          <Transition><Days>0</Days><StorageClass>{class}</StorageClass></Transition>\
          </Rule></LifecycleConfiguration>"
     );

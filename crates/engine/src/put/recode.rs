@@ -70,10 +70,10 @@ impl Engine {
         old: &'a Extent,
         class: StorageClass,
     ) -> BoxFuture<'a, Result<Recoded, RecodeError>> {
-        self.recode_for(old, class, Sharers::Class(class))
+        self.recode_for(old, class, None)
     }
 
-    /// Like [`Self::recode`], for these of the versions that share the blob.
+    /// Like [`Self::recode`]. Versions outside `only` keep the old blob, even if it is no longer shared.
     ///
     /// # Errors
     /// See `RecodeError`.
@@ -81,7 +81,7 @@ impl Engine {
         &'a self,
         old: &'a Extent,
         class: StorageClass,
-        sharers: Sharers,
+        only: Option<Sharers>,
     ) -> BoxFuture<'a, Result<Recoded, RecodeError>> {
         Box::pin(async move {
             let (blobs, group) = (Blobs::new(self.shared.meta.clone()), old.blob.group());
@@ -101,7 +101,11 @@ impl Engine {
             if !new.iter().all(|new| self.may_replace(old, new, class)) {
                 return Err(RecodeError::Unprotected);
             }
-            match blobs.replace(old.blob, new, sharers).await {
+            let replaced = match only {
+                Some(sharers) => blobs.replace_shared(old.blob, new, sharers).await,
+                None => blobs.replace(old.blob, new, Sharers::Class(class)).await,
+            };
+            match replaced {
                 Ok(()) => {
                     uncommitted.keep();
                     Ok(Recoded::Replaced)

@@ -150,8 +150,11 @@ async fn transition_of_one_sharer_leaves_the_other_in_its_pool() {
     };
     engine.objects().copy(&cluster.bucket, &copy).await.unwrap();
     select_pool(&cluster, "2+1", StandardIa).await;
-    let only = Sharers::Version(source.version);
+    let only = Some(Sharers::Version(source.version));
     engine.recode_for(&old, StandardIa, only).await.unwrap();
+    // The blob is no longer shared, and a late conversion must not take the remaining version.
+    let late = engine.recode_for(&old, StandardIa, Some(Sharers::Class(StandardIa)));
+    assert_eq!(late.await.unwrap(), Recoded::Superseded);
     for (key, profile) in [("key", "2+1"), ("copy", "4+2")] {
         let content = cluster.record(key).await.content;
         assert_eq!(extents(&content)[0].profile.to_string(), profile);

@@ -72,7 +72,7 @@ impl Transfers {
                 self.recoder.recode(extent, class).await?
             } else {
                 // The other versions keep their class, and with it the old blob.
-                let only = Sharers::Version(target.version);
+                let only = Some(Sharers::Version(target.version));
                 self.engine.recode_for(extent, class, only).await?
             };
             if recoded == Recoded::Superseded {

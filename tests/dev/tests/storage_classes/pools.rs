@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::{
     CLASS, TIMEOUT, admin, all_have_class, eventually, object, put_parts, start_with_bucket,
-    succeed, transition_all, with_short_days,
+    succeed, transition, transition_all, with_short_days,
 };
 use crate::fixture::{BUCKET, MIB};
 
@@ -71,6 +71,38 @@ fn transition_gives_each_sharer_its_own_blob_and_frees_the_shared_one() {
     });
     check(server, "source", &body);
     check(server, "copy", &body);
+}
+
+#[test]
+fn conversion_separates_sharers_of_different_classes() {
+    let scratch = Scratch::new("class-mixed");
+    let server = &start_with_bucket(&options(&scratch, 2..5));
+    let body = put(server, "hot", "STANDARD");
+    let keys = ["cold/a", "cold/b"];
+    for key in keys {
+        succeed(
+            server,
+            object("PUT", key).header("x-amz-copy-source", format!("{BUCKET}/hot")),
+        );
+    }
+    // Without a pool for the class, the transition moves no bytes.
+    transition(server, "<Prefix>cold/</Prefix>", "GLACIER_IR");
+    for key in keys {
+        eventually(server, || {
+            succeed(server, object("HEAD", key)).header(CLASS) == Some("GLACIER_IR")
+        });
+    }
+    eventually(server, || stored_mib(server) == [4, 0]);
+
+    admin(server, MAP_CLASS);
+    admin(server, "convert --all --wait");
+    eventually(server, || stored_mib(server) == [4, 3]);
+    check(server, "hot", &body);
+    succeed(server, object("DELETE", "hot"));
+    eventually(server, || stored_mib(server) == [0, 3]);
+    for key in keys {
+        check(server, key, &body);
+    }
 }
 
 #[test]
