@@ -205,3 +205,17 @@ fn racing_renames_have_one_winner() {
     assert_eq!(race(onto_one), ([200, 412, 412, 412, 412, 412], 5));
     assert_eq!(content(bucket, &content(bucket, "new")), "absent");
 }
+
+#[test]
+fn source_that_fits_two_objects_moves_neither() {
+    let bucket = &Bucket::create_blocking();
+    let name = bucket.name();
+    put(bucket, "a");
+    for key in [format!("{name}/a"), "/a".to_owned()] {
+        put(bucket, &key);
+        fail(bucket, rename(bucket, &key, "new"), 400, "InvalidArgument");
+        succeed(bucket, rename(bucket, &format!("{name}/{key}"), "new"));
+        assert_eq!(content(bucket, "new"), key);
+    }
+    assert_eq!(content(bucket, "a"), "a");
+}

@@ -77,7 +77,7 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
 fn may_follow_success(error: &ApiError) -> bool {
     matches!(
         error.code(),
-        Code::NoSuchKey | Code::AccessDenied | Code::PreconditionFailed
+        Code::NoSuchKey | Code::AccessDenied | Code::PreconditionFailed | Code::InvalidArgument
     )
 }
 
@@ -97,6 +97,7 @@ async fn checked_versions(
         .authorize_rename_to(to, &source, &context.parts.headers)
         .await?;
     context.gateway.authorize_renamed_key(access, &source)?;
+    access.check_unambiguous(&input.other_readings).await?;
     access.adopt(&[from, to]).await?;
     let (replaced, target) = if input.has_target_conditions() {
         let look_up = |engine: Engine, bucket: Arc<BucketEntry>| async move {

@@ -40,6 +40,8 @@ pub struct RenameObjectInput {
     pub key: ObjectKey,
     /// Object to rename: a current version in the request's bucket.
     pub source: CopySource,
+    /// Keys that the source names if its leading slash or bucket name is part of the key.
+    pub other_readings: Vec<ObjectKey>,
     target_conditions: ReadConditions,
     client_token: Option<String>,
 }
@@ -61,10 +63,12 @@ impl RenameObjectInput {
             return Err(S3Error::invalid_argument(TOKEN, token, message));
         }
         let [_, source_conditions @ ..] = RENAME_SOURCE_HEADERS;
+        let (from, other_readings) = source_key(request, &bucket)?;
         Ok(Self {
             key,
+            other_readings,
             source: CopySource {
-                key: source_key(request, &bucket)?,
+                key: from,
                 bucket,
                 version: None,
                 conditions: ReadConditions::parse_rename(request.headers(), source_conditions)?,
@@ -113,15 +117,18 @@ impl RenameObjectInput {
 }
 
 /// Parses the source: `KEY` or `BUCKET/KEY`, with or without a leading slash. SDKs send the text as their
-/// caller gives it, so a text that is not URL-encoded is taken literally.
-fn source_key(request: &Request<'_>, bucket: &BucketName) -> Result<ObjectKey, S3Error> {
+/// caller gives it, so a text that is not URL-encoded is taken literally. Also returns the other readings.
+fn source_key(
+    request: &Request<'_>,
+    bucket: &BucketName,
+) -> Result<(ObjectKey, Vec<ObjectKey>), S3Error> {
     let text = request.header(SOURCE)?.unwrap_or_default();
     // Mountpoint sends only the key, whose first directory may have the bucket's name. The user agent is not
     // signed, so it must not change the meaning of a presigned URL.
     let is_key_only = request.headers().contains_key("authorization")
         && matches!(request.header("user-agent"), Ok(Some(agent)) if agent.contains("mountpoint-s3"));
-    let path = uri::decode(&text, Plus::Literal).unwrap_or_else(|_| text.clone());
-    let path = path.strip_prefix('/').unwrap_or(&path);
+    let whole = uri::decode(&text, Plus::Literal).unwrap_or_else(|_| text.clone());
+    let path = whole.strip_prefix('/').unwrap_or(&whole);
     let key = match path.split_once('/') {
         Some((first, key)) if first == bucket.as_str() && !is_key_only => key,
         _ => path,
@@ -130,7 +137,11 @@ fn source_key(request: &Request<'_>, bucket: &BucketName) -> Result<ObjectKey, S
         let message = "The rename source must name an object in this bucket: bucket/key";
         return Err(S3Error::invalid_argument(SOURCE, &text, message));
     }
-    parse_key(key)
+    let mut others = vec![whole.as_str(), path];
+    others.dedup();
+    others.retain(|other| *other != key);
+    let others = others.into_iter().filter_map(|other| parse_key(other).ok());
+    Ok((parse_key(key)?, others.collect()))
 }
 
 /// Returns 128 bits of the SHA-256 of fields that contain no zero byte.

@@ -2,6 +2,8 @@
 
 use cairn_policy::authorization::AllowReason;
 use cairn_policy::context::{Context, Value};
+use cairn_s3::code::Code;
+use cairn_s3::error::S3Error;
 use cairn_s3::operations::Operation;
 use cairn_types::name::ObjectKey;
 use cairn_types::object::ObjectVersion;
@@ -29,6 +31,24 @@ impl BucketAccess {
             check.conditions.add_text("s3:if-match", &etag);
         }
         self.authorize(check).await.map(drop)
+    }
+
+    /// Checks that no other reading of a rename's source names an object.
+    ///
+    /// # Errors
+    /// `InvalidArgument`, or the metadata is unavailable.
+    pub(crate) async fn check_unambiguous(&self, others: &[ObjectKey]) -> Result<(), ApiError> {
+        for key in others {
+            match self.look_up(key, None, false).await {
+                Ok(_) => {
+                    let message = "The rename source fits two objects. Write it as KEY, or as BUCKET/KEY if the key starts with a slash or the bucket's name.";
+                    return Err(S3Error::with_message(Code::InvalidArgument, message).into());
+                }
+                Err(error) if error.code() == Code::NoSuchKey => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
     }
 
     /// Authorizes the creation of `key`, as if the request named the tags, ACL, class and encryption of `source`.
