@@ -4,7 +4,7 @@ use cairn_conformance::Bucket;
 use cairn_dev_tests::checksum::{Algorithm, md5_hex};
 use cairn_dev_tests::request::Request;
 
-use crate::upload_requests::{checksum_element, copying, element, fail, object, succeed};
+use crate::upload_requests::{Upload, checksum_element, copying, element, fail, object, succeed};
 
 #[test]
 fn copy_onto_itself_computes_requested_checksum_and_later_copies_keep_it() {
@@ -55,4 +55,18 @@ fn copy_of_old_version_keeps_its_metadata() {
         succeed(bucket, object("HEAD", bucket)).header(name),
         Some("old")
     );
+}
+
+#[test]
+fn large_multipart_object_gets_an_md5_etag_from_a_copy_onto_itself() {
+    let (bucket, body) = (&Bucket::create_blocking(), vec![7_u8; 17 << 20]);
+    succeed(bucket, Upload::create(bucket, &[]).fill(&body, None));
+    let copy = copying(bucket, object("PUT", bucket)).header("x-amz-metadata-directive", "REPLACE");
+    succeed(bucket, copy);
+    let read = succeed(bucket, object("GET", bucket));
+    assert_eq!(
+        read.header("etag").unwrap().trim_matches('"'),
+        md5_hex(&body)
+    );
+    assert!(read.body == body);
 }

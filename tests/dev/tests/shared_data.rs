@@ -124,3 +124,19 @@ fn copies_count_in_full_and_renames_need_no_quota() {
         Ok(())
     );
 }
+
+#[test]
+fn copy_onto_itself_rewrites_the_bytes() {
+    let (scratch, options) = six_disks("shared-rewrite");
+    let server = Server::start(&provisioned(
+        &scratch,
+        options,
+        "[[bucket]]\nname = 'bucket'",
+    ));
+    server.root().send(put(BUCKET, "a", 1_000_000)).ok();
+    let written = || server.scrape().count("cairn_disk_written_bytes_total", &[]);
+    let before = written();
+    let request = copy("a", "a").header("x-amz-server-side-encryption", "AES256");
+    server.root().send(request).ok();
+    assert!(wait::until(TIMEOUT, || written() > before + 1_000_000));
+}

@@ -43,6 +43,10 @@ class Samples:
         source = self.put(s3, "headers", 30_000, Metadata={"colour": "blue"}, Tagging="a=1&b=2", **headers)
         copy = s3.copy_object(Bucket=self.bucket, Key="copy", CopySource={"Bucket": self.bucket, "Key": "headers"})
         self.bodies["copy", copy["VersionId"]] = source
+        # Before format 9 is active, a new gateway must copy the bytes instead of sharing them.
+        body = self.put(s3, "original", MIB, ChecksumAlgorithm="CRC32")
+        copy = s3.copy_object(Bucket=self.bucket, Key="shared", CopySource={"Bucket": self.bucket, "Key": "original"})
+        self.bodies["shared", copy["VersionId"]] = body
         until = datetime.now(UTC).replace(microsecond=0) + timedelta(days=1)
         lock = {"ObjectLockMode": "GOVERNANCE", "ObjectLockRetainUntilDate": until, "ObjectLockLegalHoldStatus": "ON"}
         self.put(s3, "locked", 100, **lock)

@@ -130,7 +130,7 @@ fn uses_of(algorithm: ChecksumAlgorithm) -> [Mutation; 5] {
     ]
 }
 
-fn adapted(mutation: &Mutation, apply_version: u32) -> Result<Mutation, Refusal> {
+pub(crate) fn adapted(mutation: &Mutation, apply_version: u32) -> Result<Mutation, Refusal> {
     let mut mutation = mutation.clone();
     adapt_to_version(&mut mutation, apply_version).map(|()| mutation)
 }

@@ -2,14 +2,16 @@
 
 use cairn_types::id::{BlobId, PlacementGroupId};
 use cairn_types::namespace::data::{
-    BlobEntry, KeyAction, MAX_SHARERS, Rename, RenameTarget, RenameToken, SharedCopy, Sharers,
-    SharingMutation, WriteCondition,
+    BlobEntry, DeleteTarget, KeyAction, MAX_SHARERS, Rename, RenameTarget, RenameToken, SharedCopy,
+    Sharers, SharingMutation, WriteCondition,
 };
-use cairn_types::namespace::{DataMutation, DataQuery, DataView, Refusal};
+use cairn_types::namespace::{DataMutation, DataQuery, DataView, Mutation, Refusal};
 use cairn_types::object::{Extent, ObjectVersion};
 use cairn_types::settings::{Quota, SettingChange};
 use cairn_types::storage_class::StorageClass;
+use cairn_types::version::{NamedVersion, Versioning};
 
+use crate::apply_versions::adapted;
 use crate::group::{BUCKET, Dice, Group, MutationResult, extent, object_key};
 use crate::upload::complete_object;
 
@@ -20,6 +22,10 @@ fn change(group: &mut Group, mutation: SharingMutation) -> MutationResult {
 }
 
 fn copy(group: &mut Group, source: &ObjectVersion, to: &str) -> MutationResult {
+    change(group, copying(source, to))
+}
+
+fn copying(source: &ObjectVersion, to: &str) -> SharingMutation {
     let copy = SharedCopy {
         from: source.key.clone(),
         source: source.version,
@@ -28,7 +34,7 @@ fn copy(group: &mut Group, source: &ObjectVersion, to: &str) -> MutationResult {
         settings: source.settings.clone(),
         condition: WriteCondition::Always,
     };
-    change(group, SharingMutation::Copy(BUCKET, Box::new(copy)))
+    SharingMutation::Copy(BUCKET, Box::new(copy))
 }
 
 fn renaming(source: &ObjectVersion, to: &str) -> Rename {
@@ -202,5 +208,48 @@ fn random_sharing_leaves_no_dangling_reference_and_no_leak() {
         group.delete(&KEYS).unwrap();
         group.audit();
         assert_eq!(entries(&group), [], "seed {seed}");
+    }
+}
+
+#[test]
+fn versions_of_one_key_share_a_blob_until_the_last_is_removed() {
+    let (mut group, source) = with_copy();
+    group.set(SettingChange::Versioning(Versioning::Enabled));
+    let mut versions = vec![("a", NamedVersion::Null), ("b", NamedVersion::Null)];
+    for _ in 0..2 {
+        // A delete marker hides the source.
+        group.delete(&["a"]).unwrap();
+        copy(&mut group, &source, "b").unwrap();
+        versions.push(("b", NamedVersion::Id(group.newest("b").version)));
+    }
+    group.set(SettingChange::Versioning(Versioning::Suspended));
+    copy(&mut group, &source, "b").unwrap();
+    assert_eq!(holders(&group), ["abbb"]);
+    assert_eq!(group.counters().version_bytes, 28);
+    for (key, version) in versions {
+        assert_eq!(group.status().freed_blobs, 0);
+        let targets = vec![DeleteTarget {
+            version: Some(version),
+            ..DeleteTarget::from(object_key(key))
+        }];
+        group
+            .mutate(DataMutation::DeleteObjects {
+                bucket: BUCKET,
+                targets,
+            })
+            .unwrap();
+        group.audit();
+    }
+    assert_eq!(group.status().freed_blobs, 1);
+}
+
+#[test]
+fn sharing_is_refused_before_version_9() {
+    let (_, source) = with_copy();
+    let renamed = SharingMutation::Rename(BUCKET, Box::new(renaming(&source, "c")));
+    for sharing in [copying(&source, "c"), renamed] {
+        let mutation = Mutation::Data(DataMutation::Sharing(sharing));
+        assert_eq!(adapted(&mutation, 8), Err(Refusal::UpgradeIncomplete));
+        assert_eq!(adapted(&mutation, 9), Ok(mutation));
     }
 }

@@ -146,7 +146,9 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
             .await?;
     }
     let algorithm = checksum_algorithm(&from.version, input.checksum);
-    let is_shared = prefers_reference(&from.version, input.checksum);
+    // A copy onto itself is the way to get an MD5 as ETag, or a new data key after a leak.
+    let is_shared =
+        input.key != from.version.key && prefers_reference(&from.version, input.checksum);
     let len = bytes.len();
     let body = CopyBody::new(bytes, algorithm, context.engine().cpu().clone());
     let encryption =

@@ -126,6 +126,7 @@ impl Call for CopyObject {
         let encryption = self.settings.encryption;
         encryption.check(response)?;
         let keeps_parts = self.bucket == self.source.bucket
+            && self.key != self.source.key
             && !original.parts.is_empty()
             && original.body.len() > JOINED_LEN_MAX
             && root.child("ETag") == Some(quoted(&original.etag).as_str());
