@@ -65,11 +65,12 @@ impl CommitBatcher {
             // openraft matches responses by log position, so the response to the newer request covers both.
             tokio::select! {
                 biased;
+                // The runtime can end during a read of the log from disk. Polling a timer after it would panic.
+                () = pause.as_mut() => break,
                 newer = self.requests.next() => match newer {
                     Some(newer) => request = newer,
                     None => break,
                 },
-                () = pause.as_mut() => break,
             }
         }
         if request.leader_commit > self.announced {

@@ -62,7 +62,7 @@ async fn heartbeats_and_committed_entries_pass_unchanged() {
 #[tokio::test]
 async fn end_of_the_stream_releases_a_withheld_commit() {
     let outlines = [(Some(1), 0), (None, 1)];
-    let mut requests = batch_commits(stream::iter(outlines).map(request).boxed());
-    assert_eq!(take_ready(&mut requests), outlines);
-    assert!(requests.next().await.is_none());
+    let requests = batch_commits(stream::iter(outlines).map(request).boxed());
+    let sent = requests.collect::<Vec<_>>().now_or_never().unwrap();
+    assert_eq!(sent.iter().map(outline).collect::<Vec<_>>(), outlines);
 }
