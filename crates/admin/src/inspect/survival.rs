@@ -119,7 +119,15 @@ pub(crate) async fn predict(
             && let Some(pool) = layout.pool(group.pool)
             && counted.most_lost > 0
         {
-            let further = group.members.iter().filter(|disk| lost.contains(disk));
+            // Until a move has ended, a shard may be only on its source.
+            let further = group
+                .members
+                .iter()
+                .zip(0..=u8::MAX)
+                .filter(|&(member, shard)| {
+                    let mut holders = layout.sources(group.id, shard).iter().chain([member]);
+                    holders.any(|disk| lost.contains(disk))
+                });
             counted.most_lost += further
                 .count()
                 .min(pool.profile.m().saturating_sub(counted.most_lost));
