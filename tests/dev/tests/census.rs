@@ -1,6 +1,7 @@
 //! `cairn admin census`, `fsck` and `what-if` report exact numbers, and raise no false alarm.
 
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -12,6 +13,7 @@ use cairn_dev_tests::server::{Options, Server};
 use cairn_dev_tests::wait;
 use serde_json::{Value, json};
 
+use crate::damage::flip_in_records;
 use crate::fixture::{BUCKET, runtime, six_disks_without_narrow_blobs};
 
 const TIMEOUT: Duration = Duration::from_mins(2);
@@ -100,7 +102,9 @@ fn check_what_if(server: &Server) {
         "{text}"
     );
     assert!(text.contains("redundancy: none is left"), "{text}");
-    assert_eq!(run(server, &lose(1), 0)["leaves_no_redundancy"], false);
+    // The periodic census may still show a late shard.
+    let keeps_redundancy = || run(server, &lose(1), 0)["leaves_no_redundancy"] == false;
+    assert!(wait::until(TIMEOUT, keeps_redundancy));
     // Each of the two disks has a quarter of the seven small blobs and of the large part. Encryption
     // adds 32 bytes to each of their 2 and 81 packages.
     let stored_len = 7 * (BLOB_LEN + 2 * 32) + (5 << 20) + 81 * 32;
@@ -150,6 +154,63 @@ fn check_fsck(server: &Server, multipart_version: &str) {
 }
 
 #[test]
+fn census_lists_no_shards_of_whole_groups_but_finds_a_damaged_one() {
+    let (_scratch, options) = six_disks_without_narrow_blobs("census-digests");
+    let server = Server::start(&options);
+    write_whole_blob(&server);
+    let lists = || {
+        server
+            .scrape()
+            .count("cairn_rpc_requests_total", &[("method", "ListBlobs")])
+    };
+    let before = lists();
+    let by_rows = run(&server, &format!("census --bucket {BUCKET}"), 0);
+    assert!(lists() > before);
+
+    // Background work also lists shards now and then.
+    assert!(wait::until(TIMEOUT, || {
+        let (before, census) = (lists(), run(&server, "census", 0));
+        for field in ["versions_by_lost_shards", "buckets", "placement_groups"] {
+            assert_eq!(census[field], by_rows[field], "{field}");
+        }
+        lists() == before
+    }));
+
+    for disk in &options.disks {
+        flip_in_records(disk, Some(0), 1_000);
+    }
+    assert!(wait::until(TIMEOUT, || {
+        let get = runtime().block_on(server.client().get(BUCKET, "blob-0"));
+        assert_eq!(get.unwrap().status, 200);
+        server.scrape().count("cairn_disk_damage_found_total", &[]) > 0
+    }));
+    assert_eq!(numbers(&run(&server, "census", 2)), [1, 1, 0]);
+}
+
+#[test]
+fn shard_that_a_working_disk_lacks_counts_in_census_and_what_if() {
+    let (scratch, options) = six_disks_without_narrow_blobs("census-missing");
+    assert!(Server::start(&options).terminate(TIMEOUT).success());
+    let (disk, empty) = (options.disks[0].join("disk"), scratch.path().join("empty"));
+    copy(&disk, &empty);
+    let server = Server::start(&options);
+    write_whole_blob(&server);
+    assert!(server.terminate(TIMEOUT).success());
+    fs::remove_dir_all(&disk).unwrap();
+    copy(&empty, &disk);
+
+    let server = Server::start(&options);
+
+    assert_eq!(
+        run(&server, "census", 2)["versions_by_lost_shards"],
+        json!([0, 1])
+    );
+    let lose = format!("what-if lose {}", options.disks[1].display());
+    let is_warned = || run(&server, &lose, 0)["leaves_no_redundancy"] == true;
+    assert!(wait::until(TIMEOUT, is_warned));
+}
+
+#[test]
 fn fsck_lists_shards_without_a_version_and_leaves_them_alone() {
     let scratch = Scratch::new("census-orphans");
     let options = Options::new(&scratch, scratch.disks(1));
@@ -157,16 +218,6 @@ fn fsck_lists_shards_without_a_version_and_leaves_them_alone() {
     write_blobs(&server, 1);
     assert!(server.terminate(TIMEOUT).success());
     let (meta, older) = (options.disks[0].join("meta"), scratch.path().join("older"));
-    let copy = |from, to| {
-        assert!(
-            Command::new("cp")
-                .arg("-a")
-                .args([from, to])
-                .status()
-                .unwrap()
-                .success()
-        );
-    };
     copy(&meta, &older);
     let server = Server::start(&options);
     let put = runtime().block_on(server.client().put(
@@ -270,6 +321,21 @@ pub(crate) fn numbers(census: &Value) -> [u64; 3] {
         "unreadable_versions",
     ]
     .map(|field| census[field].as_u64().unwrap())
+}
+
+fn copy(from: &Path, to: &Path) {
+    let status = Command::new("cp").arg("-a").args([from, to]).status();
+    assert!(status.unwrap().success());
+}
+
+/// Writes one object, waits until it has all its shards, and pauses repair.
+fn write_whole_blob(server: &Server) {
+    write_blobs(server, 1);
+    assert!(wait::until(TIMEOUT, || server
+        .admin(&["fsck"])
+        .status
+        .success()));
+    run(server, "repair pause", 0);
 }
 
 fn status_text(server: &Server) -> String {

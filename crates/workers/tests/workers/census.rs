@@ -190,3 +190,30 @@ async fn scan_without_members_is_replaced_by_a_comparison_after_their_return() {
         assert_eq!(census.placement_groups[0].blobs, OBJECTS);
     }
 }
+
+#[tokio::test]
+async fn running_scan_returns_to_digests_and_counts_no_blob_twice() {
+    let (cluster, _) = filled_cluster().await;
+    let metadata = &cluster.metadata;
+    *metadata.pages_left.lock() = Some(u32::MAX);
+    *metadata.page_delay.lock() = Some(Duration::from_secs(1));
+    metadata.lacks_digests.store(true, Ordering::SeqCst);
+
+    let observing = async {
+        until("rows are read", async || cluster.count_of(ROWS) > 0).await;
+        metadata.lacks_digests.store(false, Ordering::SeqCst);
+        until("the pass ends", async || cluster.count_of(PASSES) > 0).await;
+    };
+    tokio::select! {
+        () = cluster.coordinator(None).run() => {}
+        () = observing => {}
+    }
+
+    assert!(cluster.count_of(ROWS) < OBJECTS);
+    let record = WorkRecords::new(cluster.meta.clone())
+        .get(CENSUS_RECORD)
+        .await;
+    let census = Census::from_record(&record.unwrap().unwrap()).unwrap();
+    assert_eq!(census.counts.versions_by_lost_shards, [OBJECTS]);
+    assert_eq!(census.placement_groups[0].blobs, OBJECTS);
+}

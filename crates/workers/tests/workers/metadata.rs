@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::time::Duration;
 
 use cairn_rpc::proto::meta::{BackupStatus, GroupStatus};
 use cairn_runtime::{Mutex, SystemClock};
@@ -9,7 +10,7 @@ use cairn_testkit::catalog_node::CatalogNode;
 use cairn_testkit::metadata_service::{MetadataNode, NodeReply};
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{
-    DataMutation, DataQuery, DataReply, Mutation, MutationRequest, Query, Reply, View,
+    DataMutation, DataQuery, DataReply, DataView, Mutation, MutationRequest, Query, Reply, View,
 };
 use cairn_types::time::Timestamp;
 use tonic::Status;
@@ -23,6 +24,10 @@ pub(crate) struct Metadata {
     pub(crate) skips_condemning: Arc<AtomicBool>,
     /// Number of pages of blobs, of two blobs each, after which this query is refused; `None` for no limits.
     pub(crate) pages_left: Arc<Mutex<Option<u32>>>,
+    /// Time that each page of blobs takes.
+    pub(crate) page_delay: Arc<Mutex<Option<Duration>>>,
+    /// Whether digests are reported as not built yet.
+    pub(crate) lacks_digests: Arc<AtomicBool>,
     /// Number of queries for a page of the counters of all buckets.
     pub(crate) counter_pages: Arc<AtomicU32>,
     pub(crate) backup: Arc<Mutex<Option<BackupStatus>>>,
@@ -35,6 +40,8 @@ impl Metadata {
             loses_horizons: Arc::default(),
             skips_condemning: Arc::default(),
             pages_left: Arc::default(),
+            page_delay: Arc::default(),
+            lacks_digests: Arc::default(),
             counter_pages: Arc::default(),
             backup: Arc::default(),
         }
@@ -75,7 +82,19 @@ impl MetadataNode for Metadata {
         if matches!(query, Query::Data(DataQuery::AllCounters { .. })) {
             self.counter_pages.fetch_add(1, Ordering::SeqCst);
         }
-        self.node.query(group, query).await
+        let delay = *self.page_delay.lock();
+        if let Some(delay) = delay
+            && matches!(query, Query::Data(DataQuery::Blobs { .. }))
+        {
+            tokio::time::sleep(delay).await;
+        }
+        let mut reply = self.node.query(group, query).await?;
+        if let Ok(View::Data(DataView::BlobDigest(digest))) = &mut reply.result
+            && self.lacks_digests.load(Ordering::SeqCst)
+        {
+            *digest = None;
+        }
+        Ok(reply)
     }
 
     async fn status(&self) -> Result<Vec<GroupStatus>, Status> {
