@@ -19,7 +19,7 @@ USER_LAYERS = {
     "SHA and CRC": r"sha1|sha2|crc_fast|hmac",
     "erasure coding": r"reedsolomon|reed_solomon",
     "frame hashes": r"xxh3|xxhash|twox|cairn_erasure::frame",
-    "TLS": r"rustls|^ring|aes_gcm",
+    "encryption and TLS": r"rustls|^ring|aes_gcm|aesni",
     "RocksDB": r"rocksdb|LZ4|XXH",
     "Raft": r"openraft|base2histogram",
     "metadata": r"cairn_(meta|catalog)",

@@ -1,4 +1,4 @@
-"""Workloads, and the two load tools that run them: warp and cairn-bench."""
+"""Workloads, and the tools that run them: warp, cairn-bench and real clients."""
 
 import bisect
 import json
@@ -7,10 +7,11 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from datetime import datetime
 from pathlib import Path
 
+from paths import CACHE, REPOSITORY
 from servers import Server
 
 KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
@@ -26,9 +27,14 @@ class Workload:
     objects: int = 0
 
     @property
+    def is_task(self) -> bool:
+        """Whether the amount of work is fixed, so that figures are times for all of it."""
+        return self in APPLICATIONS.values()
+
+    @property
     def is_bulk(self) -> bool:
         """Whether figures are per byte instead of per object."""
-        return self.object_bytes >= MIB
+        return self.object_bytes >= MIB and not self.is_task
 
 
 # The workloads of the comparison. A LIST counts keys, not requests.
@@ -52,6 +58,7 @@ SCALED = {
 }
 OTHER = {
     "put-4k-alone": Workload("put", 4 * KIB, 1),
+    "put-128k": Workload("put", 128 * KIB, 32),
     "get-128k": Workload("get", 128 * KIB, 32, 1_000),
     "put-1m": Workload("put", MIB, 16),
     "get-1m": Workload("get", MIB, 16, 200),
@@ -59,7 +66,17 @@ OTHER = {
     "put-5g": Workload("put", 5 * GIB, 1),
     "get-5g": Workload("get", 5 * GIB, 1, 1),
 }
-WORKLOADS = STANDARD | SCALED | OTHER
+# The tasks of applications.py. Their objects are files or parts, and the size of files in a tree is a mean.
+APPLICATIONS = {
+    "duckdb-parquet": Workload("parquet", 32 * MIB, 4, 8),
+    "restic-backup": Workload("restic", 512 * KIB, 1, 400),
+    "restic-restore": Workload("restic", 512 * KIB, 1, 400),
+    "aws-sync": Workload("sync", 12 * KIB, 1, 600),
+    "multipart": Workload("multipart", 8 * MIB, 10, 64),
+    "batch-delete": Workload("delete", 4 * KIB, 8, 2_000),
+    "copy-5g": Workload("copy", 20 * MIB, 8, 256),
+}
+WORKLOADS = STANDARD | SCALED | OTHER | APPLICATIONS
 
 
 @dataclass(frozen=True)
@@ -81,12 +98,16 @@ class Measurement:
 
     @property
     def rate(self) -> float:
-        """MiB or objects per second."""
+        """MiB or objects per second, or the milliseconds of a task."""
+        if self.workload.is_task:
+            return (self.end - self.start) * 1e3
         amount = self.objects * self.workload.object_bytes / MIB if self.workload.is_bulk else self.objects
         return amount / (self.end - self.start)
 
     def cost(self, cpu_seconds: float) -> float:
-        """Converts CPU time to seconds per GiB, or to microseconds per object."""
+        """Converts CPU time to seconds per GiB, microseconds per object, or the milliseconds of a task."""
+        if self.workload.is_task:
+            return cpu_seconds * 1e3
         amount = self.objects * self.workload.object_bytes / GIB if self.workload.is_bulk else self.objects / 1e6
         return cpu_seconds / amount
 
@@ -96,6 +117,8 @@ Tool = Callable[[Server, str, int], Measurement]
 
 def units(workload: Workload) -> tuple[str, str]:
     """Returns the units of `Measurement.rate` and `Measurement.cost`."""
+    if workload.is_task:
+        return "ms", "ms"
     return ("MiB/s", "s/GiB") if workload.is_bulk else ("/s", "µs")
 
 
@@ -145,6 +168,25 @@ def run_tool(command: list[str | Path | int], server: Server) -> ToolRun:
     if tool.wait() != 0:
         raise SystemExit(f"{command[0]} has failed:\n{text[-2000:]}")
     return ToolRun(text, *map(list, zip(*samples, strict=True)))
+
+
+def application(server: Server, name: str, _seconds: int) -> Measurement:
+    """Runs a task against the first address. The user's settings of clients and proxies do not reach it."""
+    python = CACHE / "venv-peers/bin/python"
+    if not python.exists():
+        raise SystemExit(f"the clients of {name} are missing: run `.ci/setup peers`")
+    with tempfile.TemporaryDirectory() as directory:
+        task = subprocess.run(
+            [python, "-B", Path(__file__).with_name("applications.py"), name],
+            input=json.dumps(asdict(server)).encode(),
+            env={"PATH": os.environ["PATH"], "HOME": directory, "PYTHONPATH": REPOSITORY / "tests/harness"},
+            cwd=directory,
+            stdout=subprocess.PIPE,
+            check=False,
+        )
+    if task.returncode != 0:
+        raise SystemExit(f"{name} has failed")
+    return Measurement(APPLICATIONS[name], APPLICATIONS[name].objects, *json.loads(task.stdout))
 
 
 def warp(binary: Path) -> Tool:

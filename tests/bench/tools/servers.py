@@ -63,12 +63,12 @@ def fresh(starter: Starter, parent: Path) -> Iterator[Server]:
         os.sync()
 
 
-def cairn_dev(binary: Path, directories: int = DIRECTORIES) -> Starter:
+def cairn_dev(binary: Path, directories: int = DIRECTORIES, **settings: str) -> Starter:
     """`cairn dev` with the caller's variables, so that a setting can be measured."""
 
     @contextlib.contextmanager
     def start(directory: Path) -> Iterator[Server]:
-        variables = os.environ | {"CAIRN_ROOT_ACCESS_KEY": KEY, "CAIRN_ROOT_SECRET_KEY": KEY}
+        variables = os.environ | settings | {"CAIRN_ROOT_ACCESS_KEY": KEY, "CAIRN_ROOT_SECRET_KEY": KEY}
         with DevServer(directory, disks=directories, variables=variables, binary=binary) as server:
             yield Server([server.address], [server.process.pid])
 
@@ -76,14 +76,14 @@ def cairn_dev(binary: Path, directories: int = DIRECTORIES) -> Starter:
 
 
 def cairn_cluster(binary: Path) -> Starter:
-    """Three metadata nodes, six storage nodes and two gateways, without TLS between them."""
+    """Three metadata nodes, six storage nodes and two gateways, with TLS between them."""
 
     @contextlib.contextmanager
     def start(directory: Path) -> Iterator[Server]:
         script = [CLUSTER_SCRIPT, "--dir", directory]
         environment = os.environ | {"CAIRN_BIN": str(binary), "CLUSTER_KEEP_SESSION": "1"}
         try:
-            subprocess.run([*script, "up", "--no-tls"], env=environment, check=True, stdout=subprocess.DEVNULL)
+            subprocess.run([*script, "up"], env=environment, check=True, stdout=subprocess.DEVNULL)
             state = json.loads((directory / "cluster.json").read_bytes())
             processes = state["processes"]
             addresses = [process["address"] for process in processes if process["role"] == "gateway"]
