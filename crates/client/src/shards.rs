@@ -1,7 +1,7 @@
 //! Client that reads and writes shards on the disks of storage nodes.
 //!
 //! A read returns bytes together with the hashes that the disk stores for them. The caller must verify the
-//! bytes: this client never inspects them, and does no erasure coding.
+//! bytes, unless [`FrameStream::is_verified`]: this client never inspects them, and does no erasure coding.
 
 mod compute;
 mod digests;
@@ -262,7 +262,7 @@ impl ShardClient {
     }
 
     /// Records whether a read from the disk was late. After several late reads in a row, reads avoid the disk
-    /// for a while.
+    /// for a while. Reads that are late at the same time count as one.
     pub fn report_read(&self, disk: DiskId, is_late: bool) {
         self.health.record_read(disk, is_late);
     }

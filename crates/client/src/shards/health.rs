@@ -29,6 +29,9 @@ const SUSPECT_TIMEOUT: Duration = Duration::from_secs(70);
 /// Number of consecutive late reads after which further reads avoid the disk.
 const LATE_READS_MAX: u32 = 3;
 
+/// Time after a late read in which further ones do not count, because one stall delays all concurrent reads.
+const LATE_READ_INTERVAL: Duration = Duration::from_millis(100);
+
 /// Free space below which a disk counts as full for new blobs. The margin allows for other writers that use
 /// the disk at the same time.
 const MIN_FREE_BYTES: u64 = 16 * 1024 * 1024;
@@ -53,6 +56,8 @@ struct DiskState {
     late_to_read_until: Duration,
     /// Number of consecutive late reads. It starts again from 0 when reads begin to avoid the disk.
     late_reads: u32,
+    /// End of the `LATE_READ_INTERVAL` of the last late read that counted.
+    same_stall_until: Duration,
     out_of_service: bool,
     /// Whether the node's last status report announced its stop.
     is_stopping: bool,
@@ -120,12 +125,17 @@ impl KnownDisks {
     }
 
     pub(super) fn record_read(&self, disk: DiskId, is_late: bool) {
-        let until = self.clock.monotonic() + QUARANTINE_TIMEOUT;
+        let now = self.clock.monotonic();
         self.update(disk, |state| {
-            state.late_reads = if is_late { state.late_reads + 1 } else { 0 };
+            if !is_late {
+                state.late_reads = 0;
+            } else if state.same_stall_until <= now {
+                state.late_reads += 1;
+                state.same_stall_until = now + LATE_READ_INTERVAL;
+            }
             if state.late_reads >= LATE_READS_MAX {
                 state.late_reads = 0;
-                state.late_to_read_until = until;
+                state.late_to_read_until = now + QUARANTINE_TIMEOUT;
             }
         });
     }
@@ -319,12 +329,28 @@ mod tests {
 
         for is_late in [true, true, false, true, true] {
             health.record_read(disk, is_late);
+            clock.advance(LATE_READ_INTERVAL);
         }
         assert!(health.is_readable(disk), "never three late reads in a row");
         health.record_read(disk, true);
         assert!(!health.is_readable(disk) && health.is_writable(disk));
         clock.advance(QUARANTINE_TIMEOUT);
         assert!(health.is_readable(disk));
+    }
+
+    #[test]
+    fn concurrent_late_reads_count_as_one() {
+        let clock = ManualClock::new(Timestamp::from_millis(1_000));
+        let health = KnownDisks::new(clock.clone());
+        let disk = DiskId::new(1);
+        for _ in 0..LATE_READS_MAX {
+            assert!(health.is_readable(disk));
+            for _ in 0..40 {
+                health.record_read(disk, true);
+            }
+            clock.advance(LATE_READ_INTERVAL);
+        }
+        assert!(!health.is_readable(disk));
     }
 
     fn summary(out_of_service: Option<&str>, available_bytes: u64) -> DiskSummary {

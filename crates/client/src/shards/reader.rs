@@ -48,6 +48,7 @@ pub struct Frames {
 pub struct FrameStream {
     client: ShardClient,
     disk: DiskId,
+    is_verified: bool,
     messages: Messages<ReadShardResponse>,
 }
 
@@ -61,7 +62,7 @@ pub struct ShardList {
 
 impl ShardClient {
     /// Reads slices of one shard in the given order. `timeout` covers only the time until the disk has found
-    /// the shard, not the transfer.
+    /// the shard and, if there is only one slice, has read it. It does not cover the transfer.
     ///
     /// # Errors
     /// When the disk has no such shard or does not reply. Damage is reported later, by the returned stream.
@@ -106,16 +107,25 @@ impl ShardClient {
     ) -> Result<FrameStream, ShardError> {
         let disk = address.disk;
         let request = stream::iter([read_request(address, slices)]);
-        let reply = bulk::call(self.route_to(disk)?, path, request).await;
+        let route = self.route_to(disk)?;
+        // Disks leave the verification of the write probe's shards to the reader.
+        let is_verified = route.0.is_in_process() && !address.blob.is_probe();
+        let reply = bulk::call(route, path, request).await;
         Ok(FrameStream {
             messages: reply.map_err(|status| self.record_failure(disk, &status))?,
             client: self.clone(),
             disk,
+            is_verified,
         })
     }
 }
 
 impl FrameStream {
+    /// Returns whether the frames come from a disk of this process, which verifies their hashes.
+    pub const fn is_verified(&self) -> bool {
+        self.is_verified
+    }
+
     /// Returns the next frames, or `None` at the end. Cancel safe.
     ///
     /// # Errors

@@ -10,7 +10,7 @@ use cairn_types::encryption::{PACKAGE_LEN, PACKAGE_OVERHEAD, PACKAGE_PLAIN_LEN};
 use cairn_types::id::BlobId;
 
 use super::holders::Holders;
-use super::stripe::{FrameCheck, StripeBytes, StripeRead, read_stripe};
+use super::stripe::{FrameCheck, StripeBytes, StripeRead, concat, read_stripe};
 use crate::budget::Reservation;
 use crate::engine::SharedEngine;
 use crate::error::ReadError;
@@ -20,6 +20,10 @@ const PACKAGE_PLAIN_BYTES: u64 = PACKAGE_PLAIN_LEN as u64;
 
 /// Bytes after whose decryption a task lets other tasks have its thread.
 const DECRYPTION_STEP_LEN: usize = 1 << 20;
+
+/// Length in bytes below which the cells of a read are joined before decryption. They would yield single
+/// packages, each of which takes a copy and a write to the socket.
+const JOINED_LEN_LIMIT: usize = 4 * PACKAGE_LEN;
 
 /// Geometry of a blob and the disks that hold its shards.
 #[derive(Debug)]
@@ -166,7 +170,11 @@ impl BlobRead {
             ));
         };
         let read = |check| async move {
-            let stored = self.fetch_with(shared, check).await?.slices;
+            let mut stored = self.fetch_with(shared, check).await?.slices;
+            let len: usize = stored.iter().map(Bytes::len).sum();
+            if self.runs.len() == 1 && len < JOINED_LEN_LIMIT {
+                stored = vec![concat(stored, len)];
+            }
             decrypt(Decryptor::new(key, self.runs.iter().cloned()), stored).await
         };
         // The tags detect any damage, so hashing is only needed to find out which cell has it.

@@ -105,6 +105,8 @@ struct RequestedFrames {
     received: Option<Bytes>,
     /// Disk of the latest request for the cell, whichever frames it was for.
     disk: Option<DiskId>,
+    /// Whether the latest request has outlasted a hedge delay.
+    is_late: bool,
 }
 
 /// Result of one request to a disk.
@@ -141,8 +143,8 @@ struct StripeReader<'a> {
     decode_memory: DecodeMemory<'a>,
     received_len: usize,
     is_degraded: bool,
-    /// Whether late disks were reported since the last hedge.
-    is_lateness_reported: bool,
+    /// Whether a hedge delay has passed since the last hedge.
+    is_hedge_due: bool,
     last_error: Option<ShardError>,
     last_exhausted: Option<BudgetExhausted>,
 }
@@ -228,7 +230,7 @@ impl<'a> StripeReader<'a> {
             decode_memory: DecodeMemory::None,
             received_len: 0,
             is_degraded: false,
-            is_lateness_reported: false,
+            is_hedge_due: false,
             last_error: None,
             last_exhausted: None,
         }
@@ -310,8 +312,7 @@ impl<'a> StripeReader<'a> {
     }
 
     /// Treats all cells in flight as late, and requests other cells instead. Requests nothing if memory or
-    /// hedge tokens are short. Reports a late read for the disks of the late cells; a disk counts as slow
-    /// only after several late reads in a row.
+    /// hedge tokens are short.
     fn hedge(&mut self) {
         let late: Vec<usize> = (0..self.cells.len())
             .filter(|index| self.is_in_flight(*index))
@@ -319,11 +320,9 @@ impl<'a> StripeReader<'a> {
         if late.is_empty() {
             return;
         }
+        self.report_late_reads(&late);
         let is_known_slow = !late.iter().any(|index| self.is_readable(*index));
-        let is_first = !std::mem::replace(&mut self.is_lateness_reported, true);
-        if is_first {
-            self.report_late_reads(&late);
-        }
+        let is_first = !std::mem::replace(&mut self.is_hedge_due, true);
         let substitutes = self.substitutes(self.received_count(), &late);
         if substitutes.is_empty() {
             return;
@@ -343,7 +342,7 @@ impl<'a> StripeReader<'a> {
             return;
         }
         self.is_degraded = true;
-        self.is_lateness_reported = false;
+        self.is_hedge_due = false;
         for index in late {
             self.set(index, CellState::InFlight { is_late: true });
         }
@@ -364,10 +363,18 @@ impl<'a> StripeReader<'a> {
         }
     }
 
-    fn report_late_reads(&self, late: &[usize]) {
-        let requests = late.iter().filter_map(|index| self.requested.get(*index));
-        for disk in requests.filter_map(|request| request.disk) {
-            self.shared.shards.report_read(disk, true);
+    /// Reports the disks of late cells, unless there are more than parity can replace. That points to an
+    /// overload, which decoding would make worse.
+    fn report_late_reads(&mut self, late: &[usize]) {
+        let is_overload = late.len() > self.read.location.geometry.profile().m();
+        for index in late {
+            let Some(request) = self.requested.get_mut(*index) else {
+                continue;
+            };
+            request.is_late = true;
+            if !is_overload && let Some(disk) = request.disk {
+                self.shared.shards.report_read(disk, true);
+            }
         }
     }
 
@@ -377,6 +384,9 @@ impl<'a> StripeReader<'a> {
         self.routes.record(index, reply.disk, failure);
         match reply.result {
             Ok(bytes) => {
+                if self.requested.get(index).is_some_and(|cell| !cell.is_late) {
+                    self.shared.shards.report_read(reply.disk, false);
+                }
                 self.received_len += bytes.len();
                 if frames == self.span {
                     self.set(index, CellState::Received(bytes.clone()));
@@ -493,6 +503,7 @@ impl<'a> StripeReader<'a> {
         if let Some(requested) = self.requested.get_mut(index) {
             requested.is_requested |= frames != self.span;
             requested.disk = Some(disk);
+            requested.is_late = false;
         }
         let (engine, read) = (self.shared, self.read);
         self.in_flight.push(Box::pin(async move {
@@ -505,7 +516,6 @@ impl<'a> StripeReader<'a> {
                 engine
                     .read_latency
                     .record(engine.clock.monotonic().saturating_sub(start));
-                engine.shards.report_read(disk, false);
             }
             CellReply {
                 index,
@@ -615,8 +625,8 @@ fn frames_of(slice: &CellSlice) -> FrameRange {
     }
 }
 
-/// Reads frames of one cell from its disk and verifies each by its hash. Bytes from a disk are not trusted
-/// before this function returns them.
+/// Reads frames of one cell from its disk and verifies each by its hash, unless this process has done so
+/// already or the caller verifies tags.
 async fn read_frames(
     engine: &SharedEngine,
     read: &StripeRead<'_>,
@@ -644,6 +654,7 @@ async fn read_frames(
         .shards
         .read_shard(disk, location.blob, shard, &[slice], CELL_TIMEOUT)
         .await?;
+    let is_verified = messages.is_verified() && !engine.config.verifies_local_reads;
     let mut pieces: Vec<Bytes> = Vec::new();
     let mut len = 0;
     while let Some(message) = messages.next().await? {
@@ -655,7 +666,7 @@ async fn read_frames(
         if !is_next || usize::try_from(message.cell_len) != Ok(cell_len) {
             return Err(malformed("the disk sent frames that were not requested"));
         }
-        if read.check == FrameCheck::Hashes {
+        if read.check == FrameCheck::Hashes && !is_verified {
             verify_frames(
                 location.blob,
                 read.stripe,
@@ -685,9 +696,8 @@ fn frames_len(cell_len: usize, frames: FrameRange) -> Option<usize> {
     end.checked_sub(start).filter(|len| *len > 0)
 }
 
-/// Joins the messages that a disk sent in reply to one read. There is nearly always only one message, which
-/// is returned without copying.
-fn concat(mut pieces: Vec<Bytes>, len: usize) -> Bytes {
+/// Joins buffers of `len` bytes in all. A single buffer is returned without copying.
+pub(super) fn concat(mut pieces: Vec<Bytes>, len: usize) -> Bytes {
     if pieces.len() == 1 {
         return pieces.pop().unwrap_or_default();
     }

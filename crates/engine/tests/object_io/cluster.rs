@@ -55,7 +55,11 @@ pub(crate) struct Setup {
 
 impl Default for Setup {
     fn default() -> Self {
-        let mut config = Config::default();
+        let mut config = Config {
+            // The disks stand in for those of other nodes.
+            verifies_local_reads: true,
+            ..Config::default()
+        };
         config.stragglers.min_grace = Duration::from_millis(150);
         config.stragglers.grace = Duration::from_millis(500);
         config.stragglers.quorum_timeout = Duration::from_secs(5);

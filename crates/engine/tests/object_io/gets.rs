@@ -267,6 +267,67 @@ async fn late_cell_is_decoded_from_others() {
 }
 
 #[tokio::test]
+async fn hanging_disk_is_avoided_but_disks_that_hang_together_are_not() {
+    let mut setup = Setup::default();
+    setup.config.hedge_after = (Duration::from_millis(20), Duration::from_millis(40));
+    let cluster = Cluster::start(setup).await;
+    let bytes = pattern(4 * 65_536);
+    cluster.put("key", &bytes).await.unwrap();
+    let delay = |shard, read_delay| {
+        let fault = DiskFault {
+            read_delay,
+            ..DiskFault::default()
+        };
+        cluster.disks.set_fault(disk(shard), fault);
+    };
+    let forty_reads = async || {
+        for got in futures::future::join_all((0..40).map(|_| cluster.get("key"))).await {
+            assert!(got.unwrap() == bytes);
+        }
+    };
+    for shard in 0..4 {
+        delay(shard, Duration::from_millis(500));
+    }
+    forty_reads().await;
+    for shard in 0..4 {
+        assert!(cluster.shards.is_readable(disk(shard)));
+        delay(shard, Duration::ZERO);
+    }
+
+    delay(3, Duration::from_mins(1));
+    until("the hanging disk is avoided", async || {
+        forty_reads().await;
+        !cluster.shards.is_readable(disk(3))
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn damage_on_a_local_disk_is_found_without_a_second_verification() {
+    let mut setup = Setup::default();
+    setup.config.verifies_local_reads = false;
+    let cluster = Cluster::start(setup).await;
+    let bytes = pattern(1_000_000);
+    cluster.put("key", &bytes).await.unwrap();
+    let (blob, _) = cluster.blob_of("key").await;
+    cluster.disks.damage(disk(1), blob, 12_345);
+    assert!(cluster.get("key").await.unwrap() == bytes);
+    assert!(cluster.counter("cairn_engine_degraded_reads_total") > 0);
+}
+
+#[tokio::test]
+async fn encrypted_object_of_short_cells_is_delivered_in_one_buffer() {
+    let cluster = Cluster::start(Setup::encrypted()).await;
+    let bytes = pattern(128 * 1024);
+    cluster.put("key", &bytes).await.unwrap();
+    let record = cluster.record("key").await;
+    let download = cluster
+        .engine
+        .get(&cluster.bucket, &record, 0..record.len, cluster.key());
+    assert!(download.await.unwrap().next().await.unwrap().unwrap() == bytes);
+}
+
+#[tokio::test]
 async fn download_survives_the_replacement_of_the_object() {
     let mut setup = Setup::default();
     setup.config.read_ahead_bytes = 1;

@@ -92,7 +92,12 @@ async fn few_reads_are_hedged_when_all_disks_are_slow() {
         cluster.disks.request_count() - before
     };
     // Reads until the client has marked the disks as slow and has used up its saved hedge tokens.
-    for _ in 0..8 {
+    until("the data disks count as slow", async || {
+        many(50).await;
+        !(0..8).any(|shard| cluster.shards.is_readable(disk(shard)))
+    })
+    .await;
+    for _ in 0..3 {
         many(50).await;
     }
     let reads = many(200).await;
