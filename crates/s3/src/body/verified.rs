@@ -6,8 +6,8 @@ use std::pin::Pin;
 use bytes::{Bytes, BytesMut};
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use http_body::Body;
-use md5::Md5;
-use sha2::{Digest, Sha256};
+use md5::{Digest, Md5};
+use ring::digest::SHA256;
 
 use super::chunks::{ChunkDecoder, ChunkError, ChunkEvent};
 use super::declaration::{BodyDeclaration, DeclaredChecksum};
@@ -95,15 +95,39 @@ pub enum BodyError {
 struct ChunkVerifier {
     decoder: ChunkDecoder,
     chain: Option<ChunkChain>,
-    sha256: Sha256,
+    sha256: BodySha256,
     signature: Option<[u8; 32]>,
+}
+
+/// SHA-256 of a body or a chunk. On processors without SHA instructions, `ring` uses AVX, and `sha2` does not.
+struct BodySha256(Box<ring::digest::Context>);
+
+impl BodySha256 {
+    fn new() -> Self {
+        Self(Box::new(ring::digest::Context::new(&SHA256)))
+    }
+
+    fn update(&mut self, bytes: &[u8]) {
+        self.0.update(bytes);
+    }
+
+    fn finish(self) -> [u8; 32] {
+        let digest = self.0.finish();
+        digest.as_ref().try_into().expect("SHA-256 has 32 bytes")
+    }
+}
+
+impl std::fmt::Debug for BodySha256 {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("BodySha256").finish_non_exhaustive()
+    }
 }
 
 /// Running length and hashes of the content that was read so far.
 #[derive(Debug)]
 struct ContentVerifier {
     len: u64,
-    sha256: Option<Sha256>,
+    sha256: Option<BodySha256>,
     hasher: Option<Hasher>,
     second_hasher: Option<Hasher>,
     verified: Option<ObjectChecksum>,
@@ -127,7 +151,7 @@ where
         let chunks = form.is_chunked().then(|| ChunkVerifier {
             decoder: ChunkDecoder::new(form.has_signed_chunks(), form.has_trailer()),
             chain: verified.chunks(),
-            sha256: Sha256::new(),
+            sha256: BodySha256::new(),
             signature: None,
         });
         Self {
@@ -135,7 +159,7 @@ where
             pending: Bytes::new(),
             content: ContentVerifier {
                 len: 0,
-                sha256: matches!(form, PayloadForm::Signed(_)).then(Sha256::new),
+                sha256: matches!(form, PayloadForm::Signed(_)).then(BodySha256::new),
                 hasher: algorithm.map(Hasher::new),
                 second_hasher: None,
                 verified: None,
@@ -324,7 +348,7 @@ where
         if let (PayloadForm::Signed(declared), Some(sha256)) =
             (self.declaration.form(), self.content.sha256.take())
         {
-            let computed = sha256.finalize().into();
+            let computed = sha256.finish();
             if declared != computed {
                 return Err(BodyError::ContentSha256 { declared, computed });
             }
@@ -355,7 +379,7 @@ impl ChunkVerifier {
         let Some(chain) = &mut self.chain else {
             return Ok(());
         };
-        let sha256 = self.sha256.finalize_reset();
+        let sha256 = std::mem::replace(&mut self.sha256, BodySha256::new()).finish();
         let signature = self.signature.take().ok_or(BodyError::Signature)?;
         if chain.accept_chunk(&sha256, signature) {
             Ok(())

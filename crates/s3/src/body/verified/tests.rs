@@ -95,7 +95,7 @@ async fn read_whole(
 }
 
 fn sha256_of(bytes: &[u8]) -> PayloadForm {
-    PayloadForm::Signed(Sha256::digest(bytes).into())
+    PayloadForm::Signed(sha2::Sha256::digest(bytes).into())
 }
 
 fn checksum_of(algorithm: ChecksumAlgorithm, bytes: &[u8]) -> String {
