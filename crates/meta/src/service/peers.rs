@@ -381,11 +381,11 @@ impl RaftNetworkV2<TypeConfig> for MemberNetwork {
         messages::read_append_response(response).map_err(|error| malformed(&error))
     }
 
-    fn stream_append<'s, S>(
-        &'s mut self,
+    fn stream_append<S>(
+        &mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<AppendResults<'s>, RpcError>>
+    ) -> BoxFuture<'_, Result<AppendResults<'_>, RpcError>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
