@@ -99,7 +99,7 @@ async fn replace_leaving_members(term: &Term<'_>, losses: &mut Losses) -> Result
         }
         let (openings, placeless) = situation.replacements(&groups, term.census.last().as_deref());
         if placeless.is_empty() && blocked.is_empty() {
-            // Opening all moves takes seconds, in which the status must not ask for another disk.
+            // Opening all moves takes seconds, in which the status must not demand another disk.
             term.progress.set_obstacles(Vec::new());
         }
         let mut result = open(term, &layout, &openings).await;

@@ -40,7 +40,7 @@ pub enum Sharers {
     All,
     /// All versions of this storage class.
     Class(StorageClass),
-    /// One version.
+    /// Only the sharer with this id, as in a transition.
     Version(VersionId),
 }
 
@@ -49,7 +49,7 @@ pub enum Sharers {
 pub struct SharedCopy {
     /// Key of the source.
     pub from: ObjectKey,
-    /// Id of the source.
+    /// Version of `from` that was authorized. The copy is refused if it is gone.
     pub source: VersionId,
     /// Key to write to, which may equal `from`.
     pub to: ObjectKey,
