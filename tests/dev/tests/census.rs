@@ -208,6 +208,15 @@ fn shard_that_a_working_disk_lacks_counts_in_census_and_what_if() {
     let lose = format!("what-if lose {}", options.disks[1].display());
     let is_warned = || run(&server, &lose, 0)["leaves_no_redundancy"] == true;
     assert!(wait::until(TIMEOUT, is_warned));
+
+    for key in ["second", "third"] {
+        server
+            .root()
+            .send(crate::shared_data::copy("blob-0", key))
+            .ok();
+    }
+    let text = server.admin(&["fsck", "--limit", "1"]).stdout;
+    assert!(text.contains("and 2 more"), "{text}");
 }
 
 #[test]

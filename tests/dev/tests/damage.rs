@@ -213,7 +213,7 @@ fn scrub_finds_damage_that_no_read_touches_and_repair_heals_it() {
     admin(&server, &["scrub", "period", "default"], 0);
 
     assert!(server.terminate(EXIT_TIMEOUT).success());
-    for segment in segments(&options.disks[5].join("disk/segments")) {
+    for segment in segments(&options.disks[5].join("disk/segments"), SEGMENT_MIN_BYTES) {
         fs::remove_file(segment).unwrap();
     }
     let server = Server::start(&options);
@@ -241,7 +241,7 @@ fn admin(server: &Server, arguments: &[&str], code: i32) {
 /// Flips a bit at this offset of each cell on a disk, or of each with this shard index. Returns their number.
 pub(crate) fn flip_in_records(disk: &Path, shard: Option<u8>, offset: u64) -> usize {
     let mut count = 0;
-    for segment in segments(&disk.join("disk/segments")) {
+    for segment in segments(&disk.join("disk/segments"), 0) {
         let bytes = fs::read(&segment).unwrap();
         for (start, block) in (0..).step_by(64).zip(bytes.chunks(64)) {
             // Bytes 5 and 6 of a header are the kind of the record and the shard index.
@@ -340,7 +340,7 @@ async fn assert_exact_or_failed(client: &S3Client, test_objects: &[TestObject]) 
 fn flip_bits(disks: &[PathBuf], stretch: u64, rng: &mut Rng) -> u64 {
     let mut flipped = 0;
     for disk in disks {
-        for segment in segments(disk) {
+        for segment in segments(disk, SEGMENT_MIN_BYTES) {
             let file = OpenOptions::new()
                 .read(true)
                 .write(true)
@@ -369,8 +369,8 @@ fn flip_bits_of_file(file: &File, stretch: u64, rng: &mut Rng) -> u64 {
     flipped
 }
 
-/// Returns the segment files of a disk: all large files except those of RocksDB.
-fn segments(disk: &Path) -> Vec<PathBuf> {
+/// Returns the segment files of a disk: all files of at least `min_bytes` except those of RocksDB.
+fn segments(disk: &Path, min_bytes: u64) -> Vec<PathBuf> {
     let mut found = Vec::new();
     let mut directories = vec![disk.to_path_buf()];
     while let Some(directory) = directories.pop() {
@@ -382,7 +382,7 @@ fn segments(disk: &Path) -> Vec<PathBuf> {
         for path in entries {
             if path.is_dir() {
                 directories.push(path);
-            } else if !is_rocksdb && path.metadata().unwrap().len() >= SEGMENT_MIN_BYTES {
+            } else if !is_rocksdb && path.metadata().unwrap().len() >= min_bytes {
                 found.push(path);
             }
         }

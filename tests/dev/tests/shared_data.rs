@@ -19,7 +19,7 @@ pub(crate) fn rename(bucket: &str, from: &str, to: &str) -> Request {
         .header("x-amz-rename-source", from)
 }
 
-fn copy(from: &str, to: &str) -> Request {
+pub(crate) fn copy(from: &str, to: &str) -> Request {
     Request::key("PUT", BUCKET, to).header("x-amz-copy-source", format!("{BUCKET}/{from}"))
 }
 

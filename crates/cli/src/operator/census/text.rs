@@ -171,7 +171,9 @@ impl fmt::Display for FsckReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let strays = &self.strays;
         if !self.affected.is_empty() {
-            let unlisted = unlisted(self.short_blobs, self.affected.len());
+            // A shared blob has a row for each of its versions.
+            let short = self.counts.under_replicated_versions + self.counts.under_replicated_parts;
+            let unlisted = unlisted(self.short_blobs.max(short), self.affected.len());
             writeln!(f, "{}{unlisted}", affected_table(&self.affected))?;
         }
         if !strays.unreferenced.is_empty() {
