@@ -56,6 +56,8 @@ pub(crate) struct Cost {
     pub(crate) count: u64,
     pub(crate) seconds: f64,
     pub(crate) cpu_seconds: f64,
+    /// Bytes that the servers read from devices, because no cache had them.
+    pub(crate) device_bytes: u64,
 }
 
 impl RunArgs {
@@ -96,6 +98,7 @@ impl Cost {
         self.count += other.count;
         self.seconds += other.seconds;
         self.cpu_seconds += other.cpu_seconds;
+        self.device_bytes += other.device_bytes;
     }
 }
 
@@ -170,6 +173,8 @@ pub(crate) fn measure_requests(
             sums.map(Cost::cpu_micros),
             Goal::None,
         );
+        let read = sums.map(|sum| float(sum.device_bytes >> 10) / float(sum.count));
+        table.add(&format!("{name}, KiB from the device"), read, Goal::None);
     }
     Ok(())
 }

@@ -195,12 +195,22 @@ impl Store {
 
     /// Measures work, which returns its amount.
     pub(crate) fn cost(&self, work: impl FnOnce() -> Result<u64>) -> Result<Cost> {
-        let (cpu, started) = (self.cpu_seconds(), Instant::now());
+        let (cpu, read, started) = (self.cpu_seconds(), self.device_bytes(), Instant::now());
         Ok(Cost {
             count: work()?,
             seconds: started.elapsed().as_secs_f64(),
             cpu_seconds: self.cpu_seconds() - cpu,
+            device_bytes: self.device_bytes().saturating_sub(read),
         })
+    }
+
+    fn device_bytes(&self) -> u64 {
+        let read = |server: &Server| {
+            let text = fs::read_to_string(format!("/proc/{}/io", server.pid())).ok()?;
+            let (_, rest) = text.split_once("read_bytes: ")?;
+            rest.lines().next()?.parse::<u64>().ok()
+        };
+        self.servers.iter().filter_map(read).sum()
     }
 
     pub(crate) fn send(
