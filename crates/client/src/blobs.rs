@@ -4,7 +4,7 @@
 use cairn_types::digest::BlobDigest;
 use cairn_types::id::{BlobId, GroupId};
 use cairn_types::namespace::data::{BlobEntry, FreedBlob, GroupStatus, Sharers, SharingMutation};
-use cairn_types::namespace::{DataMutation, DataQuery, DataReply, DataView, Refusal};
+use cairn_types::namespace::{DataMutation, DataQuery, DataReply, DataView, SHARING_VERSION};
 use cairn_types::object::Extent;
 use cairn_types::time::Timestamp;
 
@@ -240,40 +240,22 @@ impl Blobs {
         Ok(())
     }
 
-    /// Replaces the blob `old` by the durable blobs `new`, which hold the same bytes, and frees `old` unless
-    /// versions other than `sharers` refer to it. The selection applies only if the blob is shared.
+    /// Replaces the blob `old` in the versions `sharers` by the durable blobs `new`, which hold the same bytes.
+    /// Frees `old` unless other versions refer to it. Formats without sharing ignore the selection.
     ///
     /// # Errors
-    /// Refused with `NoSuchVersion` if nothing refers to `old` any more; otherwise see `MutateError`.
+    /// Refused with `NoSuchVersion` if none of `sharers` refers to `old` any more; otherwise see `MutateError`.
     pub async fn replace(
         &self,
         old: BlobId,
         new: Vec<Extent>,
         sharers: Sharers,
     ) -> Result<(), MutateError> {
-        let unshared = DataMutation::ReplaceBlob {
-            old,
-            new: new.clone(),
+        let mutation = if self.meta.has_format(SHARING_VERSION).await? {
+            DataMutation::Sharing(SharingMutation::Replace { old, new, sharers })
+        } else {
+            DataMutation::ReplaceBlob { old, new }
         };
-        match self.meta.mutate_data(old.group(), unshared).await {
-            Err(MutateError::Refused(Refusal::InvalidObjectState)) => {
-                self.replace_shared(old, new, sharers).await
-            }
-            result => result.map(drop),
-        }
-    }
-
-    /// Like [`Self::replace`] for a blob that is or was shared. Never changes a version outside `sharers`.
-    ///
-    /// # Errors
-    /// Refused with `NoSuchVersion` if none of `sharers` refers to `old` any more; otherwise see `MutateError`.
-    pub async fn replace_shared(
-        &self,
-        old: BlobId,
-        new: Vec<Extent>,
-        sharers: Sharers,
-    ) -> Result<(), MutateError> {
-        let mutation = DataMutation::Sharing(SharingMutation::Replace { old, new, sharers });
         self.meta.mutate_data(old.group(), mutation).await.map(drop)
     }
 

@@ -296,7 +296,7 @@ pub(crate) fn upload_condition(
 
 /// Encodes a version id as 16 bytes in big-endian order: the commit order, then the random bits.
 /// The text of a foreign id follows.
-pub(crate) fn version_id_bytes(version: VersionId) -> Bytes {
+pub fn version_id_bytes(version: VersionId) -> Bytes {
     let bits = bits_128(u128::from(version.order().get()) << 64 | u128::from(version.random()));
     match version.foreign() {
         Some(foreign) => [&bits, foreign.as_str().as_bytes()].concat().into(),
@@ -304,7 +304,11 @@ pub(crate) fn version_id_bytes(version: VersionId) -> Bytes {
     }
 }
 
-pub(crate) fn version_id(at: Field, bytes: &[u8]) -> Result<VersionId, DecodeError> {
+/// Decodes the result of [`version_id_bytes`].
+///
+/// # Errors
+/// The bytes are not a version id.
+pub fn version_id(at: Field, bytes: &[u8]) -> Result<VersionId, DecodeError> {
     let (own, rest) = bytes.split_at(bytes.len().min(16));
     let foreign = str::from_utf8(rest).ok().and_then(ForeignId::parse);
     let bits = at.bits_128(if foreign.is_some() { own } else { bytes })?;

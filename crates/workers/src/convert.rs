@@ -380,8 +380,9 @@ impl Converter {
                 break;
             }
             running.push(async move {
-                let result = self.recoder.convert(entry).await;
-                ((entry.extent.blob, entry.storage_class), (entry, result))
+                let (extent, class) = (&entry.extent, entry.storage_class);
+                let result = self.recoder.recode(extent, class, None).await;
+                ((extent.blob, class), (entry, result))
             });
         }
         while let Some((blob, outcome)) = running.next().await {

@@ -11,8 +11,7 @@ use std::time::Duration;
 use cairn_client::TopologyCache;
 use cairn_engine::{Engine, RecodeError, Recoded};
 use cairn_runtime::{Metrics, Mutex, error_chain};
-use cairn_types::id::{Epoch, NodeId};
-use cairn_types::namespace::data::{BlobEntry, Sharers};
+use cairn_types::id::{Epoch, NodeId, VersionId};
 use cairn_types::object::Extent;
 use cairn_types::storage_class::StorageClass;
 use futures::future::BoxFuture;
@@ -29,7 +28,13 @@ const CALL_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// Function that runs [`Recoder::serve`] on another metadata node.
 pub type CallRecoder = Arc<
-    dyn Fn(NodeId, &Extent, StorageClass, Epoch) -> BoxFuture<'static, Result<bool, String>>
+    dyn Fn(
+            NodeId,
+            &Extent,
+            StorageClass,
+            Option<VersionId>,
+            Epoch,
+        ) -> BoxFuture<'static, Result<bool, String>>
         + Send
         + Sync,
 >;
@@ -85,6 +90,7 @@ impl Recoder {
         self,
         extent: Extent,
         class: StorageClass,
+        only: Option<VersionId>,
         epoch: Epoch,
     ) -> BoxFuture<'static, Result<bool, String>> {
         Box::pin(async move {
@@ -99,7 +105,7 @@ impl Recoder {
                     .await
                     .map_err(|error| error_chain(&error))?;
             }
-            let recoded = self.recode_here(&extent, class, None).await;
+            let recoded = self.recode_here(&extent, class, only).await;
             Ok(recoded.map_err(|error| error_chain(&error))? == Recoded::Replaced)
         })
     }
@@ -109,22 +115,12 @@ impl Recoder {
         self.available(&self.loads.lock()).len().max(1)
     }
 
-    /// Re-encodes a blob for its versions of the entry's class. A shared blob is copied in this process: calls to
-    /// other nodes carry no selection, and could move the last remaining version to the pool of another class.
-    pub(crate) async fn convert(&self, entry: &BlobEntry) -> Result<Recoded, RecodeError> {
-        let (extent, class) = (&entry.extent, entry.storage_class);
-        if entry.sharers.is_empty() {
-            return self.recode(extent, class).await;
-        }
-        self.recode_here(extent, class, Some(Sharers::Class(class)))
-            .await
-    }
-
     /// Like `Engine::recode`, on any node. An error is always that of an attempt in this process.
     pub(crate) async fn recode(
         &self,
         extent: &Extent,
         class: StorageClass,
+        only: Option<VersionId>,
     ) -> Result<Recoded, RecodeError> {
         let assigned = self.assign();
         if let (Some((node, _)), Some((own, call))) = (&assigned, &self.peers)
@@ -134,6 +130,7 @@ impl Recoder {
                 *node,
                 extent,
                 class,
+                only,
                 self.topology.current().topology().epoch,
             );
             let error = match tokio::time::timeout(CALL_TIMEOUT, calling).await {
@@ -144,7 +141,7 @@ impl Recoder {
             };
             self.record_failure(*node, &error);
         }
-        self.recode_here(extent, class, None).await
+        self.recode_here(extent, class, only).await
     }
 
     /// Pauses a node. Of the blobs that fail together, only the first is logged.
@@ -161,9 +158,9 @@ impl Recoder {
         &self,
         extent: &Extent,
         class: StorageClass,
-        only: Option<Sharers>,
+        only: Option<VersionId>,
     ) -> Result<Recoded, RecodeError> {
-        let recoded = self.engine.recode_for(extent, class, only).await?;
+        let recoded = self.engine.recode(extent, class, only).await?;
         self.metrics
             .counter("cairn_worker_recoded_blobs_total", &[])
             .inc();

@@ -1,11 +1,11 @@
 //! Re-encoding: stores the bytes of a committed blob in the pool of its storage class, and replaces the blob by
 //! the copy. Encrypted bytes are copied as they are.
 //!
-//! The steps are those of a write, with `ReplaceBlob` as the commit. The old blob is then freed like that of
+//! The steps are those of a write, with `Blobs::replace` as the commit. The old blob is then freed like that of
 //! an overwritten object, so downloads that have begun keep reading it.
 
 use cairn_client::{Blobs, MutateError};
-use cairn_types::id::GroupId;
+use cairn_types::id::{GroupId, VersionId};
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::Sharers;
 use cairn_types::object::Extent;
@@ -23,7 +23,7 @@ use crate::source::{Body, BodyLength};
 pub enum Recoded {
     /// The copy has replaced the blob.
     Replaced,
-    /// The version or part was deleted or overwritten meanwhile. The copy is removed.
+    /// The version or part was deleted, overwritten, renamed or given another class meanwhile. The copy is removed.
     Superseded,
 }
 
@@ -58,7 +58,7 @@ impl RecodeError {
 
 impl Engine {
     /// Re-encodes a committed blob with the profile of the pool of `class`. Nothing changes for clients.
-    /// Of the versions that share a blob, only those of `class` get the copy.
+    /// The version `only` gets the copy, or with `None` all versions of `class`. Others keep the old blob.
     ///
     /// Memory: as for a server-side copy. Dropping the future abandons the copy, unless the commit was
     /// already sent and succeeds.
@@ -69,19 +69,7 @@ impl Engine {
         &'a self,
         old: &'a Extent,
         class: StorageClass,
-    ) -> BoxFuture<'a, Result<Recoded, RecodeError>> {
-        self.recode_for(old, class, None)
-    }
-
-    /// Like [`Self::recode`]. Versions outside `only` keep the old blob, even if it is no longer shared.
-    ///
-    /// # Errors
-    /// See `RecodeError`.
-    pub fn recode_for<'a>(
-        &'a self,
-        old: &'a Extent,
-        class: StorageClass,
-        only: Option<Sharers>,
+        only: Option<VersionId>,
     ) -> BoxFuture<'a, Result<Recoded, RecodeError>> {
         Box::pin(async move {
             let (blobs, group) = (Blobs::new(self.shared.meta.clone()), old.blob.group());
@@ -101,11 +89,8 @@ impl Engine {
             if !new.iter().all(|new| self.may_replace(old, new, class)) {
                 return Err(RecodeError::Unprotected);
             }
-            let replaced = match only {
-                Some(sharers) => blobs.replace_shared(old.blob, new, sharers).await,
-                None => blobs.replace(old.blob, new, Sharers::Class(class)).await,
-            };
-            match replaced {
+            let sharers = only.map_or(Sharers::Class(class), Sharers::Version);
+            match blobs.replace(old.blob, new, sharers).await {
                 Ok(()) => {
                     uncommitted.keep();
                     Ok(Recoded::Replaced)

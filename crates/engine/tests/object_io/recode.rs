@@ -4,8 +4,8 @@ use cairn_engine::{RecodeError, Recoded};
 use cairn_types::cluster::Profile;
 use cairn_types::id::PoolId;
 use cairn_types::name::ObjectKey;
-use cairn_types::namespace::RootMutation;
-use cairn_types::namespace::data::{SharedCopy, Sharers, WriteCondition, extents};
+use cairn_types::namespace::data::{Rename, RenameTarget, SharedCopy, WriteCondition, extents};
+use cairn_types::namespace::{RootMutation, SHARING_VERSION};
 use cairn_types::object::{Extent, ObjectVersion};
 use cairn_types::storage_class::ClassTarget;
 use cairn_types::storage_class::StorageClass::{self, Standard, StandardIa};
@@ -72,7 +72,7 @@ async fn recoding_changes_only_the_location_and_needs_only_k_shards() {
     cluster.disks.lose(disk(0), old.blob);
     select_pool(&cluster, "2+2", Standard).await;
     assert_eq!(
-        cluster.engine.recode(&old, Standard).await.unwrap(),
+        cluster.engine.recode(&old, Standard, None).await.unwrap(),
         Recoded::Replaced
     );
     let after = cluster.record("key").await;
@@ -90,7 +90,7 @@ async fn overwrite_wins_and_the_copy_is_removed() {
     cluster.put("key", b"newer").await.unwrap();
     let shards = cluster.disks.live_count();
     assert_eq!(
-        cluster.engine.recode(&old, Standard).await.unwrap(),
+        cluster.engine.recode(&old, Standard, None).await.unwrap(),
         Recoded::Superseded
     );
     assert_eq!(cluster.get("key").await.unwrap(), b"newer");
@@ -109,7 +109,7 @@ async fn copy_with_a_missing_shard_or_less_parity_is_not_committed() {
                 ..DiskFault::default()
             },
         );
-        let result = cluster.engine.recode(&old, Standard).await;
+        let result = cluster.engine.recode(&old, Standard, None).await;
         assert!(
             matches!(result, Err(RecodeError::Unprotected)),
             "{result:?}"
@@ -126,7 +126,8 @@ async fn encrypted_blobs_are_written_and_moved_to_the_pool_of_their_class() {
     cluster.put("moved", &pattern(LEN)).await.unwrap();
     let old = extents(&cluster.record("moved").await.content)[0].clone();
     assert_eq!(old.profile.to_string(), "4+2");
-    cluster.engine.recode(&old, StandardIa).await.unwrap();
+    let only = Some(cluster.record("moved").await.version);
+    cluster.engine.recode(&old, StandardIa, only).await.unwrap();
     cluster.options.storage_class = StandardIa;
     cluster.put("written", &pattern(LEN)).await.unwrap();
     for key in ["moved", "written"] {
@@ -150,14 +151,51 @@ async fn transition_of_one_sharer_leaves_the_other_in_its_pool() {
     };
     engine.objects().copy(&cluster.bucket, &copy).await.unwrap();
     select_pool(&cluster, "2+1", StandardIa).await;
-    let only = Some(Sharers::Version(source.version));
-    engine.recode_for(&old, StandardIa, only).await.unwrap();
+    let only = Some(source.version);
+    engine.recode(&old, StandardIa, only).await.unwrap();
     // The blob is no longer shared, and a late conversion must not take the remaining version.
-    let late = engine.recode_for(&old, StandardIa, Some(Sharers::Class(StandardIa)));
+    let late = engine.recode(&old, StandardIa, None);
     assert_eq!(late.await.unwrap(), Recoded::Superseded);
     for (key, profile) in [("key", "2+1"), ("copy", "4+2")] {
         let content = cluster.record(key).await.content;
         assert_eq!(extents(&content)[0].profile.to_string(), profile);
         assert!(cluster.get(key).await.unwrap() == pattern(LEN));
     }
+}
+
+#[tokio::test]
+async fn object_that_is_renamed_during_its_transition_keeps_its_blob() {
+    let (cluster, old) = with_object().await;
+    let (engine, source) = (&cluster.engine, cluster.record("key").await);
+    let rename = Rename {
+        from: source.key.clone(),
+        source: Some(source.version),
+        to: ObjectKey::parse("new").unwrap(),
+        target: RenameTarget::Any,
+        token: None,
+        sealed_key: None,
+    };
+    engine
+        .objects()
+        .rename(&cluster.bucket, &rename)
+        .await
+        .unwrap();
+    select_pool(&cluster, "2+1", StandardIa).await;
+    let late = engine.recode(&old, StandardIa, Some(source.version));
+    assert_eq!(late.await.unwrap(), Recoded::Superseded);
+    assert_eq!(extents(&cluster.record("new").await.content), [old]);
+}
+
+#[tokio::test]
+async fn format_without_sharing_gets_the_command_without_a_selection() {
+    let cluster = Cluster::start(Setup {
+        apply_version: SHARING_VERSION - 1,
+        ..Setup::default()
+    })
+    .await;
+    cluster.put("key", &pattern(LEN)).await.unwrap();
+    let old = extents(&cluster.record("key").await.content)[0].clone();
+    select_pool(&cluster, "2+1", StandardIa).await;
+    let recoded = cluster.engine.recode(&old, StandardIa, None).await;
+    assert_eq!(recoded.unwrap(), Recoded::Replaced);
 }

@@ -2,7 +2,9 @@
 
 use cairn_rpc::proto::meta::{RecodeRequest, RecodeResponse};
 use cairn_runtime::Tasks;
-use cairn_types::id::{Epoch, GroupId, NodeId};
+use cairn_schema::field::Field;
+use cairn_schema::{version_id, version_id_bytes};
+use cairn_types::id::{Epoch, GroupId, NodeId, VersionId};
 use cairn_types::object::Extent;
 use cairn_types::storage_class::StorageClass;
 use futures::future::BoxFuture;
@@ -12,10 +14,17 @@ use super::members;
 use crate::meta::Meta;
 use crate::node::Node;
 
-/// Function that re-encodes a blob for a storage class, with a topology of at least this epoch. It returns
-/// whether the blob was replaced, or the cause of a failure.
+/// Function that re-encodes a blob for a storage class, with a topology of at least this epoch. The given version
+/// gets the copy, or else all versions of the class. Returns whether the blob was replaced, or the cause of a failure.
 pub type RecodeHandler = Box<
-    dyn Fn(Extent, StorageClass, Epoch) -> BoxFuture<'static, Result<bool, String>> + Send + Sync,
+    dyn Fn(
+            Extent,
+            StorageClass,
+            Option<VersionId>,
+            Epoch,
+        ) -> BoxFuture<'static, Result<bool, String>>
+        + Send
+        + Sync,
 >;
 
 impl Meta {
@@ -33,6 +42,7 @@ impl Meta {
         peer: NodeId,
         extent: &Extent,
         class: StorageClass,
+        only: Option<VersionId>,
         epoch: Epoch,
     ) -> BoxFuture<'static, Result<bool, String>> {
         let connection = self
@@ -43,6 +53,7 @@ impl Meta {
             extent: Some(extent.into()),
             storage_class: class.name().to_owned(),
             topology_epoch: epoch.get(),
+            only_version: only.map(version_id_bytes),
         };
         Box::pin(async move {
             let describe = |status: Status| status.to_string();
@@ -63,8 +74,13 @@ pub(super) async fn serve(node: &Node, request: RecodeRequest) -> Result<RecodeR
     let (Some(extent), Some(class)) = (extent, StorageClass::parse(&request.storage_class)) else {
         return Err(Status::invalid_argument("malformed blob or storage class"));
     };
+    let only = request
+        .only_version
+        .map(|id| version_id(Field::new("RecodeRequest", "only_version"), &id))
+        .transpose()
+        .map_err(|error| Status::invalid_argument(error.to_string()))?;
     let recoded = tokio::select! {
-        recoded = handler(extent, class, Epoch::new(request.topology_epoch)) => recoded,
+        recoded = handler(extent, class, only, Epoch::new(request.topology_epoch)) => recoded,
         () = tasks.stopped() => Err("the node is stopping".to_owned()),
     };
     Ok(RecodeResponse {

@@ -184,14 +184,19 @@ fn start_workers(
     let recoder = clients.recoder(clients.conversion_engine(config, tasks)?);
     let serving = recoder.clone();
     meta.serve_recoding(
-        Box::new(move |extent, class, epoch| serving.clone().serve(extent, class, epoch)),
+        Box::new(move |extent, class, only, epoch| {
+            serving.clone().serve(extent, class, only, epoch)
+        }),
         tasks,
     );
     let caller = Arc::downgrade(meta);
-    let call: CallRecoder = Arc::new(move |peer, extent, class, epoch| match caller.upgrade() {
-        Some(meta) => meta.recode_on(peer, extent, class, epoch),
-        None => Box::pin(async { Err("the node is closed".to_owned()) }),
-    });
+    let call: CallRecoder =
+        Arc::new(
+            move |peer, extent, class, only, epoch| match caller.upgrade() {
+                Some(meta) => meta.recode_on(peer, extent, class, only, epoch),
+                None => Box::pin(async { Err("the node is closed".to_owned()) }),
+            },
+        );
     let recoder = recoder.with_peers(meta.node(), call);
     clients.start_workers(config, recoder, &process.remotes, is_responsible, tasks);
     Ok(())

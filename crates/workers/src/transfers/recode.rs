@@ -1,11 +1,11 @@
 //! Re-encoding of a version to the pool of another storage class, blob by blob.
 
+use cairn_client::QueryError;
 use cairn_client::topology::Layout;
-use cairn_client::{Blobs, QueryError};
 use cairn_engine::Recoded;
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{DiskId, PoolId};
-use cairn_types::namespace::data::{Sharers, UploadKey, extents};
+use cairn_types::namespace::data::{UploadKey, extents};
 use cairn_types::namespace::{DataQuery, DataView};
 use cairn_types::object::{Content, ObjectVersion};
 use cairn_types::storage_class::StorageClass;
@@ -65,17 +65,9 @@ impl Transfers {
             {
                 return Err(TransferError::Postponed);
             }
-            let blobs = Blobs::new(self.meta.clone());
-            let entries = blobs.entries(target.group, &[extent.blob]).await?;
-            let entry = entries.first().ok_or(TransferError::Superseded)?;
-            let recoded = if entry.sharers.is_empty() && entry.key == target.key {
-                self.recoder.recode(extent, class).await?
-            } else {
-                // The other versions keep their class, and with it the old blob.
-                let only = Some(Sharers::Version(target.version));
-                self.engine.recode_for(extent, class, only).await?
-            };
-            if recoded == Recoded::Superseded {
+            // Other versions keep their class, and with it the old blob. So does this object after a rename.
+            let only = Some(target.version);
+            if self.recoder.recode(extent, class, only).await? == Recoded::Superseded {
                 return Err(TransferError::Superseded);
             }
             let moved = self.metrics.counter("cairn_transitioned_bytes_total", &[]);
