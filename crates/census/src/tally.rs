@@ -36,6 +36,9 @@ pub struct Tally {
     placement_groups: BTreeMap<u32, GroupCensus>,
     missing_shards: u64,
     missing_bytes: u64,
+    /// References to short blobs beyond the first of each blob.
+    #[serde(default)]
+    short_sharers: u64,
     is_approximate: bool,
 }
 
@@ -98,6 +101,7 @@ impl Tally {
             placement_groups: BTreeMap::new(),
             missing_shards: 0,
             missing_bytes: 0,
+            short_sharers: 0,
             is_approximate: false,
         }
     }
@@ -122,12 +126,19 @@ impl Tally {
         }
         self.missing_shards += other.missing_shards;
         self.missing_bytes += other.missing_bytes;
+        self.short_sharers += other.short_sharers;
         self.is_approximate |= other.is_approximate;
     }
 
     /// Returns the number of blobs that were counted so far.
     pub fn blobs(&self) -> u64 {
         self.placement_groups.values().map(|one| one.blobs).sum()
+    }
+
+    /// Returns the number of short blobs so far, each counted once for every version or part that contains it.
+    pub fn short_references(&self) -> u64 {
+        let groups = self.placement_groups.values();
+        self.short_sharers + groups.map(|one| one.short_blobs).sum::<u64>()
     }
 
     /// Returns whether no blob that was counted so far has lost a shard.
@@ -219,6 +230,7 @@ impl Tally {
         if lost_cells == 0 {
             return;
         }
+        self.short_sharers += entry.sharers.len() as u64;
         let loss = if blob.is_readable() {
             let shards = blob.shards.iter().filter(|shard| !shard.is_whole()).count() as u64;
             self.missing_shards += shards;
@@ -404,6 +416,22 @@ mod tests {
         let counted = tally(vec![blob]);
         assert_eq!((counted.blobs(), counted.missing_shards), (1, 1));
         assert_eq!(counted.buckets[&1].under_replicated_versions, 2);
+    }
+
+    #[test]
+    fn each_short_part_of_a_shared_object_has_a_reference_per_version() {
+        let mut counted = tally(Vec::new());
+        for (number, lost) in [(1, 1), (2, 0), (3, 1)] {
+            let mut blob = part(1, number, true, lost);
+            let other = part(2, number, true, lost).entry;
+            blob.entry.sharers.push(BlobSharer {
+                key: other.key,
+                holder: other.holder,
+                storage_class: other.storage_class,
+            });
+            counted.merge(tally(vec![blob]));
+        }
+        assert_eq!(counted.short_references(), 4);
     }
 
     #[test]

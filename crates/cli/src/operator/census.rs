@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use cairn_admin::census::Scope;
-use cairn_admin::census::affected::AffectedBlob;
 use cairn_admin::census::outlook::{self, Outlook};
 use cairn_census::Census;
 use clap::{Args, Subcommand};
@@ -16,7 +15,7 @@ use clap::{Args, Subcommand};
 use super::progress::{Progress, Unit, WaitArguments};
 use super::{Cli, EXIT_PROBLEMS, exit_code, request};
 
-use count::{Count, CountState, StraySearch};
+use count::{AffectedList, Count, CountState, StraySearch};
 use text::{CensusText, FsckReport, LossReport};
 
 /// Pause before a count is repeated.
@@ -109,7 +108,7 @@ fn count(
     cli: &Cli,
     scope: Scope,
     list_limit: Option<usize>,
-) -> Result<(Census, Vec<AffectedBlob>)> {
+) -> Result<(Census, AffectedList)> {
     let mut count = Count::new(scope, list_limit);
     let progress = |state: &CountState| match state {
         CountState::Running { blobs, groups_left } => Some(Progress::left(

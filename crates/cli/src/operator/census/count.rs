@@ -30,7 +30,16 @@ pub(crate) enum CountState {
         groups_left: u64,
     },
     /// The count is complete: its result, and the short blobs up to the limit.
-    Finished(Box<Census>, Vec<AffectedBlob>),
+    Finished(Box<Census>, AffectedList),
+}
+
+/// Short blobs, with a row for each of their versions.
+#[derive(Debug, Clone)]
+pub(crate) struct AffectedList {
+    /// Rows up to the limit.
+    pub(crate) rows: Vec<AffectedBlob>,
+    /// Number of rows without a limit.
+    pub(crate) total: u64,
 }
 
 impl Count {
@@ -75,8 +84,12 @@ impl Count {
             }
             StepEnd::Finished { totals, now_ms } => {
                 self.next = None;
+                let affected = AffectedList {
+                    rows: std::mem::take(&mut self.affected),
+                    total: tally.short_references(),
+                };
                 let census = tally.into_census(&totals, Timestamp::from_millis(now_ms));
-                CountState::Finished(Box::new(census), std::mem::take(&mut self.affected))
+                CountState::Finished(Box::new(census), affected)
             }
         })
     }

@@ -11,6 +11,7 @@ use cairn_census::Census;
 use cairn_census::reports::Counts;
 use serde::Serialize;
 
+use super::count::AffectedList;
 use crate::operator::status::safety::survival_lines;
 use crate::text::Table;
 
@@ -27,6 +28,9 @@ pub(crate) struct FsckReport {
     pub(crate) short_blobs: u64,
     /// Short blobs, up to the limit.
     pub(crate) affected: Vec<AffectedBlob>,
+    /// Length of `affected` without a limit.
+    #[serde(skip)]
+    affected_total: u64,
     /// Shards that no version or part needs.
     #[serde(flatten)]
     pub(crate) strays: Strays,
@@ -51,8 +55,8 @@ pub(crate) struct LossReport {
 
 impl FsckReport {
     /// Combines the results of both directions.
-    pub(crate) fn new(census: Census, mut affected: Vec<AffectedBlob>, strays: Strays) -> Self {
-        affected.sort_by(|a, b| {
+    pub(crate) fn new(census: Census, mut affected: AffectedList, strays: Strays) -> Self {
+        affected.rows.sort_by(|a, b| {
             (a.is_readable, &a.bucket, &a.key, a.part).cmp(&(
                 b.is_readable,
                 &b.bucket,
@@ -64,7 +68,8 @@ impl FsckReport {
         Self {
             short_blobs: groups.map(|group| group.short_blobs).sum(),
             counts: census.counts,
-            affected,
+            affected: affected.rows,
+            affected_total: affected.total,
             strays,
         }
     }
@@ -171,9 +176,7 @@ impl fmt::Display for FsckReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let strays = &self.strays;
         if !self.affected.is_empty() {
-            // A shared blob has a row for each of its versions.
-            let short = self.counts.under_replicated_versions + self.counts.under_replicated_parts;
-            let unlisted = unlisted(self.short_blobs.max(short), self.affected.len());
+            let unlisted = unlisted(self.affected_total, self.affected.len());
             writeln!(f, "{}{unlisted}", affected_table(&self.affected))?;
         }
         if !strays.unreferenced.is_empty() {
