@@ -18,6 +18,7 @@ use cairn_types::encryption::EncryptionMode;
 use cairn_types::namespace::data::Committed;
 use cairn_types::object::{Content, ObjectHeaders, ObjectVersion};
 use cairn_types::version::{NamedVersion, Versioning};
+use futures::FutureExt;
 use http::HeaderMap;
 
 use super::commit::{NewObject, commit, commit_shared};
@@ -26,7 +27,7 @@ use crate::api_error::ApiError;
 use crate::bucket_headers::add_bucket_charge;
 use crate::cold_tier::check_readable;
 use crate::copy_body::CopyBody;
-use crate::delayed_response::CompletedWork;
+use crate::delayed_response::{CompletedWork, Work};
 use crate::encryption::ChosenEncryption;
 use crate::request_log::note;
 use crate::rules::BucketRules;
@@ -40,24 +41,17 @@ const CHEAP_COPY_LEN_MAX: u64 = 16 << 20;
 /// Permission needed for the copy source.
 const GET_OBJECT: Action = Action::new("s3:GetObject");
 
-/// Source object of a copy.
-pub(super) struct CopyOriginal {
-    pub(super) from: CopyFrom,
-    /// Bytes of the source in the requested range.
-    pub(super) bytes: CopyBytes,
-    /// Response headers that depend on the source: its version id, and whether the caller pays for reading it.
-    pub(super) response_headers: HeaderMap,
-}
-
-/// Opens a copy source: authorizes the caller to read the object and checks the request's conditions. The
+/// Looks up a copy source: authorizes the caller to read the object and checks the request's conditions. The
 /// callback `range` maps the object's length to the byte range to copy. With `copies_tags`, reading the
 /// object's tags is authorized too.
-pub(super) async fn open_source(
+///
+/// Also returns the response headers for the source: its version id, and whether the caller pays for reading it.
+pub(super) async fn find_source(
     context: OperationContext<'_>,
     source: &CopySource,
     copies_tags: bool,
     range: impl Fn(u64) -> Result<Range<u64>, S3Error>,
-) -> Result<CopyOriginal, ApiError> {
+) -> Result<(CopyFrom, HeaderMap), ApiError> {
     let with_source = |error: ApiError| error.with_copy_source(source);
     let (authorizer, caller) = (&context.gateway.authorizer, &context.authorized.caller);
     let access = authorizer.bucket_access(caller, &source.bucket, context.request_engine);
@@ -65,49 +59,58 @@ pub(super) async fn open_source(
     note::copy_source(&access, source, None);
     check_expected_source_owner(&context.parts.headers, &access.owner_ids(&access.entry()))?;
     access.check_payer().await.map_err(with_source)?;
+    let found = access.stored_version(&source.key, source.version, GET_OBJECT, true);
+    let version = found.await.map_err(with_source)?.value;
+    note::copy_source(&access, source, Some(version.len));
+    if copies_tags && !version.settings.tags.is_empty() {
+        let action = Operation::GetObjectTagging.row().action;
+        access
+            .authorize(access.check_on(action, &version, source.version))
+            .await?;
+    }
+    check_readable(&version)?;
+    let (gateway, customer) = (context.gateway, source.customer_key.as_ref());
+    let key = gateway.open_source_key(&access, &version, customer).await?;
+    let now = context.gateway.clock.now();
+    source.conditions.check_copy_source(&version, now)?;
+    let range = range(version.len)?;
+    let from = CopyFrom {
+        bucket: access.entry(),
+        version,
+        range: Some(range),
+        key,
+    };
+    let mut response_headers = HeaderMap::new();
+    set_copied_version(&mut response_headers, source.version, &from.version);
+    add_bucket_charge(&mut response_headers, &access);
+    Ok((from, response_headers))
+}
+
+/// Opens the bytes of a source. Returns `None` if the version was replaced before its parts were looked up.
+pub(super) async fn open_source(
+    context: OperationContext<'_>,
+    from: &CopyFrom,
+) -> Result<Option<CopyBytes>, ApiError> {
+    match context.engine().copy_source(from).await {
+        Ok(bytes) => Ok(Some(bytes)),
+        Err(ReadError::Superseded) => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Copies an object, by reference if possible. A copy of the bytes gets a new full-object checksum.
+pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     for _ in context.request_engine.read_attempts() {
-        let found = access.stored_version(&source.key, source.version, GET_OBJECT, true);
-        let version = found.await.map_err(with_source)?.value;
-        note::copy_source(&access, source, Some(version.len));
-        if copies_tags && !version.settings.tags.is_empty() {
-            let action = Operation::GetObjectTagging.row().action;
-            access
-                .authorize(access.check_on(action, &version, source.version))
-                .await?;
-        }
-        check_readable(&version)?;
-        let (gateway, customer) = (context.gateway, source.customer_key.as_ref());
-        let key = gateway.open_source_key(&access, &version, customer).await?;
-        let now = context.gateway.clock.now();
-        source.conditions.check_copy_source(&version, now)?;
-        let range = range(version.len)?;
-        let from = CopyFrom {
-            bucket: access.entry(),
-            version,
-            range: Some(range),
-            key,
-        };
-        match context.engine().copy_source(&from).await {
-            Ok(bytes) => {
-                let mut response_headers = HeaderMap::new();
-                set_copied_version(&mut response_headers, source.version, &from.version);
-                add_bucket_charge(&mut response_headers, &access);
-                return Ok(CopyOriginal {
-                    from,
-                    bytes,
-                    response_headers,
-                });
-            }
-            // The version was replaced before its parts were looked up: look up the new one.
-            Err(ReadError::Superseded) => {}
-            Err(error) => return Err(error.into()),
+        if let Some((work, headers)) = begin(context).boxed().await? {
+            return context.respond_delayed(work, headers).await;
         }
     }
     Err(ReadError::Superseded.into())
 }
 
-/// Copies an object, by reference if possible. A copy of the bytes gets a new full-object checksum.
-pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
+/// Commits a copy by reference, or else opens the source. Returns the remaining work and the response headers,
+/// or `None` if the source was replaced meanwhile and nothing was written.
+async fn begin(context: OperationContext<'_>) -> Result<Option<(Work, HeaderMap)>, ApiError> {
     let input = context.parse_write(CopyObjectInput::parse).await?;
     let access = Arc::clone(context.bucket_access()?);
     // The response can begin before the commit, so its encryption must not depend on outdated rules.
@@ -116,18 +119,16 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let mut settings = context.resolve_settings(input.settings).await?;
     access.new_object_settings(&settings).await?;
     let checks_tags = input.tagging == TaggingDirective::Copy;
-    let CopyOriginal {
-        from,
-        bytes,
-        mut response_headers,
-    } = open_source(context, &input.source, checks_tags, full_range).await?;
+    let (from, mut response_headers) =
+        find_source(context, &input.source, checks_tags, full_range).await?;
     // The encryption is not copied, so a version with SSE-KMS changes even if the request names none.
     if !(from.version.headers.encryption.as_ref())
         .is_some_and(|stored| matches!(stored.mode, EncryptionMode::Kms(_)))
     {
         change?;
     }
-    quota::check_len(&access, Some(bytes.len())).await?;
+    let len = from.version.len;
+    quota::check_len(&access, Some(len)).await?;
     let headers = match input.metadata {
         MetadataDirective::Copy => ObjectHeaders {
             website_redirect: input.website_redirect,
@@ -149,8 +150,6 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     // A copy onto itself is the way to get an MD5 as ETag, or a new data key after a leak.
     let is_shared =
         input.key != from.version.key && prefers_reference(&from.version, input.checksum);
-    let len = bytes.len();
-    let body = CopyBody::new(bytes, algorithm, context.engine().cpu().clone());
     let encryption =
         ChosenEncryption::choose(context.gateway, &access, &input.encryption, Some(len));
     let mut encryption = encryption.await?;
@@ -163,17 +162,20 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
         settings,
         condition: input.condition,
     };
+    if is_shared && let Some(result) = commit_shared(&access, &object, &from).await.transpose() {
+        let result = result.map(|stored| completed(&access.rules(), &object, &stored));
+        return Ok(Some((std::future::ready(result).boxed(), response_headers)));
+    }
+    let Some(bytes) = open_source(context, &from).await? else {
+        return Ok(None);
+    };
+    let body = CopyBody::new(bytes, algorithm, context.engine().cpu().clone());
     let work = async move {
-        if is_shared && let Some(stored) = commit_shared(&access, &object, &from).await? {
-            return Ok(completed(&access.rules(), &object, &stored));
-        }
         let staged = access.engine().stage(&target, len, body, &options).await?;
         let stored = commit(&access, &mut object, staged).await?;
         Ok(completed(&access.rules(), &object, &stored))
     };
-    context
-        .respond_delayed(Box::pin(work), response_headers)
-        .await
+    Ok(Some((work.boxed(), response_headers)))
 }
 
 /// Returns the requested algorithm, or else that of the source, or else CRC-64/NVME.

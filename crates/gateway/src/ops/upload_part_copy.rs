@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use cairn_engine::{CopySource, ReadError};
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::input::UploadPartCopyInput;
@@ -11,8 +12,9 @@ use cairn_types::checksum::ChecksumAlgorithm;
 use http::HeaderMap;
 
 use super::commit::commit_part;
-use super::copy_object::{CopyOriginal, open_source};
+use super::copy_object::{find_source, open_source};
 use super::{OperationContext, OperationResult, quota};
+use crate::api_error::ApiError;
 use crate::copy_body::CopyBody;
 use crate::delayed_response::CompletedWork;
 
@@ -34,12 +36,7 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let options = options.await?;
     let access = Arc::clone(context.bucket_access()?);
     let target = context.target(&input.target.key)?;
-    let selected = |len| range(&input, len);
-    let CopyOriginal {
-        bytes,
-        mut response_headers,
-        ..
-    } = open_source(context, &input.source, false, selected).await?;
+    let (bytes, mut response_headers) = open_range(context, &input).await?;
     let encryption = info.headers.encryption.as_deref();
     gateway.report_encryption(&mut response_headers, encryption, customer);
     let len = bytes.len();
@@ -61,6 +58,21 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     context
         .respond_delayed(Box::pin(work), response_headers)
         .await
+}
+
+/// Opens the requested bytes of the source, and returns them with the source's response headers.
+async fn open_range(
+    context: OperationContext<'_>,
+    input: &UploadPartCopyInput,
+) -> Result<(CopySource, HeaderMap), ApiError> {
+    for _ in context.request_engine.read_attempts() {
+        let selected = |len| range(input, len);
+        let (from, headers) = find_source(context, &input.source, false, selected).await?;
+        if let Some(bytes) = open_source(context, &from).await? {
+            return Ok((bytes, headers));
+        }
+    }
+    Err(ReadError::Superseded.into())
 }
 
 /// Returns the range to be copied from a source of `len` bytes.
