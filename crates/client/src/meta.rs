@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
+use cairn_rpc::batch::BatchingClient;
 use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::proto::meta::meta_client::MetaClient as Stub;
@@ -52,6 +53,7 @@ struct Node {
     /// Identity for calls to this node.
     caller: CallerIdentity,
     stub: NodeStub,
+    batching: Arc<BatchingClient>,
 }
 
 /// Default time limit of a request, for all its attempts together.
@@ -496,12 +498,14 @@ fn node(caller: &CallerIdentity, id: NodeId, address: Option<String>, channel: C
     let stub = Stub::with_interceptor(channel.clone(), caller.to(id))
         .max_decoding_message_size(MAX_MESSAGE_LEN)
         .max_encoding_message_size(MAX_MESSAGE_LEN);
+    let batching = Arc::new(BatchingClient::new(stub.clone(), channel.is_in_process()));
     Node {
         id,
         address,
         channel,
         caller: caller.to(id),
         stub,
+        batching,
     }
 }
 

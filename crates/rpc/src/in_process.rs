@@ -19,6 +19,7 @@ use tonic::service::Interceptor;
 use tonic::{ConnectError, Request, Response, Status, TimeoutExpired};
 use tower::{Service, ServiceExt};
 
+use crate::batch::BatchResponses;
 use crate::channel::Channel;
 use crate::identity::CallerIdentity;
 use crate::proto::meta::meta_server::Meta;
@@ -31,6 +32,8 @@ use crate::server::{Counters, MAX_MESSAGE_LEN, too_long};
 pub(crate) type Handler =
     Box<dyn Fn(http::Request<Body>) -> BoxFuture<'static, http::Response<Body>> + Send + Sync>;
 
+type SharedMeta = Arc<dyn Meta<BatchStream = BatchResponses>>;
+
 /// Client side of an in-process server.
 #[derive(Clone)]
 pub struct InProcess(watch::Receiver<Option<Arc<Services>>>);
@@ -42,13 +45,13 @@ pub struct Listener(watch::Sender<Option<Arc<Services>>>);
 /// Services of an in-process server. Their requests are counted in `cairn_rpc_requests_total`.
 pub struct Services {
     handlers: Vec<(&'static str, Handler)>,
-    metadata: Option<(Arc<dyn Meta>, Arc<dyn Raft>)>,
+    metadata: Option<(SharedMeta, Arc<dyn Raft>)>,
     counters: Counters,
 }
 
 /// Metadata node in this process, whose most frequent messages are handed over without being encoded.
 pub struct DirectMetadata {
-    service: Arc<dyn Meta>,
+    service: SharedMeta,
     raft: Arc<dyn Raft>,
     services: Arc<Services>,
 }
@@ -126,7 +129,10 @@ impl Services {
 
     /// Lets callers reach the services of a metadata node, which must also be added, through [`DirectMetadata`].
     #[must_use]
-    pub fn with_direct_metadata(mut self, (service, raft): (impl Meta, impl Raft)) -> Self {
+    pub fn with_direct_metadata(
+        mut self,
+        (service, raft): (impl Meta<BatchStream = BatchResponses>, impl Raft),
+    ) -> Self {
         self.metadata = Some((Arc::new(service), Arc::new(raft)));
         self
     }

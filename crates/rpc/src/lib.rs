@@ -4,6 +4,7 @@
 //! metadata nodes, for Raft. Calls travel over sockets, or reach the same services within one process
 //! (`in_process`). Those that carry object data have a codec of their own (`bulk`).
 
+pub mod batch;
 mod boxed;
 pub mod bulk;
 pub mod bytes;

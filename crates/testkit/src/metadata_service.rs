@@ -1,15 +1,17 @@
 //! gRPC service of a fake metadata node. The service converts the protobuf messages, and the test supplies
 //! the replies.
 
+use cairn_rpc::batch::{self, BatchResponses};
 use cairn_rpc::proto::meta::meta_server::Meta;
 use cairn_rpc::proto::meta::{
-    BackupStatus, ChangeMembersRequest, ChangeMembersResponse, GroupStatus, IdentifyRequest,
-    IdentifyResponse, IdentityBarrierRequest, IdentityBarrierResponse, IdentityLease,
-    InviteRequest, InviteResponse, LeaseIdentitiesResponse, MutateRequest, MutateResponse,
-    QueryRequest, QueryResponse, RecodeRequest, RecodeResponse, RequestBackupRequest,
-    RequestBackupResponse, StatusRequest, StatusResponse, TakeTokensRequest, TakeTokensResponse,
-    TransferLeaderRequest, TransferLeaderResponse, WatchFeedsRequest, WatchFeedsResponse,
-    WatchIdentitiesRequest, WatchIdentitiesResponse, mutate_response, query_response,
+    BackupStatus, BatchRequest, ChangeMembersRequest, ChangeMembersResponse, GroupStatus,
+    IdentifyRequest, IdentifyResponse, IdentityBarrierRequest, IdentityBarrierResponse,
+    IdentityLease, InviteRequest, InviteResponse, LeaseIdentitiesResponse, MutateRequest,
+    MutateResponse, QueryRequest, QueryResponse, RecodeRequest, RecodeResponse,
+    RequestBackupRequest, RequestBackupResponse, StatusRequest, StatusResponse, TakeTokensRequest,
+    TakeTokensResponse, TransferLeaderRequest, TransferLeaderResponse, WatchFeedsRequest,
+    WatchFeedsResponse, WatchIdentitiesRequest, WatchIdentitiesResponse, mutate_response,
+    query_response,
 };
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{MutationRequest, Query, Refusal, Reply, View};
@@ -27,6 +29,14 @@ pub trait MetadataNode: Send + Sync + 'static {
 
     /// Returns the reply to a query, or the status that the call fails with.
     async fn query(&self, group: GroupId, query: Query) -> Result<NodeReply<View>, Status>;
+
+    /// Returns the node that serves the items of a batch. Unless overridden, batches fail as unimplemented.
+    fn for_batch(&self) -> Option<Self>
+    where
+        Self: Sized,
+    {
+        None
+    }
 
     /// Returns the status of all groups. Unless overridden, the call fails as unimplemented.
     async fn status(&self) -> Result<Vec<GroupStatus>, Status> {
@@ -60,6 +70,8 @@ pub struct MetadataService<N>(pub N);
 
 #[tonic::async_trait]
 impl<N: MetadataNode> Meta for MetadataService<N> {
+    type BatchStream = BatchResponses;
+
     async fn mutate(
         &self,
         request: Request<MutateRequest>,
@@ -92,6 +104,14 @@ impl<N: MetadataNode> Meta for MetadataService<N> {
                 Err(refusal) => query_response::Result::Refusal((&refusal).into()),
             }),
         }))
+    }
+
+    async fn batch(
+        &self,
+        request: Request<BatchRequest>,
+    ) -> Result<Response<BatchResponses>, Status> {
+        let node = self.0.for_batch().ok_or_else(unimplemented)?;
+        batch::serve(Self(node), request).await
     }
 
     async fn status(&self, _: Request<StatusRequest>) -> Result<Response<StatusResponse>, Status> {

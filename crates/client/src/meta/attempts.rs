@@ -174,8 +174,8 @@ impl Attempt<'_> {
         if let Some(direct) = self.node.channel.direct_metadata() {
             return self.reply(direct.query(&self.node.caller, message)).await;
         }
-        let call = async { self.node.stub.clone().query(self.request(message)).await };
-        self.reply(Box::pin(call)).await
+        let call = self.node.batching.query(message, self.timeout);
+        self.reply(call).await
     }
 
     pub(super) async fn mutate(
@@ -185,8 +185,8 @@ impl Attempt<'_> {
         if let Some(direct) = self.node.channel.direct_metadata() {
             return self.reply(direct.mutate(&self.node.caller, message)).await;
         }
-        let call = async { self.node.stub.clone().mutate(self.request(message)).await };
-        self.reply(Box::pin(call)).await
+        let call = self.node.batching.mutate(message, self.timeout);
+        self.reply(call).await
     }
 
     /// Makes a call other than a query or a mutation.

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_catalog::{StoreError, query_guarded};
+use cairn_rpc::batch::{self, BatchResponses};
 use cairn_rpc::identity::{META_CALLERS, Role, holder};
 use cairn_rpc::proto::meta;
 use cairn_rpc::proto::meta::meta_server::Meta;
@@ -144,6 +145,8 @@ impl MetadataService {
 
 #[tonic::async_trait]
 impl Meta for MetadataService {
+    type BatchStream = BatchResponses;
+
     async fn mutate(
         &self,
         request: Request<meta::MutateRequest>,
@@ -203,6 +206,13 @@ impl Meta for MetadataService {
         };
         let result = Some(result);
         Ok(Response::new(meta::QueryResponse { index, result }))
+    }
+
+    async fn batch(
+        &self,
+        request: Request<meta::BatchRequest>,
+    ) -> Result<Response<BatchResponses>, Status> {
+        batch::serve(self.clone(), request).await
     }
 
     async fn lease_identities(
