@@ -1,4 +1,4 @@
-"""Assigns the samples of a profile to the layers of the server."""
+"""Assigns the samples of a profile to the layers of Cairn, or to their counterparts in MinIO."""
 
 import re
 
@@ -12,14 +12,15 @@ KERNEL_LAYERS = {
 
 # A sample in user space belongs to the first layer that matches its function. Inlined code counts for its caller.
 USER_LAYERS = {
-    "copying": r"^_*(memmove|memcpy|memset)",
+    "copying": r"^_*(memmove|memcpy|memset)|^runtime\.mem(move|clr)",
     "allocator": r"^_*(mi_|int_malloc|int_free|malloc|c?free|realloc|calloc|unlink_chunk)|^operator (new|delete)",
     # The lanes of MD5 are inlined into a function of the SIMD library.
     "MD5": r"md5|fearless_simd",
-    "SHA and CRC": r"sha1|sha2|crc_fast|hmac",
+    "SHA and CRC": r"sha1|sha2|crc_fast|hmac|hash/crc",
     "erasure coding": r"reedsolomon|reed_solomon",
-    "frame hashes": r"xxh3|xxhash|twox|cairn_erasure::frame",
+    "frame hashes": r"xxh3|xxhash|twox|cairn_erasure::frame|highwayhash",
     "encryption and TLS": r"rustls|^ring|aes_gcm|aesni",
+    "Go's runtime": r"^(internal/)?runtime[./]",
     "RocksDB": r"rocksdb|LZ4|XXH",
     "Raft": r"openraft|base2histogram",
     "metadata": r"cairn_(meta|catalog)",

@@ -1,5 +1,6 @@
 """Servers under measurement. Each starts on fresh directories and listens on loopback only."""
 
+import argparse
 import contextlib
 import json
 import os
@@ -48,6 +49,12 @@ class Server:
 
 
 Starter = Callable[[Path], contextlib.AbstractContextManager[Server]]
+
+
+def program(name: str) -> Path:
+    if path := shutil.which(name):
+        return Path(path).resolve()
+    raise argparse.ArgumentTypeError(f"no program {name} was found")
 
 
 @contextlib.contextmanager
