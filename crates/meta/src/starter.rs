@@ -20,7 +20,7 @@ use crate::log::{GroupLog, Writer};
 use crate::node::Node;
 use crate::open::OpenError;
 use crate::recovery::check_log;
-use crate::service::peers::{GroupNetwork, Peers};
+use crate::service::peers::{GroupNetwork, Pacing, Peers};
 use crate::state::{ReadCounters, StateMachine, Tables};
 use crate::watermark::Position;
 
@@ -162,6 +162,7 @@ impl GroupStarter {
         let network = GroupNetwork {
             peers: peers.clone(),
             group: number,
+            pacing: Pacing::of(&tables),
         };
         let raft_config = Arc::clone(&parts.raft_config);
         let raft = GroupRaft::new(node.get(), raft_config, network, log.clone(), machine)

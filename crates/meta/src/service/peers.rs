@@ -6,6 +6,7 @@
 //! their leaders.
 
 mod commits;
+mod pacing;
 mod snapshots;
 
 use std::collections::HashMap;
@@ -42,6 +43,8 @@ use crate::space::PeerRooms;
 use crate::stand_ins::StandIns;
 use crate::state::SnapshotData;
 use snapshots::SnapshotTransfers;
+
+pub(crate) use pacing::Pacing;
 
 /// Timeout for appending entries on a peer, as a multiple of openraft's heartbeat timeout. By default this is
 /// about two seconds. Appends get longer than heartbeats because the peer syncs the entries before it
@@ -178,6 +181,7 @@ impl Peers {
             peers: self.clone(),
             group,
             target,
+            pacing: None,
         }
     }
 
@@ -344,6 +348,7 @@ pub(crate) struct MemberNetwork {
     peers: Peers,
     group: u16,
     target: u64,
+    pacing: Option<Arc<Pacing>>,
 }
 
 impl RaftNetworkV2<TypeConfig> for MemberNetwork {
@@ -389,11 +394,15 @@ impl RaftNetworkV2<TypeConfig> for MemberNetwork {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        // Followers act on their own tables of the root group, so its commits are announced at once.
+        // Followers act on their own tables of the root group, so its entries and commits are sent at once.
         let requests = if self.group == GroupId::ROOT.get() {
             input.boxed()
         } else {
-            commits::batch_commits(input.boxed())
+            let requests = commits::batch_commits(input.boxed());
+            match &self.pacing {
+                Some(pacing) => Arc::clone(pacing).pace(self.target, requests),
+                None => requests,
+            }
         };
         stream_append_sequential::<TypeConfig, _, _>(self, requests, option)
     }
@@ -491,6 +500,7 @@ impl RaftNetworkV2<TypeConfig> for MemberNetwork {
 pub(crate) struct GroupNetwork {
     pub(crate) peers: Peers,
     pub(crate) group: u16,
+    pub(crate) pacing: Option<Arc<Pacing>>,
 }
 
 impl RaftNetworkFactory<TypeConfig> for GroupNetwork {
@@ -498,7 +508,10 @@ impl RaftNetworkFactory<TypeConfig> for GroupNetwork {
 
     async fn new_client(&mut self, target: u64, node: &BasicNode) -> Self::Network {
         self.peers.set_address(self.group, target, &node.addr);
-        self.peers.member(self.group, target)
+        MemberNetwork {
+            pacing: self.pacing.clone(),
+            ..self.peers.member(self.group, target)
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 //! openraft sends a message without entries after each commit, and the follower then writes that one entry to its
 //! tables. No client waits for either step: a reply needs only the logs of a majority and the tables of the leader.
 //!
-//! Entries are never delayed, and no response is made up. The follower only receives an older commit position, which
+//! This delays no entry and makes up no response. The follower only receives an older commit position, which
 //! Raft always permits.
 
 use std::pin::Pin;
@@ -18,13 +18,13 @@ use tokio::time::{Sleep, sleep};
 use crate::consensus::{LogId, TypeConfig};
 
 /// Time after an announcement during which further commits are withheld.
-const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(20);
+const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Maximum number of withheld commits. It is small, so that the follower still finds the entries in memory.
 const WITHHELD_MAX: u64 = 32;
 
 type AppendRequest = AppendEntriesRequest<TypeConfig>;
-type AppendRequests = BoxStream<'static, AppendRequest>;
+pub(super) type AppendRequests = BoxStream<'static, AppendRequest>;
 
 /// Returns the requests to send in place of `requests`. The first one passes unchanged and at once, and so do
 /// heartbeats and probes, each of which is a stream of its own.
