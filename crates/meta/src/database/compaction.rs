@@ -13,6 +13,12 @@ use super::{AccessError, Database, LOG, family_name};
 /// Number of table files in a typical compaction: one file, plus the ten that it overlaps in the next level.
 const COMPACTION_FILES: u64 = 11;
 
+/// Bytes that each value file counts as waste, so that small files are merged even if they have no garbage.
+const VALUE_FILE_WASTE_LEN: u64 = 64 * 1024;
+
+/// Share of waste from which value files are rewritten, as a divisor. The rewriting ends at half of this share.
+const WASTE_SHARE: u64 = 8;
+
 /// Space that the database uses, in bytes.
 #[derive(Debug, Clone, Copy, Default)]
 #[expect(clippy::struct_field_names, reason = "the suffix is the unit")]
@@ -125,6 +131,28 @@ impl Database {
             .lines()
             .filter_map(parse_value_file)
             .collect())
+    }
+
+    /// Returns the mode for a disk with ample space. In `Normal`, each compaction copies its values from the oldest
+    /// quarter of the value files, even if they have no garbage. Does not read the disk.
+    pub(crate) fn mode_with_ample_space(&self) -> Result<CompactionMode, AccessError> {
+        let (mut values_len, mut waste_len) = (0, 0);
+        for name in self.family_names() {
+            let sums = self.file_sums(&name)?;
+            values_len += sums.values_len;
+            waste_len += sums.dead_values_len + sums.value_files * VALUE_FILE_WASTE_LEN;
+        }
+        let is_keeping = self.tuning().mode == CompactionMode::KeepValues;
+        let share = if is_keeping {
+            WASTE_SHARE
+        } else {
+            2 * WASTE_SHARE
+        };
+        Ok(if waste_len < values_len / share {
+            CompactionMode::KeepValues
+        } else {
+            CompactionMode::Normal
+        })
     }
 
     /// Sets the mode of automatic compactions for all column families. Blocks only if the mode changes.
@@ -248,6 +276,41 @@ mod tests {
     use super::*;
 
     const NAME: &str = "group-0-0";
+
+    #[test]
+    fn value_files_are_rewritten_only_once_they_have_garbage() {
+        let dir = tempfile::tempdir().unwrap();
+        let database = Database::open_for_test(dir.path(), Some(0)).unwrap();
+        let tables = database.tables_family(0, 0).unwrap();
+        let adapt = || {
+            let mode = database.mode_with_ample_space().unwrap();
+            database.set_compaction_mode(mode).unwrap();
+            mode
+        };
+        let oldest = || database.value_files(NAME).unwrap()[0].number;
+        assert_eq!(adapt(), CompactionMode::Normal);
+        let value = vec![7_u8; 2 * 1024 * 1024];
+        for key in 0..6_u8 {
+            database.rocks.put_cf(&tables, [key], &value).unwrap();
+            database.flush().unwrap();
+            assert_eq!(adapt(), CompactionMode::KeepValues);
+        }
+        let before = oldest();
+        database.compact(NAME).unwrap();
+        assert_eq!(oldest(), before);
+
+        // One batch makes one file, which stays when only one of its values is deleted.
+        let mut batch = rocksdb::WriteBatch::default();
+        batch.put_cf(&tables, b"kept", &value);
+        batch.put_cf(&tables, b"removed", value.repeat(2));
+        database.write(batch).unwrap();
+        database.flush().unwrap();
+        database.rocks.delete_cf(&tables, b"removed").unwrap();
+        database.compact(NAME).unwrap();
+        assert_eq!(adapt(), CompactionMode::Normal);
+        database.compact(NAME).unwrap();
+        assert!(oldest() > before);
+    }
 
     #[test]
     fn garbage_from_before_a_restart_is_found_and_freed_file_by_file() {

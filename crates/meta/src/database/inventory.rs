@@ -22,6 +22,9 @@ pub(super) struct FileSums {
     pub(super) tables_len: u64,
     pub(super) largest_table_len: u64,
     pub(super) values_len: u64,
+    /// Part of `values_len` that no row refers to.
+    pub(super) dead_values_len: u64,
+    pub(super) value_files: u64,
     /// Rows of the table files that RocksDB has counts for.
     counted: Garbage,
     /// Names of the other table files, which include all from before the last start.
@@ -63,6 +66,8 @@ impl Database {
                 let sums = FileSums {
                     version,
                     values_len: self.number(&name, "rocksdb.live-blob-file-size")?,
+                    dead_values_len: self.number(&name, "rocksdb.live-blob-file-garbage-size")?,
+                    value_files: self.number(&name, "rocksdb.num-blob-files")?,
                     read_counts: old.map_or_else(Arc::default, |old| Arc::clone(&old.read_counts)),
                     ..FileSums::default()
                 };

@@ -24,6 +24,8 @@ pub(super) const VALUE_AGE_CUTOFF: &str = "blob_garbage_collection_age_cutoff";
 pub(crate) enum CompactionMode {
     /// Efficient compactions, each of which may need as much temporary space as a quarter of the database.
     Normal,
+    /// Like `Normal`, but no value files are rewritten, because that would free almost nothing.
+    KeepValues,
     /// Compactions that are small enough to fit into the disk's reserve. They rewrite no value files.
     Small,
     /// No compactions.
@@ -129,11 +131,18 @@ impl Tuning {
         name: &str,
         mode: CompactionMode,
     ) -> [(&'static str, String); 6] {
-        let (file, level, compaction, cutoff, threshold) = match mode {
+        let (file, level, compaction) = match mode {
             // Every fourth flush rewrites the whole first level of a group's tables, so that level is kept small.
-            CompactionMode::Normal if name.starts_with("group-") => (2, 4, 100, "0.25", "0.5"),
-            CompactionMode::Normal => (4, 16, 100, "0.25", "0.5"),
-            CompactionMode::Small | CompactionMode::Paused => (1, 4, 8, "0", "1"),
+            CompactionMode::Normal | CompactionMode::KeepValues if name.starts_with("group-") => {
+                (2, 4, 100)
+            }
+            CompactionMode::Normal | CompactionMode::KeepValues => (4, 16, 100),
+            CompactionMode::Small | CompactionMode::Paused => (1, 4, 8),
+        };
+        let (cutoff, threshold) = if mode == CompactionMode::Normal {
+            ("0.25", "0.5")
+        } else {
+            ("0", "1")
         };
         let buffers = |count: u64| (count * self.buffer_len).to_string();
         [

@@ -25,10 +25,10 @@ pub(super) fn reclaim(database: &Database, log_len: u64) -> Result<(), AccessErr
         return database.set_compaction_mode(CompactionMode::Paused);
     }
     let mode = space.compaction_mode();
-    database.set_compaction_mode(mode)?;
     if mode == CompactionMode::Normal {
-        return Ok(());
+        return database.set_compaction_mode(database.mode_with_ample_space()?);
     }
+    database.set_compaction_mode(mode)?;
     let room = space.room();
     let is_urgent = room.available < room.reserve + room.floor;
     let buffers_len = database.usage()?.buffers_len;

@@ -96,7 +96,7 @@ fn has_room(database: &Database) -> Result<bool, AccessError> {
     let space = database.space();
     Ok(match space.compaction_mode() {
         _ if database.is_damaged() => false,
-        CompactionMode::Normal => true,
+        CompactionMode::Normal | CompactionMode::KeepValues => true,
         CompactionMode::Small => {
             let usage = database.usage()?;
             usage.compaction_len + usage.buffers_len <= space.working_len()
