@@ -7,7 +7,7 @@
     reason = "only inlined code is compiled for the instruction set that is selected at run time"
 )]
 
-use fearless_simd::{Bytes, Level, Simd, SimdBase, SimdInt, dispatch};
+use fearless_simd::{Bytes, Level, Simd, SimdBase, SimdInt, dispatch, u32x4, u32x8};
 
 use crate::Block;
 
@@ -98,8 +98,15 @@ pub(crate) fn count(level: Level) -> usize {
 
 /// Adds the blocks of each lane to its state. There are at most `count(level)` lanes, all with equally many
 /// blocks.
+///
+/// Uses the narrowest vector that has enough lanes. A wider one takes more shuffles to load, and fewer execution
+/// units can process 512 bits.
 pub(crate) fn compress(level: Level, lanes: &mut [Lane<'_>]) {
-    dispatch!(level, simd => compress_natively(simd, lanes));
+    match lanes.len() {
+        ..=4 => dispatch!(level, simd => compress_in::<_, u32x4<_>>(simd, lanes)),
+        5..=8 => dispatch!(level, simd => compress_in::<_, u32x8<_>>(simd, lanes)),
+        _ => dispatch!(level, simd => compress_natively(simd, lanes)),
+    }
 }
 
 #[inline(always)]
