@@ -52,9 +52,6 @@ pub struct Config {
     /// Lower and upper bound of the hedge delay: the time after which a cell counts as late and other cells
     /// are read instead. Within these bounds, the delay follows the recent read latencies.
     pub hedge_after: (Duration, Duration),
-    /// Whether frames are verified again after a disk of this process has verified them, like those that
-    /// cross a network.
-    pub verifies_local_reads: bool,
     /// Time after which a running download pins its blobs, so that disks do not reuse their space. If a third
     /// of the time for which storage nodes keep removed data is shorter, that is used instead.
     pub pin_after: Duration,
@@ -74,7 +71,6 @@ impl Default for Config {
             disk_timeout: Duration::from_secs(10),
             read_ahead_bytes: 8 * 1024 * 1024,
             hedge_after: (Duration::from_millis(50), Duration::from_secs(1)),
-            verifies_local_reads: false,
             pin_after: Duration::from_secs(1),
             reduce: ReduceLimits::default(),
         }

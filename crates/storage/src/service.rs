@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_client::shards::FrameCheck;
 use cairn_rpc::bulk::{self, BulkServer};
 use cairn_rpc::bytes::{blob, disk, from_u128};
 use cairn_rpc::proto::storage as proto;
@@ -209,7 +210,12 @@ impl proto::storage_server::Storage for StorageService {
             && let Some(slice) = slices.next()
         {
             shards.record_client_use();
-            let read = shards.locate_and_read(blob, shard, slice).await;
+            let check = if request.verifies_tags {
+                FrameCheck::Tags
+            } else {
+                FrameCheck::Hashes
+            };
+            let read = shards.locate_and_read(blob, shard, slice, check).await;
             let answer = read_response(read.map_err(|error| read_status(&error))?);
             return Ok(Response::new(Box::pin(stream::iter([answer]))));
         }

@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_client::shards::FrameCheck;
 use cairn_erasure::frame::{FrameError, HASH_LEN, ShardRoot, verify_frames};
 use cairn_erasure::geometry::STRIPES_MAX;
 use cairn_runtime::{Metrics, Mutex, SharedClock, millis};
@@ -329,16 +330,18 @@ impl Shards {
     }
 
     /// Does `locate` and `read` in one job, which saves two switches between threads. The outer error is that
-    /// of the lookup.
+    /// of the lookup. With `FrameCheck::Tags`, the frames may be unverified.
     pub(crate) async fn locate_and_read(
         &self,
         blob: BlobId,
         shard: u8,
         slice: CellSlice,
+        check: FrameCheck,
     ) -> Result<Result<CellFrames, ReadError>, ReadError> {
         let core = Arc::clone(&self.core);
         let job = move || {
-            reader::locate(&core, blob, shard).map(|located| reader::read(&core, &located, slice))
+            reader::locate(&core, blob, shard)
+                .map(|located| reader::read_as(reader::Finder::Read, check, &core, &located, slice))
         };
         self.threads.run(job).await?
     }

@@ -8,7 +8,7 @@ use cairn_rpc::proto::storage::{
     CellSlice, ListBlobsResponse, ReadShardRequest, ReadShardResponse,
     ShardSummary as ShardSummaryMessage,
 };
-use cairn_types::id::{BlobId, DiskId};
+use cairn_types::id::DiskId;
 use futures::{TryStreamExt, stream};
 use tonic::Streaming;
 
@@ -26,6 +26,16 @@ pub struct Slice {
     pub first_frame: u32,
     /// Number of frames; 0 for all up to the end of the cell.
     pub frame_count: u32,
+}
+
+/// Means by which a read detects damaged frames.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FrameCheck {
+    /// The disk verifies the frame hashes, and so does a caller in another process.
+    Hashes,
+    /// The caller verifies the tags of all packages before it uses a byte. If a tag fails, the caller repeats
+    /// the read with `Hashes`, so that the disk finds and records the damage.
+    Tags,
 }
 
 /// Frames of one cell as the disk sent them, not verified yet.
@@ -68,13 +78,13 @@ impl ShardClient {
     /// When the disk has no such shard or does not reply. Damage is reported later, by the returned stream.
     pub async fn read_shard(
         &self,
-        disk: DiskId,
-        blob: BlobId,
-        shard: u8,
+        address: ShardAddress,
         slices: &[Slice],
+        check: FrameCheck,
         timeout: Duration,
     ) -> Result<FrameStream, ShardError> {
-        let reading = self.open_read(bulk::READ_SHARD, ShardAddress { disk, blob, shard }, slices);
+        let disk = address.disk;
+        let reading = self.open_read(bulk::READ_SHARD, address, slices, check);
         tokio::time::timeout(timeout, reading)
             .await
             .map_err(|_| ShardError::late(disk))?
@@ -91,7 +101,7 @@ impl ShardClient {
     ) -> Result<Frames, ShardError> {
         let disk = address.disk;
         let mut stream = self
-            .open_read(bulk::READ_PEER_SHARD, address, &[slice])
+            .open_read(bulk::READ_PEER_SHARD, address, &[slice], FrameCheck::Hashes)
             .await?;
         match (stream.next().await?, stream.next().await?) {
             (Some(frames), None) => Ok(frames),
@@ -104,12 +114,14 @@ impl ShardClient {
         path: &'static str,
         address: ShardAddress,
         slices: &[Slice],
+        check: FrameCheck,
     ) -> Result<FrameStream, ShardError> {
         let disk = address.disk;
-        let request = stream::iter([read_request(address, slices)]);
+        let request = stream::iter([read_request(address, slices, check)]);
         let route = self.route_to(disk)?;
         // Disks leave the verification of the write probe's shards to the reader.
-        let is_verified = route.0.is_in_process() && !address.blob.is_probe();
+        let is_verified =
+            check == FrameCheck::Hashes && route.0.is_in_process() && !address.blob.is_probe();
         let reply = bulk::call(route, path, request).await;
         Ok(FrameStream {
             messages: reply.map_err(|status| self.record_failure(disk, &status))?,
@@ -121,7 +133,7 @@ impl ShardClient {
 }
 
 impl FrameStream {
-    /// Returns whether the frames come from a disk of this process, which verifies their hashes.
+    /// Returns whether the frames come from a disk of this process, which has verified their hashes.
     pub const fn is_verified(&self) -> bool {
         self.is_verified
     }
@@ -166,7 +178,7 @@ impl ShardList {
     }
 }
 
-fn read_request(address: ShardAddress, slices: &[Slice]) -> ReadShardRequest {
+fn read_request(address: ShardAddress, slices: &[Slice], check: FrameCheck) -> ReadShardRequest {
     let slices = slices.iter().map(|slice| CellSlice {
         stripe: slice.stripe,
         first_frame: slice.first_frame,
@@ -177,6 +189,7 @@ fn read_request(address: ShardAddress, slices: &[Slice]) -> ReadShardRequest {
         blob: blob_bytes(&address.blob),
         shard: address.shard.into(),
         slices: slices.collect(),
+        verifies_tags: check == FrameCheck::Tags,
     }
 }
 

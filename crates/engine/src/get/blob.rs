@@ -4,13 +4,14 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_client::shards::FrameCheck;
 use cairn_crypto::body::{BodyKey, Decryptor, PackageId, PackageRun};
 use cairn_erasure::{CellSlice, FRAME_LEN, Geometry};
 use cairn_types::encryption::{PACKAGE_LEN, PACKAGE_OVERHEAD, PACKAGE_PLAIN_LEN};
 use cairn_types::id::BlobId;
 
 use super::holders::Holders;
-use super::stripe::{FrameCheck, StripeBytes, StripeRead, concat, read_stripe};
+use super::stripe::{StripeBytes, StripeRead, concat, read_stripe};
 use crate::budget::Reservation;
 use crate::engine::SharedEngine;
 use crate::error::ReadError;

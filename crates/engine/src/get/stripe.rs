@@ -28,7 +28,7 @@
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use cairn_client::shards::Slice;
+use cairn_client::shards::{FrameCheck, ShardAddress, Slice};
 use cairn_client::{ShardError, ShardErrorKind};
 use cairn_erasure::frame::verify_frames;
 use cairn_erasure::{CellSlice, FRAME_LEN, Restore, codec};
@@ -63,15 +63,6 @@ pub(super) struct StripeRead<'a> {
     /// Byte ranges to read, in order. There is at most one per data cell.
     pub(super) slices: &'a [CellSlice],
     pub(super) check: FrameCheck,
-}
-
-/// Means by which damage between a storage node and this process is detected.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum FrameCheck {
-    /// The read verifies the frame hashes, and reconstructs cells that fail.
-    Hashes,
-    /// The caller verifies the tags of all packages before it uses a byte.
-    Tags,
 }
 
 /// Consecutive frames of a cell.
@@ -149,7 +140,7 @@ struct StripeReader<'a> {
     last_exhausted: Option<BudgetExhausted>,
 }
 
-/// Requested bytes of a stripe, verified by frame hashes.
+/// Requested bytes of a stripe, verified by frame hashes unless the caller verifies tags.
 #[derive(Default)]
 pub(crate) struct StripeBytes {
     /// One buffer for each slice of the read.
@@ -650,11 +641,15 @@ async fn read_frames(
         first_frame: frames.first,
         frame_count: frames.count,
     };
+    let address = ShardAddress {
+        disk,
+        blob: location.blob,
+        shard,
+    };
     let mut messages = engine
         .shards
-        .read_shard(disk, location.blob, shard, &[slice], CELL_TIMEOUT)
+        .read_shard(address, &[slice], read.check, CELL_TIMEOUT)
         .await?;
-    let is_verified = messages.is_verified() && !engine.config.verifies_local_reads;
     let mut pieces: Vec<Bytes> = Vec::new();
     let mut len = 0;
     while let Some(message) = messages.next().await? {
@@ -666,7 +661,7 @@ async fn read_frames(
         if !is_next || usize::try_from(message.cell_len) != Ok(cell_len) {
             return Err(malformed("the disk sent frames that were not requested"));
         }
-        if read.check == FrameCheck::Hashes && !is_verified {
+        if read.check == FrameCheck::Hashes && !messages.is_verified() {
             verify_frames(
                 location.blob,
                 read.stripe,

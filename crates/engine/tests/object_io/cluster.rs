@@ -12,12 +12,13 @@ use cairn_engine::{
     BodyLength, Config, CopyFrom, DeclaredChecksums, Dependencies, Download, Engine,
     ObjectMetadata, ReadError, Source, StageError, StageOptions, Target, stored_bodies,
 };
+use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::in_process::{Services, in_process};
 use cairn_rpc::proto::meta::meta_server::MetaServer;
 use cairn_rpc::proto::storage::compute_server::ComputeServer;
 use cairn_rpc::proto::storage::storage_server::StorageServer;
-use cairn_rpc::socket::Dialer;
+use cairn_rpc::socket::{Dialer, connect, listen};
 use cairn_runtime::{CpuPool, Metrics, SystemClock, Tasks};
 use cairn_testkit::metadata_service::MetadataService;
 use cairn_types::cluster::{Disk, Location, Profile, StorageNode};
@@ -45,6 +46,8 @@ pub(crate) struct Setup {
     pub(crate) config: Config,
     /// Number of disks besides the members of the placement group.
     pub(crate) spare_disks: usize,
+    /// Whether the disks are reached over a socket, like those of another process. They then serve no reductions.
+    pub(crate) has_remote_disks: bool,
     /// Time for which the disks report that they keep removed data. If it is set, the engine's shard client
     /// polls the disks' status.
     pub(crate) read_grace: Option<Duration>,
@@ -55,11 +58,7 @@ pub(crate) struct Setup {
 
 impl Default for Setup {
     fn default() -> Self {
-        let mut config = Config {
-            // The disks stand in for those of other nodes.
-            verifies_local_reads: true,
-            ..Config::default()
-        };
+        let mut config = Config::default();
         config.stragglers.min_grace = Duration::from_millis(150);
         config.stragglers.grace = Duration::from_millis(500);
         config.stragglers.quorum_timeout = Duration::from_secs(5);
@@ -68,6 +67,7 @@ impl Default for Setup {
             cell_len: 64 * 1024,
             config,
             spare_disks: 0,
+            has_remote_disks: false,
             read_grace: None,
             encryption: None,
             apply_version: cairn_catalog::APPLY_VERSION,
@@ -79,6 +79,13 @@ impl Setup {
     pub(crate) fn encrypted() -> Self {
         Self {
             encryption: Some(EncryptionMode::S3),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn remote() -> Self {
+        Self {
+            has_remote_disks: true,
             ..Self::default()
         }
     }
@@ -123,10 +130,7 @@ impl Cluster {
         let server = Services::new(&metrics)
             .add_service(MetaServer::new(MetadataService(metadata.clone())))
             .add_service(ComputeServer::new(compute.clone()))
-            .add_service(
-                StorageServer::new(disks.clone())
-                    .max_decoding_message_size(cairn_rpc::server::MAX_MESSAGE_LEN),
-            );
+            .add_service(storage_server(&disks));
         tasks.spawn("serve", async move {
             server.serve(incoming).await;
         });
@@ -139,11 +143,12 @@ impl Cluster {
         );
         create_topology(&meta, &setup, profile, &ids).await;
         let topology = TopologyCache::load(meta.clone()).await.unwrap();
-        let peers = Peers::new(
-            caller,
-            Dialer::new(&metrics),
-            [(NODE, connection.channel())],
-        );
+        let channel = if setup.has_remote_disks {
+            serve_on_socket(&disks, &tasks).await
+        } else {
+            connection.channel()
+        };
+        let peers = Peers::new(caller, Dialer::new(&metrics), [(NODE, channel)]);
         let shards = ShardClient::new(peers, topology.clone(), clock.clone());
         if let Some(read_grace) = setup.read_grace {
             disks.set_read_grace(read_grace);
@@ -467,4 +472,17 @@ pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     panic!("timed out waiting until {what}");
+}
+
+fn storage_server(disks: &Disks) -> StorageServer<Disks> {
+    StorageServer::new(disks.clone()).max_decoding_message_size(cairn_rpc::server::MAX_MESSAGE_LEN)
+}
+
+async fn serve_on_socket(disks: &Disks, tasks: &Tasks) -> Channel {
+    let metrics = Metrics::new();
+    let (address, incoming) = listen("127.0.0.1:0", &metrics).await.unwrap();
+    let router = cairn_rpc::server::builder(&metrics).add_service(storage_server(disks));
+    let serving = cairn_rpc::server::serve(router, incoming);
+    tasks.spawn("serve disks", async move { serving.await.unwrap() });
+    connect(&address.to_string()).unwrap()
 }

@@ -327,7 +327,7 @@ impl Storage for Disks {
                     &data,
                     &frame_hashes,
                 );
-                if checked.is_err() && !fault.skips_verification {
+                if checked.is_err() && !fault.skips_verification && !message.verifies_tags {
                     return Err(Status::data_loss("damaged"));
                 }
                 Ok(ReadShardResponse {

@@ -91,9 +91,11 @@ async fn m_lost_or_damaged_shards_are_decoded_from_the_others() {
     for (skips_verification, encryption, decoded_cells) in [
         (false, None, 8),
         (true, None, 8),
+        (false, Some(EncryptionMode::S3), 12),
         (true, Some(EncryptionMode::S3), 12),
     ] {
         let cluster = Cluster::start(Setup {
+            has_remote_disks: skips_verification,
             encryption,
             ..Setup::default()
         })
@@ -119,7 +121,7 @@ async fn m_lost_or_damaged_shards_are_decoded_from_the_others() {
 
 #[tokio::test]
 async fn more_than_m_damaged_shards_cause_an_error_and_never_wrong_bytes() {
-    let cluster = Cluster::start(Setup::default()).await;
+    let cluster = Cluster::start(Setup::remote()).await;
     let bytes = pattern(1_000_000);
     cluster.put("key", &bytes).await.unwrap();
     let (blob, _) = cluster.blob_of("key").await;
@@ -225,7 +227,7 @@ async fn failed_download_never_ends_as_if_it_were_complete() {
 
 #[tokio::test]
 async fn flipped_bit_in_any_shard_never_reaches_the_reader() {
-    let cluster = Cluster::start(Setup::default()).await;
+    let cluster = Cluster::start(Setup::remote()).await;
     let bytes = pattern(300_000);
     cluster.put("key", &bytes).await.unwrap();
     let (blob, _) = cluster.blob_of("key").await;
@@ -300,19 +302,6 @@ async fn hanging_disk_is_avoided_but_disks_that_hang_together_are_not() {
         !cluster.shards.is_readable(disk(3))
     })
     .await;
-}
-
-#[tokio::test]
-async fn damage_on_a_local_disk_is_found_without_a_second_verification() {
-    let mut setup = Setup::default();
-    setup.config.verifies_local_reads = false;
-    let cluster = Cluster::start(setup).await;
-    let bytes = pattern(1_000_000);
-    cluster.put("key", &bytes).await.unwrap();
-    let (blob, _) = cluster.blob_of("key").await;
-    cluster.disks.damage(disk(1), blob, 12_345);
-    assert!(cluster.get("key").await.unwrap() == bytes);
-    assert!(cluster.counter("cairn_engine_degraded_reads_total") > 0);
 }
 
 #[tokio::test]

@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_client::shards::FrameCheck;
 use cairn_erasure::frame::{FRAME_LEN, HASH_LEN, verify_frames};
 use cairn_types::id::BlobId;
 
@@ -51,7 +52,7 @@ pub struct CellSlice {
     pub frame_count: u32,
 }
 
-/// Verified frames of one cell.
+/// Frames of one cell, verified unless the reader verifies tags.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CellFrames {
     /// Stripe of the cell.
@@ -121,6 +122,13 @@ impl CellSlice {
     }
 }
 
+impl CellFrames {
+    fn match_hashes(&self, cell: CellId) -> bool {
+        let (first, data, hashes) = (self.first_frame, &self.data, &self.hashes);
+        verify_frames(cell.blob, cell.stripe, cell.shard, first, data, hashes).is_ok()
+    }
+}
+
 impl LocatedShard {
     pub(super) fn new(blob: BlobId, shard: u8, row: ShardRow) -> Self {
         let row = Arc::new(row);
@@ -175,7 +183,7 @@ pub(super) fn read(
     located: &LocatedShard,
     slice: CellSlice,
 ) -> Result<CellFrames, ReadError> {
-    read_as(Finder::Read, core, located, slice)
+    read_as(Finder::Read, FrameCheck::Hashes, core, located, slice)
 }
 
 /// Verifies a whole cell as it is on the medium, and leaves the page cache as it is. A removed shard counts as
@@ -185,7 +193,8 @@ pub(super) fn verify_on_medium(core: &Core, cell: CellId) -> Result<(), ReadErro
     if located.row.removed_at.is_some() {
         return Err(ReadError::Missing);
     }
-    read_as(Finder::Scrub, core, &located, CellSlice::whole(cell.stripe)).map(drop)
+    let slice = CellSlice::whole(cell.stripe);
+    read_as(Finder::Scrub, FrameCheck::Hashes, core, &located, slice).map(drop)
 }
 
 /// Returns the whole cell if `record` is its intact record. Records no damage.
@@ -209,12 +218,14 @@ pub(super) fn verify_record(
     })
 }
 
-/// Reads and verifies frames of one cell, and records damage.
+/// Reads and verifies frames of one cell, and records damage. With `FrameCheck::Tags`, only the header is
+/// verified, unless the cell is listed as damaged.
 ///
 /// If the bytes do not match their hashes, the shard may have been removed or rewritten since it was looked
 /// up. The shard is therefore looked up again. If it is unchanged, the bytes are damaged.
-fn read_as(
+pub(super) fn read_as(
     finder: Finder,
+    check: FrameCheck,
     core: &Core,
     located: &LocatedShard,
     slice: CellSlice,
@@ -234,12 +245,17 @@ fn read_as(
             ));
         }
         let range = DataRange::new(slice, location.data_len)?;
+        let cell = located.cell(slice.stripe);
         let cause = match range.read(finder, core, &located, location) {
+            Ok(Ok(frames)) if check == FrameCheck::Tags && !core.damaged.contains(cell) => {
+                return Ok(frames);
+            }
+            Ok(Ok(frames)) if !frames.match_hashes(cell) => Cause::Data,
             Ok(Ok(frames)) => {
                 if to_u64(frames.data.len()) == u64::from(frames.cell_len) {
                     // The whole cell was read correctly, so it is not damaged. An earlier error may have been
                     // temporary, for example because of a loose cable.
-                    core.damaged.remove(located.cell(slice.stripe));
+                    core.damaged.remove(cell);
                 }
                 return Ok(frames);
             }
@@ -362,8 +378,8 @@ impl DataRange {
         )
     }
 
-    /// Reads and verifies the frames. The inner result is an error if the location holds a different record,
-    /// or if the bytes are damaged.
+    /// Reads the frames without verifying them. The inner result is an error if the location holds a different
+    /// record, or if the record is cut off or has a damaged header.
     fn read(
         &self,
         finder: Finder,
@@ -408,17 +424,11 @@ impl DataRange {
         if data.len() != self.to - self.from {
             return Ok(Err(Cause::Missing));
         }
-        let hashes = self.hashes(&table);
-        let (blob, shard) = (located.blob, located.shard);
-        let first_frame = self.slice.first_frame;
-        if verify_frames(blob, stripe, shard, first_frame, &data, &hashes).is_err() {
-            return Ok(Err(Cause::Data));
-        }
         Ok(Ok(CellFrames {
             stripe,
-            first_frame,
+            first_frame: self.slice.first_frame,
             data,
-            hashes,
+            hashes: self.hashes(&table),
             cell_len: location.data_len,
         }))
     }

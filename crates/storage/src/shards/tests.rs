@@ -134,7 +134,8 @@ async fn cell_is_located_and_read_in_one_job() {
     let dir = tempfile::tempdir().unwrap();
     let shards = open(dir.path());
     let (blob, cell) = (BlobId::from_bits(7), Bytes::from_static(b"bytes"));
-    let read = |stripe| shards.locate_and_read(blob, 0, CellSlice::whole(stripe));
+    let read =
+        |stripe| shards.locate_and_read(blob, 0, CellSlice::whole(stripe), FrameCheck::Hashes);
     assert_eq!(read(0).await, Err(ReadError::Missing));
     let mut writer = shards.begin(blob, 0, Epoch::new(1)).unwrap();
     let hashes = frame_hashes(blob, 0, 0, &cell);
@@ -145,5 +146,27 @@ async fn cell_is_located_and_read_in_one_job() {
     assert_eq!(read(0).await.unwrap().unwrap().data, cell);
     assert_eq!(shards.threads.finished_jobs(), before + 1);
     assert_eq!(read(1).await, Ok(Err(ReadError::OutOfRange)));
+    shards.close();
+}
+
+#[tokio::test]
+async fn reader_of_tags_gets_unverified_frames_until_the_cell_is_listed_as_damaged() {
+    let dir = tempfile::tempdir().unwrap();
+    let shards = open(dir.path());
+    let (blob, cell) = (BlobId::from_bits(7), Bytes::from_static(b"bytes"));
+    let mut writer = shards.begin(blob, 0, Epoch::new(1)).unwrap();
+    let hashes = frame_hashes(blob, 0, 0, &cell);
+    let data_start = (crate::record::HEADER_LEN + hashes.len()) as u64;
+    writer.write_cell(0, cell, hashes).await.unwrap();
+    writer.finish().await.unwrap();
+    let location = shards.locate(blob, 0).await.unwrap().location(0).unwrap();
+    let (disk, offset) = (&shards.core.disk, u64::from(location.offset) + data_start);
+    disk.write(location.segment, offset, &[b"B"]).unwrap();
+
+    let read = |check| shards.locate_and_read(blob, 0, CellSlice::whole(0), check);
+    assert_eq!(read(FrameCheck::Tags).await.unwrap().unwrap().data, "Bytes");
+    for check in [FrameCheck::Hashes, FrameCheck::Tags] {
+        assert_eq!(read(check).await, Ok(Err(ReadError::Damaged { stripe: 0 })));
+    }
     shards.close();
 }

@@ -7,7 +7,9 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::shards::{Rebuild, Rebuilt, RootedShard, ShardSummary, Slice};
+use cairn_client::shards::{
+    FrameCheck, Rebuild, Rebuilt, RootedShard, ShardAddress, ShardSummary, Slice,
+};
 use cairn_client::{Peers, ShardClient, ShardError, ShardErrorKind, TopologyCache};
 use cairn_erasure::{Geometry, codec};
 use cairn_rpc::bytes::from_u128;
@@ -187,8 +189,14 @@ impl Cluster {
             first_frame: 0,
             frame_count: 0,
         }];
-        let (client, disk) = (&self.client, self.disk(disk));
-        let reading = client.read_shard(disk, shard.blob, shard.shard, &slices, TIMEOUT);
+        let address = ShardAddress {
+            disk: self.disk(disk),
+            blob: shard.blob,
+            shard: shard.shard,
+        };
+        let reading = self
+            .client
+            .read_shard(address, &slices, FrameCheck::Hashes, TIMEOUT);
         Ok(reading.await?.next().await?.unwrap().data)
     }
 

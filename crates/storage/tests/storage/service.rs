@@ -96,6 +96,7 @@ impl Node {
             blob: from_u128(shard.blob.get()),
             shard: u32::from(shard.shard),
             slices: slices.collect(),
+            verifies_tags: false,
         };
         let mut answers = self.client.read_shard(request).await?.into_inner();
         let mut all = Vec::new();
