@@ -209,6 +209,7 @@ impl Roles {
         clients::stop(&self.consumer_tasks).await;
         self.machine.replicas.flush_backup().await;
         clients::stop(&self.client_tasks).await;
+        self.machine.replicas.wait_for_followers().await;
         clients::stop(&self.server_tasks).await;
         self.machine.storage.close().await;
         self.machine.replicas.close().await;

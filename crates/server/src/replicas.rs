@@ -48,6 +48,9 @@ const FAILURE_GRACE: Duration = Duration::from_millis(200);
 /// Time for which a stop waits for the backup.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// Time for which a stop waits for the followers of a group, whose disks may hang.
+const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// Number of data groups: one suffices on one machine.
 const DATA_GROUPS: u16 = 1;
 
@@ -241,6 +244,18 @@ impl Replicas {
         let flushing = join_all(ready.map(|replica| replica.meta.flush_backup()));
         if tokio::time::timeout(FLUSH_TIMEOUT, flushing).await.is_err() {
             tracing::info!("the backup of the metadata lacks the last changes for now");
+        }
+    }
+
+    /// Tries for a moment to get the newest changes into every voter's log, so that each copy is complete after
+    /// a stop. The replicas must still serve each other.
+    pub(crate) async fn wait_for_followers(&self) {
+        let nodes = self.nodes();
+        for replica in &self.running {
+            replica
+                .meta
+                .wait_for_followers(&nodes, FOLLOWER_TIMEOUT)
+                .await;
         }
     }
 

@@ -187,6 +187,21 @@ impl Group {
         Ok(())
     }
 
+    /// Waits until the other voters among `nodes` have synced the log, if this node leads. Returns one that is
+    /// still behind after `timeout`.
+    pub(crate) async fn wait_for_followers(
+        &self,
+        nodes: &BTreeSet<NodeId>,
+        timeout: Duration,
+    ) -> Option<NodeId> {
+        let mut followers: BTreeSet<u64> = self.membership().voter_ids().collect();
+        followers.retain(|node| node != self.raft.node_id() && nodes.contains(&NodeId::new(*node)));
+        match self.wait_until_ready(&followers, timeout).await {
+            Err(NotReady::Behind(node)) => Some(node),
+            Ok(()) | Err(NotReady::NotLeader(_)) => None,
+        }
+    }
+
     /// Waits until each of `nodes` responds and has caught up with the log as it was at the time of the call.
     async fn wait_until_ready(
         &self,
@@ -194,6 +209,8 @@ impl Group {
         timeout: Duration,
     ) -> Result<(), NotReady> {
         let goal = self.raft.metrics().borrow_watched().last_log_index;
+        // The metrics may be older than the last reply.
+        let goal = goal.max(Some(self.tables.applied_index()));
         let waiting = async {
             while self.laggard(nodes, goal)?.is_some() {
                 tokio::time::sleep(POLL_INTERVAL).await;

@@ -1,6 +1,7 @@
 //! Methods of `Meta` about the node's cluster, the cluster's members, and the groups that the node leads.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use cairn_types::id::{GroupId, NodeId};
 use futures::future::BoxFuture;
@@ -24,6 +25,16 @@ pub struct GroupMembers {
 }
 
 impl Meta {
+    /// Waits until the voters among `nodes` have synced the logs of the groups that this node leads, for at most
+    /// `timeout` per group.
+    pub async fn wait_for_followers(&self, nodes: &BTreeSet<NodeId>, timeout: Duration) {
+        for group in self.node.groups() {
+            if let Some(node) = group.wait_for_followers(nodes, timeout).await {
+                tracing::info!(%node, group = %group.id(), "a copy of the metadata lacks the last changes for now");
+            }
+        }
+    }
+
     /// Returns the members of all running groups. Does not block.
     pub fn group_members(&self) -> Vec<GroupMembers> {
         let groups = self.node.groups();

@@ -520,3 +520,31 @@ async fn batched_writers_in_one_process_get_their_own_results_and_read_them() {
     tokio::join!(load(8..24), replace_leader);
     cluster.check_agreement().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_log_in_one_process_is_complete_after_the_wait_for_followers() {
+    let frontiers = Some(Frontiers::default());
+    let mut cluster = Cluster::start_with(&SystemClock::shared(), 10_000, frontiers).await;
+    let mut client = cluster.client();
+    for n in 0..20 {
+        client.put(&format!("key-{n}"), "x").await;
+    }
+    let acknowledged = cluster.data().iter().map(|group| group.applied_index).max();
+    let all = members(&[1, 2, 3]).into_keys().collect();
+    for node in &cluster.nodes {
+        node.meta
+            .wait_for_followers(&all, Duration::from_mins(1))
+            .await;
+    }
+    futures::future::join_all(cluster.nodes.iter().map(|node| node.meta.close())).await;
+    for id in 1..=3 {
+        cluster.take(id).kill();
+    }
+    // A node that runs alone cannot get entries from another.
+    for id in 1..=3 {
+        cluster.restart(id).await;
+        let last = || cluster.data().first().map(|group| group.last_log_index);
+        eventually("a complete log", async || last() >= acknowledged).await;
+        cluster.take(id).kill();
+    }
+}
