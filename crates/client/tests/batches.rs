@@ -4,6 +4,8 @@
     reason = "helpers of tests panic as the tests themselves do"
 )]
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use cairn_rpc::batch::BatchingClient;
@@ -27,9 +29,11 @@ const FOLLOWED_GROUP: u16 = 1001;
 const LEADER: NodeId = NodeId::new(7);
 
 /// Node that replies to a query with the number of its group as the index.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 struct Node {
     has_batches: bool,
+    batches: Arc<AtomicU64>,
+    metrics: Metrics,
 }
 
 #[tonic::async_trait]
@@ -50,21 +54,27 @@ impl MetadataNode for Node {
     }
 
     fn for_batch(&self) -> Option<Self> {
-        self.has_batches.then_some(*self)
+        self.batches.fetch_add(1, Ordering::SeqCst);
+        self.has_batches.then(|| self.clone())
     }
 }
 
-async fn start(node: Node) -> (BatchingClient, Metrics) {
+async fn start(has_batches: bool) -> (BatchingClient, Node) {
     let metrics = Metrics::new();
+    let node = Node {
+        has_batches,
+        batches: Arc::default(),
+        metrics: metrics.clone(),
+    };
     let (address, incoming) = listen("127.0.0.1:0", &metrics).await.unwrap();
-    let service = MetaServer::new(MetadataService(node));
+    let service = MetaServer::new(MetadataService(node.clone()));
     let server = cairn_rpc::server::builder(&metrics).add_service(service);
     Tasks::new().spawn("serve", async move {
         cairn_rpc::server::serve(server, incoming).await.unwrap();
     });
     let caller = CallerIdentity::new(ClusterId::new(1), NodeId::new(100), Role::Gateway);
     let stub = MetaClient::with_interceptor(connect(&address.to_string()).unwrap(), caller);
-    (BatchingClient::new(stub, false), metrics)
+    (BatchingClient::new(stub, false), node)
 }
 
 fn query(group: u16) -> QueryRequest {
@@ -84,26 +94,25 @@ async fn query_groups(client: &BatchingClient, count: u16) {
     }
 }
 
-/// Returns the numbers of calls of `Query` and of `Batch`.
-fn calls(metrics: &Metrics) -> [u64; 2] {
-    ["Query", "Batch"].map(|method| {
-        let labels = [("service", "meta"), ("method", method)];
-        metrics.counter("cairn_rpc_requests_total", &labels).get()
-    })
+/// Returns the number of queries according to the metric, and the number of batches.
+fn counts(node: &Node) -> [u64; 2] {
+    let labels = [("service", "meta"), ("method", "Query")];
+    let queries = node.metrics.counter("cairn_rpc_requests_total", &labels);
+    [queries.get(), node.batches.load(Ordering::SeqCst)]
 }
 
 #[tokio::test]
 async fn only_concurrent_requests_share_calls() {
-    let (client, metrics) = start(Node { has_batches: true }).await;
+    let (client, node) = start(true).await;
     query_groups(&client, 1).await;
-    assert_eq!(calls(&metrics), [1, 0]);
+    assert_eq!(counts(&node), [1, 0]);
     query_groups(&client, 100).await;
-    assert_eq!(calls(&metrics), [2, 2]);
+    assert_eq!(counts(&node), [101, 2]);
 }
 
 #[tokio::test]
 async fn items_end_independently_of_each_other() {
-    let (client, metrics) = start(Node { has_batches: true }).await;
+    let (client, node) = start(true).await;
     let mut hanging = [(); 2].map(|()| client.query(query(HANGING_GROUP), TIMEOUT));
     for request in &mut hanging {
         assert!(futures::poll!(request).is_pending());
@@ -121,12 +130,12 @@ async fn items_end_independently_of_each_other() {
     assert_eq!(status::leader(&followed), Some(LEADER));
     assert_eq!(malformed.unwrap_err().message(), "no request");
     assert_eq!(served.unwrap().get_ref().index, 5);
-    assert_eq!(calls(&metrics)[1], 1);
+    assert_eq!(counts(&node)[1], 1);
 }
 
 #[tokio::test]
 async fn batch_outlives_the_request_that_started_it() {
-    let (client, _) = start(Node { has_batches: true }).await;
+    let (client, _) = start(true).await;
     let mut requests = [1, 2, 3].map(|group| client.query(query(group), TIMEOUT));
     for request in &mut requests {
         assert!(futures::poll!(request).is_pending());
@@ -138,8 +147,8 @@ async fn batch_outlives_the_request_that_started_it() {
 
 #[tokio::test]
 async fn node_of_an_earlier_release_gets_a_call_per_request() {
-    let (client, metrics) = start(Node { has_batches: false }).await;
+    let (client, node) = start(false).await;
     query_groups(&client, 10).await;
     query_groups(&client, 10).await;
-    assert_eq!(calls(&metrics), [20, 1]);
+    assert_eq!(counts(&node), [20, 1]);
 }

@@ -26,7 +26,7 @@ use crate::proto::meta::meta_server::Meta;
 use crate::proto::meta::{MutateRequest, MutateResponse, QueryRequest, QueryResponse};
 use crate::proto::raft::raft_server::Raft;
 use crate::proto::raft::{AppendEntriesRequest, AppendEntriesResponse};
-use crate::server::{Counters, MAX_MESSAGE_LEN, too_long};
+use crate::server::{Counters, MAX_MESSAGE_LEN, MUTATE_PATH, QUERY_PATH, too_long};
 
 /// Function that serves the calls of one service or method.
 pub(crate) type Handler =
@@ -173,13 +173,8 @@ impl DirectMetadata {
         query: QueryRequest,
     ) -> Result<Response<QueryResponse>, Status> {
         let call = |request| self.service.query(request);
-        self.call(
-            "/cairn.meta.v1.Meta/Query",
-            caller,
-            Request::new(query),
-            call,
-        )
-        .await
+        self.call(QUERY_PATH, caller, Request::new(query), call)
+            .await
     }
 
     /// Calls `Meta.Mutate`. Has no timeout.
@@ -192,13 +187,8 @@ impl DirectMetadata {
         mutation: MutateRequest,
     ) -> Result<Response<MutateResponse>, Status> {
         let call = |request| self.service.mutate(request);
-        self.call(
-            "/cairn.meta.v1.Meta/Mutate",
-            caller,
-            Request::new(mutation),
-            call,
-        )
-        .await
+        self.call(MUTATE_PATH, caller, Request::new(mutation), call)
+            .await
     }
 
     /// Calls `Raft.AppendEntries`. Has no timeout.

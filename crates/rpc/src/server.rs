@@ -43,6 +43,11 @@ pub const MAX_PIECE_MESSAGE_LEN: usize = 32 * 1024 * 1024;
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// URL paths of the methods whose requests are not always counted by the middleware.
+pub(crate) const QUERY_PATH: &str = "/cairn.meta.v1.Meta/Query";
+pub(crate) const MUTATE_PATH: &str = "/cairn.meta.v1.Meta/Mutate";
+const BATCH_PATH: &str = "/cairn.meta.v1.Meta/Batch";
+
 type Layers = Stack<CertificateLayer, Stack<CountLayer, Identity>>;
 
 /// Creates a server with Cairn's windows, limits and keepalive. It counts its requests in
@@ -172,8 +177,13 @@ where
         self.next.poll_ready(cx)
     }
 
-    fn call(&mut self, request: http::Request<B>) -> Self::Future {
-        self.counters.count(request.uri().path());
+    fn call(&mut self, mut request: http::Request<B>) -> Self::Future {
+        if request.uri().path() == BATCH_PATH {
+            // Its items are counted instead, so that the counters do not depend on how requests travel.
+            request.extensions_mut().insert(self.counters.clone());
+        } else {
+            self.counters.count(request.uri().path());
+        }
         self.next.call(request)
     }
 }

@@ -12,7 +12,7 @@ use tonic::{Request, Response, Status};
 use super::{ITEMS_MAX, to_failure};
 use crate::proto::meta::meta_server::Meta;
 use crate::proto::meta::{BatchItem, BatchRequest, BatchResponse};
-use crate::server::{MAX_MESSAGE_LEN, too_long};
+use crate::server::{Counters, MAX_MESSAGE_LEN, MUTATE_PATH, QUERY_PATH, too_long};
 use crate::status::refused;
 
 /// Responses to the items of a batch, in the order of their completion. Dropping the stream cancels the rest.
@@ -26,10 +26,19 @@ pub async fn serve<M: Meta>(
     service: M,
     request: Request<BatchRequest>,
 ) -> Result<Response<BatchResponses>, Status> {
-    let (metadata, extensions, batch) = request.into_parts();
+    let (metadata, mut extensions, batch) = request.into_parts();
     if batch.items.len() > ITEMS_MAX {
         let reason = format!("a batch has at most {ITEMS_MAX} items");
         return Err(refused(Status::invalid_argument(reason)));
+    }
+    if let Some(counters) = extensions.remove::<Counters>() {
+        for item in &batch.items {
+            counters.count(if item.is_mutation {
+                MUTATE_PATH
+            } else {
+                QUERY_PATH
+            });
+        }
     }
     let service = Arc::new(service);
     // As tasks, the items continue while one of them reads from a disk, or the caller reads no responses.
