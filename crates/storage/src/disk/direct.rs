@@ -33,7 +33,7 @@ pub(super) fn is_suitable(dir: &Path) -> bool {
 
 /// Appends to a file: long writes directly, all else through the page cache.
 ///
-/// The bytes of a long write after its last whole block, the *tail*, wait in memory to begin the next long write.
+/// The bytes of a long write after its last whole page, the *tail*, wait in memory to begin the next long write.
 /// So the disk gets one contiguous stream, and no byte is written twice.
 #[derive(Debug)]
 pub(super) struct DirectAppender {
@@ -65,10 +65,12 @@ impl DirectAppender {
             return write_parts(cached, offset, parts);
         }
         let start = offset - self.tail.len() as u64;
-        let head_len = within_block(start.wrapping_neg());
+        // A cached page that overlaps a direct write could be written back over it, and pages may exceed blocks.
+        let page_len = rustix::param::page_size();
+        let head_len = offset_within(start.wrapping_neg(), page_len);
         let blocks_offset = start + head_len as u64;
-        // The padding puts the first whole block at an aligned address.
-        let padding = within_block(start);
+        // The padding puts the first whole page at an aligned address.
+        let padding = offset_within(start, page_len);
         let tail = &mut self.tail;
         let blocks_len = self.buffers.with(padding + tail.len() + len, |buffer| {
             let bytes = buffer.split_at_mut(padding).1;
@@ -77,7 +79,7 @@ impl DirectAppender {
                 unfilled.put_slice(part);
             }
             let (head, rest) = bytes.split_at(head_len);
-            let (blocks, new_tail) = rest.split_at(rest.len() - rest.len() % BLOCK_LEN);
+            let (blocks, new_tail) = rest.split_at(rest.len() - rest.len() % page_len);
             write_parts(cached, start, &[head])?;
             match write_parts(&self.direct, blocks_offset, &[blocks]) {
                 Err(error) if is_unsupported(&error) => {
@@ -102,7 +104,7 @@ impl DirectAppender {
 
 /// Like `read_at`, but bypasses the page cache if the file system supports that.
 pub(super) fn read(buffers: &Buffers, path: &Path, offset: u64, len: usize) -> io::Result<Vec<u8>> {
-    let skip = within_block(offset);
+    let skip = offset_within(offset, BLOCK_LEN);
     let blocks_len = (skip + len).next_multiple_of(BLOCK_LEN);
     let read = buffers.with(blocks_len.min(buffers::HUGE_PAGE_LEN), |buffer| {
         let file = open(path, OFlags::RDONLY)?;
@@ -147,8 +149,8 @@ fn open(path: &Path, access: OFlags) -> Result<File, Errno> {
     .map(File::from)
 }
 
-fn within_block(offset: u64) -> usize {
-    usize::try_from(offset % BLOCK_LEN as u64).expect("less than a block")
+fn offset_within(offset: u64, unit_len: usize) -> usize {
+    usize::try_from(offset % unit_len as u64).expect("less than the unit")
 }
 
 #[cfg(test)]
