@@ -19,7 +19,7 @@ use crate::frontier::Frontiers;
 pub type Dial = Arc<dyn Fn(NodeId, &str) -> Result<Channel, AddressError> + Send + Sync>;
 
 /// Function that returns two numbers of bytes: the memory that stored data may use in total, and the part of
-/// it that is still available. It is called before each write, so it must be fast.
+/// it that is still available. It may be called before each write, so it must be fast.
 pub type MeasureMemory = Arc<dyn Fn() -> (u64, u64) + Send + Sync>;
 
 /// The configuration of a metadata node.
@@ -36,7 +36,7 @@ pub struct MetaConfig {
     pub allows_purge: bool,
     /// Progress that the nodes share if all nodes of the cluster run in this process. Most reads then need no
     /// messages, and most commands are executed only twice. Setting this while a node runs elsewhere causes stale
-    /// reads.
+    /// reads. If this is set, the channels of `dial` must not use sockets.
     pub frontiers: Option<Frontiers>,
     /// Name that operators give this node, returned by `identify`. May be empty.
     pub name: String,

@@ -40,13 +40,9 @@ const POOL_THREADS: usize = 2;
 /// Threads for the long reads that S3 requests wait for.
 const REQUEST_THREADS: usize = 4;
 
-/// Number of threads in Raft's dedicated runtime. Raft has its own runtime so that load elsewhere does not
-/// cause elections.
+/// Maximum number of threads in Raft's dedicated runtime. Raft has its own runtime so that load elsewhere does
+/// not cause elections.
 const RAFT_THREADS: usize = 2;
-
-/// Replaces `RAFT_THREADS` if all nodes run in this process. Their messages need no network work, and a second
-/// thread is mostly woken in vain. Applying entries still runs on further threads (see `blocking`).
-const IN_PROCESS_RAFT_THREADS: usize = 1;
 
 /// Failure to start a metadata node.
 #[derive(Debug, thiserror::Error)]
@@ -190,15 +186,23 @@ pub(crate) struct RaftRuntime(Option<Runtime>);
 
 impl RaftRuntime {
     fn start(config: &MetaConfig) -> std::io::Result<Self> {
-        let threads = if config.frontiers.is_some() {
-            IN_PROCESS_RAFT_THREADS
-        } else {
+        let has_network = config.frontiers.is_none();
+        // Without network work or a spare core, a second thread is mostly woken in vain. Applying entries still
+        // runs on further threads (see `blocking`).
+        let threads = if has_network && cairn_runtime::process::cores() > RAFT_THREADS {
             RAFT_THREADS
+        } else {
+            1
         };
-        let runtime = tokio::runtime::Builder::new_multi_thread()
+        let mut builder = tokio::runtime::Builder::new_multi_thread();
+        // A thread that also waits for sockets costs more to wake.
+        if has_network {
+            builder.enable_io();
+        }
+        let runtime = builder
             .worker_threads(threads)
             .thread_name("meta-raft")
-            .enable_all()
+            .enable_time()
             .build()?;
         Ok(Self(Some(runtime)))
     }
