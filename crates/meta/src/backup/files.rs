@@ -265,12 +265,18 @@ fn failed(
 }
 
 fn encode(name: &str, message: &impl Message) -> Bytes {
-    let block = lz4_flex::compress_prepend_size(&message.encode_to_vec());
-    let mut file = Vec::with_capacity(MAGIC.len() + 1 + block.len() + size_of::<u128>());
-    file.extend(MAGIC);
-    file.push(FORMAT);
-    file.extend(block);
+    let message = message.encode_to_vec();
+    let len = u32::try_from(message.len()).expect("a message is closed near MESSAGE_LEN");
+    let header = [MAGIC.as_slice(), &[FORMAT], &len.to_le_bytes()].concat();
+    let block_len_max = lz4_flex::block::get_maximum_output_size(message.len());
+    let mut file = vec![0; header.len() + block_len_max + size_of::<u128>()];
+    let (start, block) = file.split_at_mut(header.len());
+    start.copy_from_slice(&header);
+    let block_len =
+        lz4_flex::block::compress_into(&message, block).expect("sized for the longest block");
+    file.truncate(header.len() + block_len);
     file.extend(checksum(name, &file));
+    file.shrink_to_fit();
     file.into()
 }
 
