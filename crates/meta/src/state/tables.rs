@@ -113,22 +113,15 @@ impl Tables {
         let family = self.family();
         let rocks = self.database.rocks();
         TableView {
-            rocks,
-            family,
-            snapshot: Some(rocks.snapshot()),
             reads: Some(&self.reads),
+            ..TableView::of(rocks, family, Some(rocks.snapshot()))
         }
     }
 
     /// Returns a view for the state machine. It needs no snapshot, because only the state machine changes the
     /// tables.
     pub(crate) fn latest(&self) -> TableView<'_> {
-        TableView {
-            rocks: self.database.rocks(),
-            family: self.family(),
-            snapshot: None,
-            reads: None,
-        }
+        TableView::of(self.database.rocks(), self.family(), None)
     }
 
     /// Writes the effects of applied entries and the new applied position in one batch. Does not sync.
@@ -149,7 +142,7 @@ impl Tables {
                 batch.delete_cf(&family, key);
             }
         }
-        let is_new_membership = self.applied().membership != applied.membership;
+        let is_new_membership = self.applied.read().membership != applied.membership;
         self.add_applied(&applied, is_new_membership, &mut batch);
         self.database.write(batch)?;
         self.set_applied(applied);
@@ -247,6 +240,8 @@ impl Tables {
 pub(crate) struct TableView<'a> {
     rocks: &'a Rocks,
     family: Arc<BoundColumnFamily<'a>>,
+    /// Options of all point reads, which refer to `snapshot`.
+    options: ReadOptions,
     snapshot: Option<SnapshotWithThreadMode<'a, Rocks>>,
     reads: Option<&'a ReadCounters>,
 }
@@ -258,9 +253,14 @@ impl<'a> TableView<'a> {
         family: Arc<BoundColumnFamily<'a>>,
         snapshot: Option<SnapshotWithThreadMode<'a, Rocks>>,
     ) -> Self {
+        let mut options = ReadOptions::default();
+        if let Some(snapshot) = &snapshot {
+            options.set_snapshot(snapshot);
+        }
         Self {
             rocks,
             family,
+            options,
             snapshot,
             reads: None,
         }
@@ -305,10 +305,7 @@ impl Store for TableView<'_> {
         if let Some(reads) = self.reads {
             reads.gets.inc();
         }
-        let value = match &self.snapshot {
-            Some(snapshot) => snapshot.get_cf(&self.family, key),
-            None => self.rocks.get_cf(&self.family, key),
-        };
+        let value = self.rocks.get_cf_opt(&self.family, key, &self.options);
         Ok(value.map_err(failed)?.map(Bytes::from))
     }
 
