@@ -23,6 +23,9 @@ use crate::xml::writer::XmlWriter;
 /// `Content-Type` of objects that were stored without one.
 const DEFAULT_TYPE: &str = "binary/octet-stream";
 
+/// Room for the headers of a response about an object, including those that the gateway adds later.
+const USUAL_HEADER_COUNT: usize = 16;
+
 pub(super) const CHECKSUM_TYPE: HeaderName = HeaderName::from_static("x-amz-checksum-type");
 
 /// Response of `DeleteObjects`.
@@ -72,6 +75,7 @@ pub fn object_head(
         ReadPlan::Range(_) | ReadPlan::Part { range: Some(_), .. } => StatusCode::PARTIAL_CONTENT,
     };
     let headers = response.headers_mut();
+    headers.reserve(USUAL_HEADER_COUNT);
     set_etag(headers, &object.etag);
     set(
         headers,
@@ -127,6 +131,7 @@ pub fn set_part_checksum(headers: &mut HeaderMap, part: &ObjectChecksum, object:
 pub fn object_stored(committed: &Committed) -> Response<Bytes> {
     let mut response = empty(StatusCode::OK);
     let headers = response.headers_mut();
+    headers.reserve(USUAL_HEADER_COUNT);
     set_etag(headers, &committed.etag);
     set_committed_version(headers, committed);
     if let Some(checksum) = &committed.checksum {
