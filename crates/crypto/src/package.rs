@@ -124,7 +124,8 @@ impl MasterKey {
     }
 
     fn associated_data(&self, purpose: Purpose<'_>) -> Vec<u8> {
-        let mut bytes = vec![VERSION];
+        let mut bytes = Vec::with_capacity(128);
+        bytes.push(VERSION);
         bytes.extend(self.id().as_bytes());
         match purpose {
             Purpose::AccessKeySecret { account, key } => {
