@@ -168,7 +168,7 @@ impl Authorizer {
     /// `AccessDenied`, `NoSuchBucket`, the metadata is unavailable, or another error of
     /// `BucketAccess::authorize_operation`.
     pub(crate) async fn authorize(
-        &self,
+        self: &Arc<Self>,
         caller: RequestCaller,
         parts: &Parts,
         route: &Route,
@@ -252,7 +252,7 @@ impl Authorizer {
     /// # Errors
     /// `NoSuchBucket`, or the metadata is unavailable.
     pub(crate) async fn bucket_access(
-        &self,
+        self: &Arc<Self>,
         caller: &Arc<RequestCaller>,
         name: &BucketName,
         engine: &RequestEngine,
@@ -263,7 +263,7 @@ impl Authorizer {
             None => (self.fetch_rules(name, engine).await?, true),
         };
         let access = BucketAccess::new(
-            self.clone(),
+            Arc::clone(self),
             Arc::clone(caller),
             engine.clone(),
             bucket,

@@ -113,12 +113,11 @@ impl HeadParser {
 
     fn append_to_line(&mut self, bytes: &[u8]) {
         let len = bytes.len().min(LINE_LEN_MAX - self.line.len());
-        self.line.extend(bytes.iter().take(len));
+        self.line.extend_from_slice(bytes.split_at(len).0);
     }
 
     fn end_line(&mut self) {
-        let line = std::mem::take(&mut self.line);
-        let line = line.strip_suffix(b"\r").unwrap_or(&line);
+        let line = self.line.strip_suffix(b"\r").unwrap_or(&self.line);
         match (line.is_empty(), self.head.has_request_line) {
             // Empty lines before a request line are ignored.
             (true, false) => {}
@@ -126,6 +125,7 @@ impl HeadParser {
             (false, false) => self.head.has_request_line = true,
             (false, true) => self.head.parse_header(line),
         }
+        self.line.clear();
     }
 
     fn end_head(&mut self) {

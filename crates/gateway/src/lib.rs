@@ -173,7 +173,7 @@ pub struct Services {
 /// State shared by all connections and requests of a gateway.
 pub struct Gateway {
     engine: Engine,
-    authorizer: Authorizer,
+    authorizer: Arc<Authorizer>,
     limits: RateLimiter,
     identities: Identities,
     keys: Keys,
@@ -229,12 +229,12 @@ impl Gateway {
                 failures: RecentFailures::default(),
                 clock: Arc::clone(&clock),
             }),
-            authorizer: Authorizer::new(
+            authorizer: Arc::new(Authorizer::new(
                 config.dialect,
                 identities.service.clone(),
                 limits.clone(),
                 services.keys.clone(),
-            ),
+            )),
             limits,
             engine,
             identities,
@@ -263,7 +263,7 @@ impl Gateway {
     /// Lets the gateway serve buckets that are being imported.
     #[must_use]
     pub fn with_imports(mut self, importer: cairn_import::Importer) -> Self {
-        self.authorizer.importer = Some(importer);
+        Arc::make_mut(&mut self.authorizer).importer = Some(importer);
         self
     }
 

@@ -27,7 +27,9 @@ use cairn_s3::{query_headers, unsupported};
 use cairn_types::outcome::Outcome;
 use futures::FutureExt;
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Version, header};
+use http::{
+    HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Version, header,
+};
 use tracing::field::{Empty, display};
 use tracing::{Instrument, Span};
 
@@ -52,6 +54,9 @@ use crate::request_id::HttpRequestId;
 use crate::request_log::note;
 use crate::request_metrics::RequestMetrics;
 use crate::response_body::ResponseBody;
+
+const REQUEST_ID_HEADER: HeaderName = HeaderName::from_static("x-amz-request-id");
+const HOST_ID_HEADER: HeaderName = HeaderName::from_static("x-amz-id-2");
 
 /// Value of `x-amz-id-2`, S3's extended request id. It is sent because clients expect and log it.
 pub(crate) const HOST_ID: &str = "cairn";
@@ -456,8 +461,8 @@ pub(crate) fn add_common_headers(
     let headers = response.headers_mut();
     let request_id = HeaderValue::try_from(request_id.to_string())
         .expect("hexadecimal digits are valid in a header");
-    headers.insert("x-amz-request-id", request_id);
-    headers.insert("x-amz-id-2", HeaderValue::from_static(HOST_ID));
+    headers.insert(REQUEST_ID_HEADER, request_id);
+    headers.insert(HOST_ID_HEADER, HeaderValue::from_static(HOST_ID));
     headers.insert(header::SERVER, HeaderValue::from_static("Cairn"));
     header_case::apply(response, version);
 }

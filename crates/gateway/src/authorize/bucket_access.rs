@@ -53,7 +53,7 @@ const SETTINGS_RETRIES_MAX: usize = 8;
 /// refuses a call because the bucket's settings have changed, all granted permissions are checked again with
 /// the new rules. `refresh_rules` alone does not check them again.
 pub(crate) struct BucketAccess {
-    authorizer: Authorizer,
+    authorizer: Arc<Authorizer>,
     caller: Arc<RequestCaller>,
     engine: RequestEngine,
     state: Mutex<AccessState>,
@@ -93,7 +93,7 @@ impl BucketAccess {
     /// Creates a permission checker from a bucket's entry and rules. `is_fresh` is true if the rules were
     /// fetched after the request began.
     pub(super) fn new(
-        authorizer: Authorizer,
+        authorizer: Arc<Authorizer>,
         caller: Arc<RequestCaller>,
         engine: RequestEngine,
         (entry, rules): (Arc<BucketEntry>, Arc<BucketRules>),
