@@ -4,8 +4,8 @@
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, MutexGuard, PoisonError};
-use std::thread::JoinHandle;
+use std::sync::{Arc, MutexGuard};
+use std::thread::{JoinHandle, Thread, ThreadId};
 
 use cairn_runtime::Mutex;
 use tokio::sync::{Semaphore, oneshot};
@@ -25,16 +25,20 @@ pub struct DiskThreads {
     threads: Mutex<Vec<JoinHandle<()>>>,
 }
 
-/// Queue from which each job wakes one thread. Behind a shared receiver of a channel, it would wake two.
+/// Queue that wakes one thread at a time, which wakes the next if jobs are left. So a burst of short jobs takes
+/// few wake-ups, and jobs that block still get a thread each.
 #[derive(Default)]
 struct JobQueue {
     state: Mutex<QueueState>,
-    changed: Condvar,
 }
 
 #[derive(Default)]
 struct QueueState {
     jobs: VecDeque<Job>,
+    /// Parked threads. The last one is woken first, because its memory is most likely still in the CPU's cache.
+    idle: Vec<Thread>,
+    /// Thread that was woken, and has yet to look at `jobs`.
+    waking: Option<ThreadId>,
     is_closed: bool,
 }
 
@@ -121,15 +125,28 @@ impl JobQueue {
             return Err(ThreadsClosed);
         }
         state.jobs.push_back(job);
-        drop(state);
-        self.changed.notify_one();
+        Self::wake_if_needed(state);
         Ok(())
+    }
+
+    fn wake_if_needed(mut state: MutexGuard<'_, QueueState>) {
+        if !state.jobs.is_empty()
+            && state.waking.is_none()
+            && let Some(thread) = state.idle.pop()
+        {
+            state.waking = Some(thread.id());
+            drop(state);
+            thread.unpark();
+        }
     }
 
     /// Makes the threads end once the queue is empty.
     fn close(&self) {
-        self.lock().is_closed = true;
-        self.changed.notify_all();
+        let mut state = self.lock();
+        state.is_closed = true;
+        for thread in &state.idle {
+            thread.unpark();
+        }
     }
 
     fn work(&self) {
@@ -140,12 +157,21 @@ impl JobQueue {
     }
 
     fn pop(&self) -> Option<Job> {
-        let is_idle = |state: &mut QueueState| state.jobs.is_empty() && !state.is_closed;
-        let state = self.changed.wait_while(self.lock(), is_idle);
-        state
-            .unwrap_or_else(PoisonError::into_inner)
-            .jobs
-            .pop_front()
+        let own = std::thread::current();
+        let mut state = self.lock();
+        while state.jobs.is_empty() && !state.is_closed {
+            state.idle.push(own.clone());
+            drop(state);
+            std::thread::park();
+            state = self.lock();
+            if state.waking.take_if(|id| *id == own.id()).is_none() {
+                // `park` may return without a cause.
+                state.idle.retain(|thread| thread.id() != own.id());
+            }
+        }
+        let job = state.jobs.pop_front();
+        Self::wake_if_needed(state);
+        job
     }
 
     fn lock(&self) -> MutexGuard<'_, QueueState> {
@@ -162,6 +188,21 @@ impl std::fmt::Debug for JobQueue {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn jobs_that_block_get_a_thread_each() {
+        let pool = DiskThreads::new("test", 4).unwrap();
+        let barrier = Arc::new(std::sync::Barrier::new(4));
+        for _ in 0..100 {
+            let jobs = (0..4).map(|_| {
+                let barrier = Arc::clone(&barrier);
+                pool.run(move || barrier.wait().is_leader())
+            });
+            futures::future::try_join_all(jobs).await.unwrap();
+        }
+        assert_eq!(pool.finished_jobs(), 400);
+        pool.close();
+    }
 
     #[tokio::test]
     async fn panicking_job_does_not_end_its_thread() {
