@@ -124,7 +124,8 @@ pub mod key {
     /// Returns the key of a shard's row: `s`, the blob id and the shard index. The keys of one placement
     /// group form a contiguous range.
     pub fn shard(blob: BlobId, shard: u8) -> Vec<u8> {
-        let mut key = vec![SHARD];
+        let mut key = Vec::with_capacity(18);
+        key.put_u8(SHARD);
         key.put_u128(blob.get());
         key.put_u8(shard);
         key
