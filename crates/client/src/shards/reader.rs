@@ -1,7 +1,5 @@
 //! Read requests to one disk: reading cells, and listing shards.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use cairn_rpc::bulk::{self, Messages};
 use cairn_rpc::proto::storage::{
@@ -71,23 +69,18 @@ pub struct ShardList {
 }
 
 impl ShardClient {
-    /// Reads slices of one shard in the given order. `timeout` covers only the time until the disk has found
-    /// the shard and, if there is only one slice, has read it. It does not cover the transfer.
+    /// Reads slices of one shard in the given order. Has no timeout.
     ///
     /// # Errors
-    /// When the disk has no such shard or does not reply. Damage is reported later, by the returned stream.
+    /// When the disk has no such shard or is unreachable. Damage is reported later, by the returned stream.
     pub async fn read_shard(
         &self,
         address: ShardAddress,
         slices: &[Slice],
         check: FrameCheck,
-        timeout: Duration,
     ) -> Result<FrameStream, ShardError> {
-        let disk = address.disk;
-        let reading = self.open_read(bulk::READ_SHARD, address, slices, check);
-        tokio::time::timeout(timeout, reading)
+        self.open_read(bulk::READ_SHARD, address, slices, check)
             .await
-            .map_err(|_| ShardError::late(disk))?
     }
 
     /// Reads one slice of a shard on behalf of another storage node. Has no timeout.

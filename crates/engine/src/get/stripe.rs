@@ -169,7 +169,8 @@ pub(super) async fn read_stripe(
             return Ok(with_len(slices));
         }
         if reader.is_decodable() {
-            return reader.decode().await.map(with_len);
+            // Boxed because this future holds a second copy of the reader.
+            return Box::pin(reader.decode()).await.map(with_len);
         }
         let waits_for_memory = matches!(reader.decode_memory, DecodeMemory::Waiting(_));
         if reader.in_flight.is_empty() && !waits_for_memory {
@@ -648,7 +649,7 @@ async fn read_frames(
     };
     let mut messages = engine
         .shards
-        .read_shard(address, &[slice], read.check, CELL_TIMEOUT)
+        .read_shard(address, &[slice], read.check)
         .await?;
     let mut pieces: Vec<Bytes> = Vec::new();
     let mut len = 0;

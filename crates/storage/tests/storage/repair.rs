@@ -194,9 +194,7 @@ impl Cluster {
             blob: shard.blob,
             shard: shard.shard,
         };
-        let reading = self
-            .client
-            .read_shard(address, &slices, FrameCheck::Hashes, TIMEOUT);
+        let reading = self.client.read_shard(address, &slices, FrameCheck::Hashes);
         Ok(reading.await?.next().await?.unwrap().data)
     }
 
