@@ -141,6 +141,9 @@ impl Engine {
     ) -> Result<Download, ReadError> {
         let shared = &self.shared;
         let plan = ReadPlan::for_version(shared, rows, version, range.clone(), form).await?;
+        if let Some(download) = Download::at_once(shared, &plan, range.end - range.start).await? {
+            return Ok(download);
+        }
         let mut reader = RangeReader::new(shared, plan, range, Consumer::Client);
         reader.pin_blobs();
         reader.start_next_read().await?;
@@ -410,8 +413,9 @@ impl RangeReader {
         let shared = Arc::clone(&self.shared);
         let len = stripe.len();
         self.shared.tasks.spawn("read stripe", async move {
+            // Boxed because spawning moves a task several times.
             let result = tokio::select! {
-                result = stripe.run(&shared, memory) => result,
+                result = Box::pin(stripe.run(&shared, memory)) => result,
                 () = sender.closed() => return,
             };
             // Sending fails if the download was dropped.

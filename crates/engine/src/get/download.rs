@@ -9,7 +9,11 @@ use cairn_runtime::timer_now;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
+use super::blob::ReadSize;
+use super::pin::pin_during;
+use super::plan::{ReadPlan, ReadStep};
 use super::{Consumer, RangeReader};
+use crate::engine::SharedEngine;
 use crate::error::ReadError;
 
 /// Bytes per step, the unit in which a client's speed is measured. A client is slow if it needs longer than
@@ -24,6 +28,9 @@ const RECOVERY_STEPS: usize = 8;
 /// Interval at which a download checks whether it has to return its memory.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
+/// Maximum length in bytes of a download that is lent as a whole. Longer ones are lent cell by cell.
+const AT_ONCE_LEN_MAX: u64 = 1024 * 1024;
+
 /// Stream of the requested bytes of a version. Dropping it stops all reads.
 ///
 /// If the client is slow while memory is scarce, the bytes that were read ahead are dropped. The download
@@ -34,9 +41,16 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// connection buffers, outside the budget.
 #[derive(Debug)]
 pub struct Download {
-    /// State of the download. Locked during `next`, and briefly by the task that reclaims memory.
-    delivery: Arc<Mutex<Delivery>>,
+    state: State,
     len: u64,
+}
+
+#[derive(Debug)]
+enum State {
+    /// All bytes are read, and are lent or copied already. So nothing is left to reclaim or to pin.
+    Read(std::vec::IntoIter<Bytes>),
+    /// Locked during `next`, and briefly by the task that reclaims memory.
+    Reading(Arc<Mutex<Delivery>>),
 }
 
 #[derive(Debug)]
@@ -72,7 +86,47 @@ impl Download {
                 .tasks
                 .spawn("watch download", watch(Arc::downgrade(&delivery)));
         }
-        Self { delivery, len }
+        let state = State::Reading(delivery);
+        Self { state, len }
+    }
+
+    /// Reads all `len` bytes of a short download on the caller's task. Returns `None` if that takes several
+    /// reads, or more memory than can be lent now.
+    pub(super) async fn at_once(
+        shared: &SharedEngine,
+        plan: &ReadPlan,
+        len: u64,
+    ) -> Result<Option<Self>, ReadError> {
+        let is_copied = len <= FRAME_LEN as u64;
+        let buffers = match plan.peek(ReadSize::Stripe) {
+            Some(ReadStep::Inline(bytes)) if is_copied && bytes.len() as u64 == len => {
+                vec![Bytes::copy_from_slice(&bytes)]
+            }
+            Some(ReadStep::Stripe(read))
+                if len <= AT_ONCE_LEN_MAX && read.requested_len() == len =>
+            {
+                let budget = shared.stripe_budget.reads();
+                let lent_len = if is_copied { 0 } else { read.len() };
+                let (Some(loan), Some(memory)) =
+                    (budget.try_lend(lent_len), budget.try_take(read.len()))
+                else {
+                    return Ok(None);
+                };
+                // Boxed because this future is large, and other downloads do not need it.
+                let reading = Box::pin(read.run(shared, Some(memory)));
+                let mut buffers = pin_during(shared, plan.progress(), reading).await?;
+                if is_copied {
+                    buffers = vec![Bytes::from(buffers.concat())];
+                } else if let Some(last) = buffers.pop() {
+                    // A connection drops its buffers in order.
+                    buffers.push(loan.attach_to(last));
+                }
+                buffers
+            }
+            Some(_) | None => return Ok(None),
+        };
+        let state = State::Read(buffers.into_iter());
+        Ok(Some(Self { state, len }))
     }
 
     /// Returns the total length of the requested range in bytes, including bytes that were already returned.
@@ -87,12 +141,16 @@ impl Download {
     /// When the download cannot continue. The bytes returned so far are correct but incomplete, so the caller
     /// must close the client's connection instead of ending the body.
     pub async fn next(&mut self) -> Result<Option<Bytes>, ReadError> {
-        let mut delivery = self.delivery.lock().await;
+        let watched = match &mut self.state {
+            State::Read(buffers) => return Ok(buffers.next()),
+            State::Reading(delivery) => &*delivery,
+        };
+        let mut delivery = watched.lock().await;
         let Delivery { reader, pace, .. } = &mut *delivery;
         pace.end_wait();
         if reader.consumer == Consumer::SlowClient && pace.timely_steps >= RECOVERY_STEPS {
             reader.consumer = Consumer::Client;
-            let watching = watch(Arc::downgrade(&self.delivery));
+            let watching = watch(Arc::downgrade(watched));
             reader.shared.tasks.spawn("watch download", watching);
         }
         let bytes = delivery.lend_or_copy().await?;

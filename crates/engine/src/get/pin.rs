@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use cairn_runtime::Backoff;
@@ -33,25 +33,42 @@ impl BlobPins {
     /// Starts the pinning task. It first waits for `first_pause`, so most downloads finish without pinning
     /// anything.
     pub(crate) fn start(shared: &Arc<SharedEngine>, plan: &ReadPlan) -> Self {
-        let (stop, mut stopped) = oneshot::channel::<()>();
-        let (sections, position) = plan.progress();
-        let task_shared = Arc::clone(shared);
+        let (stop, stopped) = oneshot::channel::<()>();
+        let (task_shared, progress) = (Arc::clone(shared), plan.progress());
         shared.tasks.spawn("pin blobs", async move {
-            let mut pause = first_pause(&task_shared);
-            let (shortest, longest) = RENEWAL_INTERVALS;
-            let mut renewals = Backoff::new((pause * 2).clamp(shortest, longest), longest);
-            loop {
-                // Nothing is ever sent: the receiver resolves when the sender is dropped.
-                if tokio::time::timeout(pause, &mut stopped).await.is_ok() {
-                    return;
-                }
-                let unread = sections.get(position.load(Ordering::Relaxed)..);
-                pause = renewals.next_delay();
-                let timeout = pause * INTERVALS_PER_PIN;
-                pin(&task_shared, unread.unwrap_or_default(), timeout).await;
-            }
+            // Nothing is ever sent: the receiver resolves when the sender is dropped.
+            let _ = pin_during(&task_shared, progress, stopped).await;
         });
         Self { _stop: stop }
+    }
+}
+
+/// Runs `work`, and meanwhile pins the undelivered blobs of a plan: see `ReadPlan::progress`.
+pub(super) async fn pin_during<F: Future>(
+    shared: &SharedEngine,
+    (sections, position): (Arc<[Section]>, Arc<AtomicUsize>),
+    work: F,
+) -> F::Output {
+    let mut work = std::pin::pin!(work);
+    let mut pause = first_pause(shared);
+    let (shortest, longest) = RENEWAL_INTERVALS;
+    let mut renewals = Backoff::new((pause * 2).clamp(shortest, longest), longest);
+    loop {
+        if let Ok(output) = tokio::time::timeout(pause, &mut work).await {
+            return output;
+        }
+        let unread = sections.get(position.load(Ordering::Relaxed)..);
+        pause = renewals.next_delay();
+        // Boxed because this future is large, and hardly any download needs it.
+        let pinning = Box::pin(pin(
+            shared,
+            unread.unwrap_or_default(),
+            pause * INTERVALS_PER_PIN,
+        ));
+        tokio::select! {
+            output = &mut work => return output,
+            () = pinning => {}
+        }
     }
 }
 

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use cairn_engine::{DeclaredChecksums, Source};
 use cairn_types::encryption::{EncryptionMode, PACKAGE_PLAIN_LEN};
 
-use super::cluster::{Cluster, Cut, Setup, pattern, until};
+use super::cluster::{Cluster, Cut, Setup, pattern, read, until};
 use super::copies::upload;
 
 const MIB: usize = 1024 * 1024;
@@ -143,4 +143,32 @@ async fn pause_downloads(encryption: Option<EncryptionMode>, cell: usize) {
         assert!(got == bytes[333..], "{pause_at}");
         assert_eq!(longest, cell, "whole cells are read again");
     }
+}
+
+#[tokio::test]
+async fn short_downloads_that_pause_keep_only_the_memory_that_may_be_lent() {
+    let mut setup = Setup::default();
+    setup.config.budget_bytes = 8 << 20;
+    let cluster = Cluster::start(setup).await;
+    let bytes = pattern(200_000);
+    cluster.put("key", &bytes).await.unwrap();
+    let record = cluster.record("key").await;
+    await_no_reservations(&cluster).await;
+    let mut downloads = Vec::new();
+    for _ in 0..20 {
+        let download = cluster
+            .engine
+            .get(&cluster.bucket, &record, 0..100_000, cluster.key());
+        downloads.push(download.await.unwrap());
+    }
+    let used = cluster.metrics.gauge("cairn_engine_budget_used_bytes", &[]);
+    until("only lent memory is held", async || {
+        used.get() <= (4 << 20) / 5
+    })
+    .await;
+    assert!(used.get() > 0);
+    for download in downloads {
+        assert!(read(download).await.unwrap() == bytes[..100_000]);
+    }
+    await_no_reservations(&cluster).await;
 }
