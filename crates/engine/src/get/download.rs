@@ -171,12 +171,9 @@ impl Delivery {
             let Some(bytes) = self.reader.next_undelivered().await? else {
                 return Ok(None);
             };
-            // Disks are read in whole frames, so the underlying buffer may be up to one frame longer at each
-            // end.
-            let buffer_len = bytes.len() + 2 * FRAME_LEN;
             let budget = self.reader.shared.stripe_budget.reads();
             if bytes.len() > FRAME_LEN
-                && let Some(loan) = budget.try_lend(buffer_len)
+                && let Some(loan) = budget.try_lend(buffer_len(bytes.len()))
             {
                 return Ok(Some(loan.attach_to(bytes)));
             }
@@ -222,6 +219,13 @@ impl Pace {
     }
 }
 
+/// Returns the memory in bytes that a piece of `len` bytes keeps in use. Disks are read in whole frames, so its
+/// buffer may be up to one frame longer at each end, but not longer than a cell.
+fn buffer_len(len: usize) -> usize {
+    const CELL_LEN_MAX: usize = 16 * FRAME_LEN;
+    (len + 2 * FRAME_LEN).min(CELL_LEN_MAX)
+}
+
 /// Watches a download and reclaims its memory if the client is slow while memory is scarce. Returns after
 /// reclaiming it, or when the download is dropped.
 async fn watch(delivery: Weak<Mutex<Delivery>>) {
@@ -237,5 +241,16 @@ async fn watch(delivery: Weak<Mutex<Delivery>>) {
             reader.consumer = Consumer::SlowClient;
             return;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn loan_covers_the_frames_around_a_piece_but_at_most_a_cell() {
+        assert_eq!(buffer_len(2 * FRAME_LEN), 4 * FRAME_LEN);
+        assert_eq!(buffer_len(1 << 20), 1 << 20);
     }
 }
