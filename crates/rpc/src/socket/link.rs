@@ -86,7 +86,7 @@ impl Dialed {
                 let (stream, session) = target.connector.connect(securing).await?;
                 latest.store(session.map(Arc::new));
                 let (address, warnings) = (target.address.clone(), target.dialer.warnings.clone());
-                let connection = Connection::new(stream, address, None, warnings);
+                let connection = Connection::dialed(stream, address, warnings);
                 Ok::<_, io::Error>(TokioIo::new(connection))
             }
         });

@@ -1,14 +1,14 @@
 //! Byte streams of TCP connections, with or without TLS.
 
 use std::io::{self, IoSlice};
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use cairn_runtime::Metrics;
 use cairn_runtime::metrics::Counter;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, BufWriter, ReadBuf};
 use tokio::net::TcpStream;
 use tonic::Status;
 use tonic::transport::server::Connected;
@@ -23,20 +23,41 @@ const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(3);
 const PEER_USES_TLS: &str = "the peer uses TLS, but this process does not: set tls.ca_file, \
                              tls.certificate_file and tls.key_file in all processes of the cluster";
 
-/// Connection to another process, for HTTP/2 only.
-///
-/// The crate `h2` writes each data frame of 256 bytes or more as header and payload, and flushes it. It always
-/// flushes once more when no frame is left. The first kind of flush is skipped, so that with TLS the frames
-/// that are ready together share a system call. `open_call_delivers_each_message_at_once` guards this.
+/// Type of an HTTP/2 frame with headers, in the frame's fourth byte (RFC 9113, 6.2).
+const HEADERS_FRAME: u8 = 1;
+
+/// Connection to another process, for HTTP/2 only. Short frames that are ready together share a system call
+/// and a TLS record.
 #[derive(Debug)]
 pub struct Connection {
-    stream: Stream,
+    stream: BufWriter<Box<dyn Transport>>,
     info: ConnectionInfo,
     /// Whether the connection has no TLS, and has not received anything yet.
     may_meet_tls: bool,
-    /// Whether the last write was a data frame whose own flush has yet to come.
-    skips_flush: bool,
+    /// Whether this process is the client.
+    is_dialed: bool,
+    next_flush: Flush,
+    /// Whether the buffered frames have been deferred. That happens once, so new calls cannot hold them back.
+    has_deferred: bool,
 }
+
+/// Treatment of a flush by the crate `h2`. `open_call_delivers_each_message_at_once` guards the assumptions.
+#[derive(Debug, Default)]
+enum Flush {
+    #[default]
+    Immediate,
+    /// Flush after a data frame of 256 bytes or more, which is written as header and payload. `h2` always
+    /// flushes once more when no frame is left.
+    Skipped,
+    /// Flush after the headers of a call. `h2` accepts the body only after it has written the headers, and from
+    /// another task. That task runs first, so that the server is woken once.
+    Deferred,
+}
+
+trait Transport: AsyncRead + AsyncWrite + std::fmt::Debug + Send + Unpin {}
+
+impl Transport for CountedStream {}
+impl Transport for TlsStream {}
 
 /// Peer of a connection. Servers find it in the extensions of each request.
 #[derive(Debug, Clone)]
@@ -79,10 +100,17 @@ impl Connection {
         client: Option<ClientSession>,
         warnings: Warnings,
     ) -> Self {
+        let may_meet_tls = matches!(stream, Stream::Plain(_));
+        let stream: Box<dyn Transport> = match stream {
+            Stream::Plain(stream) => Box::new(stream),
+            Stream::Tls(stream) => stream,
+        };
         Self {
-            may_meet_tls: matches!(stream, Stream::Plain(_)),
-            skips_flush: false,
-            stream,
+            stream: BufWriter::new(stream),
+            may_meet_tls,
+            is_dialed: false,
+            next_flush: Flush::Immediate,
+            has_deferred: false,
             info: ConnectionInfo(Arc::new(Peer {
                 address,
                 client,
@@ -91,11 +119,12 @@ impl Connection {
         }
     }
 
-    fn writer(&mut self) -> Pin<&mut (dyn AsyncWrite + Unpin)> {
-        Pin::new(match &mut self.stream {
-            Stream::Plain(stream) => stream,
-            Stream::Tls(stream) => stream,
-        })
+    /// Creates the client's side of a connection.
+    pub(crate) fn dialed(stream: Stream, address: String, warnings: Warnings) -> Self {
+        Self {
+            is_dialed: true,
+            ..Self::new(stream, address, None, warnings)
+        }
     }
 }
 
@@ -132,10 +161,7 @@ impl AsyncRead for Connection {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
-        ready!(match &mut self.stream {
-            Stream::Plain(stream) => Pin::new(stream).poll_read(cx, buf),
-            Stream::Tls(stream) => Pin::new(stream).poll_read(cx, buf),
-        })?;
+        ready!(Pin::new(&mut self.stream).poll_read(cx, buf))?;
         // A TLS alert or handshake begins with these bytes (RFC 8446, 5.1), and HTTP/2 never does.
         if std::mem::take(&mut self.may_meet_tls)
             && matches!(buf.filled().get(before..), Some([21 | 22, 3, ..]))
@@ -156,8 +182,8 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         data: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.skips_flush = false;
-        self.writer().poll_write(cx, data)
+        self.next_flush = Flush::Immediate;
+        Pin::new(&mut self.stream).poll_write(cx, data)
     }
 
     fn poll_write_vectored(
@@ -165,8 +191,14 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         pieces: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.skips_flush = pieces.len() > 1;
-        self.writer().poll_write_vectored(cx, pieces)
+        let may_defer = self.is_dialed && !self.has_deferred;
+        self.next_flush = match pieces {
+            // The rest of a payload can look the same, which only costs a turn of the scheduler.
+            [frames] if may_defer && frames.get(3) == Some(&HEADERS_FRAME) => Flush::Deferred,
+            [_, _, ..] => Flush::Skipped,
+            _ => Flush::Immediate,
+        };
+        Pin::new(&mut self.stream).poll_write_vectored(cx, pieces)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -174,14 +206,21 @@ impl AsyncWrite for Connection {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if std::mem::take(&mut self.skips_flush) {
-            return Poll::Ready(Ok(()));
+        match std::mem::take(&mut self.next_flush) {
+            Flush::Immediate => {}
+            Flush::Skipped => return Poll::Ready(Ok(())),
+            Flush::Deferred => {
+                self.has_deferred = true;
+                // The scheduler keeps the waker, so the headers are also sent if no body follows.
+                ready!(pin!(tokio::task::yield_now()).poll(cx));
+            }
         }
-        self.writer().poll_flush(cx)
+        self.has_deferred = false;
+        Pin::new(&mut self.stream).poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.writer().poll_shutdown(cx)
+        Pin::new(&mut self.stream).poll_shutdown(cx)
     }
 }
 
@@ -258,5 +297,36 @@ impl AsyncWrite for CountedStream {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+    use tokio::io::AsyncWriteExt;
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn headers_of_a_call_wait_once_for_further_frames() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let socket = TcpStream::connect(listener.local_addr().unwrap()).await;
+        let traffic = Traffic::new(&Metrics::new());
+        let stream = Stream::Plain(CountedStream::new(socket.unwrap(), &traffic).unwrap());
+        let mut connection = Connection::dialed(stream, String::new(), Warnings::default());
+        let frame = [0, 0, 0, HEADERS_FRAME, 4, 0, 0, 0, 1];
+        let headers = [IoSlice::new(&frame)];
+
+        // Without further frames, the flush ends by itself.
+        assert_eq!(connection.write_vectored(&headers).await.unwrap(), 9);
+        connection.flush().await.unwrap();
+        assert_eq!(traffic.sent.get(), 9);
+
+        for (is_flushed, sent) in [(false, 9), (true, 27)] {
+            assert_eq!(connection.write_vectored(&headers).await.unwrap(), 9);
+            assert_eq!(connection.flush().now_or_never().is_some(), is_flushed);
+            assert_eq!(traffic.sent.get(), sent);
+        }
     }
 }
