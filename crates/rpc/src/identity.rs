@@ -9,7 +9,8 @@
 use std::sync::{Arc, OnceLock};
 
 use cairn_types::id::{ClusterId, NodeId};
-use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
+use http::{HeaderMap, HeaderName, HeaderValue};
+use tonic::metadata::MetadataMap;
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
@@ -17,10 +18,10 @@ use crate::socket::ConnectionInfo;
 use crate::status::{misdirected, refused, wrong_role};
 use crate::tls::Holder;
 
-const CLUSTER: &str = "cairn-cluster";
-const NODE: &str = "cairn-node";
-const ROLE: &str = "cairn-role";
-const TARGET_NODE: &str = "cairn-meant-for";
+static CLUSTER: HeaderName = HeaderName::from_static("cairn-cluster");
+static NODE: HeaderName = HeaderName::from_static("cairn-node");
+static ROLE: HeaderName = HeaderName::from_static("cairn-role");
+static TARGET_NODE: HeaderName = HeaderName::from_static("cairn-meant-for");
 
 /// Role of a process in its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -73,10 +74,10 @@ impl Role {
 /// Interceptor that adds the caller's identity to each call.
 #[derive(Clone)]
 pub struct CallerIdentity {
-    cluster: MetadataValue<Ascii>,
-    node: MetadataValue<Ascii>,
-    role: MetadataValue<Ascii>,
-    target: Option<MetadataValue<Ascii>>,
+    cluster: HeaderValue,
+    node: HeaderValue,
+    role: HeaderValue,
+    target: Option<HeaderValue>,
 }
 
 impl CallerIdentity {
@@ -84,12 +85,12 @@ impl CallerIdentity {
     /// any node of the cluster may serve them.
     pub fn new(cluster: ClusterId, node: NodeId, role: Role) -> Self {
         let text = |text: String| {
-            MetadataValue::try_from(text).expect("digits and letters are valid header text")
+            HeaderValue::try_from(text).expect("digits and letters are valid header text")
         };
         Self {
             cluster: text(cluster.to_string()),
             node: text(node.get().to_string()),
-            role: MetadataValue::from_static(role.name()),
+            role: HeaderValue::from_static(role.name()),
             target: None,
         }
     }
@@ -106,12 +107,12 @@ impl CallerIdentity {
 
 impl Interceptor for CallerIdentity {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        let metadata = request.metadata_mut();
-        metadata.insert(CLUSTER, self.cluster.clone());
-        metadata.insert(NODE, self.node.clone());
-        metadata.insert(ROLE, self.role.clone());
+        let headers: &mut HeaderMap = request.metadata_mut().as_mut();
+        headers.insert(&CLUSTER, self.cluster.clone());
+        headers.insert(&NODE, self.node.clone());
+        headers.insert(&ROLE, self.role.clone());
         if let Some(node) = &self.target {
-            metadata.insert(TARGET_NODE, node.clone());
+            headers.insert(&TARGET_NODE, node.clone());
         }
         Ok(request)
     }
@@ -157,21 +158,21 @@ impl CallerCheck {
     /// # Errors
     /// The call must not be served by this node. The outcome is `Refused`.
     pub fn check(&self, metadata: &MetadataMap) -> Result<(), Status> {
-        let header = |name| metadata.get(name).and_then(|value| value.to_str().ok());
-        let Some(cluster) = header(CLUSTER) else {
+        let headers: &HeaderMap = metadata.as_ref();
+        let Some(cluster) = header(headers, &CLUSTER) else {
             return Err(unauthenticated("the call does not name its cluster"));
         };
-        let Some(role) = header(ROLE).and_then(Role::parse) else {
+        let Some(role) = header(headers, &ROLE).and_then(Role::parse) else {
             return Err(unauthenticated("the call does not name a known role"));
         };
         let Some(own) = self.cluster.get() else {
             return Err(wrong_destination("this node has not joined a cluster yet"));
         };
-        if cluster != own.to_string() {
+        if ClusterId::parse(cluster).ok() != Some(*own) {
             return Err(wrong_destination("the caller belongs to another cluster"));
         }
-        if let Some(target) = header(TARGET_NODE)
-            && target != self.node.get().to_string()
+        if let Some(target) = header(headers, &TARGET_NODE)
+            && target.parse().map(NodeId::new) != Ok(self.node)
         {
             let own = self.node.get();
             return Err(wrong_destination(&format!(
@@ -204,16 +205,22 @@ pub fn claimed_node(metadata: &MetadataMap) -> Option<NodeId> {
     claimed_identity(metadata.as_ref()).1
 }
 
-pub(crate) fn claimed_identity(headers: &http::HeaderMap) -> (Option<Role>, Option<NodeId>) {
-    let header = |name| headers.get(name).and_then(|value| value.to_str().ok());
-    let node = header(NODE).and_then(|node| node.parse().ok());
-    (header(ROLE).and_then(Role::parse), node.map(NodeId::new))
+pub(crate) fn claimed_identity(headers: &HeaderMap) -> (Option<Role>, Option<NodeId>) {
+    let node = header(headers, &NODE).and_then(|node| node.parse().ok());
+    (
+        header(headers, &ROLE).and_then(Role::parse),
+        node.map(NodeId::new),
+    )
 }
 
 /// Returns the holder of the certificate that a call was made with; `None` without TLS.
 pub fn holder<T>(request: &Request<T>) -> Option<Arc<Holder>> {
     let connection = request.extensions().get::<ConnectionInfo>()?;
     connection.holder().cloned()
+}
+
+fn header<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
+    headers.get(name)?.to_str().ok()
 }
 
 fn unauthenticated(reason: &str) -> Status {

@@ -79,7 +79,8 @@ impl BatchingClient {
                 return decode(result?);
             }
             let mut stub = self.stub.clone();
-            stub.query(with_timeout(message, timeout)).await
+            // Boxed, so that batched requests do not carry the large future of a call.
+            Box::pin(stub.query(with_timeout(message, timeout))).await
         })
     }
 
@@ -98,7 +99,7 @@ impl BatchingClient {
                 return decode(result?);
             }
             let mut stub = self.stub.clone();
-            stub.mutate(with_timeout(message, timeout)).await
+            Box::pin(stub.mutate(with_timeout(message, timeout))).await
         })
     }
 
