@@ -1,6 +1,6 @@
 //! PEM files that are loaded again when their content changes.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
@@ -16,19 +16,27 @@ const CHECKS_BEFORE_WARNING: u32 = 4;
 /// Files that belong together, such as a certificate and its key.
 pub(crate) struct PemFiles<const N: usize> {
     paths: [PathBuf; N],
+    /// Bytes of the files in use, before decoding.
     loaded: [Vec<u8>; N],
+    /// Decoded contents at the start.
+    contents: [Vec<u8>; N],
 }
 
 impl<const N: usize> PemFiles<N> {
     /// Reads the files.
     pub(crate) async fn read(paths: [PathBuf; N]) -> Result<Self> {
-        let loaded = read_all(&paths).await?;
-        Ok(Self { paths, loaded })
+        let loaded = read_bytes(&paths).await?;
+        let contents = loaded.clone().map(decode);
+        Ok(Self {
+            paths,
+            loaded,
+            contents,
+        })
     }
 
     /// Returns the contents, in the order of the paths.
     pub(crate) const fn contents(&self) -> &[Vec<u8>; N] {
-        &self.loaded
+        &self.contents
     }
 
     /// Passes changed contents to `load` until `tasks` is stopped. `settings` names the files in the log.
@@ -46,7 +54,7 @@ impl<const N: usize> PemFiles<N> {
             let (mut previous, mut checks) = (Ok(self.loaded.clone()), 0_u32);
             loop {
                 tokio::time::sleep(CHECK_INTERVAL).await;
-                let found = read_all(&self.paths).await;
+                let found = read_bytes(&self.paths).await;
                 let found = found.map_err(|error| format!("{error:#}"));
                 if found != previous {
                     (previous, checks) = (found, 1);
@@ -54,8 +62,8 @@ impl<const N: usize> PemFiles<N> {
                 }
                 checks = checks.saturating_add(1);
                 let loaded = match found {
-                    Ok(contents) if contents == self.loaded => continue,
-                    Ok(contents) => load(&contents).map(|()| self.loaded = contents),
+                    Ok(bytes) if bytes == self.loaded => continue,
+                    Ok(bytes) => load(&bytes.clone().map(decode)).map(|()| self.loaded = bytes),
                     Err(unreadable) => Err(anyhow!(unreadable)),
                 };
                 match loaded {
@@ -73,17 +81,24 @@ impl<const N: usize> PemFiles<N> {
 }
 
 pub(super) async fn read_all<const N: usize>(paths: &[PathBuf; N]) -> Result<[Vec<u8>; N]> {
-    let mut contents = [const { Vec::new() }; N];
-    for (content, path) in contents.iter_mut().zip(paths) {
-        *content = read(path).await?;
-    }
-    Ok(contents)
+    Ok(read_bytes(paths).await?.map(decode))
 }
 
-async fn read(path: &Path) -> Result<Vec<u8>> {
-    let contents = tokio::fs::read(path).await;
-    let bytes = contents.with_context(|| format!("read {}", path.display()))?;
-    // PEM allows comments in any encoding, so a file that cannot be decoded is used as it is.
+/// Reads all files in one job, because waking a thread costs more than reading a file.
+async fn read_bytes<const N: usize>(paths: &[PathBuf; N]) -> Result<[Vec<u8>; N]> {
+    let paths = paths.clone();
+    let reading = tokio::task::spawn_blocking(move || {
+        let mut files = [const { Vec::new() }; N];
+        for (bytes, path) in files.iter_mut().zip(&paths) {
+            *bytes = std::fs::read(path).with_context(|| format!("read {}", path.display()))?;
+        }
+        anyhow::Ok(files)
+    });
+    reading.await?
+}
+
+/// Converts a file to UTF-8. PEM allows comments in any encoding, so one that cannot be decoded stays as it is.
+fn decode(bytes: Vec<u8>) -> Vec<u8> {
     let decoded = text::read(bytes.as_slice(), bytes.len() as u64);
-    Ok(decoded.map_or(bytes, String::into_bytes))
+    decoded.map_or(bytes, String::into_bytes)
 }
