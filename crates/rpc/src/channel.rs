@@ -10,7 +10,7 @@ use tonic::codegen::StdError;
 use tonic::transport::{self, Endpoint};
 use tower::Service;
 
-use crate::in_process::{DirectMetadata, InProcess};
+use crate::in_process::{DirectMetadata, DirectReads, InProcess};
 use crate::socket::Link;
 pub use crate::socket::{AddressError, connect};
 
@@ -53,6 +53,14 @@ impl Channel {
     /// Whether the other end is in this process, so that no connection buffers the messages.
     pub const fn is_in_process(&self) -> bool {
         matches!(self.route, Route::InProcess(_))
+    }
+
+    /// Returns the disks at the other end, if they belong to this process and accept direct calls.
+    pub fn direct_reads(&self) -> Option<DirectReads> {
+        match &self.route {
+            Route::InProcess(server) => server.direct_reads(),
+            Route::Fixed(_) | Route::Link(_) => None,
+        }
     }
 
     /// Returns the metadata node at the other end, if it runs in this process and accepts direct calls.

@@ -10,6 +10,7 @@ use std::time::Duration;
 use cairn_runtime::Metrics;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use futures::stream::BoxStream;
 use prost::Message;
 use tokio::sync::watch;
 use tonic::body::Body;
@@ -20,12 +21,14 @@ use tonic::{ConnectError, Request, Response, Status, TimeoutExpired};
 use tower::{Service, ServiceExt};
 
 use crate::batch::BatchResponses;
+use crate::bulk::READ_SHARD;
 use crate::channel::Channel;
 use crate::identity::CallerIdentity;
 use crate::proto::meta::meta_server::Meta;
 use crate::proto::meta::{MutateRequest, MutateResponse, QueryRequest, QueryResponse};
 use crate::proto::raft::raft_server::Raft;
 use crate::proto::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use crate::proto::storage::{ReadShardRequest, ReadShardResponse};
 use crate::server::{Counters, MAX_MESSAGE_LEN, MUTATE_PATH, QUERY_PATH, too_long};
 
 /// Function that serves the calls of one service or method.
@@ -33,6 +36,12 @@ pub(crate) type Handler =
     Box<dyn Fn(http::Request<Body>) -> BoxFuture<'static, http::Response<Body>> + Send + Sync>;
 
 type SharedMeta = Arc<dyn Meta<BatchStream = BatchResponses>>;
+
+/// Responses of `Storage.ReadShard`.
+pub type ShardReplies = BoxStream<'static, Result<ReadShardResponse, Status>>;
+
+type ShardReader =
+    dyn Fn(ReadShardRequest) -> BoxFuture<'static, Result<ShardReplies, Status>> + Send + Sync;
 
 /// Client side of an in-process server.
 #[derive(Clone)]
@@ -46,6 +55,7 @@ pub struct Listener(watch::Sender<Option<Arc<Services>>>);
 pub struct Services {
     handlers: Vec<(&'static str, Handler)>,
     metadata: Option<(SharedMeta, Arc<dyn Raft>)>,
+    reader: Option<Arc<ShardReader>>,
     counters: Counters,
 }
 
@@ -53,6 +63,12 @@ pub struct Services {
 pub struct DirectMetadata {
     service: SharedMeta,
     raft: Arc<dyn Raft>,
+    services: Arc<Services>,
+}
+
+/// Disks of this process, whose reads are handed over without being encoded.
+pub struct DirectReads {
+    reader: Arc<ShardReader>,
     services: Arc<Services>,
 }
 
@@ -89,6 +105,12 @@ impl InProcess {
         }
     }
 
+    pub(crate) fn direct_reads(&self) -> Option<DirectReads> {
+        let services = self.0.borrow().clone()?;
+        let reader = services.reader.clone()?;
+        Some(DirectReads { reader, services })
+    }
+
     pub(crate) fn direct_metadata(&self) -> Option<DirectMetadata> {
         let services = self.0.borrow().clone()?;
         let (service, raft) = services.metadata.clone()?;
@@ -106,6 +128,7 @@ impl Services {
         Self {
             handlers: Vec::new(),
             metadata: None,
+            reader: None,
             counters: Counters::new(metrics.clone()),
         }
     }
@@ -134,6 +157,20 @@ impl Services {
         (service, raft): (impl Meta<BatchStream = BatchResponses>, impl Raft),
     ) -> Self {
         self.metadata = Some((Arc::new(service), Arc::new(raft)));
+        self
+    }
+
+    /// Lets every caller in this process read shards through [`DirectReads`].
+    #[must_use]
+    pub fn with_direct_reads<F>(
+        mut self,
+        read: impl Fn(ReadShardRequest) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<ShardReplies, Status>> + Send + 'static,
+    {
+        let reader: Arc<ShardReader> = Arc::new(move |request| read(request).boxed());
+        self.reader = Some(reader);
         self
     }
 
@@ -235,10 +272,30 @@ impl DirectMetadata {
     }
 }
 
+impl DirectReads {
+    /// Calls `Storage.ReadShard`. Has no timeout.
+    ///
+    /// # Errors
+    /// The status of the service.
+    pub fn read_shard(
+        &self,
+        request: ReadShardRequest,
+    ) -> BoxFuture<'static, Result<ShardReplies, Status>> {
+        self.services.counters.count(READ_SHARD);
+        let call = AssertUnwindSafe((self.reader)(request)).catch_unwind();
+        call.map(|caught| caught.unwrap_or_else(|_| Err(panicked())))
+            .boxed()
+    }
+}
+
+fn panicked() -> Status {
+    Status::unknown("the service panicked")
+}
+
 /// Keeps the panic of a service from ending its caller.
 async fn catch_panic<T>(call: BoxFuture<'_, T>) -> Result<T, Status> {
     let caught = AssertUnwindSafe(call).catch_unwind().await;
-    caught.map_err(|_| Status::unknown("the service panicked"))
+    caught.map_err(|_| panicked())
 }
 
 /// Parses the header `grpc-timeout`, such as `1500m`.
@@ -255,4 +312,28 @@ fn timeout_of(headers: &http::HeaderMap) -> Option<Duration> {
         _ => return None,
     };
     unit.checked_mul(digits.parse().ok()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn direct_reads_are_offered_only_while_the_server_runs() {
+        let (client, listener) = in_process();
+        let read = |_| std::future::ready(Err(Status::not_found("no shard")));
+        let mut serving = Services::new(&Metrics::new())
+            .with_direct_reads(read)
+            .serve(listener);
+        assert!(client.direct_reads().is_none());
+        assert!((&mut serving).now_or_never().is_none());
+        let disks = client.direct_reads().unwrap();
+        let reply = disks.read_shard(ReadShardRequest::default()).await;
+        assert_eq!(
+            reply.err().map(|status| status.code()),
+            Some(tonic::Code::NotFound)
+        );
+        drop(serving);
+        assert!(client.direct_reads().is_none());
+    }
 }

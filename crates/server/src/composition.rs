@@ -268,7 +268,9 @@ fn serve_storage(
     let compute = storage.compute_service(compute);
     // The workers share the gateway's connections, and so its role.
     let repair = InterceptedService::new(storage.repair_service(repair), check(STORAGE_CALLERS));
+    let reader = cairn_storage::service::StorageService::new(storage.clone());
     let services = cairn_rpc::in_process::Services::new(&context.metrics)
+        .with_direct_reads(move |request| reader.clone().send_shard(request))
         .add_service(repair)
         .add_service(InterceptedService::new(
             storage.disks_service(),

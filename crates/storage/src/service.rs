@@ -153,7 +153,11 @@ impl StorageService {
     }
 
     /// Serves a read for [`BulkServer::with_download`].
-    async fn send_shard(
+    /// Serves `ReadShard` for callers that bypass the generated server.
+    ///
+    /// # Errors
+    /// The request is invalid, or the disk cannot find the shard.
+    pub async fn send_shard(
         self,
         request: proto::ReadShardRequest,
     ) -> Result<ResponseStream<proto::ReadShardResponse>, Status> {

@@ -1,13 +1,14 @@
 //! Read requests to one disk: reading cells, and listing shards.
 
 use bytes::Bytes;
-use cairn_rpc::bulk::{self, Messages};
+use cairn_rpc::bulk;
+use cairn_rpc::in_process::ShardReplies;
 use cairn_rpc::proto::storage::{
     CellSlice, ListBlobsResponse, ReadShardRequest, ReadShardResponse,
     ShardSummary as ShardSummaryMessage,
 };
 use cairn_types::id::DiskId;
-use futures::{TryStreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
 use tonic::Streaming;
 
 use super::{
@@ -52,12 +53,11 @@ pub struct Frames {
 }
 
 /// Stream of the frames of one read.
-#[derive(Debug)]
 pub struct FrameStream {
     client: ShardClient,
     disk: DiskId,
     is_verified: bool,
-    messages: Messages<ReadShardResponse>,
+    messages: ShardReplies,
 }
 
 /// Stream of the shards on a disk, in pages.
@@ -110,12 +110,21 @@ impl ShardClient {
         check: FrameCheck,
     ) -> Result<FrameStream, ShardError> {
         let disk = address.disk;
-        let request = stream::iter([read_request(address, slices, check)]);
+        let request = read_request(address, slices, check);
         let route = self.route_to(disk)?;
         // Disks leave the verification of the write probe's shards to the reader.
         let is_verified =
             check == FrameCheck::Hashes && route.0.is_in_process() && !address.blob.is_probe();
-        let reply = bulk::call(route, path, request).await;
+        // With several slices, a direct stream would continue after an error.
+        let reply = match route.0.direct_reads() {
+            Some(disks) if path == bulk::READ_SHARD && slices.len() == 1 => {
+                disks.read_shard(request).await
+            }
+            Some(_) | None => {
+                let call = bulk::call::<_, ReadShardResponse>(route, path, stream::iter([request]));
+                call.await.map(StreamExt::boxed)
+            }
+        };
         Ok(FrameStream {
             messages: reply.map_err(|status| self.record_failure(disk, &status))?,
             client: self.clone(),
@@ -148,6 +157,12 @@ impl FrameStream {
             frame_hashes: message.frame_hashes,
             cell_len: message.cell_len,
         }))
+    }
+}
+
+impl std::fmt::Debug for FrameStream {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("FrameStream").finish_non_exhaustive()
     }
 }
 
