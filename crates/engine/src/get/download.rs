@@ -222,8 +222,7 @@ impl Pace {
 /// Returns the memory in bytes that a piece of `len` bytes keeps in use. Disks are read in whole frames, so its
 /// buffer may be up to one frame longer at each end, but not longer than a cell.
 fn buffer_len(len: usize) -> usize {
-    const CELL_LEN_MAX: usize = 16 * FRAME_LEN;
-    (len + 2 * FRAME_LEN).min(CELL_LEN_MAX)
+    (len + 2 * FRAME_LEN).min(cairn_erasure::geometry::CELL_LEN_MAX as usize)
 }
 
 /// Watches a download and reclaims its memory if the client is slow while memory is scarce. Returns after
