@@ -25,7 +25,7 @@ const STREAM_WINDOW: u32 = 2 * 1024 * 1024;
 const CONNECTION_WINDOW: u32 = 4 * 1024 * 1024;
 
 /// Maximum size in bytes of an incoming HTTP/2 frame. A cell takes several frames.
-const MAX_FRAME_LEN: u32 = 256 * 1024;
+pub(crate) const MAX_FRAME_LEN: u32 = 256 * 1024;
 
 /// Maximum number of calls on a connection. An upload keeps a call open for as long as its client takes, so
 /// this is well above the 10,000 connections that a gateway accepts by default.

@@ -12,6 +12,7 @@ use tonic::transport::Endpoint;
 
 use crate::channel::{Channel, with_http2_settings};
 use crate::identity::Role;
+use crate::server::MAX_FRAME_LEN;
 use crate::tls::{ExpectedServer, NodeName, Tls};
 use crate::warnings::Warnings;
 pub use incoming::{Incoming, listen};
@@ -24,10 +25,6 @@ use stream::{Stream, Traffic};
 /// before a request uses it.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Maximum size in bytes of an HTTP/2 frame of a response. The longest cell fits, so `bulk` need not join it
-/// from several frames.
-const MAX_FRAME_LEN: u32 = 1024 * 1024;
 
 /// The address does not have the form `host:port`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -116,6 +113,7 @@ impl Dialer {
             return Err(invalid());
         }
         let endpoint = with_http2_settings(endpoint)
+            // A frame of the default 16 KiB takes a system call and, with its header, two TLS records.
             .max_frame_size(MAX_FRAME_LEN)
             .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
             .keep_alive_timeout(KEEPALIVE_TIMEOUT)
