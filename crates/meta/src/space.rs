@@ -193,14 +193,6 @@ impl Space {
         self.update_room()
     }
 
-    /// Like `measure`, unless so much was free that there is no ballast and the periodic measurement is enough.
-    pub(crate) fn measure_if_short(&self) {
-        let room = self.room();
-        if room.available.saturating_sub(room.reserve) < BALLAST_BELOW {
-            self.measure();
-        }
-    }
-
     /// Returns the limit for the Raft logs: `configured`, or less if space is short.
     pub(crate) fn log_budget(&self, configured: u64) -> u64 {
         let room = self.room();
@@ -311,26 +303,4 @@ pub fn space_to_leave_free(dir: &Path) -> io::Result<u64> {
 /// Returns the part of the reserve that does not depend on the amount of metadata.
 fn fixed_reserve(size: u64) -> u64 {
     (size / 16).clamp(4 * MIB, 256 * MIB)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use super::*;
-
-    #[test]
-    fn writes_measure_the_space_only_while_it_is_short() {
-        for (before, is_measured) in [(BALLAST_BELOW, true), (2 * BALLAST_BELOW, false)] {
-            let dir = tempfile::tempdir().unwrap();
-            let available = Arc::new(Mutex::new(before));
-            let reported = Arc::clone(&available);
-            let measure = move || (4 * BALLAST_BELOW, *reported.lock());
-            let space = Space::in_memory(dir.path(), Arc::new(measure));
-            *available.lock() = 0;
-            space.measure_if_short();
-            assert_eq!(space.room().is_full(), is_measured);
-            assert!(space.measure().is_full());
-        }
-    }
 }

@@ -167,7 +167,7 @@ impl WriterThread {
 
     fn write(&self, jobs: &[Job]) -> Result<(), AccessError> {
         // Updates the free space for `space::admit`, and releases ballast if the disk has just filled up.
-        self.database.space().measure_if_short();
+        self.database.space().measure();
         let mut batch = batch_for(jobs.iter().map(job_len));
         for job in jobs {
             self.add(job, &mut batch)?;

@@ -11,7 +11,7 @@ use crate::database::{AccessError, Database};
 use crate::node::Node;
 use crate::service::DiskStatus;
 
-/// Interval of the measurements. If space is short, the log writer also measures before each write.
+/// Interval of the measurements. The log writer also measures before each write.
 const MEASURE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Shortest pause between two attempts to free space.
