@@ -19,7 +19,7 @@ use crate::frontier::Frontiers;
 pub type Dial = Arc<dyn Fn(NodeId, &str) -> Result<Channel, AddressError> + Send + Sync>;
 
 /// Function that returns two numbers of bytes: the memory that stored data may use in total, and the part of
-/// it that is still available. It may be called before each write, so it must be fast.
+/// it that is still available. It is called before each write, so it must be fast.
 pub type MeasureMemory = Arc<dyn Fn() -> (u64, u64) + Send + Sync>;
 
 /// The configuration of a metadata node.

@@ -152,7 +152,6 @@ impl StorageService {
         })
     }
 
-    /// Serves a read for [`BulkServer::with_download`].
     /// Serves `ReadShard` for callers that bypass the generated server.
     ///
     /// # Errors
