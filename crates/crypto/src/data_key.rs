@@ -1,7 +1,8 @@
 //! Data keys, which encrypt the bytes of one version, and the keys that seal them.
 
 use cairn_runtime::{Secret, random};
-use ring::hmac;
+use hmac::{Hmac, KeyInit, Mac};
+use sha2::Sha256;
 
 use crate::MasterKey;
 use crate::aead::Cipher;
@@ -89,11 +90,12 @@ impl WrappingKey {
 
 /// Returns the HMAC-SHA256 of a label, a zero byte and the input.
 fn derive(key: &[u8; 32], label: &str, input: &[u8]) -> [u8; 32] {
-    let mut mac = hmac::Context::with_key(&hmac::Key::new(hmac::HMAC_SHA256, key));
-    mac.update(label.as_bytes());
-    mac.update(&[0]);
-    mac.update(input);
-    mac.sign().as_ref().try_into().expect("a MAC has 32 bytes")
+    let mac = Hmac::<Sha256>::new_from_slice(key).expect("HMAC takes keys of any length");
+    let mac = mac
+        .chain_update(label)
+        .chain_update([0])
+        .chain_update(input);
+    mac.finalize().into_bytes().into()
 }
 
 #[cfg(test)]

@@ -124,8 +124,7 @@ impl MasterKey {
     }
 
     fn associated_data(&self, purpose: Purpose<'_>) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(128);
-        bytes.push(VERSION);
+        let mut bytes = vec![VERSION];
         bytes.extend(self.id().as_bytes());
         match purpose {
             Purpose::AccessKeySecret { account, key } => {

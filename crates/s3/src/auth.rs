@@ -330,7 +330,7 @@ impl Authenticator {
             );
             return Err(claim.malformed(&message).detail("Region", &self.region));
         }
-        let date = &claim.amz_date;
+        let date = claim.amz_date();
         if !date.starts_with(&scope.date) {
             return Err(claim.malformed(&format!(
                 "Invalid credential date \"{}\". This date is not the same as X-Amz-Date: \"{}\".",
@@ -349,25 +349,25 @@ impl Authenticator {
         query: &Query,
     ) -> Result<SigningKey, S3Error> {
         let canonical = canonical::request(parts, query, &claim.signed_headers, &claim.payload)?;
-        let scope = claim.scope.text();
-        let text_of = |request: &[u8]| canonical::string_to_sign(&claim.amz_date, &scope, request);
-        let has_signed = |key: &SigningKey| {
-            let is_signed = |request: &[u8]| {
-                let expected = key.sign(text_of(request).as_bytes());
-                bool::from(expected.ct_eq(&claim.signature))
-            };
-            is_signed(&canonical)
-                || canonical::of_minio(&canonical, parts, query)
-                    .is_some_and(|other| is_signed(&other))
-        };
+        let text = canonical::string_to_sign(&claim.amz_date(), &claim.scope.text(), &canonical);
+        let key = self
+            .keys
+            .get(&claim.access_key, &credential.secret, &claim.scope);
+        let is_signed = |text: &str| bool::from(key.sign(text.as_bytes()).ct_eq(&claim.signature));
+        let is_valid = is_signed(&text)
+            || canonical::of_minio(&canonical, parts, query).is_some_and(|other| {
+                is_signed(&canonical::string_to_sign(
+                    &claim.amz_date(),
+                    &claim.scope.text(),
+                    &other,
+                ))
+            });
+        if !is_valid {
+            return Err(mismatch(claim, &canonical, &text));
+        }
         self.keys
-            .verify(
-                &claim.access_key,
-                &credential.secret,
-                &claim.scope,
-                has_signed,
-            )
-            .ok_or_else(|| mismatch(claim, &canonical, &text_of(&canonical)))
+            .insert(&claim.access_key, &credential.secret, &claim.scope, &key);
+        Ok(key)
     }
 }
 
@@ -407,10 +407,7 @@ impl Verified {
             }
             ClaimLocation::Query { .. } => SignatureLocation::Query,
         };
-        let chunks = payload.has_signed_chunks().then(|| {
-            let (date, scope) = (claim.amz_date.clone(), claim.scope.text());
-            ChunkChain::new(key, date, scope, claim.signature)
-        });
+        let chunks = ChunkChain::new(key, claim.amz_date(), claim.scope.text(), claim.signature);
         Ok(Self {
             caller,
             method: Some(SignatureMethod {
@@ -418,7 +415,7 @@ impl Verified {
                 location,
             }),
             payload,
-            chunks,
+            chunks: payload.has_signed_chunks().then_some(chunks),
         })
     }
 

@@ -3,7 +3,7 @@
 //! S3 does not normalize paths: a path is decoded once and encoded once, and `//` and `..` stay.
 
 use http::request::Parts;
-use ring::digest::{SHA256, digest};
+use sha2::{Digest, Sha256};
 
 use crate::code::Code;
 use crate::error::S3Error;
@@ -11,16 +11,11 @@ use crate::query::Query;
 use crate::route::host;
 use crate::uri::{self, Plus};
 
-/// SHA-256 of an empty body.
-pub(super) const EMPTY_SHA256: &str =
-    "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
-
-/// Returns the canonical request. The names in `signed_headers` are separated by semicolons. `payload` is the
-/// payload hash (`x-amz-content-sha256`).
+/// Returns the canonical request. `payload` is the payload hash (`x-amz-content-sha256`).
 pub(super) fn request(
     parts: &Parts,
     query: &Query,
-    signed_headers: &str,
+    signed_headers: &[String],
     payload: &str,
 ) -> Result<Vec<u8>, S3Error> {
     let path =
@@ -29,14 +24,14 @@ pub(super) fn request(
     push_line(&mut text, parts.method.as_str().as_bytes());
     push_line(&mut text, uri::encode_path(&path).as_bytes());
     push_line(&mut text, canonical_query(query).as_bytes());
-    for name in signed_headers.split(';') {
+    for name in signed_headers {
         text.extend_from_slice(name.as_bytes());
         text.push(b':');
         push_header_value(&mut text, parts, name);
         text.push(b'\n');
     }
     text.push(b'\n');
-    push_line(&mut text, signed_headers.as_bytes());
+    push_line(&mut text, signed_headers.join(";").as_bytes());
     text.extend_from_slice(payload.as_bytes());
     Ok(text)
 }
@@ -56,15 +51,8 @@ pub(super) fn of_minio(canonical: &[u8], parts: &Parts, query: &Query) -> Option
 
 /// Returns the string to sign, which contains the hash of the canonical request.
 pub(super) fn string_to_sign(amz_date: &str, scope: &str, canonical: &[u8]) -> String {
-    let hash = hex_digits(digest(&SHA256, canonical).as_ref());
-    ["AWS4-HMAC-SHA256", amz_date, scope, &hash].join("\n")
-}
-
-/// Returns the same text as `hex::encode`, which is slower because it appends one character at a time.
-pub(super) fn hex_digits(bytes: &[u8]) -> String {
-    let mut digits = vec![0; bytes.len() * 2];
-    hex::encode_to_slice(bytes, &mut digits).expect("each byte has two digits");
-    String::from_utf8(digits).expect("digits are ASCII")
+    let hash = hex::encode(Sha256::digest(canonical));
+    format!("AWS4-HMAC-SHA256\n{amz_date}\n{scope}\n{hash}")
 }
 
 /// Returns all parameters except the signature, sorted by encoded name and then by value.

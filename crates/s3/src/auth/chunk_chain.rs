@@ -4,10 +4,9 @@
 //! Source: AWS, "Signature calculations for the Authorization header: transferring payload in multiple
 //! chunks".
 
-use ring::digest::{SHA256, digest};
+use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
-use super::canonical::{EMPTY_SHA256, hex_digits};
 use super::signing_key::SigningKey;
 
 /// State for verifying the chunk signatures of a body. Each signature also covers the preceding signature,
@@ -38,14 +37,15 @@ impl ChunkChain {
 
     /// Returns whether `signature` is valid for the next chunk, whose bytes have the hash `sha256`.
     pub(crate) fn accept_chunk(&mut self, sha256: &[u8], signature: [u8; 32]) -> bool {
-        let content = [EMPTY_SHA256, &hex_digits(sha256)].join("\n");
+        let empty = hex::encode(Sha256::digest(b""));
+        let content = format!("{empty}\n{}", hex::encode(sha256));
         self.verify("AWS4-HMAC-SHA256-PAYLOAD", &content, signature)
     }
 
     /// Returns whether `signature` is valid for the trailers. `lines` contains one line `name:value\n` per
     /// trailer.
     pub(crate) fn accept_trailers(&mut self, lines: &str, signature: [u8; 32]) -> bool {
-        let content = hex_digits(digest(&SHA256, lines.as_bytes()).as_ref());
+        let content = hex::encode(Sha256::digest(lines.as_bytes()));
         self.verify("AWS4-HMAC-SHA256-TRAILER", &content, signature)
     }
 
@@ -58,21 +58,25 @@ impl ChunkChain {
     }
 
     fn string_to_sign(&self, algorithm: &str, content: &str) -> String {
-        let previous = hex_digits(&self.previous);
-        [algorithm, &self.amz_date, &self.scope, &previous, content].join("\n")
+        let previous = hex::encode(self.previous);
+        format!(
+            "{algorithm}\n{}\n{}\n{previous}\n{content}",
+            self.amz_date, self.scope
+        )
     }
 
     /// Signs the next chunk, as a client does.
     #[cfg(test)]
     pub(crate) fn sign_chunk(&mut self, bytes: &[u8]) -> String {
-        let content = format!("{EMPTY_SHA256}\n{}", hex::encode(digest(&SHA256, bytes)));
+        let empty = hex::encode(Sha256::digest(b""));
+        let content = format!("{empty}\n{}", hex::encode(Sha256::digest(bytes)));
         self.sign("AWS4-HMAC-SHA256-PAYLOAD", &content)
     }
 
     /// Signs the trailers, as a client does.
     #[cfg(test)]
     pub(crate) fn sign_trailers(&mut self, lines: &str) -> String {
-        let content = hex_digits(digest(&SHA256, lines.as_bytes()).as_ref());
+        let content = hex::encode(Sha256::digest(lines.as_bytes()));
         self.sign("AWS4-HMAC-SHA256-TRAILER", &content)
     }
 

@@ -41,10 +41,8 @@ pub(super) struct ClaimV4 {
     pub(super) access_key: String,
     pub(super) scope: Scope,
     pub(super) time: Timestamp,
-    /// `time` as it appears in the string to sign.
-    pub(super) amz_date: String,
-    /// Lowercase names of the signed headers, separated by semicolons, as the request lists them.
-    pub(super) signed_headers: String,
+    /// Lowercase names of the signed headers, in the order in which the request lists them.
+    pub(super) signed_headers: Vec<String>,
     pub(super) signature: [u8; 32],
     /// Payload hash in the canonical request (`x-amz-content-sha256`).
     pub(super) payload: String,
@@ -70,13 +68,10 @@ pub(super) struct Scope {
 impl Scope {
     /// Formats the scope as it appears in the string to sign.
     pub(super) fn text(&self) -> String {
-        [
-            self.date.as_str(),
-            &self.region,
-            &self.service,
-            "aws4_request",
-        ]
-        .join("/")
+        format!(
+            "{}/{}/{}/aws4_request",
+            self.date, self.region, self.service
+        )
     }
 }
 
@@ -162,13 +157,11 @@ impl ClaimV4 {
             signed_headers.ok_or_else(|| malformed_header("missing SignedHeaders"))?;
         let signature = signature.and_then(parse_signature);
         let payload = payload_header(parts).or_else(|| body_sha256.map(hex::encode));
-        let time = time_of_header(parts)?;
         let claim = Self {
             access_key,
             scope,
-            time,
-            amz_date: date::format_amz_date(time),
-            signed_headers: signed_headers.to_owned(),
+            time: time_of_header(parts)?,
+            signed_headers: signed_headers.split(';').map(str::to_owned).collect(),
             signature: signature.ok_or_else(|| malformed_header("missing Signature"))?,
             payload: payload.ok_or_else(|| {
                 S3Error::invalid_request(
@@ -222,12 +215,12 @@ impl ClaimV4 {
             .or_else(|| query.get("X-Amz-Content-Sha256").map(str::to_owned))
             .or_else(|| body_sha256.map(hex::encode))
             .unwrap_or_else(|| "UNSIGNED-PAYLOAD".to_owned());
+        let signed_headers = value("X-Amz-SignedHeaders").split(';');
         let claim = Self {
             access_key,
             scope,
             time,
-            amz_date: date::format_amz_date(time),
-            signed_headers: value("X-Amz-SignedHeaders").to_owned(),
+            signed_headers: signed_headers.map(str::to_owned).collect(),
             // As on AWS, a malformed signature is reported as a mismatch, not as a malformed request.
             signature: signature.unwrap_or_default(),
             payload,
@@ -237,6 +230,11 @@ impl ClaimV4 {
         };
         claim.check_signed_headers(parts)?;
         Ok(claim)
+    }
+
+    /// Formats the time of the request as it appears in the string to sign.
+    pub(super) fn amz_date(&self) -> String {
+        date::format_amz_date(self.time)
     }
 
     /// Returns the error for a malformed credential. The error code depends on whether the signature is in a
@@ -254,7 +252,7 @@ impl ClaimV4 {
         let ahead = self.time.millis_since(now);
         match self.location {
             ClaimLocation::Header if ahead.max(now.millis_since(self.time)) > SKEW_LIMIT_MS => {
-                Err(skewed(&self.amz_date, now))
+                Err(skewed(&self.amz_date(), now))
             }
             ClaimLocation::Query { .. } if ahead > SKEW_LIMIT_MS => Err(S3Error::with_message(
                 Code::AccessDenied,
@@ -281,17 +279,17 @@ impl ClaimV4 {
     /// could add a header that changes its effect. The payload hash is exempt, because the canonical request
     /// contains it anyway; a second value would not be covered.
     fn check_signed_headers(&self, parts: &Parts) -> Result<(), S3Error> {
-        let signed: Vec<&str> = self.signed_headers.split(';').collect();
+        let is_signed = |name: &str| self.signed_headers.iter().any(|signed| signed == name);
         let mut unsigned: Vec<&str> = parts
             .headers
             .keys()
             .map(http::HeaderName::as_str)
-            .filter(|name| name.starts_with("x-amz-") && !signed.contains(name))
+            .filter(|name| name.starts_with("x-amz-") && !is_signed(name))
             .filter(|name| {
                 *name != PAYLOAD_HEADER || parts.headers.get_all(PAYLOAD_HEADER).iter().count() > 1
             })
             .collect();
-        if !signed.contains(&"host") {
+        if !is_signed("host") {
             unsigned.push("host");
         }
         if unsigned.is_empty() {

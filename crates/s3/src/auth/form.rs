@@ -110,11 +110,14 @@ impl Authenticator {
         match algorithm {
             FormAlgorithm::V4(claim) => {
                 let (access_key, credential) = known_credential(&claim.access_key, credential)?;
+                let key = self
+                    .keys
+                    .get(&claim.access_key, &credential.secret, &claim.scope);
+                if !bool::from(key.sign(policy.as_bytes()).ct_eq(&claim.signature)) {
+                    return Err(mismatch(&claim.access_key, policy, provided));
+                }
                 self.keys
-                    .verify(&claim.access_key, &credential.secret, &claim.scope, |key| {
-                        bool::from(key.sign(policy.as_bytes()).ct_eq(&claim.signature))
-                    })
-                    .ok_or_else(|| mismatch(&claim.access_key, policy, provided))?;
+                    .insert(&claim.access_key, &credential.secret, &claim.scope, &key);
                 let caller = Caller::Signed(access_key, credential.identity);
                 Ok(Verified::of_form(caller, Some(SignatureVersion::Four)))
             }
@@ -166,8 +169,7 @@ impl Authenticator {
             access_key,
             scope,
             time,
-            amz_date: date::format_amz_date(time),
-            signed_headers: String::new(),
+            signed_headers: Vec::new(),
             signature: parse_signature(provided).unwrap_or_default(),
             payload: String::new(),
             location: ClaimLocation::Query { expires_secs: 0 },

@@ -7,12 +7,15 @@ use cairn_types::time::Timestamp;
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, header};
 
-use super::canonical::{self, EMPTY_SHA256};
+use super::canonical;
 use super::claim::Scope;
 use super::signing_key::SigningKey;
 use crate::date::format_amz_date;
 use crate::query::Query;
 use crate::uri;
+
+/// SHA-256 of an empty body.
+const EMPTY_SHA256: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
 
 /// Service and region that a signature is valid for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,13 +56,13 @@ pub fn sign_request(
     let names = parts.headers.keys().map(HeaderName::as_str);
     let mut signed: Vec<String> = names.filter(is_signed).map(str::to_owned).collect();
     signed.sort_unstable();
-    let signed = signed.join(";");
     let query = Query::parse(parts.uri.query()).expect("the caller's query is well-formed");
     let canonical = canonical::request(parts, &query, &signed, &payload)
         .expect("the caller's path is well-formed");
     let authorization = format!(
-        "AWS4-HMAC-SHA256 Credential={access_key}/{}, SignedHeaders={signed}, Signature={}",
+        "AWS4-HMAC-SHA256 Credential={access_key}/{}, SignedHeaders={}, Signature={}",
         scope.text(),
+        signed.join(";"),
         signature(secret, &amz_date, &scope, &canonical)
     );
     parts
@@ -83,7 +86,6 @@ pub fn presign_request(
     let (amz_date, scope) = date_and_scope(purpose, now);
     let mut signed: Vec<String> = parts.headers.keys().map(HeaderName::to_string).collect();
     signed.sort_unstable();
-    let signed = signed.join(";");
     let added = uri::encode_query([
         ("X-Amz-Algorithm", "AWS4-HMAC-SHA256"),
         (
@@ -92,7 +94,7 @@ pub fn presign_request(
         ),
         ("X-Amz-Date", &amz_date),
         ("X-Amz-Expires", &lifetime.as_secs().to_string()),
-        ("X-Amz-SignedHeaders", &signed),
+        ("X-Amz-SignedHeaders", &signed.join(";")),
     ]);
     let query = format!("{}&{added}", parts.uri.query().unwrap_or_default());
     let query = Query::parse(Some(&query)).expect("the caller's query is well-formed");
