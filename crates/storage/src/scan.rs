@@ -182,8 +182,7 @@ impl Window<'_> {
         at: u64,
     ) -> io::Result<Option<(Header, Vec<u8>)>> {
         if at >= range.verify_from && !self.reads_medium {
-            self.reads_medium = true;
-            self.bytes.clear();
+            self.bypass_cache();
         }
         let head = self.get(at, HEADER_LEN + TABLE_LEN_MAX)?;
         let Some((parsed, table)) = Header::parse(head).and_then(|parsed| {
@@ -228,8 +227,10 @@ impl Window<'_> {
         } else {
             self.bytes = match self.read(at, len.max(self.read_len)) {
                 // The unreadable block may lie in data that is not needed, so read only the needed bytes.
+                // The page cache would fail for the whole page, which has up to 16 blocks on arm64.
                 Err(error) if is_unreadable(&error) => {
                     (self.has_failed, self.read_len) = (true, WINDOW_LEN);
+                    self.bypass_cache();
                     self.read(at, len)?
                 }
                 read => read?,
@@ -239,6 +240,11 @@ impl Window<'_> {
         };
         let end = self.bytes.len().min(skip + len);
         Ok(self.bytes.get(skip..end).unwrap_or_default())
+    }
+
+    fn bypass_cache(&mut self) {
+        self.reads_medium = true;
+        self.bytes.clear();
     }
 
     fn read(&self, at: u64, len: usize) -> io::Result<Vec<u8>> {

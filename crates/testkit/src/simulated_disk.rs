@@ -86,6 +86,8 @@ pub struct Faults {
     pub read_fails: bool,
     /// Segment and offset of a block of 4 KiB that cannot be read.
     pub bad_block: Option<(u32, u64)>,
+    /// Whether the page cache has pages of 64 KiB. The whole page of `bad_block` then fails in cached reads.
+    pub has_large_pages: bool,
     /// Whether the next write panics.
     pub write_panics: bool,
     /// Whether the disk is full: small files cannot be replaced, and cells cannot be marked as dead.
@@ -201,6 +203,29 @@ impl Medium {
         let mut state = self.lock();
         state.check_power()?;
         read(&mut state)
+    }
+
+    /// Returns the current bytes. A bad block makes the aligned `unit_len` bytes around it unreadable.
+    fn read(&self, segment: u32, offset: u64, len: usize, unit_len: u64) -> io::Result<Vec<u8>> {
+        self.read_state(|state| {
+            state.check_files()?;
+            if state.faults.read_fails {
+                return Err(io::Error::other("the medium cannot be read"));
+            }
+            let end = offset.saturating_add(u64::try_from(len).unwrap_or(u64::MAX));
+            if let Some((bad, start)) = state.faults.bad_block
+                && bad == segment
+                && offset < (start + 1).next_multiple_of(unit_len)
+                && start - start % unit_len < end
+            {
+                return Err(rustix::io::Errno::IO.into());
+            }
+            let bytes = &state.segment(segment)?.current;
+            let range = index(offset)..index(end).min(bytes.len());
+            let bytes = bytes.get(range).unwrap_or_default().to_vec();
+            state.transfer(segment, offset, bytes.len());
+            Ok(bytes)
+        })
     }
 
     fn modify<T>(&self, change: impl FnOnce(&mut MediumState) -> io::Result<T>) -> io::Result<T> {
@@ -380,29 +405,13 @@ impl Disk for SimulatedDisk {
     }
 
     fn read(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>> {
-        self.medium.read_state(|state| {
-            state.check_files()?;
-            if state.faults.read_fails {
-                return Err(io::Error::other("the medium cannot be read"));
-            }
-            let end = offset.saturating_add(u64::try_from(len).unwrap_or(u64::MAX));
-            if let Some((bad, start)) = state.faults.bad_block
-                && bad == segment
-                && offset < start + 4096
-                && start < end
-            {
-                return Err(rustix::io::Errno::IO.into());
-            }
-            let bytes = &state.segment(segment)?.current;
-            let range = index(offset)..index(end).min(bytes.len());
-            let bytes = bytes.get(range).unwrap_or_default().to_vec();
-            state.transfer(segment, offset, bytes.len());
-            Ok(bytes)
-        })
+        let has_large_pages = self.lock().faults.has_large_pages;
+        let page_len = if has_large_pages { 64 << 10 } else { 4096 };
+        self.medium.read(segment, offset, len, page_len)
     }
 
     fn read_medium(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>> {
-        let cached = self.read(segment, offset, len)?;
+        let cached = self.medium.read(segment, offset, len, 4096)?;
         let range = index(offset)..index(offset) + cached.len();
         self.medium.read_state(|state| {
             let segment = state.segment(segment)?;

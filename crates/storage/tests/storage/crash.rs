@@ -467,6 +467,28 @@ async fn index_is_rebuilt_despite_an_unreadable_block() {
 }
 
 #[tokio::test]
+async fn unreadable_block_hides_no_other_record_of_a_large_page() {
+    let dir = tempfile::tempdir().unwrap();
+    let disk = Arc::new(SimulatedDisk::new(dir.path().join("index"), 1 << 30));
+    let store = Store::open(disk.clone());
+    // Enough to seal the first segment, in whose first page two records begin.
+    for number in 0..210 {
+        let shard = TestShard::new(blob(number), 0, &[60_000]);
+        store.write(&shard).await.unwrap();
+    }
+    store.close();
+    let found = Arc::new(disk.power_cut(dir.path().join("rebuilt"), |_| 1));
+    found.set_faults(Faults {
+        bad_block: Some((1, 0)),
+        has_large_pages: true,
+        ..Faults::default()
+    });
+    let store = Store::open(found);
+    assert_eq!(store.list().await.len(), 209);
+    store.close();
+}
+
+#[tokio::test]
 async fn full_disk_rejects_writes_but_still_reads_and_removes() {
     let dir = tempfile::tempdir().unwrap();
     let disk = Arc::new(SimulatedDisk::new(dir.path().join("index"), 64 << 20));
