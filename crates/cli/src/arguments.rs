@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use cairn_config::{Environment, ForeignCommand, values};
 use cairn_runtime::text;
 use cairn_types::id::ClusterId;
+use clap::error::ErrorKind;
 use clap::{ArgGroup, Args, Parser, Subcommand};
 
 use crate::operator::key_terms::TermsArguments;
@@ -32,12 +33,17 @@ pub struct Arguments {
 
 impl Arguments {
     /// Parses the arguments of the process. Exits after printing an error, the help or the version.
-    pub fn of_process() -> Self {
+    /// The version ends with `commit`, if there is one.
+    pub fn of_process(commit: Option<&str>) -> Self {
         // An invalid environment is reported later, by the command that reads it.
         let is_container =
             Environment::of_process().is_ok_and(|environment| environment.is_container());
-        Self::of_words(std::env::args_os().collect(), is_container)
-            .unwrap_or_else(|error| error.exit())
+        Self::of_words(std::env::args_os().collect(), is_container).unwrap_or_else(|error| {
+            if let Some(line) = commit.and_then(|commit| version_line(&error, commit)) {
+                std::process::exit(i32::from(crate::text::write_stdout(line).is_err()));
+            }
+            error.exit()
+        })
     }
 
     /// Parses a command line that begins with the name of the program. The command lines of other S3 servers
@@ -57,6 +63,12 @@ impl Arguments {
         }
         Ok(arguments)
     }
+}
+
+/// Returns the version with the commit after it, if `error` is a request for the version.
+fn version_line(error: &clap::Error, commit: &str) -> Option<String> {
+    (error.kind() == ErrorKind::DisplayVersion)
+        .then(|| format!("{} ({commit})\n", error.to_string().trim_end()))
 }
 
 /// Subcommand of `cairn`.
@@ -640,6 +652,17 @@ mod tests {
     #[test]
     fn command_line_definition_is_valid() {
         Arguments::command().debug_assert();
+    }
+
+    #[test]
+    fn only_the_version_names_the_commit() {
+        let line = |flag: &str| {
+            let error = Arguments::of_words(vec!["cairn".into(), flag.into()], false).unwrap_err();
+            version_line(&error, "0123abc")
+        };
+        let expected = concat!("cairn ", env!("CARGO_PKG_VERSION"), " (0123abc)\n");
+        assert_eq!(line("--version").as_deref(), Some(expected));
+        assert_eq!(line("--help"), None);
     }
 
     #[test]

@@ -19,6 +19,7 @@ mod meta_resources;
 mod minio;
 mod monitoring;
 mod open_files;
+mod processor;
 mod provisioning;
 mod remotes;
 mod replicas;
@@ -52,17 +53,21 @@ const SERVER_COMMANDS: ServerCommands = ServerCommands {
     faults_text: testing::faults_text,
 };
 
-/// Runs the command that the arguments of this process name.
-pub fn run() -> ExitCode {
-    let arguments = Arguments::of_process();
+/// Runs the command that the arguments of this process name. Only a release has a `commit`, for `--version`.
+pub fn run(commit: Option<&str>) -> ExitCode {
+    let arguments = Arguments::of_process(commit);
     let done = match &arguments.command {
-        Command::Dev(dev) => exit(dev::run(dev)),
-        Command::Serve(serve) => exit(dev::serve(serve)),
-        Command::Gateway(role) => exit(roles::run(Role::Gateway, role.config.as_deref())),
-        Command::Meta(role) => exit(roles::run(Role::Meta, role.config.as_deref())),
-        Command::Storage(role) => exit(roles::run(Role::Storage, role.config.as_deref())),
-        Command::Salvage(salvage) => exit(salvage::run(salvage)),
-        Command::Restore(arguments) => exit(restore::everything::run(arguments)),
+        Command::Dev(dev) => run_and_exit(|| dev::run(dev)),
+        Command::Serve(serve) => run_and_exit(|| dev::serve(serve)),
+        Command::Gateway(role) => {
+            run_and_exit(|| roles::run(Role::Gateway, role.config.as_deref()))
+        }
+        Command::Meta(role) => run_and_exit(|| roles::run(Role::Meta, role.config.as_deref())),
+        Command::Storage(role) => {
+            run_and_exit(|| roles::run(Role::Storage, role.config.as_deref()))
+        }
+        Command::Salvage(salvage) => run_and_exit(|| salvage::run(salvage)),
+        Command::Restore(arguments) => run_and_exit(|| restore::everything::run(arguments)),
         Command::Healthcheck(console) => operator::healthcheck(console),
         Command::Admin(admin) => operator::admin(admin, &SERVER_COMMANDS),
         Command::Completions { shell } => manual::print_completions(*shell),
@@ -73,10 +78,12 @@ pub fn run() -> ExitCode {
     done.unwrap_or_else(|error| ExitCode::from(print_error(&error, is_json)))
 }
 
+/// Runs a command that may open RocksDB, if the processor is suitable.
+///
 /// Exits without running the destructors of C++ statics. If a disk is very slow, a thread may still be in
 /// RocksDB at this point. RocksDB would abort the process if its statics were destroyed then.
-fn exit(served: Result<()>) -> ! {
-    let code = match served {
+fn run_and_exit(command: impl FnOnce() -> Result<()>) -> ! {
+    let code = match processor::check().and_then(|()| command()) {
         Ok(()) => 0,
         Err(error) => print_error(&error, false),
     };

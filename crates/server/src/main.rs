@@ -5,5 +5,6 @@
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> std::process::ExitCode {
-    cairn::run()
+    // Set by `deploy/release/compile`. Read here, so that a new commit compiles no library again.
+    cairn::run(option_env!("CAIRN_BUILD_COMMIT"))
 }
