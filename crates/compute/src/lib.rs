@@ -25,3 +25,4 @@ pub use reducer::{ReduceError, Reducer};
 pub use reduction::{LengthError, Reduction};
 pub use spec::{ByteOrder, DataType, Missing, Number, Operation, Order, ReductionSpec, Slice};
 pub use validate::{DIMENSIONS_MAX, InvalidSpec, SpecProblem};
+pub use vectorize::instruction_set;

@@ -4,8 +4,9 @@ use std::sync::LazyLock;
 
 use bytes::{Bytes, BytesMut};
 use cairn_types::cluster::Profile;
-use reed_solomon_erasure::galois_8::{ReedSolomon, mul_slice_xor};
+use reed_solomon_erasure::{Field, ReedSolomon};
 
+use crate::field::VectorField;
 use crate::frame::FRAME_LEN;
 
 /// Id under which stored extents record this erasure code: systematic Reed–Solomon over GF(2⁸) with a
@@ -151,57 +152,10 @@ pub fn restore_cell(
     let mut restored = BytesMut::zeroed(cell_len);
     for (factor, cell) in factors.into_iter().zip(cells) {
         if let Some(cell) = cell.as_ref().filter(|_| factor != 0) {
-            mul_slice_xor(factor, cell, &mut restored);
+            VectorField::mul_slice_add(factor, cell, &mut restored);
         }
     }
     Ok(restored.freeze())
-}
-
-/// The processor cannot run this binary.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "this cairn binary needs a processor with {missing} (x86-64-v3: Intel Haswell 2013, AMD Excavator 2015, or later); this processor lacks it"
-)]
-pub struct CpuError {
-    /// First missing instruction set.
-    pub missing: &'static str,
-}
-
-/// Checks that the processor supports the instruction sets that the coding kernels were compiled for.
-///
-/// Call it once at startup. Without this check, computing the first parity cell on an unsupported processor
-/// ends the process with an illegal instruction.
-///
-/// # Errors
-/// The processor lacks one of the instruction sets.
-pub fn cpu_check() -> Result<(), CpuError> {
-    match missing_feature() {
-        None => Ok(()),
-        Some(missing) => Err(CpuError { missing }),
-    }
-}
-
-/// The kernels are built with `-march=haswell`, so they may use these instruction sets. Not every x86-64
-/// processor has them.
-#[cfg(target_arch = "x86_64")]
-fn missing_feature() -> Option<&'static str> {
-    let features = [
-        ("AVX2", is_x86_feature_detected!("avx2")),
-        ("BMI1", is_x86_feature_detected!("bmi1")),
-        ("BMI2", is_x86_feature_detected!("bmi2")),
-        ("FMA", is_x86_feature_detected!("fma")),
-        ("LZCNT", is_x86_feature_detected!("lzcnt")),
-        ("MOVBE", is_x86_feature_detected!("movbe")),
-    ];
-    features
-        .into_iter()
-        .find_map(|(name, present)| (!present).then_some(name))
-}
-
-/// On other architectures, the kernels use only instructions that every processor has.
-#[cfg(not(target_arch = "x86_64"))]
-fn missing_feature() -> Option<&'static str> {
-    None
 }
 
 /// Codec of the profiles 1+0 and 1+1. All cells hold the same bytes, so nothing is computed.
@@ -255,7 +209,7 @@ impl ErasureCodec for Mirror {
 /// Source: Plank 1997, "A Tutorial on Reed-Solomon Coding"; matrix of Backblaze's `JavaReedSolomon`.
 struct ReedSolomonCodec {
     profile: Profile,
-    code: ReedSolomon,
+    code: ReedSolomon<VectorField>,
 }
 
 impl ReedSolomonCodec {
@@ -561,9 +515,21 @@ mod tests {
         assert_eq!((parity[0][0], parity[1][63]), (69, 94));
     }
 
+    /// The hashes were computed with the C kernel of `reed-solomon-erasure`, which wrote released data.
     #[test]
-    fn cpu_check_passes_on_this_machine() {
-        assert_eq!(cpu_check(), Ok(()));
+    fn parity_is_the_same_on_every_processor() {
+        for (profile, hash) in [
+            ("2+1", 0xe52e_cc05_5382_7330),
+            ("2+2", 0x7a8d_1222_7803_2057),
+            ("4+2", 0xe47b_41e4_c213_6ca1),
+            ("8+4", 0xc798_c74d_8362_c756),
+        ] {
+            let profile = Profile::parse(profile).unwrap();
+            let bytes = blob(profile.k() * 1000);
+            let data: Vec<Bytes> = bytes.chunks(1000).map(Bytes::copy_from_slice).collect();
+            let parity = codec(profile).encode(&data).unwrap().concat();
+            assert_eq!(xxhash_rust::xxh3::xxh3_64(&parity), hash, "{profile}");
+        }
     }
 
     #[test]

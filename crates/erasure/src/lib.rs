@@ -6,11 +6,13 @@
 //! - [`placement`]: selection of the disks of a placement group.
 
 pub mod codec;
+mod field;
 pub mod frame;
 pub mod geometry;
 pub mod placement;
 
-pub use codec::{CodecError, CpuError, ErasureCodec, Restore, codec, cpu_check};
+pub use codec::{CodecError, ErasureCodec, Restore, codec};
+pub use field::instruction_set;
 pub use frame::{FRAME_LEN, HASH_LEN, ShardRoot};
 pub use geometry::{BLOB_LEN_MAX, CELL_LEN_MAX, CellSlice, Geometry, GeometryError};
 pub use placement::{Candidate, PlacementError, default_profile, plan};

@@ -82,6 +82,30 @@ pub fn lane_count() -> usize {
     lanes::count(Level::new())
 }
 
+/// Returns the name of the instruction set with which this processor hashes several streams.
+pub fn instruction_set() -> &'static str {
+    supported_levels().next().map_or("plain", |(name, _)| name)
+}
+
+/// Returns the instruction sets of this processor with their names, the selected one first.
+fn supported_levels() -> impl Iterator<Item = (&'static str, Level)> {
+    let levels: [(_, Option<Level>); _] = [
+        #[cfg(target_arch = "x86_64")]
+        ("avx512", Level::new().as_avx512().map(Level::Avx512)),
+        #[cfg(target_arch = "x86_64")]
+        ("avx2", Level::new().as_avx2().map(Level::Avx2)),
+        #[cfg(target_arch = "x86_64")]
+        ("sse4.2", Level::new().as_sse4_2().map(Level::Sse4_2)),
+        #[cfg(target_arch = "x86_64")]
+        ("sse2", Level::new().as_sse2().map(Level::Sse2)),
+        #[cfg(target_arch = "aarch64")]
+        ("neon", Level::new().as_neon().map(Level::Neon)),
+    ];
+    levels
+        .into_iter()
+        .filter_map(|(name, level)| Some((name, level?)))
+}
+
 /// Hashes the next bytes of any number of streams.
 ///
 /// Cost: for up to [`lane_count`] streams, about that of the longest one. CPU-bound.
@@ -164,7 +188,9 @@ mod tests {
                 assert_eq!(states, expected, "{width} lanes");
             }
         }
-        dispatch!(Level::new(), simd => check(simd));
+        for (_, level) in supported_levels() {
+            dispatch!(level, simd => check(simd));
+        }
     }
 
     proptest! {
@@ -172,7 +198,7 @@ mod tests {
         fn streams_of_any_lengths_give_their_plain_digests(
             streams in vec([vec(any::<u8>(), 0..400), vec(any::<u8>(), 0..400)], 0..20),
         ) {
-            for level in [Level::new(), Level::baseline()] {
+            for (_, level) in supported_levels() {
                 let mut hashes = vec![Md5::default(); streams.len()];
                 for piece in 0..2 {
                     let pieces = streams.iter().map(|pieces| pieces[piece].as_slice());

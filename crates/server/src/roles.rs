@@ -82,7 +82,7 @@ pub(crate) fn run(role: Role, file: Option<&Path>) -> Result<()> {
     config.start_logging(&environment)?;
     secrets.root.log_warnings();
     let remotes = Remotes::of_role(role, &config)?;
-    cairn_erasure::cpu_check()?;
+    crate::processor::log_kernels();
     let runtime = config.node.runtime().context("start the runtime")?;
     let served = runtime.block_on(serve(role, config, secrets, remotes));
     runtime.shutdown_timeout(EXIT_TIMEOUT);

@@ -17,7 +17,7 @@ USER_LAYERS = {
     # The lanes of MD5 are inlined into a function of the SIMD library.
     "MD5": r"md5|fearless_simd",
     "SHA and CRC": r"sha1|sha2|crc_fast|hmac|hash/crc",
-    "erasure coding": r"reedsolomon|reed_solomon",
+    "erasure coding": r"reedsolomon|reed_solomon|cairn_erasure::field",
     "frame hashes": r"xxh3|xxhash|twox|cairn_erasure::frame|highwayhash",
     "encryption and TLS": r"rustls|^ring|aes_gcm|aesni",
     "Go's runtime": r"^(internal/)?runtime[./]",
