@@ -67,9 +67,10 @@ impl GroupLog {
         let ends = stored_ends(&database, group)?;
         let (from, to) = (entry_key(group, 0), entry_key(group, u64::MAX));
         let len = database.log_len(&from, &to);
+        let tail_len = database.space().resources().log_tail_len();
         Ok(Self {
             group,
-            tail: Arc::new(Tail::new(ends, len)),
+            tail: Arc::new(Tail::new(ends, len, tail_len)),
             database,
             writer,
         })

@@ -47,6 +47,12 @@ impl Resources {
         }
     }
 
+    /// Returns the bytes of durable entries that the log of each group keeps in memory. openraft soon reads the
+    /// newest entries again to apply and send them.
+    pub(crate) fn log_tail_len(&self) -> usize {
+        usize::try_from((self.buffer_len / 8).min(MIB)).expect("at most 1 MiB")
+    }
+
     /// Returns the number of compactions that can run at once. RocksDB keeps a quarter of the threads for flushes.
     pub(crate) fn compactions(&self) -> u64 {
         u64::from(self.threads - (self.threads / 4).max(1))
@@ -55,7 +61,9 @@ impl Resources {
 
 impl Default for Resources {
     fn default() -> Self {
-        Self::new(128 * MIB, 2, 256)
+        // The backup of one server restores the metadata with these limits, beside the running replicas.
+        let memory_bytes = cairn_runtime::process::memory_bytes() / 16;
+        Self::new(memory_bytes.clamp(32 * MIB, 128 * MIB), 2, 256)
     }
 }
 

@@ -10,10 +10,6 @@ use super::sizes::LogSizes;
 use crate::consensus::{Entry, LogId, Vote};
 use crate::service::messages::entry_len;
 
-/// Total size in bytes of the entries that stay in memory after they are durable. openraft soon reads the
-/// newest entries again to apply and send them.
-const RECENT_LEN: usize = 1024 * 1024;
-
 /// Bounds of a log (last purged entry and last entry), together with the node's vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct LogEnds {
@@ -44,6 +40,8 @@ struct TailState {
     /// Newest entries, consecutive up to `ends.last`. Includes every entry that is not durable yet.
     recent: VecDeque<Entry>,
     recent_len: usize,
+    /// Total size in bytes of the entries that stay in memory after they are durable.
+    recent_len_max: usize,
     /// Index below which all entries are durable.
     durable_len: u64,
     sizes: LogSizes,
@@ -54,13 +52,14 @@ struct TailState {
 
 impl Tail {
     /// Creates the tail for a log loaded from disk. `len` is the log's approximate size in bytes.
-    pub(crate) fn new(ends: LogEnds, len: u64) -> Self {
+    pub(crate) fn new(ends: LogEnds, len: u64, recent_len_max: usize) -> Self {
         let first = ends.purged.map_or(0, |purged| purged.index + 1);
         Self {
             state: Mutex::new(TailState {
                 ends,
                 recent: VecDeque::new(),
                 recent_len: 0,
+                recent_len_max,
                 durable_len: ends.log_len(),
                 sizes: LogSizes::estimate(first..ends.log_len(), len),
                 epoch: 0,
@@ -204,7 +203,7 @@ impl Tail {
 
 impl TailState {
     fn evict_durable(&mut self) {
-        while self.recent_len > RECENT_LEN
+        while self.recent_len > self.recent_len_max
             && self
                 .recent
                 .front()

@@ -199,7 +199,11 @@ impl Stored for Entry {
     fn from_proto(proto: raft::Entry) -> Result<Self, MessageError> {
         let payload = match proto.payload.ok_or(MessageError::Missing("payload"))? {
             raft::entry::Payload::Blank(raft::Blank {}) => EntryPayload::Blank,
-            raft::entry::Payload::Command(bytes) => EntryPayload::Normal(Proposal(bytes)),
+            // The log keeps thousands of entries in memory. Without a copy, each would keep the whole buffer
+            // of its message, which has at least 8 KiB.
+            raft::entry::Payload::Command(bytes) => {
+                EntryPayload::Normal(Proposal(Bytes::copy_from_slice(&bytes)))
+            }
             raft::entry::Payload::Membership(membership) => {
                 EntryPayload::Membership(Membership::from_proto(membership)?)
             }
@@ -455,6 +459,18 @@ mod tests {
         for entry in entries() {
             assert_eq!(Entry::from_stored(entry.to_stored()).unwrap(), entry);
         }
+    }
+
+    #[test]
+    fn received_entry_does_not_keep_the_buffer_of_its_message() {
+        let buffer = Bytes::from(vec![0_u8; 8192]);
+        let received = raft::Entry {
+            payload: Some(raft::entry::Payload::Command(buffer.slice(..100))),
+            ..entries()[0].to_proto()
+        };
+        let entry = Entry::from_proto(received).unwrap();
+        assert!(buffer.is_unique());
+        assert_eq!(entry_len(&entry), 132);
     }
 
     #[test]
