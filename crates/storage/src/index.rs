@@ -15,6 +15,7 @@ use std::fs::{self, File};
 use std::io;
 use std::ops::RangeInclusive;
 use std::path::Path;
+use std::sync::{Arc, Weak};
 
 use cairn_runtime::RwLock;
 use cairn_types::id::BlobId;
@@ -100,6 +101,8 @@ pub struct Index {
     resources: DiskResources,
     /// Dropped after `db`, which waits for its jobs. An index in memory cannot hang, and has no claim.
     _threads: Option<PoolClaim>,
+    /// Dropped after `db`: see `open_marker`.
+    marker: Arc<()>,
 }
 
 /// Changes that are applied atomically.
@@ -138,7 +141,14 @@ impl Index {
             digests: digests::Digests::default(),
             resources: resources.clone(),
             _threads: Some(threads),
+            marker: Arc::new(()),
         })
+    }
+
+    /// Returns a reference that is alive until RocksDB has closed the index and unlocked its directory. A weak
+    /// reference to the index itself is already dead while RocksDB closes.
+    pub(crate) fn open_marker(&self) -> Weak<()> {
+        Arc::downgrade(&self.marker)
     }
 
     /// Creates an empty index that keeps its files in memory. RocksDB creates `dir`, but leaves it empty.
@@ -155,6 +165,7 @@ impl Index {
             digests: digests::Digests::default(),
             resources,
             _threads: None,
+            marker: Arc::new(()),
         })
     }
 

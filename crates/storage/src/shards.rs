@@ -1,6 +1,6 @@
 //! Shards of one disk: writing, reading, removing and listing.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -474,6 +474,11 @@ impl Shards {
             written.map_err(|error| core.handle_write_error("write a file", &error))
         });
         writing.await.map_err(OutOfService::from)?
+    }
+
+    /// Returns a reference that is alive until the disk has been dropped and its index is closed.
+    pub(crate) fn open_marker(&self) -> Weak<()> {
+        self.core.ledger.index().open_marker()
     }
 
     /// Closes the disk: completes accepted writes, frees preallocated space and flushes the index. Blocks.

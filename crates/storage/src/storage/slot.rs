@@ -29,8 +29,8 @@ struct SlotContent {
     /// Identity and size of the disk. It is set once the label has been read.
     info: Option<DiskInfo>,
     state: SlotState,
-    /// Disk that was last open in this slot. It has files open for as long as it exists.
-    released: Weak<Shards>,
+    /// Marker of the disk that was last open in this slot, alive while that disk has files open.
+    released: Weak<()>,
 }
 
 #[derive(Debug, Clone)]
@@ -142,7 +142,7 @@ impl DiskSlot {
         let SlotState::Open(shards) = std::mem::replace(&mut content.state, next) else {
             return None;
         };
-        content.released = Arc::downgrade(&shards);
+        content.released = shards.open_marker();
         start_closing(shards)
     }
 }
