@@ -141,18 +141,16 @@ pub(crate) async fn stop(tasks: &Tasks) {
     }
 }
 
-/// Returns the memory for object data in flight if `engine.budget_bytes` is 0. `limit_bytes` is the memory
-/// limit of the process, if it has one.
-pub(crate) fn default_budget_bytes(limit_bytes: Option<u64>) -> u64 {
+/// Returns the memory for object data in flight if `engine.budget_bytes` is 0. `memory_bytes` is the memory
+/// that the process can use.
+pub(crate) fn default_budget_bytes(memory_bytes: u64) -> u64 {
     const BUDGET_BYTES_MAX: u64 = 512 * 1024 * 1024;
-    limit_bytes.map_or(BUDGET_BYTES_MAX, |limit| {
-        (limit / 4).clamp(BUDGET_BYTES_MIN, BUDGET_BYTES_MAX)
-    })
+    (memory_bytes / 4).clamp(BUDGET_BYTES_MIN, BUDGET_BYTES_MAX)
 }
 
 fn engine_config(config: &Config) -> cairn_engine::Config {
     let budget_bytes = match config.engine.budget_bytes {
-        0 => default_budget_bytes(process::memory_limit_bytes()),
+        0 => default_budget_bytes(process::memory_bytes()),
         bytes => bytes,
     };
     cairn_engine::Config {

@@ -8,6 +8,7 @@ mod ports;
 mod reaper;
 mod serve;
 mod setup;
+mod small_machine;
 
 use std::path::{Path, PathBuf};
 
@@ -102,7 +103,7 @@ fn run_with(
     let kms_key = aliases.add_kms_key(&mut config);
     secrets.root.log_warnings();
     let remotes = Remotes::all(&config)?;
-    cairn_erasure::cpu_check()?;
+    crate::processor::log_kernels();
     // Dropping this value removes the directory, so it must outlive the runtime.
     let memory_directory = config
         .dev
@@ -112,6 +113,9 @@ fn run_with(
     let memory = memory_directory
         .as_ref()
         .map(|directory| use_memory(&mut config, directory.path()));
+    if memory.is_none() {
+        small_machine::adapt(&mut config);
+    }
     select_spool_directory(&mut config);
     let runtime = config.node.runtime().context("start the runtime")?;
     let served = runtime.block_on(serve::run(Plan {
@@ -154,7 +158,7 @@ fn use_memory(config: &mut Config, directory: &Path) -> Memory {
         directory.clone_into(&mut config.engine.spool_directory);
     }
     if config.engine.budget_bytes == 0 {
-        config.engine.budget_bytes = clients::default_budget_bytes(Some(memory.limit_bytes()));
+        config.engine.budget_bytes = clients::default_budget_bytes(memory.limit_bytes());
     }
     tracing::info!("all data is kept in memory, and is lost when the server stops");
     memory

@@ -20,14 +20,10 @@ pub(crate) fn of_single_server(config: &Config) -> Resources {
         // A larger cache would only hold a second copy of the data.
         48 * MIB
     } else {
-        single_server_share(process::memory_bytes())
+        process::memory_bytes() / 8
     };
     // The server can get more replicas while it runs.
     resources(config, default_bytes, replica_count(usize::MAX))
-}
-
-fn single_server_share(memory_bytes: u64) -> u64 {
-    (memory_bytes / 8).max(128 * MIB).min(memory_bytes / 4)
 }
 
 fn resources(config: &Config, default_bytes: u64, replicas: usize) -> Resources {
@@ -49,16 +45,4 @@ fn resources(config: &Config, default_bytes: u64, replicas: usize) -> Resources 
     };
     let tables = open_files::tables_per_replica(open_files::raise(), replicas);
     Resources::new(memory_bytes, threads, tables)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn share_of_a_single_server_follows_the_memory() {
-        for (memory, share) in [(256, 64), (512, 128), (1_024, 128), (65_536, 8_192)] {
-            assert_eq!(single_server_share(memory * MIB), share * MIB);
-        }
-    }
 }

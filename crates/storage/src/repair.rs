@@ -25,8 +25,8 @@ use sources::Sources;
 pub(crate) use sources::{Place, Source};
 
 /// Limits of the bytes that all rebuilds of a node hold in cells that are being read and decoded. Between them,
-/// rebuilds get a 128th of the machine's memory.
-const MEMORY_LEN_MIN: usize = 2 * BATCH_LEN_MAX;
+/// rebuilds get a 128th of the machine's memory, and up to a tenth of it to have room for two batches.
+const MEMORY_LEN_MIN: usize = BATCH_LEN_MAX;
 const MEMORY_LEN_MAX: usize = 1 << 30;
 
 /// Least memory that a stripe outside a batch counts for. It bounds the number of small reads.
@@ -111,8 +111,9 @@ impl Repair {
         for cause in Cause::ALL {
             cause.counter(metrics);
         }
-        let memory_len = usize::try_from(cairn_runtime::process::memory_bytes() / 128);
-        let memory_len = memory_len.unwrap_or(MEMORY_LEN_MAX);
+        let machine_len = usize::try_from(cairn_runtime::process::memory_bytes());
+        let machine_len = machine_len.unwrap_or(usize::MAX);
+        let memory_len = (machine_len / 128).max((machine_len / 10).min(2 * BATCH_LEN_MAX));
         Self {
             peers,
             share_percent: Box::new(share_percent),

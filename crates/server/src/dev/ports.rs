@@ -12,6 +12,7 @@ use cairn_config::Config;
 use cairn_gateway::listen::ListenerKind;
 use tokio::net::{TcpListener, TcpSocket};
 
+use super::small_machine;
 use crate::clients::cannot_listen;
 
 /// Maximum number of connections that wait to be accepted.
@@ -63,6 +64,7 @@ impl ReservedPort {
         // Accepted connections inherit this option, which allows the next start to bind the port at once.
         let listening = socket
             .set_reuseaddr(true)
+            .and_then(|()| small_machine::limit_buffers(&socket))
             .and_then(|()| socket.listen(BACKLOG));
         listening.map_err(|error| cannot_listen(error, &address.to_string(), setting))
     }
