@@ -4,14 +4,14 @@
 #
 # To get the binary and its debug symbols as files instead, add `--target binary --output DIRECTORY`.
 
-# Debian image in which the server is compiled, and from which its libraries and tools are copied.
+# Debian image in which the server is compiled, and whose package sources provide its libraries and tools.
 ARG DEBIAN=debian:bookworm-slim
 
 FROM ${DEBIAN} AS build
 WORKDIR /src
 COPY . .
 # The setup script installs the compilers, and the version of Rust that rust-toolchain.toml names.
-RUN .ci/setup release \
+RUN .ci/setup package \
     && make build CI=true CARGO_PROFILE_RELEASE_DEBUG=line-tables-only \
     && deploy/package/prepare target/release/cairn /release
 
@@ -21,16 +21,14 @@ FROM scratch AS binary
 COPY --from=build /release/ /
 
 FROM ${DEBIAN} AS assemble
-RUN export DEBIAN_FRONTEND=noninteractive \
-    && apt-get update -qq \
-    && apt-get upgrade -qq \
-    && apt-get install -qq --no-install-recommends busybox ca-certificates curl libstdc++6
+# Architecture of the binary, amd64 or arm64. The default is that of this stage.
+ARG ARCHITECTURE=
 COPY --from=binary /cairn /usr/bin/
 COPY --from=binary /LICENSE /THIRD-PARTY-NOTICES /usr/share/doc/cairn/
 COPY --from=binary /manual/ /usr/share/doc/cairn/manual/
 COPY deploy/container/awslocal deploy/container/mc /stand-ins/
 COPY deploy/container/assemble /assemble
-RUN /assemble /image
+RUN /assemble /image ${ARCHITECTURE}
 
 FROM scratch
 COPY --from=assemble /image/ /

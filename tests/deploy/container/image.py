@@ -65,7 +65,7 @@ class Archive(unittest.TestCase):
 
     def test_packages_are_recorded_with_version_and_licence(self) -> None:
         records = {Path(path).name: text for path, text in self.files.items() if "/dpkg/status.d/" in path}
-        self.assertLessEqual({"bash", "busybox", "ca-certificates", "curl", "libc6", "libstdc++6"}, set(records))
+        self.assertLessEqual({"bash", "busybox", "ca-certificates", "curl", "libc6", "libgcc-s1"}, set(records))
         for package, record in records.items():
             self.assertIn(b"\nVersion: ", record)
             self.assertTrue(self.files.get(f"/usr/share/doc/{package}/copyright"), package)

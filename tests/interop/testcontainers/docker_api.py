@@ -6,6 +6,7 @@ container gets exactly the command, environment and ports that the caller sent.
 
 import contextlib
 import json
+import os
 import re
 import secrets
 import socketserver
@@ -24,6 +25,8 @@ from installation import Failure
 
 Json = dict[str, Any]
 
+MACHINE = os.uname().machine
+ARCHITECTURE = {"x86_64": "amd64", "aarch64": "arm64"}[MACHINE]
 API_VERSION = "1.44"
 ENGINE_VERSION = "25.0.0"
 IMAGE_ID = "sha256:" + "c" * 64
@@ -195,10 +198,10 @@ class Handler(BaseHTTPRequestHandler):
         self.respond()
 
     def version(self) -> None:
-        self.respond({"Version": ENGINE_VERSION, "ApiVersion": API_VERSION, "Os": "linux", "Arch": "amd64"})
+        self.respond({"Version": ENGINE_VERSION, "ApiVersion": API_VERSION, "Os": "linux", "Arch": ARCHITECTURE})
 
     def info(self) -> None:
-        system = {"OSType": "linux", "OperatingSystem": "Linux", "Architecture": "x86_64", "MemTotal": 1 << 30}
+        system = {"OSType": "linux", "OperatingSystem": "Linux", "Architecture": MACHINE, "MemTotal": 1 << 30}
         self.respond(system | {"ServerVersion": ENGINE_VERSION, "Labels": [], "Runtimes": {}})
 
     def list_networks(self) -> None:
@@ -210,7 +213,7 @@ class Handler(BaseHTTPRequestHandler):
     def inspect_image(self, name: str) -> None:
         check_image_name(name)
         config = {"ExposedPorts": {f"{port}/tcp": {} for port in self.server.image.ports}}
-        platform = {"Os": "linux", "Architecture": "amd64"}
+        platform = {"Os": "linux", "Architecture": ARCHITECTURE}
         self.respond(platform | {"Id": IMAGE_ID, "RepoTags": [IMAGE_NAME], "Created": now(), "Config": config})
 
     def create_container(self) -> None:
