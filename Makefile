@@ -15,6 +15,11 @@ ifneq ($(CAIRN_BIN),)
 override CAIRN_BIN := $(abspath $(CAIRN_BIN))
 export CAIRN_BIN
 endif
+# Directory with x86_64/cairn and aarch64/cairn, for a release and its tests. If it is set, they are not compiled.
+ifneq ($(CAIRN_BINARIES),)
+override CAIRN_BINARIES := $(abspath $(CAIRN_BINARIES))
+export CAIRN_BINARIES
+endif
 
 # Every call of Cargo selects the whole workspace. With `-p`, dependencies get other features and are compiled again.
 CARGO := . .ci/environment && cargo
@@ -30,6 +35,7 @@ TEST_AS_ROOT := . .ci/environment; $(if $(AS_ROOT),sudo --preserve-env env "PATH
 .PHONY: help setup setup-test build install uninstall run test bench races endurance fuzz conformance model clients fmt lint deny
 .PHONY: check cluster-test topologies docs testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test manual-test
 .PHONY: active-storage faults profile scale vault-test targets-test services-test minio-test import-test website-test console-test suites
+.PHONY: release release-test platform-test small-machine-test
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1\t\2/p' Makefile | expand -t 26
@@ -98,6 +104,9 @@ else
 	$(call RUN,cairn-scale) $(ARGS)
 endif
 
+small-machine-test: setup-test $(BUILD_UNLESS_GIVEN) ## as root, load one server that has 512 MiB and one core
+	$(TEST_AS_ROOT) PYTHONPATH=tests/harness:tests/faults "$$CAIRN_TEST_PYTHON" -B tests/scale/small_machine.py
+
 suites: $(BUILD_UNLESS_GIVEN) ## run all long suites against one binary; resumes (ONLY=a,b SKIP=a,b MINUTES= ARGS=--help)
 	@.ci/setup suites
 	@. .ci/environment; exec python3 -B tests/harness/suites.py --only=$(ONLY) --skip=$(SKIP) $(if $(MINUTES),--minutes=$(MINUTES)) $(ARGS)
@@ -141,18 +150,31 @@ image: $(BUILD_UNLESS_GIVEN) ## build the container image, without a registry: t
 	deploy/container/build
 
 image-test: image ## test the image, alone and with the testcontainers libraries
-	@.ci/setup release-test
+	@.ci/setup package-test
 	$(AS_ROOT) tests/deploy/container/image.py
 	. .ci/environment; $(AS_ROOT) tests/interop/testcontainers/run --image $(ARGS)
 
 package: $(BUILD_UNLESS_GIVEN) ## build a Debian package and a tar archive in target/package
-	@.ci/setup release
+	@.ci/setup package
 	deploy/package/build
 
 package-test: package ## test both in a container; with CARGO_INSTALL=1 also `cargo install --git`, which compiles everything
-	@.ci/setup release-test
+	@.ci/setup package-test
 	$(AS_ROOT) tests/deploy/container/package.py
 	. .ci/environment; tests/deploy/container/cargo_install.py MissingTools $(if $(CARGO_INSTALL),FullBuild)
+
+release: $(if $(CAIRN_BINARIES),,setup) ## build packages, image and chart for x86-64 and arm64 in target/dist; publishes nothing (CAIRN_BINARIES=)
+	@.ci/setup release
+	deploy/release/build
+
+release-test: release ## test the files of a release, and lint its workflow (ARGS=test name)
+	@.ci/setup release-test
+	$(TEST_AS_ROOT) tests/deploy/container/release.py $(ARGS)
+
+platform-test: setup-test ## test the binaries of a release on emulated processors (CAIRN_BINARIES= ARGS='-k test name')
+	@.ci/setup platform-test
+	$(if $(CAIRN_BINARIES),,deploy/release/compile x86_64 && deploy/release/compile aarch64)
+	. .ci/environment; tests/platforms/run $(ARGS)
 
 helm-test: image ## check the Helm chart, and install it in a Kubernetes cluster on this machine
 	@.ci/setup helm-test
