@@ -63,19 +63,26 @@ class Signer(S3SigV4Auth):
 class Gateway:
     """Client of one gateway, with a connection for each thread."""
 
-    def __init__(self, address: str, access_key: str, secret_key: str) -> None:
-        self.address = address
+    def __init__(
+        self,
+        address: str,
+        access_key: str,
+        secret_key: str,
+        bucket: str = BUCKET,
+        timeout_seconds: int = TIMEOUT_SECONDS,
+    ) -> None:
+        self.address, self.bucket, self.timeout_seconds = address, bucket, timeout_seconds
         self.signer = Signer(Credentials(access_key, secret_key), "s3", "us-east-1")
         self.connections = threading.local()
 
     def request(self, method: str, key: str = "", content: bytes = b"", query: str = "") -> Response:
-        path = f"/{BUCKET}/{key}{query}"
+        path = f"/{self.bucket}/{key}{query}"
         request = AWSRequest(method, f"http://{self.address}{path}")
         if query and content:
             request.headers["Content-MD5"] = base64.b64encode(hashlib.md5(content).digest()).decode()
         self.signer.add_auth(request)
         if not hasattr(self.connections, "own"):
-            self.connections.own = http.client.HTTPConnection(self.address, timeout=TIMEOUT_SECONDS)
+            self.connections.own = http.client.HTTPConnection(self.address, timeout=self.timeout_seconds)
         connection = self.connections.own
         # Like an SDK, this client does not reuse a connection that the server has closed while it was idle.
         if connection.sock and select.select([connection.sock], [], [], 0)[0]:
