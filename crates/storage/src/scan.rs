@@ -153,7 +153,11 @@ pub fn is_sealed(disk: &dyn Disk, seed: Seed, segment: u32) -> io::Result<bool> 
     let Some(at) = len.checked_sub(ALIGN) else {
         return Ok(false);
     };
-    let bytes = disk.read(segment, at, HEADER_LEN)?;
+    let bytes = match disk.read(segment, at, HEADER_LEN) {
+        // The unreadable block may be another one in the same page of the cache.
+        Err(error) if is_unreadable(&error) => disk.read_medium(segment, at, HEADER_LEN)?,
+        read => read?,
+    };
     let header = Header::parse(&bytes).and_then(|parsed| parsed.verify(seed, segment, &[]));
     Ok(header.is_some_and(|header| header.kind == RecordKind::Seal))
 }
