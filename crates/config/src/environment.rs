@@ -24,7 +24,7 @@ const ROOT_KEYS: [&str; 4] = [
 const MASTER_KEY: &str = "MASTER_KEY";
 
 /// Variables of Cairn's development tools, which servers ignore.
-const TOOL_VARIABLES: [&str; 2] = ["BIN", "CACHE"];
+const TOOL_VARIABLES: [&str; 3] = ["BIN", "BINARIES", "CACHE"];
 
 /// Hints for unknown variables. Each entry maps words that other servers use in their variable names to the
 /// equivalent variable of Cairn. The first matching entry is used.

@@ -50,7 +50,7 @@ pub struct StorageSection {
     /// Existing directory on an SSD for the indexes of the disks. Without the setting, each index is on its disk. A start
     /// moves the indexes.
     pub index_directory: PathBuf,
-    /// Cache of all indexes in bytes, 8,388,608 (8 MiB) or more. 0 means a sixteenth of the memory.
+    /// Cache of all indexes in bytes, 8,388,608 (8 MiB) or more. 0 means up to a sixteenth of the memory.
     pub index_cache_bytes: u64,
     /// Maximum number of open files per disk, 160 or more. 0 means as many as the limit of open files allows.
     pub open_files: usize,
@@ -67,7 +67,7 @@ pub struct EngineSection {
     /// are read from two disks, but take twice their size with the profile 4+2, and three times with 8+4.
     pub small_limit_bytes: u64,
     /// Memory in bytes for object data in flight, 33,554,432 (32 MiB) or more. 0 means a quarter of the
-    /// process's memory limit, but at least 32 MiB and at most 512 MiB.
+    /// memory, or an eighth on one server below 1 GiB, but at least 32 MiB and at most 512 MiB.
     pub budget_bytes: u64,
     /// Directory of the spool: a temporary file that buffers slow uploads when the memory for object data
     /// runs low.
