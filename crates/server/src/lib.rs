@@ -57,17 +57,13 @@ const SERVER_COMMANDS: ServerCommands = ServerCommands {
 pub fn run(commit: Option<&str>) -> ExitCode {
     let arguments = Arguments::of_process(commit);
     let done = match &arguments.command {
-        Command::Dev(dev) => run_and_exit(|| dev::run(dev)),
-        Command::Serve(serve) => run_and_exit(|| dev::serve(serve)),
-        Command::Gateway(role) => {
-            run_and_exit(|| roles::run(Role::Gateway, role.config.as_deref()))
-        }
-        Command::Meta(role) => run_and_exit(|| roles::run(Role::Meta, role.config.as_deref())),
-        Command::Storage(role) => {
-            run_and_exit(|| roles::run(Role::Storage, role.config.as_deref()))
-        }
-        Command::Salvage(salvage) => run_and_exit(|| salvage::run(salvage)),
-        Command::Restore(arguments) => run_and_exit(|| restore::everything::run(arguments)),
+        Command::Dev(dev) => exit(dev::run(dev)),
+        Command::Serve(serve) => exit(dev::serve(serve)),
+        Command::Gateway(role) => exit(roles::run(Role::Gateway, role.config.as_deref())),
+        Command::Meta(role) => exit(roles::run(Role::Meta, role.config.as_deref())),
+        Command::Storage(role) => exit(roles::run(Role::Storage, role.config.as_deref())),
+        Command::Salvage(salvage) => exit(salvage::run(salvage)),
+        Command::Restore(arguments) => exit(restore::everything::run(arguments)),
         Command::Healthcheck(console) => operator::healthcheck(console),
         Command::Admin(admin) => operator::admin(admin, &SERVER_COMMANDS),
         Command::Completions { shell } => manual::print_completions(*shell),
@@ -78,12 +74,10 @@ pub fn run(commit: Option<&str>) -> ExitCode {
     done.unwrap_or_else(|error| ExitCode::from(print_error(&error, is_json)))
 }
 
-/// Runs a command that may open RocksDB, if the processor is suitable.
-///
 /// Exits without running the destructors of C++ statics. If a disk is very slow, a thread may still be in
 /// RocksDB at this point. RocksDB would abort the process if its statics were destroyed then.
-fn run_and_exit(command: impl FnOnce() -> Result<()>) -> ! {
-    let code = match processor::check().and_then(|()| command()) {
+fn exit(served: Result<()>) -> ! {
+    let code = match served {
         Ok(()) => 0,
         Err(error) => print_error(&error, false),
     };
