@@ -141,10 +141,21 @@ impl Secrets {
     ) -> Result<()> {
         match UnreadableKeys::of_wrong_key(self.ring(), identities, cluster_keys) {
             Some(unreadable) if !replaces_lost => bail!(
-                "this server {unreadable}: restore the file master.key, or set cluster.master_key_file or \
-                 CAIRN_MASTER_KEY to that key; if the key is lost for good, set cluster.replace_lost_master_key"
+                "this server {unreadable}: {}; if the key is lost for good, set cluster.replace_lost_master_key",
+                self.remedy_for_wrong_key()
             ),
             _ => Ok(()),
+        }
+    }
+
+    fn remedy_for_wrong_key(&self) -> String {
+        match &self.source {
+            Some(file) if self.missing_key_files.contains(file) => format!(
+                "{} does not exist; restore that file, or correct --master-key-file (cluster.master_key_file)",
+                file.display()
+            ),
+            _ => "restore the file master.key, or set cluster.master_key_file or CAIRN_MASTER_KEY to that key"
+                .to_owned(),
         }
     }
 

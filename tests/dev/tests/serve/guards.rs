@@ -147,6 +147,6 @@ fn master_key_stays_apart_and_is_never_replaced() {
     );
     server.kill();
     fs::remove_file(&file).unwrap();
-    assert_refused(&options, "master key");
+    assert_refused(&options, "apart.key does not exist; restore that file");
     assert!(!file.exists());
 }
