@@ -43,7 +43,7 @@ help: ## list the targets
 setup: ## install what the build needs: packages, Rust, a prebuilt RocksDB
 	@.ci/setup
 
-setup-test: ## also install what the tests need: AWS CLI, rclone, boto3, NumPy, ruff, Chromium, Node.js
+setup-test: ## also install what the tests need: AWS CLI, rclone, boto3, NumPy, ruff, Chromium, Node.js, Go
 	@.ci/setup test
 
 build: setup ## build the server: target/release/cairn
@@ -230,11 +230,13 @@ fmt: setup-test ## format the code
 	$(CARGO) fmt --all
 	. .ci/environment && "$$RUFF" format
 	tests/console/lint --write
+	gofmt -w tests/faults/porcupine
 
 lint: setup-test ## check formatting, lints and the architecture rules
 	$(CARGO) fmt --all --check
 	. .ci/environment && "$$RUFF" check && "$$RUFF" format --check
 	tests/console/lint
+	tests/faults/porcupine/lint
 	$(CARGO) clippy --release $$LOCKED --workspace --all-targets -- -D warnings
 	$(XTASK) tidy
 

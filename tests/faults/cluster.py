@@ -14,7 +14,7 @@ from typing import Any
 from disks import Disk
 from loopback import HTTP
 from paths import BINARY, CLUSTER_SCRIPT
-from s3 import GIB, Gateway
+from s3 import BUCKET, GIB, Gateway
 from waiting import wait_until
 
 META_DISK_BYTES = 2 * GIB
@@ -88,9 +88,9 @@ class Cluster:
         self.state = json.loads((self.directory / "cluster.json").read_text())
         self.processes = {process["name"]: process for process in self.state["processes"]} | self.processes
 
-    def gateways(self) -> list[Gateway]:
+    def gateways(self, bucket: str = BUCKET) -> list[Gateway]:
         keys = self.state["access_key"], self.state["secret_key"]
-        return [Gateway(self.processes[name]["address"], *keys) for name in self.names("gateway")]
+        return [Gateway(self.processes[name]["address"], *keys, bucket) for name in self.names("gateway")]
 
     def names(self, role: str = "") -> list[str]:
         return sorted(name for name in self.processes if name.startswith(role) and name not in self.spared)

@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import Self, TypeVar
 
+from linearizability import ABSENT, UNKNOWN, Timeline
 from s3 import KIB, MIB, Gateway, Response, body, number_of
 from waiting import wait_until
 
@@ -54,6 +55,7 @@ class History:
         self.keys: list[Key] = []
         self.outcomes: Counter[str] = Counter()
         self.violations: list[str] = []
+        self.timeline = Timeline()
         self.lock = threading.Lock()
 
     def __str__(self) -> str:
@@ -69,9 +71,12 @@ class History:
         write, number, gateway = Write(size), len(key.writes), random.choice(self.gateways)
         key.writes.append(write)
         if size is None:
-            response = gateway.request("DELETE", key.name)
+            method, value, content = "DELETE", ABSENT, b""
         else:
-            response = gateway.request("PUT", key.name, body(key.name, number, size))
+            method, value, content = "PUT", str(number), body(key.name, number, size)
+        start_ns = time.monotonic_ns()
+        response = gateway.request(method, key.name, content)
+        self.timeline.add_write(key.name, start_ns, response, method=method, value=value)
         with self.lock:
             write.outcome = response.outcome
             self.outcomes[response.outcome] += 1
@@ -82,8 +87,9 @@ class History:
         return response
 
     def read(self, key: Key) -> Response:
-        oldest = key.newest_seen
+        oldest, start_ns = key.newest_seen, time.monotonic_ns()
         response = random.choice(self.gateways).request("GET", key.name)
+        self.timeline.add_read(key.name, start_ns, response)
         if response.status not in (200, 404):
             return response
         found = number_of(key.name, response.content) if response.status == 200 else None
@@ -101,6 +107,12 @@ class History:
                 expected = f"from write {oldest} on: {key.writes[oldest:]}"
                 self.violations.append(f"{time.strftime('%T')} {key.name}: read {seen}, expected one {expected}")
         return response
+
+    def allow_loss(self, keys: Iterable[Key]) -> None:
+        """Permits objects that were written once to be missing from now on, as after a restore."""
+        for key in keys:
+            key.newest_seen = 0
+            self.timeline.add_write(key.name, time.monotonic_ns(), Response(UNKNOWN), method="RESTORE", value=ABSENT)
 
     def store(self, count: int, size: int) -> list[Key]:
         """Writes `count` new objects. Repeats failed writes under other keys, as an application would."""

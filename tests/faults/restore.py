@@ -71,8 +71,7 @@ def restore_from_backup(run: Run) -> None:
         unshipped = history.store(20, 300 * KIB)
         restore(run, cluster, cluster.names("meta"), "--from-backup")
         # These writes may be lost, but only as a whole, and fsck has to find their shards.
-        for key in unshipped:
-            key.newest_seen = 0
+        history.allow_loss(unshipped)
         lost = sum(response.status == 404 for response in in_parallel(history.read, unshipped))
         orphans = cluster.admin("fsck", exit_codes=(0, 2))["unreferenced_shards"]
         text = f"{lost} of {len(unshipped)} writes after the last segment are lost, fsck lists {orphans} shards without a version"
@@ -103,8 +102,7 @@ def restore_from_disks(run: Run) -> None:
         cluster.start([*cluster.names("meta"), *cluster.names("gateway")])
         cluster.wait_until_ready(cluster.names())
         # Any write may be lost as far as the history is concerned; its age is judged below.
-        for _, key in written:
-            key.newest_seen = 0
+        history.allow_loss(key for _, key in written)
         history.verify()
         lost = [ended - at for at, key in written if key.newest_seen == 0]
         age = max(lost, default=0)

@@ -75,9 +75,11 @@ class Gateway:
         self.signer = Signer(Credentials(access_key, secret_key), "s3", "us-east-1")
         self.connections = threading.local()
 
-    def request(self, method: str, key: str = "", content: bytes = b"", query: str = "") -> Response:
+    def request(
+        self, method: str, key: str = "", content: bytes = b"", query: str = "", headers: dict[str, str] | None = None
+    ) -> Response:
         path = f"/{self.bucket}/{key}{query}"
-        request = AWSRequest(method, f"http://{self.address}{path}")
+        request = AWSRequest(method, f"http://{self.address}{path}", headers)
         if query and content:
             request.headers["Content-MD5"] = base64.b64encode(hashlib.md5(content).digest()).decode()
         self.signer.add_auth(request)

@@ -51,7 +51,7 @@ class Run:
 
     @contextlib.contextmanager
     def cluster(self, shape: Shape) -> Iterator[tuple[Cluster, History]]:
-        """Starts a cluster. Afterwards checks that no process has panicked, and removes the cluster."""
+        """Starts a cluster. Afterwards checks its history and that no process has panicked, and removes it."""
         directory = Path(tempfile.mkdtemp(prefix="cairn-faults-"))
         cluster = Cluster(directory, shape)
         try:
@@ -62,6 +62,8 @@ class Run:
                 assert "panicked" not in cluster.log(name).read_text(), f"{name} has panicked"
             if history.keys:
                 self.report(str(history))
+                checked = history.timeline.check(Path(f"{directory}-history.html"))
+                self.report(f"{checked:,} operations linearizable", is_met=checked > 0)
         except Exception:
             with contextlib.suppress(OSError):
                 logs = shutil.copytree(directory / "logs", f"{directory}-logs")
