@@ -11,7 +11,8 @@ from paths import BINARY
 from s3 import KIB
 from scenario import Run, check_all
 
-WRITE_QUORUM = 5
+# An object of up to 1 MiB is stored as 2+2, and acknowledged with three shards.
+WRITE_QUORUM = 3
 # Every object that is larger than 128 KiB moves to the pool of STANDARD_IA.
 TRANSITION = (
     "<LifecycleConfiguration><Rule><Filter/><Status>Enabled</Status><Transition><Days>30</Days>"
