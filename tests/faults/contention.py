@@ -37,6 +37,16 @@ class Condition:
     expected: str | None
 
 
+UNCONDITIONAL = Condition({}, None)
+
+
+def if_unchanged(key: str, method: str, seen: Response) -> Condition:
+    if seen.status == 200:
+        etag = hashlib.md5(seen.content).hexdigest()
+        return Condition({"If-Match": f'"{etag}"'}, str(number_of(key, seen.content)))
+    return UNCONDITIONAL if method == "DELETE" else Condition({"If-None-Match": "*"}, ABSENT)
+
+
 class Contenders:
     """Clients that read a key and then write it, in half of the cases only if it has not changed."""
 
@@ -50,14 +60,7 @@ class Contenders:
     def run(self, chance: random.Random) -> None:
         while not self.stopping.wait(PAUSE_SECONDS):
             key, method = self.key_in(chance.randrange(KEYS)), chance.choice(WRITES)
-            seen, condition = self.read(key), Condition({}, None)
-            if chance.random() < 0.5:
-                if seen.status == 200:
-                    etag = hashlib.md5(seen.content).hexdigest()
-                    condition = Condition({"If-Match": f'"{etag}"'}, str(number_of(key, seen.content)))
-                elif method != "DELETE":
-                    condition = Condition({"If-None-Match": "*"}, ABSENT)
-            self.write(key, method, chance.choice(SIZES), condition)
+            self.update(key, method, chance.choice(SIZES), is_conditional=chance.random() < 0.5)
 
     def key_in(self, slot: int) -> str:
         with self.lock:
@@ -74,12 +77,15 @@ class Contenders:
         self.timeline.add_read(key, start_ns, response)
         return response
 
-    def write(self, key: str, method: str, size: int, condition: Condition) -> None:
+    def update(self, key: str, method: str, size: int, *, is_conditional: bool) -> None:
         number, request = next(self.numbers), random.choice(self.gateways).request
-        source, content, headers = f"sources/{number}", body(key, number, size), condition.headers
+        source, content = f"sources/{number}", body(key, number, size)
+        # The source is written before the read, or else these writes would lose nearly every race.
         if method in ("COPY", "RENAME") and request("PUT", source, content).status != 200:
             return
-        start_ns = time.monotonic_ns()
+        seen = self.read(key)
+        condition = if_unchanged(key, method, seen) if is_conditional else UNCONDITIONAL
+        headers, start_ns = condition.headers, time.monotonic_ns()
         if method == "COPY":
             response = request("PUT", key, headers=headers | {"x-amz-copy-source": f"{BUCKET}/{source}"})
             # A slow copy sends its status before its result.
@@ -102,13 +108,13 @@ class Contenders:
         in_parallel(read, self.keys)
 
     def report(self, run: Run) -> None:
-        """Reports the conditional writes. Each kind must have both won and lost a race."""
+        """Reports the writes with If-Match. Each kind must have both won and lost a race."""
         operations = (operation for key in self.keys for operation in self.timeline.operations[key])
-        counts = Counter((one.method, one.status // 100) for one in operations if one.expected is not None)
+        counts = Counter((one.method, one.status // 100) for one in operations if one.expected not in (None, ABSENT))
         for method in WRITES:
             won, lost, unknown = (counts[method, status_class] for status_class in (2, 4, UNKNOWN))
             run.report(
-                f"conditional {method}: {won:,} won, {lost:,} lost, {unknown} unknown", is_met=min(won, lost) > 0
+                f"{method} with If-Match: {won:,} won, {lost:,} lost, {unknown} unknown", is_met=min(won, lost) > 0
             )
 
 

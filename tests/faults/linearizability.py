@@ -2,6 +2,7 @@
 
 import functools
 import json
+import shutil
 import subprocess
 import time
 from collections import defaultdict
@@ -12,7 +13,7 @@ from paths import CACHE
 from s3 import Response, number_of
 
 # Value of a key without an object.
-ABSENT = ""
+ABSENT = "absent"
 # Status of a write that may take effect at any later time, or never.
 UNKNOWN = 0
 
@@ -34,6 +35,8 @@ class Operation:
 @functools.cache
 def checker() -> Path:
     """Builds the program in `porcupine/`, and returns its path."""
+    if not shutil.which("go"):
+        raise SystemExit("the check of histories needs Go: run `make setup-test`")
     program = CACHE / "porcupine"
     command = ["go", "build", "-buildvcs=false", "-o", program]
     subprocess.run(command, cwd=Path(__file__).parent / "porcupine", check=True)

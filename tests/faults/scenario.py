@@ -57,12 +57,15 @@ class Run:
         try:
             cluster.create()
             history = History(cluster.gateways())
-            yield cluster, history
+            try:
+                yield cluster, history
+            finally:
+                # After another failure, the diagram may show its cause.
+                checked = history.timeline.check(Path(f"{directory}-history.html"))
             for name in cluster.processes:
                 assert "panicked" not in cluster.log(name).read_text(), f"{name} has panicked"
             if history.keys:
                 self.report(str(history))
-                checked = history.timeline.check(Path(f"{directory}-history.html"))
                 self.report(f"{checked:,} operations linearizable", is_met=checked > 0)
         except Exception:
             with contextlib.suppress(OSError):

@@ -39,7 +39,7 @@ ALLOWED = {
     "an error without the mark of a refusal takes effect": [put(1, Response(503)), get(1)],
     "failed reads": [put(1), get(REFUSED), get(TIMEOUT)],
     "one winner": [together(put(1, UNMET, ABSENT), put(2, OK, ABSENT)), put(3, OK, 2), get(3)],
-    "conditions on a deleted key": [put(1), delete(expected=1), delete(expected=1), put(2, MISSING, 1)],
+    "conditions on a deleted key": [put(1), delete(expected=1), delete(MISSING, 1), put(2, MISSING, 1)],
     "another key": [put(1), get(MISSING, key="other")],
 }
 WRONG = {
@@ -57,6 +57,8 @@ WRONG = {
     "nobody wins": [put(1), together(put(2, UNMET, 1), put(3, UNMET, 1))],
     "a loser takes effect": [put(1), put(2, UNMET, ABSENT), get(2)],
     "a deletion ignores its condition": [put(1), put(2), delete(expected=1)],
+    "a condition finds a deleted object": [put(1), delete(), put(2, UNMET, 1)],
+    "two deletions win": [put(1), together(delete(expected=1), delete(expected=1))],
     "a condition misses the object": [put(1), put(2), put(3, MISSING, 1)],
 }
 

@@ -8,7 +8,7 @@ import (
 )
 
 // Value of a key without an object.
-const absent = ""
+const absent = "absent"
 
 // Status of a write that may take effect at any later time, or never.
 const unknown = 0
@@ -23,7 +23,7 @@ type operation struct {
 	EndNs    int64 `json:"end_ns"`
 }
 
-// Model of one key of a bucket without versioning. The state is the name of the stored body.
+// Model of the current version of one key, in the dialect `aws`. The state is the number of the stored body.
 var model = porcupine.Model{
 	Init: func() any { return absent },
 	Step: func(state, input, _ any) (bool, any) {
@@ -34,31 +34,27 @@ var model = porcupine.Model{
 
 // Returns whether the response is right for a key with the value `stored`, and the value afterwards.
 func (o operation) apply(stored string) (bool, string) {
-	isMet := o.Expected == nil || *o.Expected == stored
 	switch {
 	case o.Method == "GET":
 		return o.Value == stored, stored
-	case o.Status == 412:
-		return !isMet, stored
-	case o.Status == 404:
-		return !isMet && stored == absent, stored
-	case isMet:
-		return true, o.Value
+	case o.Expected == nil, *o.Expected == stored:
+		return o.Status == unknown || o.Status/100 == 2, o.Value
+	case stored == absent:
+		return o.Status == unknown || o.Status == 404, stored
 	default:
-		// A conditional deletion succeeds if there is nothing to delete.
-		return o.Status == unknown || o.Method == "DELETE" && stored == absent, stored
+		return o.Status == unknown || o.Status == 412, stored
 	}
 }
 
 func (o operation) String() string {
 	condition, status := "", "unknown"
 	if o.Expected != nil {
-		condition = fmt.Sprintf(" if %q", *o.Expected)
+		condition = fmt.Sprintf(" if %s", *o.Expected)
 	}
 	if o.Status != unknown {
 		status = fmt.Sprint(o.Status)
 	}
-	return fmt.Sprintf("%s %q%s: %s", o.Method, o.Value, condition, status)
+	return fmt.Sprintf("%s %s%s: %s", o.Method, o.Value, condition, status)
 }
 
 // Converts operations that are sorted by their start. Those that overlap get different rows of the diagram.
