@@ -57,7 +57,8 @@ def three_nodes_lost(run: Run) -> None:
             load.wait_for_writes(100)
             cluster.kill(lost)
             run.fire("kill-storage", " ".join(lost))
-            statuses = Counter(response.status for response in in_parallel(history.read, keys * 3, len(keys)))
+            responses = in_parallel(history.read, keys * 3, len(keys))
+            statuses = Counter(response.status or response.reason for response in responses)
             run.report(f"statuses of reads: {dict(statuses)}", is_met=set(statuses) <= {200, 503} and 503 in statuses)
             assert cluster.census()["unreadable_versions"] > 0, "the census shows no unreadable version"
             cluster.start(lost)

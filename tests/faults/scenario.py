@@ -67,14 +67,20 @@ class Run:
             if history.keys:
                 self.report(str(history))
                 self.report(f"{checked:,} operations linearizable", is_met=checked > 0)
+            if self.missed:
+                keep_logs(directory)
         except Exception:
-            with contextlib.suppress(OSError):
-                logs = shutil.copytree(directory / "logs", f"{directory}-logs")
-                print(f"  the logs of the cluster are in {logs}")
+            keep_logs(directory)
             raise
         finally:
             cluster.close()
             shutil.rmtree(directory, ignore_errors=True)
+
+
+def keep_logs(directory: Path) -> None:
+    with contextlib.suppress(OSError):
+        logs = shutil.copytree(directory / "logs", f"{directory}-logs")
+        print(f"  the logs of the cluster are in {logs}")
 
 
 def check_all(cluster: Cluster, history: History) -> None:
