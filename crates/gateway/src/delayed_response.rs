@@ -19,9 +19,9 @@ use crate::response_body::{ResponseBody, StreamError};
 /// sooner gets a normal response, with an error status if it failed.
 const EARLY_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Interval at which spaces are sent to keep the connection open. It is well below the timeouts of clients
-/// and proxies.
-const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
+/// Interval at which spaces are sent to keep the connection open. By default, the AWS SDK for Rust gives up
+/// on a body that has brought less than one byte per second for five seconds.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Parts of the response to a slow operation that has succeeded.
 #[derive(Debug)]
@@ -157,12 +157,15 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn slow_work_gets_blanks_until_it_is_done() {
-        let (_, text) = respond_after(Duration::from_secs(6), false).await.unwrap();
-        assert_eq!(text, "<Result/>");
-        let (_, text) = respond_after(Duration::from_secs(36), false).await.unwrap();
-        assert_eq!(text, "   <Result/>");
-        let (_, text) = respond_after(Duration::from_secs(26), true).await.unwrap();
-        assert_eq!(text, "  <Error>NoSuchUpload</Error>");
+    async fn slow_work_gets_two_spaces_per_second_until_it_is_done() {
+        for (millis, fails, expected) in [
+            (5_100, false, "<Result/>"),
+            (7_100, false, "    <Result/>"),
+            (6_100, true, "  <Error>NoSuchUpload</Error>"),
+        ] {
+            let duration = Duration::from_millis(millis);
+            let (_, text) = respond_after(duration, fails).await.unwrap();
+            assert_eq!(text, expected);
+        }
     }
 }
