@@ -25,7 +25,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use aws_credential_types::Credentials;
 use aws_sdk_s3::Client;
 use aws_sdk_s3::config::retry::RetryConfig;
-use aws_sdk_s3::config::{BehaviorVersion, Region};
+use aws_sdk_s3::config::{BehaviorVersion, Region, StalledStreamProtectionConfig};
 use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
 use aws_sdk_s3::operation::list_object_versions::ListObjectVersionsOutput;
 use aws_sdk_s3::operation::put_object::PutObjectOutput;
@@ -152,7 +152,10 @@ pub fn sdk_client_at(endpoint: &Endpoint) -> Client {
     // The server closes a connection after 20 idle seconds. A test that computes meanwhile would not notice that,
     // and send its next request there, without a retry.
     let http = aws_smithy_http_client::Builder::new().pool_idle_timeout(Duration::from_secs(5));
+    // An emulated processor without AES instructions can need more than the default of five seconds for a stripe.
+    let stalls = StalledStreamProtectionConfig::enabled().grace_period(Duration::from_mins(1));
     let config = aws_sdk_s3::Config::builder()
+        .stalled_stream_protection(stalls.build())
         .behavior_version(BehaviorVersion::latest())
         .http_client(http.build_http())
         .endpoint_url(format!("http://{}", endpoint.host))

@@ -156,6 +156,8 @@ fn overloaded_server_rejects_writes_without_effect() {
         let _ = connection.finish_sending();
         if let Ok(response) = connection.read_response("PUT") {
             match response.status {
+                // While a slow server works on the other bodies, this one may reach the idle timeout.
+                400 if response.code().as_deref() == Some("RequestTimeout") => {}
                 400 => assert_eq!(response.code().as_deref(), Some("IncompleteBody")),
                 503 => {
                     assert_eq!(response.code().as_deref(), Some("SlowDown"));
