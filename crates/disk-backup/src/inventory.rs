@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_crypto::KeyRing;
-use cairn_runtime::random;
+use cairn_runtime::{random, threads};
 use cairn_types::id::DiskId;
 use futures::future::join_all;
 
@@ -98,7 +98,7 @@ impl Inventory {
             .map(|index| pieces.remove(&index))
             .collect();
         let (key, file) = (self.keys.get(edition.key), file.to_owned());
-        Ok(tokio::task::spawn_blocking(move || edition.decode(&file, pieces, &key?)).await?)
+        Ok(threads::spawn_blocking(move || edition.decode(&file, pieces, &key?)).await?)
     }
 
     /// Stores a new edition of a file on the working disks of `target`. Returns whether a write quorum has it.
@@ -117,7 +117,7 @@ impl Inventory {
             target.profile,
         );
         let encode = move || Edition::encode(&name, &content, number, &key, profile);
-        let (edition, pieces) = tokio::task::spawn_blocking(encode).await?;
+        let (edition, pieces) = threads::spawn_blocking(encode).await?;
         let action = |index: usize| {
             Action::Write(
                 pieces

@@ -22,6 +22,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use cairn_crypto::{KeyId, KeyRing, MasterKey, WrappingKey};
 use cairn_meta::BackupStore;
+use cairn_runtime::threads;
 use cairn_types::id::ClusterId;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -227,7 +228,7 @@ impl Archive {
             let sealed = WrappingKey::for_backup(&key).seal_secret(&content, path.as_bytes());
             [MAGIC, &key.id().to_u64().to_be_bytes(), &sealed].concat()
         };
-        let file = tokio::task::spawn_blocking(seal)
+        let file = threads::spawn_blocking(seal)
             .await
             .map_err(std::io::Error::from)?;
         self.written_bytes
@@ -256,7 +257,7 @@ impl Archive {
             let plain = WrappingKey::for_backup(&key).open_secret(sealed, path.as_bytes());
             Ok(Bytes::copy_from_slice(plain.ok_or_else(damaged)?.expose()))
         };
-        tokio::task::spawn_blocking(open)
+        threads::spawn_blocking(open)
             .await
             .map_err(std::io::Error::from)?
     }

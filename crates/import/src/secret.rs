@@ -3,6 +3,7 @@
 use cairn_keys::{KeyError, Keys};
 use cairn_policy::SecretKey;
 use cairn_remote::{Credentials, HttpClient, tls_config_from_pem};
+use cairn_runtime::threads;
 use http::Uri;
 use serde::{Deserialize, Serialize};
 
@@ -43,7 +44,7 @@ impl Source {
                 .then(|| tls_config_from_pem(&certificates));
             HttpClient::with_tls(endpoint, tls.transpose()?)
         };
-        let http = tokio::task::spawn_blocking(create)
+        let http = threads::spawn_blocking(create)
             .await
             .map_err(|error| ImportError::unavailable(&error))?;
         Ok(Server {

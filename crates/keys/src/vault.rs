@@ -16,7 +16,7 @@ use bytes::Bytes;
 use cairn_crypto::WrappingKey;
 use cairn_remote::HttpClient;
 use cairn_runtime::metrics::Counter;
-use cairn_runtime::{Metrics, SharedClock, error_chain, text};
+use cairn_runtime::{Metrics, SharedClock, error_chain, text, threads};
 use futures::future::BoxFuture;
 use http::{HeaderValue, Request, Response, StatusCode};
 use serde_json::{Value, json};
@@ -132,7 +132,7 @@ impl Vault {
 
     async fn token(&self) -> Result<HeaderValue, KeyError> {
         let file = self.config.token_file.clone();
-        let read = tokio::task::spawn_blocking(move || text::read_file(&file, TOKEN_FILE_LEN_MAX));
+        let read = threads::spawn_blocking(move || text::read_file(&file, TOKEN_FILE_LEN_MAX));
         let token = read.await.map_err(unavailable)?;
         let token =
             token.map_err(|error| unavailable(format_args!("read vault.token_file: {error}")))?;

@@ -5,9 +5,9 @@ mod membership;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
+use cairn_runtime::threads::{self, JoinHandle};
 use cairn_runtime::{Metrics, Mutex, SharedClock, Tasks, error_chain};
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::{ClusterId, GroupId, NodeId, RequestId};
@@ -516,11 +516,9 @@ fn cluster_info(root: &Group) -> Result<Option<ClusterInfo>, GenesisError> {
 
 /// Closes the resources of a node whose groups have stopped.
 pub(crate) async fn close_and_wait(opened: Opened) {
-    let Ok(closing) = close_on_thread(opened) else {
-        return;
-    };
-    while !closing.is_finished() {
-        tokio::time::sleep(Duration::from_millis(1)).await;
+    if let Ok(closing) = close_on_thread(opened) {
+        // A panic was logged when it happened.
+        let _ = closing.ended().await;
     }
 }
 
@@ -535,8 +533,7 @@ fn close_on_thread(opened: Opened) -> std::io::Result<JoinHandle<()>> {
     } = opened;
     let has_failed = node.failure().get().is_some();
     drop(node);
-    let thread = std::thread::Builder::new().name("meta-end".to_owned());
-    thread.spawn(move || {
+    threads::spawn("meta-end", move || {
         // Ending the runtime stops the groups' tasks and drops the last handle to the log writer. The writer
         // then exits and closes the watermark.
         runtime.end(CLOSE_TIMEOUT);
@@ -564,7 +561,7 @@ fn close_database(mut database: Arc<Database>) {
             return;
         }
         database = shared;
-        std::thread::sleep(interval);
+        threads::sleep(interval);
         waited += interval;
     }
 }

@@ -7,7 +7,7 @@ use std::sync::{Arc, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use cairn_catalog::{APPLY_VERSION, GroupFounding, adapt_to_version};
-use cairn_runtime::{CpuPool, Mutex, RwLock, SharedClock, Tasks, error_chain, millis};
+use cairn_runtime::{CpuPool, Mutex, RwLock, SharedClock, Tasks, error_chain, millis, threads};
 use cairn_types::id::{ClusterId, GroupId, NodeId, RequestId};
 use cairn_types::namespace::{
     CLOCK_VERSION, Command, DataMutation, Mutation, MutationRequest, Refusal, Reply, RootMutation,
@@ -205,7 +205,7 @@ impl Node {
             cluster: Some(cluster),
         };
         let dir = self.parts.dir.clone();
-        let storing = starter.runtime().spawn_blocking(move || {
+        let storing = threads::spawn_blocking_on(starter.runtime(), move || {
             // The label is last: a group that it does not count has never voted, and can be founded again.
             growth::found(
                 root.tables().database(),

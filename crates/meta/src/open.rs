@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
-use std::thread::JoinHandle;
 use std::time::Duration;
 
+use cairn_runtime::threads::{self, JoinHandle};
 use cairn_runtime::{CpuPool, Metrics, SharedClock, Tasks, error_chain};
 use cairn_types::id::NodeId;
 use tokio::runtime::{Handle, Runtime};
@@ -182,10 +182,15 @@ pub(crate) struct Opened {
 
 /// Dedicated runtime for Raft. Dropping it does not wait for its tasks. This matters when opening a node is
 /// cancelled: the drop then happens inside another runtime, where waiting would panic.
+///
+/// A simulated process has only one runtime, which Raft shares.
 pub(crate) struct RaftRuntime(Option<Runtime>);
 
 impl RaftRuntime {
     fn start(config: &MetaConfig) -> std::io::Result<Self> {
+        if cairn_runtime::simulator::installed().is_some() {
+            return Ok(Self(None));
+        }
         let has_network = config.frontiers.is_none();
         // Without network work or a spare core, a second thread is mostly woken in vain. Applying entries still
         // runs on further threads (see `blocking`).
@@ -209,10 +214,7 @@ impl RaftRuntime {
 
     pub(crate) fn handle(&self) -> Handle {
         let runtime = self.0.as_ref();
-        runtime
-            .expect("only `end` takes the runtime")
-            .handle()
-            .clone()
+        runtime.map_or_else(Handle::current, |runtime| runtime.handle().clone())
     }
 
     /// Stops all tasks. Blocks, for `limit` at most.
@@ -257,11 +259,11 @@ pub(crate) async fn open(
     // The first histogram that openraft creates computes lookup tables of 26 MiB, which takes about as long
     // as opening the database. Creating a histogram here lets both run at the same time.
     let prepare_histograms = || drop(base2histogram::Histogram::<()>::new());
-    runtime.handle().spawn_blocking(prepare_histograms);
+    threads::spawn_blocking_on(&runtime.handle(), prepare_histograms);
     let recovery = {
         let (config, metrics, failure) = (config.clone(), metrics.clone(), failure.clone());
         let recovery = move || recover(&config, &metrics, &failure);
-        runtime.handle().spawn_blocking(recovery)
+        threads::spawn_blocking_on(&runtime.handle(), recovery)
     };
     let recovered = recovery
         .await

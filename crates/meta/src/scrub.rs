@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_runtime::metrics::gauge_value;
-use cairn_runtime::{Metrics, Tasks, error_chain};
+use cairn_runtime::{Metrics, Tasks, error_chain, threads};
 use cairn_types::cluster::Controls;
 use cairn_types::id::{GroupId, NodeId};
 use cairn_types::time::Timestamp;
@@ -172,7 +172,7 @@ impl Scrubber {
             counter.inc_by(len);
             unpaid += len;
             if unpaid >= rate / 20 {
-                std::thread::sleep(Duration::from_millis(
+                threads::sleep(Duration::from_millis(
                     std::mem::take(&mut unpaid) * 1000 / rate,
                 ));
             }
@@ -285,6 +285,6 @@ async fn is_deleted(file: &LiveFile) -> bool {
 }
 
 async fn on_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
-    let done = tokio::task::spawn_blocking(work).await;
+    let done = threads::spawn_blocking(work).await;
     done.map_err(io::Error::other)
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
-use cairn_runtime::{Metrics, SharedClock, Tasks, error_chain};
+use cairn_runtime::{Metrics, SharedClock, Tasks, error_chain, threads};
 use cairn_types::id::{GroupId, NodeId};
 use openraft::Config;
 use openraft::async_runtime::WatchReceiver;
@@ -86,7 +86,7 @@ impl GroupStarter {
     ) -> Result<Vec<Arc<Group>>, OpenError> {
         let starter = Arc::clone(self);
         let recovery = move || starter.recover(first_group, last_group);
-        let stored = match self.runtime().spawn_blocking(recovery).await {
+        let stored = match threads::spawn_blocking_on(self.runtime(), recovery).await {
             Ok(stored) => stored?,
             Err(error) => std::panic::resume_unwind(error.into_panic()),
         };

@@ -20,13 +20,14 @@ use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
-use std::sync::{Arc, Condvar, MutexGuard, PoisonError};
-use std::thread::JoinHandle;
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use cairn_runtime::Mutex;
 use cairn_runtime::metrics::Counter;
+use cairn_runtime::threads::{self, JoinHandle};
 use rustix::fs::OFlags;
+use tokio::sync::Notify;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::failure::FailureCell;
@@ -58,7 +59,8 @@ struct SharedWatermark {
     /// Locked before `state`, and held while a slot is written.
     slots: Mutex<Slots>,
     state: Mutex<WatermarkState>,
-    changed: Condvar,
+    changed: Notify,
+    closed: Notify,
     failure: FailureCell,
 }
 
@@ -101,14 +103,13 @@ impl Watermark {
                 is_dirty: false,
                 is_closing: false,
             }),
-            changed: Condvar::new(),
+            changed: Notify::new(),
+            closed: Notify::new(),
             failure,
         });
         let watermark = Self { shared };
         let keeper = watermark.clone();
-        let thread = std::thread::Builder::new()
-            .name("meta-watermark".to_owned())
-            .spawn(move || keeper.write_until_closed())?;
+        let thread = threads::spawn("meta-watermark", move || keeper.write_until_closed())?;
         Ok((watermark, positions, thread))
     }
 
@@ -118,7 +119,7 @@ impl Watermark {
         let before = state.positions.clone();
         change(&mut state.positions);
         if before != state.positions && !std::mem::replace(&mut state.is_dirty, true) {
-            self.shared.changed.notify_all();
+            self.shared.changed.notify_one();
         }
     }
 
@@ -143,19 +144,14 @@ impl Watermark {
     /// Makes the thread write pending changes and end. Does not wait for this.
     pub(crate) fn close(&self) {
         self.state().is_closing = true;
-        self.shared.changed.notify_all();
+        self.shared.changed.notify_one();
+        self.shared.closed.notify_one();
     }
 
     fn write_until_closed(&self) {
         loop {
-            let is_closing = {
-                let state = self
-                    .shared
-                    .changed
-                    .wait_while(self.state(), |state| !state.is_dirty && !state.is_closing)
-                    .unwrap_or_else(PoisonError::into_inner);
-                state.is_closing
-            };
+            threads::wait(self.shared.changed.notified());
+            let is_closing = self.state().is_closing;
             if let Err(error) = self.write_if_dirty() {
                 self.shared
                     .failure
@@ -166,12 +162,7 @@ impl Watermark {
                 return;
             }
             // Limits the write rate, but does not delay closing.
-            let (state, _) = self
-                .shared
-                .changed
-                .wait_timeout_while(self.state(), WRITE_INTERVAL, |state| !state.is_closing)
-                .unwrap_or_else(PoisonError::into_inner);
-            drop(state);
+            threads::wait_timeout(WRITE_INTERVAL, self.shared.closed.notified());
         }
     }
 

@@ -16,7 +16,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use cairn_runtime::SharedClock;
+use cairn_runtime::{SharedClock, threads};
 use cairn_s3::auth::{Purpose, sign_request};
 use cairn_s3::uri::{encode, encode_path};
 use cairn_s3::xml::Reply;
@@ -124,7 +124,7 @@ impl Bucket {
     /// Stores an object or a part with `Content-MD5`, which AWS requires in a bucket with a default retention.
     async fn put_at(&self, target: String, content: Bytes) -> io::Result<Response<Bytes>> {
         let hashed = content.clone();
-        let md5 = tokio::task::spawn_blocking(move || Md5::digest(hashed)).await?;
+        let md5 = threads::spawn_blocking(move || Md5::digest(hashed)).await?;
         let request = Request::put(target).header("content-md5", BASE64_STANDARD.encode(md5));
         self.call(request, content).await
     }
@@ -258,7 +258,7 @@ impl Bucket {
         body: Bytes,
     ) -> io::Result<Response<Bytes>> {
         let hashed = body.clone();
-        let hash = tokio::task::spawn_blocking(move || hex::encode(Sha256::digest(hashed))).await?;
+        let hash = threads::spawn_blocking(move || hex::encode(Sha256::digest(hashed))).await?;
         let mut request = request
             .header(header::HOST, self.http.host())
             .header("x-amz-content-sha256", hash);

@@ -7,13 +7,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cairn_policy::SecretKey;
-use cairn_runtime::{SharedClock, SystemClock, error_chain, text};
+use cairn_runtime::{SharedClock, SystemClock, error_chain, text, threads};
 use cairn_s3::date::parse_iso8601;
 use cairn_s3::uri::encode;
 use cairn_s3::xml::Reply;
 use http::{HeaderValue, Method, Request, header};
+use threads::spawn_blocking;
 use tokio::sync::Mutex;
-use tokio::task::spawn_blocking;
 
 use crate::HttpClient;
 use crate::bucket::successful;

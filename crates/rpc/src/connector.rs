@@ -3,8 +3,8 @@
 use std::io;
 use std::time::Duration;
 
+use cairn_runtime::net::TcpStream;
 use cairn_runtime::timer_now;
-use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 

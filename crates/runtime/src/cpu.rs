@@ -1,21 +1,20 @@
 //! Thread pool for work that would block the async threads: erasure coding, hashing, parsing.
 
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
-use tokio::sync::{Semaphore, oneshot};
+use crate::pool::ThreadPool;
 
 /// Thread pool for computations. Clones share the threads.
 #[derive(Clone)]
 pub struct CpuPool {
-    threads: Arc<rayon::ThreadPool>,
-    /// Limits the jobs that are queued or running; further callers wait.
-    permits: Arc<Semaphore>,
+    threads: Arc<ThreadPool>,
 }
 
 /// The threads of the pool could not be started.
 #[derive(Debug, thiserror::Error)]
 #[error("start the threads of the CPU pool")]
-pub struct CpuPoolError(#[from] rayon::ThreadPoolBuildError);
+pub struct CpuPoolError(#[from] std::io::Error);
 
 impl CpuPool {
     /// Starts a pool of `threads` threads (at least 1), with at most eight queued jobs per thread.
@@ -24,13 +23,8 @@ impl CpuPool {
     /// The system cannot start the threads.
     pub fn new(threads: usize) -> Result<Self, CpuPoolError> {
         let threads = threads.max(1);
-        let pool = rayon::ThreadPoolBuilder::new()
-            .num_threads(threads)
-            .thread_name(|n| format!("cpu-{n}"))
-            .build()?;
         Ok(Self {
-            threads: Arc::new(pool),
-            permits: Arc::new(Semaphore::new(threads * 9)),
+            threads: Arc::new(ThreadPool::new("cpu", threads, threads * 9)?),
         })
     }
 
@@ -43,20 +37,13 @@ impl CpuPool {
         T: Send + 'static,
         F: FnOnce() -> T + Send + 'static,
     {
-        let permit = Arc::clone(&self.permits)
-            .acquire_owned()
-            .await
-            .expect("the semaphore is never closed");
-        let (reply, result) = oneshot::channel();
-        self.threads.spawn(move || {
-            let _permit = permit;
-            // The caller may have been cancelled; then the result is dropped.
-            let _ = reply.send(std::panic::catch_unwind(std::panic::AssertUnwindSafe(job)));
-        });
-        match result.await.expect("the job always sends") {
-            Ok(value) => value,
-            Err(panic) => std::panic::resume_unwind(panic),
-        }
+        let result = self
+            .threads
+            .run(|| catch_unwind(AssertUnwindSafe(job)))
+            .await;
+        result
+            .expect("the pool is never closed")
+            .unwrap_or_else(|panic| resume_unwind(panic))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Services that every Cairn process needs: time, randomness, threads, tasks, metrics, logs and text input.
+//! Services that every Cairn process needs: time, randomness, threads, sockets, tasks, metrics, logs and text input.
 //!
 //! Other crates access these services only through this crate, so that tests can stop the clock and wait for
 //! all tasks to end.
@@ -12,11 +12,15 @@ mod locks;
 pub mod log_filter;
 pub mod low_priority;
 pub mod metrics;
+pub mod net;
+pub mod pool;
 pub mod process;
 pub mod random;
 pub mod secret;
+pub mod simulator;
 pub mod tasks;
 pub mod text;
+pub mod threads;
 pub mod trace;
 pub mod warnings;
 

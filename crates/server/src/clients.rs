@@ -12,8 +12,8 @@ use cairn_client::{Buckets, MetaClient, Peers, ShardClient, TopologyCache};
 use cairn_config::{BUDGET_BYTES_MIN, Config, RootCredentials};
 use cairn_engine::{Dependencies, Engine};
 use cairn_policy::SecretKey;
+use cairn_runtime::net::TcpListener;
 use cairn_runtime::{CpuPool, Metrics, SharedClock, Tasks, process};
-use tokio::net::TcpListener;
 
 /// Timeout for requests in flight to finish after a stop signal.
 pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
@@ -73,8 +73,7 @@ impl Clients {
 
     /// Creates the engine for object I/O.
     pub(crate) fn engine(&self, config: &Config, tasks: &Tasks) -> Result<Engine> {
-        let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-        let parts = self.engine_parts(cores, tasks)?;
+        let parts = self.engine_parts(process::cores(), tasks)?;
         Ok(Engine::new(parts, engine_config(config)))
     }
 

@@ -14,7 +14,7 @@ use cairn_federation::Federation;
 use cairn_rpc::identity::{COMPUTE_CALLERS, CallerCheck, CallerIdentity, Role, STORAGE_CALLERS};
 use cairn_rpc::in_process::{Listener, in_process};
 use cairn_rpc::socket::Dialer;
-use cairn_runtime::Tasks;
+use cairn_runtime::{Tasks, threads};
 use cairn_storage::{Compute, Repair, Storage, StorageConfig};
 use cairn_types::cluster::{Location, StorageNode};
 use cairn_types::id::{ClusterId, NodeId};
@@ -238,7 +238,7 @@ async fn open_storage(
     let clock = Arc::clone(&context.clock);
     let (tasks, metrics) = (tasks.clone(), context.metrics.clone());
     // Opening the storage blocks on disk I/O, and spawns background tasks on this runtime.
-    let opening = tokio::task::spawn_blocking(move || {
+    let opening = threads::spawn_blocking(move || {
         Storage::open(&storage_config, NODE, cluster, clock, &tasks, &metrics)
     });
     Ok(opening.await.context("open the disks")??)

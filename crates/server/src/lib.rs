@@ -44,6 +44,9 @@ use cairn_cli::manual;
 use cairn_cli::operator::{self, ServerCommands};
 use cairn_config::Role;
 
+pub use roles::RoleSetup;
+pub use signals::StopSignals;
+
 const SERVER_COMMANDS: ServerCommands = ServerCommands {
     restore_metadata: restore::run,
     read_faults: |file| {

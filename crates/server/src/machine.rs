@@ -12,6 +12,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use cairn_admin::status::{DirectoryStatus, ServerStatus};
 use cairn_client::{MetaClient, TopologyCache};
+use cairn_runtime::threads;
 use cairn_storage::Storage;
 use cairn_types::id::NodeId;
 use tokio::sync::watch;
@@ -283,7 +284,7 @@ impl Machine {
         let (secrets, directory) = (secrets.clone(), place.path.clone());
         let opening = async {
             // The key is durable before the replica can be the only one.
-            tokio::task::spawn_blocking(move || secrets.copy_master_key_to(&directory)).await??;
+            threads::spawn_blocking(move || secrets.copy_master_key_to(&directory)).await??;
             self.replicas.open(&dir, &self.directories).await
         };
         if let Err(error) = Box::pin(opening).await {

@@ -12,6 +12,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use cairn_admin::{Admin, ChangeError};
 use cairn_config::provisioning::{DefaultBucket, Plan};
+use cairn_runtime::threads;
 use cairn_s3::dialect::Dialect;
 use tokio::sync::{Mutex, MutexGuard};
 
@@ -82,7 +83,7 @@ impl Provisioner {
         let mut plan = self.plan.lock().await;
         let sources = Arc::clone(&self.sources);
         let checking = async {
-            let new = tokio::task::spawn_blocking(move || sources.read()).await??;
+            let new = threads::spawn_blocking(move || sources.read()).await??;
             log_warnings(&new);
             check(&new, admin, ATTEMPTS_WHILE_RUNNING).await?;
             anyhow::Ok(new)

@@ -23,7 +23,7 @@ use cairn_crypto::KeyRing;
 use cairn_meta::{BackupStore, ClusterIdentity, Meta};
 use cairn_rpc::channel::Channel;
 use cairn_rpc::in_process::InProcess;
-use cairn_runtime::{Tasks, random};
+use cairn_runtime::{Tasks, random, threads};
 use cairn_types::id::{ClusterId, GroupId, NodeId};
 use futures::StreamExt;
 use futures::future::join_all;
@@ -293,7 +293,7 @@ impl Replicas {
                 replica.meta.close().await;
                 // The replica disappears in one step, so that an interruption leaves no damaged one.
                 let delete = move || std::fs::remove_dir_all(move_aside(&replica.dir)?);
-                if deletes && let Ok(Err(error)) = tokio::task::spawn_blocking(delete).await {
+                if deletes && let Ok(Err(error)) = threads::spawn_blocking(delete).await {
                     tracing::warn!(%error, %node, "failed to delete an unused copy of the metadata");
                 }
             });

@@ -31,8 +31,10 @@ use cairn_federation::Federation;
 use cairn_request_log::AuditLog;
 use cairn_rpc::identity::CallerIdentity;
 use cairn_rpc::socket::Dialer;
-use cairn_runtime::{Mutex, SystemClock, Tasks};
+use cairn_runtime::{Metrics, Mutex, SharedClock, SystemClock, Tasks};
+use cairn_storage::config::{MOUNT_FILES, Mount};
 use cairn_types::id::{ClusterId, NodeId};
+use futures::future::LocalBoxFuture;
 use tokio::sync::watch;
 
 use crate::clients::{self, Clients, EXIT_TIMEOUT, ProcessContext};
@@ -40,7 +42,7 @@ use crate::master_key::Secrets;
 use crate::monitoring::MonitoredProcess;
 use crate::remotes::Remotes;
 use crate::services::Services;
-use crate::signals::Signals;
+use crate::signals::{Signals, StopSignals};
 use crate::web_pages::WebPages;
 
 use discovery::DiscoveredCluster;
@@ -49,6 +51,19 @@ pub(crate) use restore::{check_nobody_runs, offered_disks};
 use stopping::Stop;
 pub(crate) use storage::RegisteredStorage;
 use transport::Transport;
+
+/// Role that is ready to start. A simulation starts many in one process, each with its own clock and disks.
+pub struct RoleSetup {
+    role: Role,
+    config: Config,
+    secrets: Secrets,
+    /// Metrics that the role will update.
+    pub metrics: Metrics,
+    /// Clock of the role; that of the system by default.
+    pub clock: SharedClock,
+    /// Source of the disks of a storage node; their files by default.
+    pub mount: Mount,
+}
 
 /// Resources that every role has when it starts.
 struct Process {
@@ -76,26 +91,55 @@ struct SharedProbe(Arc<Mutex<Probe>>);
 pub(crate) fn run(role: Role, file: Option<&Path>) -> Result<()> {
     let environment = Environment::of_process()?;
     let config = Config::load(file, &environment)?;
-    config.check_role(role)?;
-    let root = RootKeys::of_cluster(&config, &environment)?;
-    let secrets = Secrets::configured(root, &config, &environment)?;
-    config.start_logging(&environment)?;
-    secrets.root.log_warnings();
-    let remotes = Remotes::of_role(role, &config)?;
-    crate::processor::log_kernels();
-    let runtime = config.node.runtime().context("start the runtime")?;
-    let served = runtime.block_on(serve(role, config, secrets, remotes));
+    let setup = RoleSetup::new(role, config, &environment)?;
+    setup.config.start_logging(&environment)?;
+    let runtime = setup.config.node.runtime().context("start the runtime")?;
+    let served = runtime.block_on(async {
+        let signals = Signals::of_process().context("install the signal handlers")?;
+        setup.serve(signals).await
+    });
     runtime.shutdown_timeout(EXIT_TIMEOUT);
     served
 }
 
-async fn serve(role: Role, config: Config, secrets: Secrets, remotes: Remotes) -> Result<()> {
+impl RoleSetup {
+    /// Checks the configuration, and reads the keys. Blocks.
+    ///
+    /// # Errors
+    /// The role lacks a setting or a key.
+    pub fn new(role: Role, config: Config, environment: &Environment) -> Result<Self> {
+        config.check_role(role)?;
+        let root = RootKeys::of_cluster(&config, environment)?;
+        Ok(Self {
+            role,
+            secrets: Secrets::configured(root, &config, environment)?,
+            metrics: MonitoredProcess::new(role, &config).metrics(),
+            config,
+            clock: SystemClock::shared(),
+            mount: MOUNT_FILES,
+        })
+    }
+
+    /// Runs the role on the current runtime until one of `signals` arrives.
+    ///
+    /// # Errors
+    /// The role has a failure that waiting cannot fix.
+    pub fn serve(self, signals: StopSignals) -> LocalBoxFuture<'static, Result<()>> {
+        Box::pin(serve(self, signals))
+    }
+}
+
+async fn serve(setup: RoleSetup, signals: StopSignals) -> Result<()> {
+    let (role, config, secrets) = (setup.role, setup.config, setup.secrets);
+    secrets.root.log_warnings();
+    let remotes = Remotes::of_role(role, &config)?;
+    crate::processor::log_kernels();
     let context = ProcessContext {
-        clock: SystemClock::shared(),
-        metrics: MonitoredProcess::new(role, &config).metrics(),
+        clock: setup.clock,
+        metrics: setup.metrics,
         tasks: Tasks::new(),
     };
-    let mut signals = Signals::handle(&context.tasks).context("install the signal handlers")?;
+    let mut signals = Signals::new(signals, &context.tasks);
     let transport = Transport::load(&config, role, &context.metrics, &context.tasks).await?;
     let console_listener = clients::bind(config.console.address, "console.address").await?;
     let readiness = SharedProbe::starting();
@@ -131,7 +175,7 @@ async fn serve(role: Role, config: Config, secrets: Secrets, remotes: Remotes) -
     let served = match role {
         Role::Gateway => Box::pin(gateway::serve(process, pages.as_deref(), &mut signals)).await,
         Role::Meta => Box::pin(meta::serve(process, &mut signals)).await,
-        Role::Storage => Box::pin(storage::serve(process, &mut signals)).await,
+        Role::Storage => Box::pin(storage::serve(process, setup.mount, &mut signals)).await,
     };
     console_tasks.stop_and_join(EXIT_TIMEOUT).await;
     clients::stop(&audit_tasks).await;

@@ -1,12 +1,15 @@
 //! Signals that stop the process.
 
 use cairn_runtime::{TaskFailure, Tasks};
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use futures::stream::{self, BoxStream, StreamExt};
+use tokio::signal::unix::{SignalKind, signal};
+
+/// Names of the signals that ask a process to stop, as they arrive.
+pub type StopSignals = BoxStream<'static, &'static str>;
 
 /// Receives SIGTERM, SIGINT, and failures of essential tasks, which also stop the process.
 pub(crate) struct Signals {
-    terminate: Signal,
-    interrupt: Signal,
+    names: StopSignals,
     tasks: Tasks,
 }
 
@@ -17,11 +20,25 @@ impl Signals {
     /// # Errors
     /// When the operating system refuses the handlers.
     pub(crate) fn handle(tasks: &Tasks) -> std::io::Result<Self> {
-        Ok(Self {
-            terminate: signal(SignalKind::terminate())?,
-            interrupt: signal(SignalKind::interrupt())?,
+        Ok(Self::new(Self::of_process()?, tasks))
+    }
+
+    pub(crate) fn new(names: StopSignals, tasks: &Tasks) -> Self {
+        Self {
+            names,
             tasks: tasks.clone(),
-        })
+        }
+    }
+
+    /// Installs the signal handlers, and returns the signals.
+    pub(crate) fn of_process() -> std::io::Result<StopSignals> {
+        let named = |kind, name| {
+            signal(kind).map(move |mut signal| {
+                stream::poll_fn(move |cx| signal.poll_recv(cx)).map(move |()| name)
+            })
+        };
+        let terminate = named(SignalKind::terminate(), "SIGTERM")?;
+        Ok(stream::select(terminate, named(SignalKind::interrupt(), "SIGINT")?).boxed())
     }
 
     /// Waits for a stop signal and returns its name. Cancel safe.
@@ -30,8 +47,7 @@ impl Signals {
     /// When an essential task has panicked, so that the process must stop.
     pub(crate) async fn stop_requested(&mut self) -> Result<&'static str, TaskFailure> {
         tokio::select! {
-            _ = self.terminate.recv() => Ok("SIGTERM"),
-            _ = self.interrupt.recv() => Ok("SIGINT"),
+            Some(name) = self.names.next() => Ok(name),
             failure = self.tasks.failed() => Err(failure),
         }
     }

@@ -7,10 +7,10 @@ use cairn_admin::listener::{self, AdminListener, PageBody, Peer, Transport, page
 use cairn_config::Config;
 use cairn_console::Pages;
 use cairn_gateway::{Browser, Tls, TrustedProxies};
+use cairn_runtime::net::TcpStream;
 use futures::future::BoxFuture;
 use http::{HeaderValue, Request, Response, StatusCode, Uri, header};
 use hyper::body::Incoming;
-use tokio::net::TcpStream;
 
 use crate::gateway::trusted_proxies;
 use crate::open_files;

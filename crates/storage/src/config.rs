@@ -1,9 +1,12 @@
 //! Configuration of the storage role.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
+use crate::disk::Disk;
+use crate::disk::posix::PosixDisk;
 use crate::disk_list::DiskList;
 use crate::memory::Memory;
 
@@ -12,6 +15,12 @@ const MEMORY_READ_GRACE: Duration = Duration::from_secs(3);
 
 /// Maximum number of bytes that disks in memory leave free for the metadata.
 const MEMORY_RESERVE_MAX: u64 = 512 << 20;
+
+/// Function that returns the disk to use for a locked and labelled directory.
+pub type Mount = fn(&Path, PosixDisk) -> Arc<dyn Disk>;
+
+/// Uses the files in the directory.
+pub const MOUNT_FILES: Mount = |_, disk| Arc::new(disk);
 
 /// Configuration of the storage role, made from validated settings.
 #[derive(Debug, Clone)]
@@ -58,6 +67,8 @@ pub struct StorageConfig {
     pub open_files: usize,
     /// Number of threads per disk for reads; 0 to follow the number of cores.
     pub disk_threads: usize,
+    /// [`MOUNT_FILES`], except in a simulation.
+    pub mount: Mount,
 }
 
 impl StorageConfig {
@@ -81,6 +92,7 @@ impl StorageConfig {
             index_cache_bytes: 0,
             open_files: 0,
             disk_threads: 0,
+            mount: MOUNT_FILES,
         }
     }
 

@@ -3,11 +3,11 @@
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
-use cairn_runtime::error_chain;
+use cairn_runtime::{error_chain, threads};
 use cairn_types::id::{ClusterId, DiskId, NodeId};
+use tokio::sync::mpsc::{Receiver, channel};
 
 use crate::label::{self, Label, LabelError};
 use crate::storage::OpenError;
@@ -47,9 +47,9 @@ pub fn identify_all(
     paths: &[PathBuf],
     timeout: Duration,
 ) -> Result<Option<(ClusterId, NodeId)>, OpenError> {
-    let answers = run_on_each(paths, |_, path| identify(path));
+    let mut answers = run_on_each(paths, |_, path| identify(path));
     let mut known: Vec<(PathBuf, (ClusterId, NodeId, DiskId))> = Vec::new();
-    while let Ok((index, answer)) = answers.recv_timeout(timeout) {
+    while let Some((index, answer)) = threads::wait_timeout(timeout, answers.recv()).flatten() {
         let path = paths.get(index).expect("`index` is an index of `paths`");
         match answer {
             Ok(None) => {}
@@ -76,15 +76,13 @@ pub(crate) fn run_on_each<T: Send + 'static>(
     paths: &[PathBuf],
     job: impl Fn(usize, &Path) -> T + Clone + Send + 'static,
 ) -> Receiver<(usize, T)> {
-    let (answers, received) = channel();
+    let (answers, received) = channel(paths.len().max(1));
     for (index, path) in paths.iter().cloned().enumerate() {
         let (answers, job) = (answers.clone(), job.clone());
-        let started = std::thread::Builder::new()
-            .name("disk-open".to_owned())
-            .spawn(move || {
-                // Ignore a send error: the receiver may have stopped waiting.
-                let _ = answers.send((index, job(index, &path)));
-            });
+        let started = threads::spawn("disk-open", move || {
+            // Ignore a send error: the receiver may have stopped waiting.
+            let _ = answers.try_send((index, job(index, &path)));
+        });
         if let Err(error) = started {
             tracing::error!(%error, "failed to start a thread for a disk");
         }

@@ -40,7 +40,6 @@ pub mod scan;
 pub mod service;
 pub mod shards;
 pub mod storage;
-pub mod threads;
 
 pub use backup::OfflineDisk;
 pub use compute::Compute;

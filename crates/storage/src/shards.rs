@@ -7,6 +7,7 @@ use bytes::Bytes;
 use cairn_client::shards::FrameCheck;
 use cairn_erasure::frame::{FrameError, HASH_LEN, ShardRoot, verify_frames};
 use cairn_erasure::geometry::STRIPES_MAX;
+use cairn_runtime::pool::{ThreadPool, ThreadsClosed};
 use cairn_runtime::{Metrics, Mutex, SharedClock, millis};
 use cairn_types::id::{BlobId, Epoch, PlacementGroupId};
 
@@ -18,7 +19,6 @@ use crate::ledger::{Ledger, Purpose, SpaceTotals, WriteConflict};
 use crate::record::{CELL_LEN_MAX, Seed};
 use crate::recovery::{RecoveryError, RecoveryReport, recover};
 use crate::resources::DiskResources;
-use crate::threads::{DiskThreads, ThreadsClosed};
 
 mod batches;
 mod collector;
@@ -62,6 +62,9 @@ use recent_reads::RecentReads;
 use scrub::Scrub;
 use write_probe::{ProbeShard, ProbeShards};
 use writer::{CellRecord, Command, Failure, SegmentWriter};
+
+/// Maximum number of blocking calls that are queued or running; further callers wait.
+const JOBS_MAX: usize = 256;
 
 /// Number of segment writers per disk. Each has its own segment and thread, so that one can accept cells
 /// while the other syncs.
@@ -127,7 +130,8 @@ pub struct DiskStatus {
 pub struct Shards {
     core: Arc<Core>,
     writers: Vec<SegmentWriter>,
-    threads: DiskThreads,
+    /// Threads for blocking calls. Each disk has its own, so that a slow disk does not delay the others.
+    threads: ThreadPool,
     range_readers: RangeReaders,
     compaction: Arc<tokio::sync::Mutex<Compaction>>,
     batch_reads: batches::BatchReads,
@@ -228,7 +232,7 @@ impl Shards {
         let writers = (0..WRITERS)
             .map(|_| SegmentWriter::start(Arc::clone(&core), open.next()))
             .collect::<Result<_, _>>()?;
-        let threads = DiskThreads::new("disk-read", resources.threads)?;
+        let threads = ThreadPool::new("disk-read", resources.threads, JOBS_MAX)?;
         Ok((
             Self {
                 core,
@@ -625,8 +629,8 @@ impl From<OutOfService> for WriteError {
 }
 
 impl From<ThreadsClosed> for OutOfService {
-    fn from(error: ThreadsClosed) -> Self {
-        Self(error.to_string())
+    fn from(_: ThreadsClosed) -> Self {
+        Self("the disk was closed, or the operation panicked".to_owned())
     }
 }
 

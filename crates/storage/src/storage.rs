@@ -299,7 +299,7 @@ impl Storage {
                 .collect();
             let all_closed = async {
                 for (slot, closed) in closing {
-                    if closed.await.is_err() {
+                    if closed.ended().await.is_err() {
                         tracing::error!(path = %slot.path.display(), "thread that closes a disk panicked");
                     }
                 }

@@ -7,7 +7,7 @@
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use cairn_runtime::{Mutex, Secret, error_chain, timer_now};
+use cairn_runtime::{Mutex, Secret, error_chain, threads, timer_now};
 use futures::FutureExt;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -154,7 +154,7 @@ impl Pool {
 
     async fn connect_to(&self, address: &Address) -> Result<PooledConnection, String> {
         let (settings, has_tls) = (self.receiver.settings.clone(), address.has_tls);
-        let reading = tokio::task::spawn_blocking(move || Credentials::read(&settings, has_tls));
+        let reading = threads::spawn_blocking(move || Credentials::read(&settings, has_tls));
         let credentials = in_time(async { Ok(reading.await??) }).await;
         let credentials = credentials.map_err(|failure| describe(&failure, None))?;
         let connection = in_time(self.receiver.connect(address, &credentials)).await;

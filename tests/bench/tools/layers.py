@@ -28,7 +28,7 @@ USER_LAYERS = {
     "S3 and HTTP": r"cairn_(s3|gateway|iam)|hyper|\bhttp(arse|_body)?::|quick_xml|jiff",
     "engine and client": r"cairn_(engine|client|erasure)",
     "storage": r"cairn_storage",
-    "tasks and threads": r"tokio|futures|rayon|crossbeam|mio::|parking_lot|pthread|tracing|cairn_runtime",
+    "tasks and threads": r"tokio|futures|crossbeam|mio::|parking_lot|pthread|tracing|cairn_runtime",
 }
 
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use cairn_client::shards::{AddDiskError, AddedDisk, NodeDescription};
 use cairn_client::topology::Layout;
+use cairn_runtime::threads;
 use cairn_types::cluster::{DiskCondition, DiskHealth, StorageNode};
 use cairn_types::id::DiskId;
 use cairn_types::namespace::MaintenanceMutation;
@@ -130,7 +131,7 @@ async fn mount_warning(manager: &ClusterManager, path: &str) -> Option<String> {
     let server = manager.server().filter(|server| server.is_for_real_data)?;
     let paths = [path.to_owned(), "/".to_owned()];
     let read = move || paths.map(|path| Some(std::fs::metadata(path).ok()?.dev()));
-    let [own, system] = tokio::task::spawn_blocking(read).await.ok()?;
+    let [own, system] = threads::spawn_blocking(read).await.ok()?;
     let mut others = server
         .directories
         .iter()

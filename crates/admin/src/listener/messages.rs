@@ -3,6 +3,7 @@
 use std::error::Error;
 
 use bytes::Bytes;
+use cairn_runtime::threads;
 use http::request::Parts;
 use http::{HeaderValue, Method, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
@@ -72,7 +73,7 @@ pub(super) async fn compressed_response(json: String) -> Response<Full<Bytes>> {
     if json.len() <= PLAIN_LEN_MAX {
         return response(Ok(json));
     }
-    match tokio::task::spawn_blocking(move || gzip::compress(json.as_bytes())).await {
+    match threads::spawn_blocking(move || gzip::compress(json.as_bytes())).await {
         Ok(body) => {
             let mut compressed = with_type(StatusCode::OK, "application/json", body);
             let encoding = HeaderValue::from_static(gzip::NAME);
@@ -170,7 +171,9 @@ mod tests {
 
     #[tokio::test]
     async fn client_accepts_and_decodes_a_compressed_reply_over_a_socket() {
-        let socket = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let socket = cairn_runtime::net::TcpListener::bind("127.0.0.1:0")
+            .await
+            .unwrap();
         let json = "1".repeat(PLAIN_LEN_MAX + 1);
         let service = service_fn(|request: http::Request<hyper::body::Incoming>| {
             assert!(gzip::is_listed(request.headers(), header::ACCEPT_ENCODING));

@@ -15,7 +15,7 @@ use cairn_rpc::proto::backup::recovery_server::{Recovery, RecoveryServer};
 use cairn_rpc::proto::backup::{PieceReply, PieceRequest};
 use cairn_rpc::server::{self, MAX_PIECE_MESSAGE_LEN};
 use cairn_rpc::socket::Incoming;
-use cairn_runtime::{Metrics, Tasks};
+use cairn_runtime::{Metrics, Tasks, threads};
 use cairn_storage::OfflineDisk;
 use cairn_types::id::DiskId;
 use futures::future::BoxFuture;
@@ -110,7 +110,7 @@ async fn answer_requests(channel: Channel, disk: &Arc<OfflineDisk>) -> io::Resul
     let mut requests = offered.map_err(io::Error::other)?.into_inner();
     while let Some(request) = requests.message().await.map_err(io::Error::other)? {
         let disk = Arc::clone(disk);
-        let reply = tokio::task::spawn_blocking(move || disk.answer(&request)).await?;
+        let reply = threads::spawn_blocking(move || disk.answer(&request)).await?;
         replies.send(reply).await.map_err(io::Error::other)?;
     }
     Ok(())

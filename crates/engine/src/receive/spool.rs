@@ -10,7 +10,7 @@ use std::time::Duration;
 use cairn_crypto::DataKey;
 use cairn_crypto::body::{BodyKey, Decryptor, Encryptor, PackageId, PackageRun};
 use cairn_runtime::metrics::Counter;
-use cairn_runtime::{Mutex, timer_now};
+use cairn_runtime::{Mutex, threads, timer_now};
 use cairn_types::encryption::{PACKAGE_LEN, PACKAGE_OVERHEAD, PACKAGE_PLAIN_LEN};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -112,7 +112,7 @@ impl Spool {
 
     async fn run<T: Send + 'static>(&self, job: impl FnOnce() -> T + Send + 'static) -> T {
         let _thread = self.threads.acquire().await;
-        match tokio::task::spawn_blocking(job).await {
+        match threads::spawn_blocking(job).await {
             Ok(result) => result,
             Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
             // The runtime is shutting down, and is about to drop this future too.

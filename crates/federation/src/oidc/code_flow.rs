@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
-use cairn_runtime::{Secret, SharedClock, error_chain};
+use cairn_runtime::{Secret, SharedClock, error_chain, threads};
 use form_urlencoded::{Serializer, byte_serialize};
 use futures::future::BoxFuture;
 use http::{HeaderValue, Method, StatusCode, Uri, header};
 use ring::digest::{SHA256, digest};
 use serde_json::Value;
+use threads::spawn_blocking;
 use tokio::sync::{Mutex, Semaphore};
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::key_source::{DOCUMENT_LEN_MAX, KeySource, is_set, read};

@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_remote::{AddressGuard, HttpClient, tls_config};
-use cairn_runtime::{error_chain, text};
+use cairn_runtime::{error_chain, text, threads};
 use http::uri::{PathAndQuery, Scheme};
 use http::{HeaderValue, Request, StatusCode, Uri, header};
 use serde_json::Value;
-use tokio::task::spawn_blocking;
+use threads::spawn_blocking;
 
 use super::issuer::{is_same, parse_url};
 use super::key_set::KeySet;

@@ -9,10 +9,10 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
-use std::thread::JoinHandle;
 
 use bytes::Bytes;
 use cairn_runtime::metrics::Counter;
+use cairn_runtime::threads::{self, JoinHandle};
 use openraft::storage::IOFlushed;
 use rocksdb::WriteBatch;
 use tokio::sync::{mpsc, oneshot};
@@ -111,9 +111,7 @@ impl Writer {
             failure,
             failed: None,
         };
-        let thread = std::thread::Builder::new()
-            .name("meta-log".to_owned())
-            .spawn(move || worker.run(queue))?;
+        let thread = threads::spawn("meta-log", move || worker.run(queue))?;
         Ok((Self { jobs }, thread))
     }
 
@@ -135,7 +133,7 @@ struct WriterThread {
 
 impl WriterThread {
     fn run(&mut self, mut queue: mpsc::Receiver<Job>) {
-        while let Some(first) = queue.blocking_recv() {
+        while let Some(first) = threads::wait(queue.recv()) {
             let mut len = job_len(&first);
             let mut jobs = vec![first];
             while len < BATCH_LEN

@@ -73,6 +73,9 @@ impl Medium {
 /// Returns the total and the available bytes of a file system. A file system that reports no size counts as
 /// unlimited.
 pub(super) fn file_system(dir: &Path) -> io::Result<(u64, u64)> {
+    if let Some(simulator) = cairn_runtime::simulator::installed() {
+        return Ok(simulator.file_system(dir));
+    }
     let stats = rustix::fs::statvfs(dir)?;
     if stats.f_blocks == 0 {
         return Ok((u64::MAX, u64::MAX));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_runtime::{Metrics, Mutex, Tasks, error_chain};
+use cairn_runtime::{Metrics, Mutex, Tasks, error_chain, threads};
 
 use super::reclaim::reclaim;
 use super::sweep::Sweeper;
@@ -145,7 +145,7 @@ async fn on_database(
     let Some(database) = node.root().map(|root| Arc::clone(root.tables().database())) else {
         return Ok(());
     };
-    match tokio::task::spawn_blocking(move || work(&database)).await {
+    match threads::spawn_blocking(move || work(&database)).await {
         Ok(result) => result,
         Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
         // The runtime is shutting down.

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_catalog::Cursor;
+use cairn_runtime::threads;
 use rocksdb::ReadOptions;
 use tokio::sync::{mpsc, oneshot};
 use xxhash_rust::xxh3::Xxh3;
@@ -143,9 +144,9 @@ pub(crate) async fn read_rows(tables: &Arc<Tables>) -> io::Result<(SnapshotMeta,
     let (header_sender, header) = oneshot::channel();
     let (passes, requests) = mpsc::channel(1);
     let tables = Arc::clone(tables);
-    std::thread::Builder::new()
-        .name("meta-snapshot".to_owned())
-        .spawn(move || read_tables(&tables, header_sender, requests))?;
+    threads::spawn("meta-snapshot", move || {
+        read_tables(&tables, header_sender, requests);
+    })?;
     let (meta, state_hash) = header
         .await
         .map_err(|_| io::Error::other("the snapshot reader has stopped"))??;
@@ -179,10 +180,10 @@ fn read_tables(
         }
     };
     let mut digest = RowsDigest::default();
-    while let Some(pass) = passes.blocking_recv() {
+    while let Some(pass) = threads::wait(passes.recv()) {
         if let Err(error) = send_rows(&view, &pass, &mut digest) {
             tables.set_snapshot_error(cairn_runtime::error_chain(&error));
-            let _ = pass.batches.blocking_send(Err(error));
+            let _ = threads::wait(pass.batches.send(Err(error)));
             return;
         }
     }
@@ -223,7 +224,7 @@ fn freeze(tables: &Tables) -> io::Result<(SnapshotHeader, TableView<'_>)> {
 
 /// Sends the rows of a pass, until they end or their receiver is dropped.
 fn send_rows(view: &TableView<'_>, pass: &ReadPass, digest: &mut RowsDigest) -> io::Result<()> {
-    let send = |batch| pass.batches.blocking_send(Ok(batch)).is_ok();
+    let send = |batch| threads::wait(pass.batches.send(Ok(batch))).is_ok();
     // Every row is read once, and must not displace the rows that requests need.
     let mut options = ReadOptions::default();
     options.fill_cache(false);

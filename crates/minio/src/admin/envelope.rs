@@ -10,7 +10,7 @@ use std::sync::Arc;
 use argon2::{Argon2, Block, Params, Version};
 use bytes::Bytes;
 use cairn_policy::SecretKey;
-use cairn_runtime::random;
+use cairn_runtime::{random, threads};
 use ring::aead::{AES_256_GCM, Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use ring::pbkdf2::{self, PBKDF2_HMAC_SHA256};
 use tokio::sync::Semaphore;
@@ -54,7 +54,7 @@ impl Envelopes {
 
     async fn run(&self, job: impl FnOnce() -> Option<Vec<u8>> + Send + 'static) -> Option<Vec<u8>> {
         let permit = Arc::clone(&self.0).acquire_owned().await.ok()?;
-        let running = tokio::task::spawn_blocking(move || {
+        let running = threads::spawn_blocking(move || {
             // The job holds the permit, because it goes on after the client has disconnected.
             let _permit = permit;
             job()

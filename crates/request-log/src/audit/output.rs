@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_runtime::{Metrics, Tasks};
+use cairn_runtime::{Metrics, Tasks, threads};
 use cairn_targets::{Delivery, Message, Target};
 
 use crate::queue::{Queue, RETRY_INTERVAL};
@@ -93,7 +93,7 @@ impl Output {
                 return target.send(&messages).await;
             }
         };
-        let writing = tokio::task::spawn_blocking(move || {
+        let writing = threads::spawn_blocking(move || {
             let file = match path {
                 Some(path) => open(&path)?,
                 // With the lock of `Stdout`, a stalled reader would also block the exit of the process.

@@ -8,7 +8,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use cairn_runtime::Metrics;
-use tokio::net::TcpListener;
+use cairn_runtime::net::TcpListener;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Sleep;
 

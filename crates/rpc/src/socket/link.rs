@@ -101,7 +101,7 @@ impl Target {
     /// Runs the handshake on a new socket, if the process uses TLS. A rejection is `PermissionDenied`.
     async fn secure(
         &self,
-        stream: tokio::net::TcpStream,
+        stream: cairn_runtime::net::TcpStream,
     ) -> io::Result<(Stream, Option<ServerSession>)> {
         let stream = CountedStream::new(stream, &self.dialer.traffic)?;
         let Some(tls) = &self.dialer.tls else {

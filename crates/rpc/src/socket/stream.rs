@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use cairn_runtime::Metrics;
 use cairn_runtime::metrics::Counter;
+use cairn_runtime::net::TcpStream;
 use tokio::io::{AsyncRead, AsyncWrite, BufWriter, ReadBuf};
-use tokio::net::TcpStream;
 use tonic::Status;
 use tonic::transport::server::Connected;
 
@@ -243,8 +243,7 @@ impl CountedStream {
     /// Sets the options of a new socket.
     pub(crate) fn new(stream: TcpStream, traffic: &Traffic) -> io::Result<Self> {
         stream.set_nodelay(true)?;
-        let millis = u32::try_from(UNACKNOWLEDGED_TIMEOUT.as_millis()).expect("a few thousand");
-        rustix::net::sockopt::set_tcp_user_timeout(&stream, millis)?;
+        stream.set_user_timeout(UNACKNOWLEDGED_TIMEOUT)?;
         Ok(Self {
             stream,
             traffic: traffic.clone(),
@@ -302,9 +301,9 @@ impl AsyncWrite for CountedStream {
 
 #[cfg(test)]
 mod tests {
+    use cairn_runtime::net::TcpListener;
     use futures::FutureExt;
     use tokio::io::AsyncWriteExt;
-    use tokio::net::TcpListener;
 
     use super::*;
 

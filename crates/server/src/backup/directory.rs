@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_config::atomic_file;
 use cairn_meta::BackupStore;
+use cairn_runtime::threads;
 use tokio::sync::Semaphore;
 
 /// Time after which a call gives up, so that a network file system that hangs shows as a failure.
@@ -49,7 +50,7 @@ impl DirectoryStore {
                 }
                 work(&root, &path)
             };
-            tokio::task::spawn_blocking(work).await?
+            threads::spawn_blocking(work).await?
         };
         tokio::time::timeout(OPERATION_TIMEOUT, running).await?
     }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
-use cairn_runtime::{Tasks, text};
+use cairn_runtime::{Tasks, text, threads};
 
 /// Interval at which the files are checked. The check compares their contents, because modification times may
 /// stay the same when Kubernetes replaces files by swapping symbolic links.
@@ -87,7 +87,7 @@ pub(super) async fn read_all<const N: usize>(paths: &[PathBuf; N]) -> Result<[Ve
 /// Reads all files in one job, because waking a thread costs more than reading a file.
 async fn read_bytes<const N: usize>(paths: &[PathBuf; N]) -> Result<[Vec<u8>; N]> {
     let paths = paths.clone();
-    let reading = tokio::task::spawn_blocking(move || {
+    let reading = threads::spawn_blocking(move || {
         let mut files = [const { Vec::new() }; N];
         for (bytes, path) in files.iter_mut().zip(&paths) {
             *bytes = std::fs::read(path).with_context(|| format!("read {}", path.display()))?;

@@ -10,7 +10,8 @@ use std::net::SocketAddr;
 use anyhow::Result;
 use cairn_config::Config;
 use cairn_gateway::listen::ListenerKind;
-use tokio::net::{TcpListener, TcpSocket};
+use cairn_runtime::net::TcpListener;
+use tokio::net::TcpSocket;
 
 use super::small_machine;
 use crate::clients::cannot_listen;
@@ -65,7 +66,8 @@ impl ReservedPort {
         let listening = socket
             .set_reuseaddr(true)
             .and_then(|()| small_machine::limit_buffers(&socket))
-            .and_then(|()| socket.listen(BACKLOG));
+            .and_then(|()| socket.listen(BACKLOG))
+            .map(TcpListener::from);
         listening.map_err(|error| cannot_listen(error, &address.to_string(), setting))
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use cairn_runtime::random;
+use cairn_runtime::{random, threads};
 use cairn_types::id::NodeId;
 use cairn_types::time::Timestamp;
 use futures::future::join_all;
@@ -138,7 +138,7 @@ impl Directories {
             return Ok(());
         };
         let (name, generation) = (state.display().to_string(), roster.generation);
-        let failure = tokio::task::spawn_blocking(move || roster.write_witness(&state)).await?;
+        let failure = threads::spawn_blocking(move || roster.write_witness(&state)).await?;
         let failure = failure.with_context(|| {
             format!("cannot update the list of disks in {name} (serve.state_directory)")
         })?;
@@ -220,7 +220,7 @@ impl Directories {
         {
             let turn = Arc::clone(self.copies.turns.entry(directory.path.clone()).or_default());
             let (directory, work) = (directory.clone(), work.clone());
-            let job = tokio::task::spawn_blocking(move || {
+            let job = threads::spawn_blocking(move || {
                 let _turn = turn.try_lock().ok()?;
                 work(&directory).map(|result| (directory.path, result))
             });

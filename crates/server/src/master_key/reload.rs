@@ -7,7 +7,7 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use cairn_admin::master_key::{ClusterKeyList, secret_counts};
 use cairn_client::{Accounts, MetaClient};
 use cairn_crypto::{KeyId, KeyRing, MasterKey};
-use cairn_runtime::{Tasks, error_chain};
+use cairn_runtime::{Tasks, error_chain, threads};
 
 use super::{LoadedKeys, read_copies};
 
@@ -42,7 +42,7 @@ impl LoadedKeys {
 }
 
 async fn reload(ring: &KeyRing, files: Vec<PathBuf>, meta: &MetaClient) -> Result<()> {
-    let read = tokio::task::spawn_blocking(move || read_copies(&files)).await??;
+    let read = threads::spawn_blocking(move || read_copies(&files)).await??;
     let (_, keys) = read.context("the file is missing")?;
     let loaded = ring.ids();
     let found: Vec<KeyId> = keys.iter().map(MasterKey::id).collect();

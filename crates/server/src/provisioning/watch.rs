@@ -9,7 +9,7 @@ use cairn_config::Config;
 use cairn_config::provisioning::Plan;
 use cairn_config::toml_file::LEN_MAX;
 use cairn_runtime::metrics::Gauge;
-use cairn_runtime::{SharedClock, Tasks, random, text};
+use cairn_runtime::{SharedClock, Tasks, random, text, threads};
 use cairn_s3::dialect::Dialect;
 
 use super::{apply, check, log_warnings};
@@ -102,13 +102,13 @@ impl WatchedFile {
 
     async fn read_content(&self) -> Option<String> {
         let path = self.path.clone();
-        let reading = tokio::task::spawn_blocking(move || text::read_file(&path, LEN_MAX));
+        let reading = threads::spawn_blocking(move || text::read_file(&path, LEN_MAX));
         reading.await.ok()?.ok()
     }
 
     async fn apply(&self) -> Result<()> {
         let (files, dialect) = ([self.path.clone()], self.dialect);
-        let plan = tokio::task::spawn_blocking(move || Plan::read(&files, &[], dialect)).await??;
+        let plan = threads::spawn_blocking(move || Plan::read(&files, &[], dialect)).await??;
         log_warnings(&plan);
         let mut attempt = 1;
         loop {

@@ -15,7 +15,8 @@ use cairn_rpc::identity::{
     COMPUTE_CALLERS, CallerCheck, CallerIdentity, REPAIR_CALLERS, Role, STORAGE_CALLERS,
 };
 use cairn_rpc::socket::{Dialer, Incoming};
-use cairn_runtime::{LowPriorityPool, Tasks, random};
+use cairn_runtime::{LowPriorityPool, Tasks, random, threads};
+use cairn_storage::config::Mount;
 use cairn_storage::{Compute, Repair, Storage, identify_all};
 use cairn_types::cluster::{Location, StorageNode, Topology};
 use cairn_types::id::{ClusterId, NodeId};
@@ -47,7 +48,7 @@ const OPENING_INTERVAL: Duration = Duration::from_millis(100);
 const OPENING_GRACE: Duration = Duration::from_secs(3);
 
 /// Runs the storage node until a stop signal.
-pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()> {
+pub(super) async fn serve(process: Process, mount: Mount, signals: &mut Signals) -> Result<()> {
     let context = &process.context;
     open_files::raise_for(ReservedFiles {
         disks: process.config.storage.directories.len(),
@@ -57,7 +58,7 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
     let (address, incoming) = process.transport.listen(&process.config).await?;
     tracing::info!(%address, "the storage node is listening");
     let turns = TurnsService::new(&process.stop);
-    let starting = start(&process, incoming, &turns, &services);
+    let starting = start(&process, mount, incoming, &turns, &services);
     let Some((running, neighbors)) = Box::pin(unless_stopped(signals, starting)).await? else {
         return Ok(());
     };
@@ -93,6 +94,7 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
 /// Finds the cluster, and opens, serves and registers the disks.
 async fn start(
     process: &Process,
+    mount: Mount,
     incoming: Incoming,
     turns: &TurnsService,
     services: &Tasks,
@@ -133,7 +135,7 @@ async fn start(
             row.name
         );
     }
-    let storage = open(process, &topology, cluster, node, services).await?;
+    let storage = open(process, mount, &topology, cluster, node, services).await?;
     storage.watch(&topology);
     let peers = Peers::new(caller.clone(), dialer.clone(), []);
     serve_grpc(
@@ -198,6 +200,7 @@ async fn enter_service(storage: Arc<Storage>, turns: TurnsService) {
 /// Opens the disks. Each comes into service in the background, as soon as its index is open.
 async fn open(
     process: &Process,
+    mount: Mount,
     topology: &TopologyCache,
     cluster: ClusterId,
     node: NodeId,
@@ -209,6 +212,7 @@ async fn open(
     let mut config = contents.select(&section.directories, &registered, section.replace_lost);
     crate::composition::apply_storage_settings(&process.config, &mut config);
     config.node_name.clone_from(&process.config.node.name);
+    config.mount = mount;
     config.opens_in_background = true;
     config.label_timeout = LABEL_TIMEOUT;
     let clock = Arc::clone(&process.context.clock);
@@ -305,7 +309,7 @@ fn serve_grpc(
 
 /// Runs blocking disk I/O on a separate thread.
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
-    tokio::task::spawn_blocking(work)
+    threads::spawn_blocking(work)
         .await
         .context("wait for the disks")
 }

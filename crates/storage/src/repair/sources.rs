@@ -9,7 +9,7 @@ use cairn_client::ShardErrorKind;
 use cairn_client::shards::{RootedShard, SourceCell};
 use cairn_erasure::codec::restore_cell;
 use cairn_erasure::frame::{frame_hashes, verify_frames};
-use cairn_runtime::timer_now;
+use cairn_runtime::{threads, timer_now};
 use futures::future::join_all;
 use tokio::time::Instant;
 
@@ -305,7 +305,7 @@ impl<'a> Sources<'a> {
         let (blob, shard) = (self.order.blob, self.order.target.shard);
         let profile = self.order.profile.expect("`is_decodable` needs a profile");
         let index = self.order.cell_of(shard).expect("checked on arrival");
-        let decoding = tokio::task::spawn_blocking(move || {
+        let decoding = threads::spawn_blocking(move || {
             let cell = restore_cell(profile, &cells, index).ok()?;
             let hashes = frame_hashes(blob, stripe, shard, &cell);
             Some((cell, hashes))

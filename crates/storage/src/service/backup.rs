@@ -6,6 +6,7 @@ use std::sync::Arc;
 use cairn_rpc::proto::backup::pieces_server::{Pieces, PiecesServer};
 use cairn_rpc::proto::backup::{PieceReply, PieceRequest};
 use cairn_rpc::server::{BoxedService, MAX_PIECE_MESSAGE_LEN};
+use cairn_runtime::threads;
 use tonic::{Request, Response, Status};
 
 use crate::backup;
@@ -37,7 +38,7 @@ impl Pieces for PiecesService {
             });
             backup::access(&slot.path, disk, reserve_bytes, &request)
         };
-        let result = tokio::task::spawn_blocking(work).await;
+        let result = threads::spawn_blocking(work).await;
         let result = result.unwrap_or_else(|error| Err(error.into()));
         Ok(Response::new(backup::reply(result)))
     }

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cairn_client::shards::FrameCheck;
 use cairn_erasure::frame::{FRAME_LEN, HASH_LEN, verify_frames};
+use cairn_runtime::pool::ThreadsClosed;
 use cairn_types::id::BlobId;
 
 use super::damage::CellId;
 use super::{Core, OutOfService, scrub};
 use crate::index::rows::{CellLocation, ShardRow};
 use crate::record::{HEADER_LEN, Header};
-use crate::threads::ThreadsClosed;
 
 /// Maximum number of unneeded bytes between a cell's header and the requested frames that are read to fetch
 /// both at once. A larger gap takes two reads.
@@ -158,7 +158,7 @@ impl LocatedShard {
 
 impl From<ThreadsClosed> for ReadError {
     fn from(error: ThreadsClosed) -> Self {
-        Self::OutOfService(error.to_string())
+        Self::OutOfService(OutOfService::from(error).0)
     }
 }
 

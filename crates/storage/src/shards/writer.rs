@@ -3,15 +3,15 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, OnceLock};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_erasure::frame::HASH_LEN;
 use cairn_runtime::Mutex;
+use cairn_runtime::threads::{self, JoinHandle};
 use cairn_types::id::{BlobId, Epoch};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::{Core, WriteError};
@@ -109,7 +109,7 @@ pub(crate) struct SegmentWriter {
     /// Queue of commands. The channel is unbounded, but `queue_permits` limits it: each command holds one
     /// permit per byte until it is executed. `Abandon` holds no permits, but is sent at most once per write
     /// attempt.
-    commands: Sender<Command>,
+    commands: UnboundedSender<Command>,
     queue_permits: Arc<Semaphore>,
     syncing_bytes: Arc<AtomicU64>,
     thread: Mutex<Option<JoinHandle<()>>>,
@@ -119,7 +119,11 @@ impl SegmentWriter {
     /// Starts a writer thread. If `open` contains a segment number and an end offset, the writer continues
     /// that segment.
     pub(crate) fn start(core: Arc<Core>, open: Option<(u32, u64)>) -> std::io::Result<Self> {
-        let (commands, receiver) = channel();
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "`queue_permits` limits the queue"
+        )]
+        let (commands, mut receiver) = unbounded_channel();
         let syncing_bytes = Arc::new(AtomicU64::new(0));
         let open = match open {
             None => None,
@@ -138,16 +142,17 @@ impl SegmentWriter {
             finished: Vec::new(),
             removals: Vec::new(),
         };
-        let thread = std::thread::Builder::new()
-            .name("disk-write".to_owned())
-            .spawn(move || {
-                // `receiver` is only borrowed, so it survives a panic. The disk is thus taken out of service
-                // before the queued commands are dropped and their callers see the failure.
-                let run = catch_unwind(AssertUnwindSafe(|| writer.run(&receiver)));
-                if run.is_err() {
-                    core.take_out_of_service("write", &"the writer thread panicked");
-                }
-            })?;
+        let thread = threads::spawn("disk-write", move || {
+            // `receiver` is only borrowed, so it survives a panic. The disk is thus taken out of service
+            // before the queued commands are dropped and their callers see the failure.
+            let run = catch_unwind(AssertUnwindSafe(|| writer.run(&mut receiver)));
+            if run.is_err() {
+                core.take_out_of_service("write", &"the writer thread panicked");
+            }
+            // Dropping the receiver alone could miss a command that is just being sent.
+            receiver.close();
+            while threads::wait(receiver.recv()).is_some() {}
+        })?;
         Ok(Self {
             commands,
             queue_permits: Arc::new(Semaphore::new(QUEUE_LEN)),
@@ -288,15 +293,15 @@ struct OpenSegment {
 }
 
 impl WriterThread {
-    fn run(mut self, commands: &Receiver<Command>) {
+    fn run(mut self, commands: &mut UnboundedReceiver<Command>) {
         loop {
-            let is_running = match commands.recv_timeout(IDLE_TIMEOUT) {
-                Ok(first) => self.execute_batch(first, commands),
-                Err(RecvTimeoutError::Timeout) => {
+            let is_running = match threads::wait_timeout(IDLE_TIMEOUT, commands.recv()) {
+                Some(Some(first)) => self.execute_batch(first, commands),
+                None => {
                     self.release_idle_space();
                     true
                 }
-                Err(RecvTimeoutError::Disconnected) => false,
+                Some(None) => false,
             };
             if !is_running {
                 self.release_idle_space();
@@ -307,7 +312,7 @@ impl WriterThread {
 
     /// Executes the queued commands, then syncs once for all finished writes. Returns `false` if one of the
     /// commands was `Close`.
-    fn execute_batch(&mut self, first: Command, commands: &Receiver<Command>) -> bool {
+    fn execute_batch(&mut self, first: Command, commands: &mut UnboundedReceiver<Command>) -> bool {
         let mut next = Some(first);
         let mut executed_bytes = 0;
         let mut is_running = true;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_client::shards::AddedDisk;
+use cairn_runtime::threads;
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::DiskId;
 use futures::future::BoxFuture;
@@ -104,7 +105,7 @@ impl Storage {
             }
             Ok(place)
         };
-        let found = tokio::task::spawn_blocking(find).await;
+        let found = threads::spawn_blocking(find).await;
         found.map_err(|_| AddError::Busy(named.to_owned()))?
     }
 
@@ -126,7 +127,7 @@ impl Storage {
             }
             let (storage, directory) = (self.clone(), path.to_owned());
             let open = move || storage.open_directory(&directory, replaces.is_some());
-            let opened = tokio::task::spawn_blocking(open).await;
+            let opened = threads::spawn_blocking(open).await;
             opened.map_err(|_| AddError::Busy(path.to_owned()))??
         };
         if let Some((disk, slot)) = old {
@@ -155,7 +156,7 @@ impl Storage {
             opener.check_directory(&directory)?;
             Ok(existing)
         };
-        let checked = tokio::task::spawn_blocking(check).await;
+        let checked = threads::spawn_blocking(check).await;
         checked.map_err(|_| AddError::Busy(path.to_owned()))?
     }
 

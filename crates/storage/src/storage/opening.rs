@@ -2,11 +2,12 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, Sender, channel};
 
+use cairn_runtime::threads::{self, JoinHandle};
 use cairn_runtime::{Metrics, SharedClock, error_chain};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{ClusterId, DiskId, NodeId};
+use tokio::sync::mpsc::Receiver;
 
 use super::{DiskInfo, DiskSlot, OpenError, SlotState};
 use crate::config::StorageConfig;
@@ -69,7 +70,7 @@ impl DiskOpener {
         let new_slot = |path| DiskSlot::new(path, unread.clone());
         let slots: DiskSlots = paths.iter().cloned().map(new_slot).collect();
         let opener = self.clone();
-        let answers = run_on_each(paths, move |_, path| {
+        let mut answers = run_on_each(paths, move |_, path| {
             if opener.config.unresponsive.contains(path) {
                 let path = path.to_owned();
                 return Err(OpenError::Absent { path });
@@ -79,7 +80,9 @@ impl DiskOpener {
         let mut labelled = Vec::new();
         let mut operator_error = None;
         // Continue after an error, so that no disk is still locked when the error is returned.
-        while let Ok((index, answer)) = answers.recv_timeout(self.config.label_timeout) {
+        while let Some((index, answer)) =
+            threads::wait_timeout(self.config.label_timeout, answers.recv()).flatten()
+        {
             let slot = slots.get(index).expect("`index` is an index of `disks`");
             match answer {
                 Ok(disk) => match identify(&slots, index, &disk) {
@@ -110,16 +113,14 @@ impl DiskOpener {
             }
         }
         let slots = Arc::new(slots);
-        let (done, all_done) = channel();
-        for (index, disk) in labelled {
-            self.start_opening(&slots, index, disk, done.clone());
-        }
+        let start = |(index, disk)| self.start_opening(&slots, index, disk);
+        let opening: Vec<_> = labelled.into_iter().filter_map(start).collect();
         self.open_late_disks(&slots, answers);
-        drop(done);
         if !self.config.opens_in_background {
-            // Wait until every disk has been opened. The loop ends when all threads have dropped their
-            // senders.
-            while let Ok(()) = all_done.recv() {}
+            for thread in opening {
+                // A panic was logged when it happened.
+                let _ = thread.join();
+            }
         }
         Ok(slots.to_vec())
     }
@@ -140,18 +141,17 @@ impl DiskOpener {
     }
 
     /// Opens disks whose labels arrive after the label timeout.
-    fn open_late_disks(&self, slots: &Arc<DiskSlots>, answers: Receiver<LabelResult>) {
+    fn open_late_disks(&self, slots: &Arc<DiskSlots>, mut answers: Receiver<LabelResult>) {
         let (opener, slots) = (self.clone(), Arc::clone(slots));
         start_thread(move || {
-            while let Ok((index, answer)) = answers.recv() {
+            while let Some((index, answer)) = threads::wait(answers.recv()) {
                 let disk = answer.and_then(|disk| {
                     identify(&slots, index, &disk)?;
                     Ok(disk)
                 });
                 match disk {
                     Ok(disk) => {
-                        let (done, _) = channel();
-                        opener.start_opening(&slots, index, disk, done);
+                        opener.start_opening(&slots, index, disk);
                     }
                     Err(error) => {
                         keep_out_of_service(slots.get(index).expect("an index of `disks`"), &error);
@@ -167,15 +167,12 @@ impl DiskOpener {
         slots: &Arc<DiskSlots>,
         index: usize,
         disk: LabelledDisk,
-        done: Sender<()>,
-    ) {
+    ) -> Option<JoinHandle<()>> {
         let (opener, slots) = (self.clone(), Arc::clone(slots));
         start_thread(move || {
             let slot = slots.get(index).expect("`index` is an index of `disks`");
             opener.open(slot, disk);
-            // Ignore a send error: the receiver may have stopped waiting.
-            let _ = done.send(());
-        });
+        })
     }
 
     /// Opens the index of a disk whose slot is opening, and brings the disk into service. Blocks.
@@ -301,9 +298,10 @@ impl DiskOpener {
         })?;
         disk.create_segments_dir()
             .map_err(|error| unusable(error.into()))?;
+        let disk = (self.config.mount)(path, disk);
         let capacity_bytes = disk.space().map_or(0, |space| space.capacity_bytes);
         Ok(LabelledDisk {
-            disk: Arc::new(disk),
+            disk,
             label,
             capacity_bytes,
         })
@@ -428,13 +426,10 @@ fn keep_out_of_service(slot: &DiskSlot, error: &OpenError) {
     }
 }
 
-fn start_thread(work: impl FnOnce() + Send + 'static) {
-    let started = std::thread::Builder::new()
-        .name("disk-open".to_owned())
-        .spawn(work);
-    if let Err(error) = started {
-        tracing::error!(%error, "failed to start a thread to open a disk");
-    }
+fn start_thread(work: impl FnOnce() + Send + 'static) -> Option<JoinHandle<()>> {
+    threads::spawn("disk-open", work)
+        .inspect_err(|error| tracing::error!(%error, "failed to start a thread to open a disk"))
+        .ok()
 }
 
 /// Returns whether the error must stop the node from starting. Other errors only keep the affected disk out

@@ -5,9 +5,9 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Weak};
 
 use cairn_runtime::RwLock;
+use cairn_runtime::threads::{self, JoinHandle};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::DiskId;
-use tokio::sync::oneshot;
 
 use super::DiskInfo;
 use crate::shards::{OutOfService, Shards};
@@ -118,9 +118,8 @@ impl DiskSlot {
         Ok(())
     }
 
-    /// Replaces the state. If a disk was open, starts to close it, and returns a receiver that reports when it
-    /// is closed.
-    pub(super) fn release(&self, next: SlotState) -> Option<oneshot::Receiver<()>> {
+    /// Replaces the state. If a disk was open, starts to close it, and returns the thread that does so.
+    pub(super) fn release(&self, next: SlotState) -> Option<JoinHandle<()>> {
         Self::replace(&mut self.content.write(), next)
     }
 
@@ -135,7 +134,7 @@ impl DiskSlot {
         }
     }
 
-    fn replace(content: &mut SlotContent, next: SlotState) -> Option<oneshot::Receiver<()>> {
+    fn replace(content: &mut SlotContent, next: SlotState) -> Option<JoinHandle<()>> {
         if matches!(next, SlotState::Vacant) {
             content.info = None;
         }
@@ -148,19 +147,8 @@ impl DiskSlot {
 }
 
 /// Closes a disk on a separate thread, because the call never returns if the disk hangs.
-fn start_closing(shards: Arc<Shards>) -> Option<oneshot::Receiver<()>> {
-    let (done, closed) = oneshot::channel();
-    let started = std::thread::Builder::new()
-        .name("disk-close".to_owned())
-        .spawn(move || {
-            shards.close();
-            drop(shards);
-            // Ignore a send error: the receiver may have stopped waiting.
-            let _ = done.send(());
-        });
-    if let Err(error) = started {
-        tracing::warn!(%error, "failed to start a thread to close a disk");
-        return None;
-    }
-    Some(closed)
+fn start_closing(shards: Arc<Shards>) -> Option<JoinHandle<()>> {
+    threads::spawn("disk-close", move || shards.close())
+        .inspect_err(|error| tracing::warn!(%error, "failed to start a thread to close a disk"))
+        .ok()
 }

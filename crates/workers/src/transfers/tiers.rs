@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_engine::stored_bodies;
 use cairn_remote::{Bucket, Volumes};
-use cairn_runtime::{Backoff, Metrics, Mutex};
+use cairn_runtime::{Backoff, Metrics, Mutex, threads};
 use cairn_types::archive::RemoteCopy;
 use cairn_types::object::ObjectVersion;
 use sha2::{Digest, Sha256};
@@ -157,7 +157,7 @@ pub(super) fn copy_len(version: &ObjectVersion) -> u64 {
 
 /// Adds bytes to the digest of a copy, on a thread that may block.
 pub(super) async fn hash(digest: Sha256, bytes: Bytes) -> io::Result<Sha256> {
-    Ok(tokio::task::spawn_blocking(move || digest.chain_update(bytes)).await?)
+    Ok(threads::spawn_blocking(move || digest.chain_update(bytes)).await?)
 }
 
 /// Returns the name of a copy in its tier.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_client::topology::Layout;
+use cairn_runtime::threads;
 use cairn_storage::{DiskList, OfflineDisk, StorageConfig, identify};
 use cairn_types::id::{DiskId, NodeId};
 use futures::future::join_all;
@@ -111,7 +112,7 @@ impl DirectoryContents {
 
     async fn add(&mut self, paths: &[PathBuf], timeout: Duration) {
         let reading = paths.iter().cloned().map(|path| {
-            let read = tokio::task::spawn_blocking(move || {
+            let read = threads::spawn_blocking(move || {
                 let (_, _, disk) = identify(&path).ok()??;
                 Some((disk, DiskList::read(&path), path))
             });

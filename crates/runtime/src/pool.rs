@@ -1,23 +1,22 @@
-//! Thread pool for blocking calls to one disk. Each disk has its own pool, so a slow disk does not delay the
-//! others.
+//! Pool with a fixed number of threads and a bounded queue.
 
 use std::collections::VecDeque;
+use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, MutexGuard};
-use std::thread::{JoinHandle, Thread, ThreadId};
+use std::task::{Poll, Waker};
 
-use cairn_runtime::Mutex;
 use tokio::sync::{Semaphore, oneshot};
 
-/// Maximum number of jobs that are queued or running; further callers wait.
-const JOBS_MAX: usize = 256;
+use crate::Mutex;
+use crate::threads::{self, JoinHandle};
 
 type Job = Box<dyn FnOnce() + Send>;
 
-/// Threads of one disk with their job queue.
+/// Threads with their job queue.
 #[derive(Debug)]
-pub struct DiskThreads {
+pub struct ThreadPool {
     /// Queue of jobs, limited by `permits`: each job holds a permit until it is finished.
     jobs: Arc<JobQueue>,
     permits: Arc<Semaphore>,
@@ -35,37 +34,36 @@ struct JobQueue {
 #[derive(Default)]
 struct QueueState {
     jobs: VecDeque<Job>,
-    /// Parked threads. The last one is woken first, because its memory is most likely still in the CPU's cache.
-    idle: Vec<Thread>,
+    /// Waiting threads with their numbers. The last one is woken first, because its memory is most likely
+    /// still in the CPU's cache.
+    idle: Vec<(usize, Waker)>,
     /// Thread that was woken, and has yet to look at `jobs`.
-    waking: Option<ThreadId>,
+    waking: Option<usize>,
     is_closed: bool,
 }
 
 /// The threads were closed, or the job panicked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the disk was closed, or the operation panicked")]
+#[error("the threads were closed, or the operation panicked")]
 pub struct ThreadsClosed;
 
-impl DiskThreads {
-    /// Starts `threads` threads.
+impl ThreadPool {
+    /// Starts `threads` threads. While `jobs_max` jobs are queued or running, further callers wait.
     ///
     /// # Errors
     /// The system cannot start more threads.
-    pub fn new(name: &str, threads: usize) -> std::io::Result<Self> {
+    pub fn new(name: &str, threads: usize, jobs_max: usize) -> std::io::Result<Self> {
         let jobs = Arc::new(JobQueue::default());
         let threads = (0..threads)
-            .map(|_| {
+            .map(|number| {
                 let jobs = Arc::clone(&jobs);
-                std::thread::Builder::new()
-                    .name(name.to_owned())
-                    .spawn(move || jobs.work())
+                threads::spawn(name, move || jobs.work(number))
             })
             .collect::<Result<_, _>>()
             .inspect_err(|_| jobs.close())?;
         Ok(Self {
             jobs,
-            permits: Arc::new(Semaphore::new(JOBS_MAX)),
+            permits: Arc::new(Semaphore::new(jobs_max)),
             finished: Arc::default(),
             threads: Mutex::new(threads),
         })
@@ -94,8 +92,7 @@ impl DiskThreads {
         answer.await.map_err(|_| ThreadsClosed)
     }
 
-    /// Returns the number of jobs that have finished so far. If the number keeps growing, the disk is
-    /// responding.
+    /// Returns the number of jobs that have finished so far.
     pub fn finished_jobs(&self) -> u64 {
         self.finished.load(Ordering::Relaxed)
     }
@@ -112,7 +109,7 @@ impl DiskThreads {
     }
 }
 
-impl Drop for DiskThreads {
+impl Drop for ThreadPool {
     fn drop(&mut self) {
         self.jobs.close();
     }
@@ -132,11 +129,11 @@ impl JobQueue {
     fn wake_if_needed(mut state: MutexGuard<'_, QueueState>) {
         if !state.jobs.is_empty()
             && state.waking.is_none()
-            && let Some(thread) = state.idle.pop()
+            && let Some((number, waker)) = state.idle.pop()
         {
-            state.waking = Some(thread.id());
+            state.waking = Some(number);
             drop(state);
-            thread.unpark();
+            waker.wake();
         }
     }
 
@@ -144,34 +141,31 @@ impl JobQueue {
     fn close(&self) {
         let mut state = self.lock();
         state.is_closed = true;
-        for thread in &state.idle {
-            thread.unpark();
+        for (_, waker) in &state.idle {
+            waker.wake_by_ref();
         }
     }
 
-    fn work(&self) {
-        while let Some(job) = self.pop() {
+    fn work(&self, number: usize) {
+        while let Some(job) = threads::wait(poll_fn(|cx| self.poll_job(number, cx.waker()))) {
             // After a panic the caller finds its reply channel closed.
             let _ = catch_unwind(AssertUnwindSafe(job));
         }
     }
 
-    fn pop(&self) -> Option<Job> {
-        let own = std::thread::current();
+    fn poll_job(&self, own: usize, waker: &Waker) -> Poll<Option<Job>> {
         let mut state = self.lock();
-        while state.jobs.is_empty() && !state.is_closed {
-            state.idle.push(own.clone());
-            drop(state);
-            std::thread::park();
-            state = self.lock();
-            if state.waking.take_if(|id| *id == own.id()).is_none() {
-                // `park` may return without a cause.
-                state.idle.retain(|thread| thread.id() != own.id());
-            }
+        if state.waking.take_if(|number| *number == own).is_none() {
+            // A thread may wake without a cause.
+            state.idle.retain(|(number, _)| *number != own);
+        }
+        if state.jobs.is_empty() && !state.is_closed {
+            state.idle.push((own, waker.clone()));
+            return Poll::Pending;
         }
         let job = state.jobs.pop_front();
         Self::wake_if_needed(state);
-        job
+        Poll::Ready(job)
     }
 
     fn lock(&self) -> MutexGuard<'_, QueueState> {
@@ -191,7 +185,7 @@ mod tests {
 
     #[tokio::test]
     async fn jobs_that_block_get_a_thread_each() {
-        let pool = DiskThreads::new("test", 4).unwrap();
+        let pool = ThreadPool::new("test", 4, 8).unwrap();
         let barrier = Arc::new(std::sync::Barrier::new(4));
         for _ in 0..100 {
             let jobs = (0..4).map(|_| {
@@ -206,7 +200,7 @@ mod tests {
 
     #[tokio::test]
     async fn panicking_job_does_not_end_its_thread() {
-        let pool = DiskThreads::new("test", 1).unwrap();
+        let pool = ThreadPool::new("test", 1, 8).unwrap();
         assert_eq!(pool.run(|| 7).await, Ok(7));
         assert_eq!(
             pool.run(|| panic!("as intended")).await,

@@ -1,0 +1,177 @@
+//! TCP sockets of the roles: those of tokio, or those of the [`simulator`].
+
+use std::future::poll_fn;
+use std::io::{self, IoSlice};
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use crate::simulator;
+
+/// Listening socket.
+#[derive(Debug)]
+pub struct TcpListener(Provider<tokio::net::TcpListener, dyn simulator::Listener>);
+
+/// Connection.
+#[derive(Debug)]
+pub struct TcpStream(Provider<tokio::net::TcpStream, dyn simulator::Socket>);
+
+#[derive(Debug)]
+enum Provider<R, S: ?Sized> {
+    System(R),
+    Simulator(Box<S>),
+}
+
+/// Evaluates the same expression for either kind of socket.
+macro_rules! with_socket {
+    ($provider:expr, $socket:ident => $call:expr) => {
+        match $provider {
+            Provider::System($socket) => $call,
+            Provider::Simulator($socket) => $call,
+        }
+    };
+}
+
+impl TcpListener {
+    /// Listens on `host:port`. Port 0 selects a free port.
+    ///
+    /// # Errors
+    /// The address is invalid, is in use, or belongs to another machine.
+    pub async fn bind(address: impl ToString) -> io::Result<Self> {
+        let address = address.to_string();
+        Ok(Self(match simulator::installed() {
+            None => Provider::System(tokio::net::TcpListener::bind(address).await?),
+            Some(simulator) => Provider::Simulator(simulator.bind(&address)?),
+        }))
+    }
+
+    /// Waits for a connection, and returns it with the address of its peer. Cancel safe.
+    ///
+    /// # Errors
+    /// The process has too many open files, or the connection has already failed.
+    pub async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
+        poll_fn(|cx| self.poll_accept(cx)).await
+    }
+
+    /// Polls for the result of `accept`. Only the task that polled last is woken.
+    pub fn poll_accept(&self, cx: &mut Context<'_>) -> Poll<io::Result<(TcpStream, SocketAddr)>> {
+        match &self.0 {
+            Provider::System(listener) => listener
+                .poll_accept(cx)
+                .map_ok(|(stream, peer)| (TcpStream(Provider::System(stream)), peer)),
+            Provider::Simulator(listener) => listener
+                .poll_accept(cx)
+                .map_ok(|(stream, peer)| (TcpStream(Provider::Simulator(stream)), peer)),
+        }
+    }
+
+    /// Returns the bound address.
+    ///
+    /// # Errors
+    /// The system call fails.
+    pub fn local_addr(&self) -> io::Result<SocketAddr> {
+        match &self.0 {
+            Provider::System(listener) => listener.local_addr(),
+            Provider::Simulator(listener) => Ok(listener.local_addr()),
+        }
+    }
+}
+
+impl From<tokio::net::TcpListener> for TcpListener {
+    fn from(listener: tokio::net::TcpListener) -> Self {
+        Self(Provider::System(listener))
+    }
+}
+
+impl TcpStream {
+    /// Resolves `host:port` and connects to it. Has no timeout of its own.
+    ///
+    /// # Errors
+    /// The name is unknown, or the peer refuses or cannot be reached.
+    pub async fn connect(address: impl ToString) -> io::Result<Self> {
+        let address = address.to_string();
+        Ok(Self(match simulator::installed() {
+            None => Provider::System(tokio::net::TcpStream::connect(address).await?),
+            Some(simulator) => Provider::Simulator(simulator.connect(&address).await?),
+        }))
+    }
+
+    /// Waits for bytes, and copies them without consuming them. Cancel safe.
+    ///
+    /// # Errors
+    /// The connection has failed.
+    pub async fn peek(&self, buf: &mut [u8]) -> io::Result<usize> {
+        let mut buf = ReadBuf::new(buf);
+        poll_fn(|cx| with_socket!(&self.0, socket => socket.poll_peek(cx, &mut buf))).await
+    }
+
+    /// Sets `TCP_NODELAY`, with which short writes are sent at once.
+    ///
+    /// # Errors
+    /// The system call fails.
+    pub fn set_nodelay(&self, is_on: bool) -> io::Result<()> {
+        if let Provider::System(stream) = &self.0 {
+            stream.set_nodelay(is_on)?;
+        }
+        Ok(())
+    }
+
+    /// Sets `TCP_USER_TIMEOUT`, the time after which unacknowledged data ends the connection.
+    ///
+    /// # Errors
+    /// The system call fails.
+    pub fn set_user_timeout(&self, timeout: Duration) -> io::Result<()> {
+        if let Provider::System(stream) = &self.0 {
+            let millis = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
+            rustix::net::sockopt::set_tcp_user_timeout(stream, millis)?;
+        }
+        Ok(())
+    }
+}
+
+impl AsyncRead for TcpStream {
+    #[inline]
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        with_socket!(&mut self.0, socket => Pin::new(socket).poll_read(cx, buf))
+    }
+}
+
+impl AsyncWrite for TcpStream {
+    #[inline]
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        data: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        with_socket!(&mut self.0, socket => Pin::new(socket).poll_write(cx, data))
+    }
+
+    #[inline]
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        pieces: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        with_socket!(&mut self.0, socket => Pin::new(socket).poll_write_vectored(cx, pieces))
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    #[inline]
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        with_socket!(&mut self.0, socket => Pin::new(socket).poll_flush(cx))
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        with_socket!(&mut self.0, socket => Pin::new(socket).poll_shutdown(cx))
+    }
+}
