@@ -155,6 +155,10 @@ impl KeyChecks {
 /// Resolves the console address of a node. Returns `None` if the console listens on loopback and the node may
 /// be on another machine, because the address would then lead to a port of this machine.
 pub(crate) async fn console_of(console: &str, address: &str) -> Option<SocketAddr> {
+    // A founding member has no console address until it has registered.
+    if console.is_empty() {
+        return None;
+    }
     let console = lookup_host(console).await.ok()?.next()?;
     if console.ip().is_loopback() || console.ip().is_unspecified() {
         let address = lookup_host(address).await.ok()?.next()?;
