@@ -265,7 +265,8 @@ impl Medium {
                 segment.unsynced.clear();
                 return Err(io::Error::other("the medium cannot be written"));
             }
-            segment.durable = segment.written_back();
+            let durable = std::mem::take(&mut segment.durable);
+            segment.durable = segment.written_back(durable);
             segment.unsynced.clear();
             Ok(())
         })
@@ -286,9 +287,8 @@ impl Medium {
 }
 
 impl Segment {
-    /// Returns the content of the medium after a successful sync.
-    fn written_back(&self) -> Vec<u8> {
-        let mut bytes = self.durable.clone();
+    /// Returns the content of the medium after a successful sync, given its `bytes` before.
+    fn written_back(&self, mut bytes: Vec<u8>) -> Vec<u8> {
         for change in &self.unsynced {
             match change {
                 UnsyncedChange::Write { offset, bytes: new } => put(&mut bytes, *offset, new),
@@ -361,15 +361,17 @@ impl Disk for SimulatedDisk {
     fn create_segment(&self, segment: u32) -> io::Result<Box<dyn SegmentFile>> {
         self.medium.modify(|state| {
             state.check_files()?;
-            match state.segments.insert(segment, Segment::default()) {
-                None => Ok(()),
-                Some(_) => Err(io::ErrorKind::AlreadyExists.into()),
+            if state.segments.contains_key(&segment) {
+                return Err(io::ErrorKind::AlreadyExists.into());
             }
+            state.segments.insert(segment, Segment::default());
+            Ok(())
         })?;
         self.reopen_segment(segment)
     }
 
     fn reopen_segment(&self, segment: u32) -> io::Result<Box<dyn SegmentFile>> {
+        self.lock().segment(segment)?;
         Ok(Box::new(SimulatedSegment {
             medium: self.medium.clone(),
             segment,
@@ -417,7 +419,10 @@ impl Disk for SimulatedDisk {
             let segment = state.segment(segment)?;
             let stored = match segment.durable.get(range.clone()) {
                 Some(bytes) if segment.unsynced.is_empty() => Some(bytes.to_vec()),
-                _ => segment.written_back().get(range).map(<[u8]>::to_vec),
+                _ => segment
+                    .written_back(segment.durable.clone())
+                    .get(range)
+                    .map(<[u8]>::to_vec),
             };
             Ok(stored.unwrap_or_default())
         })
