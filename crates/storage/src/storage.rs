@@ -186,6 +186,8 @@ struct NodeDisks {
     topology: OnceLock<TopologyCache>,
     /// Locked while a disk is added or retired.
     list: tokio::sync::Mutex<DiskList>,
+    /// Disks that were missing at the start and are replaced in other directories, while their own are unknown.
+    replaced_elsewhere: Mutex<BTreeSet<DiskId>>,
 }
 
 impl Storage {
@@ -226,6 +228,7 @@ impl Storage {
         let disks = NodeDisks {
             slots: Mutex::new(opener.open_all()?),
             topology: OnceLock::new(),
+            replaced_elsewhere: Mutex::default(),
             list: tokio::sync::Mutex::new(opener.config.disk_list.clone()),
             opener,
         };

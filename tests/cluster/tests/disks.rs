@@ -144,6 +144,42 @@ fn disk_that_vanishes_is_noticed_replaced_and_rebuilt_without_a_restart() {
 }
 
 #[test]
+fn disk_that_was_missing_at_the_start_is_replaced_in_another_directory() {
+    let cluster = start("replace-elsewhere");
+    wait_for_conditions(&cluster, "storage-1", &["in"]);
+    let own = cluster.description().process("storage-1").data[0].clone();
+    let [old, new] = ["old-disk", "new-disk"].map(|name| own.with_file_name(name));
+    fs::create_dir(&old).unwrap();
+    let added = cluster.admin_stdout(&["add-disk", "storage-1", text(&old), "--json"]);
+    let added: Value = serde_json::from_str(&added).unwrap();
+    cluster.control("stop", &["storage-1"]);
+    fs::remove_dir_all(&old).unwrap();
+    cluster.control("start", &["storage-1"]);
+    let status = || String::from_utf8(cluster.admin(&["status"]).stdout).unwrap();
+    assert!(
+        until(TIMEOUT, || status().contains("old-disk")),
+        "{}",
+        status()
+    );
+
+    fs::create_dir(&new).unwrap();
+    cluster.admin_stdout(&[
+        "replace-disk",
+        added["disk"].as_str().unwrap(),
+        "--path",
+        text(&new),
+    ]);
+
+    wait_for_conditions(&cluster, "storage-1", &["in", "in"]);
+    assert!(
+        until(TIMEOUT, || cluster.admin(&["status"]).status.success()),
+        "{}",
+        status()
+    );
+    cluster.finish(&["failed to open a disk"]);
+}
+
+#[test]
 fn grace_of_a_gone_disk_waits_while_its_node_opens_it() {
     let cluster = start("opening-disk");
     wait_for_conditions(&cluster, "storage-1", &["in"]);

@@ -117,6 +117,7 @@ impl Storage {
     ) -> Result<AddedDisk, AddError> {
         let mut list = self.disks.list.lock().await;
         let old = replaces.and_then(|disk| Some((disk, self.slot(disk)?)));
+        let is_other_directory = self.find_slot_at(path).is_none_or(|slot| slot.is_vacant());
         let added = if let Some(disk) = self.check_slots(path, replaces).await? {
             let is_new = false;
             AddedDisk { disk, is_new }
@@ -135,10 +136,28 @@ impl Storage {
             if slot.id() == Some(disk) {
                 self.vacate(&slot);
             }
+        } else if replaces.is_some() {
+            self.give_up_directories(replaces.filter(|_| is_other_directory), &mut list);
         }
         list.extend([(added.disk, path)]);
         self.store_list(&list).await;
         Ok(added)
+    }
+
+    /// Stops waiting for the directories that have had no disk since the start, once as many disks are replaced
+    /// elsewhere. Nothing records which disk was in which of them. A single server uses `forget` instead.
+    fn give_up_directories(&self, replaced: Option<DiskId>, list: &mut DiskList) {
+        let mut empty = self.slots();
+        empty.retain(|slot| slot.id().is_none() && !slot.is_opening());
+        let mut disks = self.disks.replaced_elsewhere.lock();
+        disks.extend(replaced);
+        if disks.len() >= empty.len() && self.disks.opener.config.subdirectory.is_empty() {
+            for (disk, slot) in std::mem::take(&mut *disks).into_iter().zip(empty) {
+                // This entry keeps the next start from labelling the empty mount point.
+                list.extend([(disk, slot.path.as_path())]);
+                self.vacate(&slot);
+            }
+        }
     }
 
     /// Makes the checks of `add`, and changes nothing. Returns the disk that the directory holds.
