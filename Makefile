@@ -7,8 +7,9 @@ DATA ?= .cairn
 ARGS ?=
 # `make install` writes $(DESTDIR)$(PREFIX)/bin/cairn.
 PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
-# Number of calls of `make model`, and its random seed; a new seed by default.
+# Number of calls of `make model`.
 STEPS ?= 100000
+# Random seed of `make model` and `make sim`; a new one by default.
 SEED ?=
 # Server binary for the image, the packages and the long suites. If it is set, it is not compiled.
 ifneq ($(CAIRN_BIN),)
@@ -35,7 +36,7 @@ TEST_AS_ROOT := . .ci/environment; $(if $(AS_ROOT),sudo --preserve-env env "PATH
 .PHONY: help setup setup-test build install uninstall run test bench races endurance fuzz conformance model clients fmt lint deny
 .PHONY: check cluster-test topologies docs testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test manual-test
 .PHONY: active-storage faults profile scale vault-test targets-test services-test minio-test import-test website-test console-test suites
-.PHONY: release release-test platform-test small-machine-test
+.PHONY: release release-test platform-test small-machine-test sim sim-planted
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1\t\2/p' Makefile | expand -t 26
@@ -119,6 +120,12 @@ endurance: setup $(BUILD_UNLESS_GIVEN) ## as root, run the tests that need minut
 
 faults: setup-test $(BUILD_UNLESS_GIVEN) ## as root, inject faults into clusters under load (ARGS=--help)
 	$(TEST_AS_ROOT) "$$CAIRN_TEST_PYTHON" tests/faults/run $(ARGS)
+
+sim: setup ## simulate clusters with faults from new seeds, or replay one with its trace (SEED= SEEDS=100 ARGS=--help)
+	$(call RUN,cairn-sim) $(if $(SEED),--seed $(SEED)) $(if $(SEEDS),--seeds $(SEEDS)) $(ARGS)
+
+sim-planted: setup ## plant faults in a copy of the code, and test that the simulation finds each (ARGS=names)
+	tests/simulation/planted $(ARGS)
 
 fuzz: setup ## fuzz the parsers and decoders; installs a nightly Rust and cargo-fuzz (TARGET=all SECONDS=60)
 	. .ci/environment; tests/fuzz/run $(or $(TARGET),all) $(or $(SECONDS),60)

@@ -4,7 +4,7 @@ use cairn_runtime::{TaskFailure, Tasks};
 use futures::stream::{self, BoxStream, StreamExt};
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Names of the signals that ask a process to stop, as they arrive.
+/// Names of the signals that stop a process, as they arrive.
 pub type StopSignals = BoxStream<'static, &'static str>;
 
 /// Receives SIGTERM, SIGINT, and failures of essential tasks, which also stop the process.

@@ -1,0 +1,225 @@
+//! An operator who changes the cluster during the faults, with the steps of the manual.
+
+use std::sync::Arc;
+
+use anyhow::{Result, ensure};
+use cairn_admin::status::ClusterStatus;
+use cairn_config::Role;
+use cairn_runtime::millis;
+use serde_json::{Value, json};
+
+use crate::calls::{admin, eventually};
+use crate::cluster::{Cluster, Node};
+use crate::plan::{moments, pick};
+use crate::world::disk::Drive;
+use crate::world::{databases, sleep_ms};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Change {
+    /// Adds a storage node, and converts all objects.
+    AddNode,
+    AddDisk,
+    /// Pulls a disk with its data, and gives the node another one.
+    ReplaceDisk,
+    RemoveNode,
+    RemoveDisk,
+    /// Adds a metadata node, and removes an old one.
+    ExchangeMetaNode,
+    /// Restarts a metadata node with an empty directory.
+    WipeMetaNode,
+    AddDataGroups,
+}
+
+/// Makes the change of the plan, and returns when the cluster has accepted all its steps.
+pub(crate) async fn run(cluster: &'static Cluster) -> Result<()> {
+    let Some(change) = cluster.plan.change else {
+        return Ok(());
+    };
+    sleep_ms(0..=millis(cluster.plan.storm) / 2).await;
+    let (node, meta) = (cluster.any(Role::Storage), cluster.any(Role::Meta));
+    let drive = pick(&node.drives.borrow());
+    tracing::info!("operator: {change:?}");
+    match change {
+        Change::AddNode => {
+            cluster.add(Role::Storage)?.start()?;
+            sleep_ms(2000..=8000).await;
+            command(cluster, "convert", json!({"action": "start"})).await?;
+        }
+        Change::AddDisk => {
+            let new = attach_drive(node)?;
+            command(
+                cluster,
+                "add-disk",
+                json!({"node": node.name, "path": new.dir}),
+            )
+            .await?;
+        }
+        Change::ReplaceDisk => {
+            replace_disk(cluster, node, &drive).await?;
+        }
+        Change::RemoveDisk if cluster.plan.disks_per_node > 1 => {
+            remove_disk(cluster, node, &drive).await?;
+        }
+        Change::RemoveNode | Change::RemoveDisk => {
+            command(
+                cluster,
+                "drain",
+                json!({"targets": [node.name], "action": "start"}),
+            )
+            .await?;
+            remove(cluster, node).await?;
+        }
+        Change::ExchangeMetaNode => {
+            let new = cluster.add(Role::Meta)?;
+            new.start()?;
+            wait_for(cluster, "the new node does not vote", |status| {
+                status
+                    .groups
+                    .iter()
+                    .all(|group| group.voters.contains(&new.name))
+            })
+            .await?;
+            remove(cluster, meta).await?;
+        }
+        Change::AddDataGroups => command(cluster, "add-groups", json!({"total": 3})).await?,
+        Change::WipeMetaNode => {
+            let _control = meta.control.lock().await;
+            meta.kill();
+            databases::settle()?;
+            std::fs::remove_dir_all(meta.meta_directory())?;
+            meta.start()?;
+        }
+    }
+    Ok(())
+}
+
+/// Sends commands that only rearrange the cluster, and may fail.
+pub(crate) async fn meddle(cluster: &Cluster) {
+    let commands = moments(cluster.plan.storm, 15_000).map(|at| async move {
+tokio::time::sleep(at).await;
+let weight = json!({"targets": [cluster.any(Role::Storage).name], "weight_percent": pick(&[10, 500]), "is_dry_run": false});
+let (name, body) = pick(&[
+("transfer-leader", json!({"group": 0})),
+("transfer-leader", json!({"group": 1})),
+("request-backup", json!({"is_verify_only": false})),
+("set-weight", weight),
+("convert", json!({"action": "start"})),
+]);
+tracing::info!("operator: {name} {body}");
+if let Err(error) = admin(cluster, name, &body).await { tracing::info!("operator: {name} has failed: {error:#}"); }
+});
+    futures::future::join_all(commands).await;
+}
+
+pub(crate) async fn status(cluster: &Cluster) -> Result<ClusterStatus> {
+    Ok(serde_json::from_str(
+        &admin(cluster, "status", &Value::Null).await?,
+    )?)
+}
+
+/// Repeats a command until it succeeds.
+pub(crate) async fn command(cluster: &Cluster, name: &str, body: Value) -> Result<()> {
+    tracing::info!("operator: {name} {body}");
+    eventually(async || admin(cluster, name, &body).await)
+        .await
+        .map(drop)
+}
+
+/// Like `command`, for one that is refused if an attempt without a response has taken effect.
+async fn command_until(
+    cluster: &Cluster,
+    name: &str,
+    body: Value,
+    is_done: impl Fn(&ClusterStatus) -> bool,
+) -> Result<()> {
+    tracing::info!("operator: {name} {body}");
+    eventually(async || match admin(cluster, name, &body).await {
+        Err(error) if !is_done(&status(cluster).await?) => Err(error),
+        _ => Ok(()),
+    })
+    .await
+}
+
+async fn wait_for(
+    cluster: &Cluster,
+    otherwise: &str,
+    holds: impl Fn(&ClusterStatus) -> bool,
+) -> Result<()> {
+    eventually(async || {
+        ensure!(holds(&status(cluster).await?), "{otherwise}");
+        Ok(())
+    })
+    .await
+}
+
+async fn replace_disk(cluster: &Cluster, node: &Node, drive: &Drive) -> Result<()> {
+    let disk = eventually(async || id_of(cluster, drive).await).await?;
+    // The manual has the node keep running.
+    let _control = node.control.lock().await;
+    drive.pull()?;
+    let new = attach_drive(node)?;
+    let is_done = |status: &ClusterStatus| status.disks.iter().any(|one| new.dir == one.path);
+    command_until(
+        cluster,
+        "replace-disk",
+        json!({"disk": disk, "path": new.dir}),
+        is_done,
+    )
+    .await?;
+    node.drives
+        .borrow_mut()
+        .retain(|other| other.dir != drive.dir);
+    Ok(())
+}
+
+async fn remove_disk(cluster: &Cluster, node: &Node, drive: &Drive) -> Result<()> {
+    let disk = eventually(async || id_of(cluster, drive).await).await?;
+    command(
+        cluster,
+        "drain",
+        json!({"targets": [disk], "action": "start"}),
+    )
+    .await?;
+    let removal = json!({"disks": [disk], "is_dry_run": false, "drains_first": false});
+    command_until(cluster, "remove-disk", removal, |status| {
+        status.disks.iter().all(|one| one.disk != disk)
+    })
+    .await?;
+    node.drives
+        .borrow_mut()
+        .retain(|other| other.dir != drive.dir);
+    Ok(())
+}
+
+/// Removes a node and switches it off. It is not restarted meanwhile, because it would then register again.
+async fn remove(cluster: &Cluster, node: &Node) -> Result<()> {
+    let _control = node.control.lock().await;
+    let is_gone = |status: &ClusterStatus| {
+        let has_left = |group: &cairn_admin::status::GroupStatus| {
+            group.leader.is_some() && group.voters.len() == cluster.plan.meta_nodes
+        };
+        status.nodes.iter().all(|one| one.name != node.name) && status.groups.iter().all(has_left)
+    };
+    command_until(cluster, "remove-node", json!({"node": node.name}), is_gone).await?;
+    tracing::info!("operator: switching off {}", node.name);
+    node.is_removed.set(true);
+    node.kill();
+    Ok(())
+}
+
+fn attach_drive(node: &Node) -> Result<Arc<Drive>> {
+    let drive = Drive::new(&format!("{}-disk-new", node.name), 1)?;
+    node.drives.borrow_mut().push(Arc::clone(&drive));
+    Ok(drive)
+}
+
+async fn id_of(cluster: &Cluster, drive: &Drive) -> Result<String> {
+    let disk = status(cluster)
+        .await?
+        .disks
+        .into_iter()
+        .find(|disk| drive.dir == disk.path);
+    Ok(disk
+        .ok_or_else(|| anyhow::anyhow!("the status lacks {}", drive.dir.display()))?
+        .disk)
+}

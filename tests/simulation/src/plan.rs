@@ -1,0 +1,126 @@
+//! Choices that a seed makes before its run: topology, settings, load and faults.
+
+use std::time::Duration;
+
+use crate::faults::{FAULTS, Fault};
+use crate::operator::Change;
+
+#[derive(Debug)]
+pub(crate) struct Plan {
+    /// Step of the simulation, and so the shortest time that a packet takes.
+    pub(crate) tick: Duration,
+    pub(crate) meta_nodes: usize,
+    pub(crate) storage_nodes: usize,
+    pub(crate) disks_per_node: usize,
+    pub(crate) gateways: usize,
+    /// Settings of all processes, as variables without `CAIRN_`.
+    pub(crate) settings: Vec<(&'static str, &'static str)>,
+    /// Longest time between the starts of two requests.
+    pub(crate) request_interval_ms: u64,
+    /// Longest time of a sync of a healthy storage disk.
+    pub(crate) sync_ms: u64,
+    pub(crate) has_faulty_start: bool,
+    /// Number of keys in each directory of a bucket.
+    pub(crate) keys: usize,
+    /// Whether one upload has several parts, which takes over 5 MiB.
+    pub(crate) has_large_upload: bool,
+    /// Time for which clients and faults are active.
+    pub(crate) storm: Duration,
+    pub(crate) faults: Vec<Fault>,
+    /// Longest time between the beginnings of two faults.
+    pub(crate) fault_interval_ms: u64,
+    pub(crate) change: Option<Change>,
+}
+
+/// Settings, and the values among which a seed chooses. Small sizes give small objects several stripes, and short
+/// times let background work meet the requests.
+const SETTINGS: &[(&str, &[&str])] = &[
+    ("META_DATA_GROUPS", &["1", "1", "2"]),
+    ("META_SNAPSHOT_ENTRIES", &["10", "100", "10000"]),
+    ("META_LOG_BYTES", &["4096", "268435456"]),
+    ("META_ELECTION_TIMEOUT_MS", &["600", "600", "1500"]),
+    ("POOL_CELL_LEN_BYTES", &["4096", "16384", "1048576"]),
+    ("ENGINE_INLINE_LIMIT_BYTES", &["0", "1024", "16384"]),
+    ("ENGINE_SMALL_LIMIT_BYTES", &["0", "20000", "1048576"]),
+    ("ENCRYPTION_ENABLED", &["true", "false"]),
+    ("STORAGE_READ_GRACE_MS", &["1000", "3000", "30000"]),
+    ("CLUSTER_AWAY_GRACE", &["2s", "5s", "20m"]),
+    ("WORKERS_RECLAIM_INTERVAL_MS", &["500", "2000"]),
+    ("WORKERS_COLLECT_INTERVAL_MS", &["2000", "5000"]),
+    ("WORKERS_COLLECT_AGE_MS", &["1000", "3000", "8000"]),
+    ("LIFECYCLE_DAY", &["1s", "4s"]),
+    ("BACKUP_ON_DISKS", &["true", "false"]),
+    ("BACKUP_INTERVAL", &["2s", "5s"]),
+];
+
+impl Plan {
+    pub(crate) fn draw() -> Self {
+        // Without a profile, the cluster chooses one, and a wider one when it grows.
+        let (profile, width) = pick(&[
+            (Some("1+1"), 2),
+            (Some("2+1"), 3),
+            (Some("2+2"), 4),
+            (Some("4+2"), 6),
+            (None, 3),
+        ]);
+        let meta_nodes = pick(&[1, 3, 3, 3, 3, 3, 3, 5]);
+        let spare_nodes = usize::from(profile.is_some() && fastrand::bool());
+        let mut changes = vec![
+            Change::AddNode,
+            Change::AddDisk,
+            Change::AddDataGroups,
+            Change::ReplaceDisk,
+            Change::ExchangeMetaNode,
+        ];
+        if spare_nodes > 0 {
+            changes.extend([Change::RemoveNode, Change::RemoveDisk]);
+        }
+        if meta_nodes > 1 {
+            changes.push(Change::WipeMetaNode);
+        }
+        let change = (!one_in(4)).then(|| pick(&changes));
+        // Faults hide each other, so each seed has only some kinds. A write survives the loss of one disk only.
+        let is_allowed =
+            |fault: &Fault| !(fault.destroys_data() && change == Some(Change::ReplaceDisk));
+        let faults = FAULTS
+            .into_iter()
+            .filter(|fault| is_allowed(fault) && one_in(3));
+        let settings = SETTINGS.iter().map(|(name, values)| (*name, pick(values)));
+        Self {
+            tick: Duration::from_millis(pick(&[2, 5, 10, 10, 10, 10, 10])),
+            meta_nodes,
+            storage_nodes: width + spare_nodes,
+            disks_per_node: if width < 4 { pick(&[1, 2]) } else { 1 },
+            gateways: pick(&[1, 2, 2]),
+            settings: settings
+                .chain(profile.map(|profile| ("POOL_PROFILE", profile)))
+                .collect(),
+            request_interval_ms: pick(&[150, 300, 600]),
+            sync_ms: pick(&[1, 10, 100]),
+            has_faulty_start: one_in(6),
+            keys: pick(&[1, 2, 8]),
+            has_large_upload: one_in(20),
+            storm: Duration::from_secs(pick(&[8, 12, 20])),
+            faults: faults.collect(),
+            fault_interval_ms: pick(&[1000, 2000, 4000]),
+            change,
+        }
+    }
+}
+
+/// Returns random ascending times below `span`, at most `interval_ms` apart. Some come in bursts.
+pub(crate) fn moments(span: Duration, interval_ms: u64) -> impl Iterator<Item = Duration> {
+    let gap =
+        move || Duration::from_millis(fastrand::u64(..if one_in(4) { 20 } else { interval_ms }));
+    std::iter::successors(Some(gap()), move |at| Some(*at + gap())).take_while(move |at| *at < span)
+}
+
+pub(crate) fn pick<T: Clone>(choices: &[T]) -> T {
+    fastrand::choice(choices)
+        .expect("there is a choice")
+        .clone()
+}
+
+pub(crate) fn one_in(count: u32) -> bool {
+    fastrand::u32(..count) == 0
+}

@@ -1,0 +1,90 @@
+//! Threads as coroutines. Each has a stack of its own, and is resumed by a task of its process.
+
+use std::cell::RefCell;
+use std::future::poll_fn;
+use std::pin::pin;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use generator::Gn;
+
+use crate::plan::one_in;
+
+/// Size of a stack in words: 2 MiB, as for a real thread.
+const STACK_WORDS: usize = 1 << 18;
+
+thread_local! {
+    static RESUMED: RefCell<Option<Thread>> = const { RefCell::new(None) };
+}
+
+#[derive(Clone)]
+struct Thread {
+    waker: Waker,
+    /// Returns the longest time of a call to the thread's disk. It passes before the call, during which locks are held.
+    disk_delay_ms: fn() -> u64,
+}
+
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a thread ends only with its work or its process"
+)]
+pub(super) fn spawn(name: &str, work: Box<dyn FnOnce() + Send>) {
+    let disk_delay_ms = match name {
+        "meta-log" => || super::running().log_delay_ms.get(),
+        "disk-read" => || super::running().read_delay_ms.get(),
+        _ => || 0,
+    };
+    if name == "meta-log" {
+        // The node has just opened its database, and is about to estimate the size of its logs from the files.
+        super::databases::settle().expect("the threads of this process can be listed");
+    }
+    let mut coroutine = Gn::<()>::new_opt(STACK_WORDS, work);
+    tokio::spawn(poll_fn(move |cx| {
+        RESUMED.set(Some(Thread {
+            waker: cx.waker().clone(),
+            disk_delay_ms,
+        }));
+        coroutine.resume();
+        RESUMED.set(None);
+        if coroutine.is_done() {
+            Poll::Ready(())
+        } else {
+            Poll::Pending
+        }
+    }));
+}
+
+/// Suspends the calling thread. It may wake late, so that threads overtake each other.
+pub(super) fn wait(poll: &mut dyn FnMut(&mut Context<'_>) -> Poll<()>, timeout: Option<Duration>) {
+    let thread = RESUMED
+        .with_borrow(Clone::clone)
+        .expect("a task must not block");
+    thread.suspend(poll, timeout);
+    let late_ms = fastrand::u64(..=(thread.disk_delay_ms)()) + u64::from(one_in(16));
+    if late_ms > 0 {
+        thread.suspend(&mut |_| Poll::Pending, Some(Duration::from_millis(late_ms)));
+    }
+}
+
+impl Thread {
+    fn suspend(
+        &self,
+        poll: &mut dyn FnMut(&mut Context<'_>) -> Poll<()>,
+        timeout: Option<Duration>,
+    ) {
+        let cx = &mut Context::from_waker(&self.waker);
+        let mut timer = pin!(timeout.map(tokio::time::sleep));
+        while poll(cx).is_pending()
+            && timer
+                .as_mut()
+                .as_pin_mut()
+                .is_none_or(|timer| timer.poll(cx).is_pending())
+        {
+            #[expect(
+                deprecated,
+                reason = "its successor needs an argument in every function on the stack"
+            )]
+            generator::yield_with(());
+        }
+    }
+}

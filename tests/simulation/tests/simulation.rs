@@ -1,0 +1,47 @@
+//! The part of the simulation that `make test` runs.
+
+use std::process::Command;
+
+/// Runs `cairn-sim` on one core, and asserts that this number of seeds has passed.
+fn assert_passes(count: u32, arguments: &str) {
+    let output = Command::new(env!("CARGO_BIN_EXE_cairn-sim"))
+        .args(["--jobs", "1", "--log", "off", "--seeds", &count.to_string()])
+        .args(arguments.split(' '))
+        .output()
+        .expect("the program starts");
+    let text = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
+    assert!(
+        text.contains(&format!("\n{count} passed, 0 failed")),
+        "{text}"
+    );
+    assert!(output.status.success(), "{text}");
+}
+
+#[test]
+fn fixed_seeds_keep_every_promise() {
+    assert_passes(10, "--seed 1");
+}
+
+#[test]
+fn disk_that_is_missing_after_a_blackout_can_be_replaced() {
+    assert_passes(1, "--seed 111");
+}
+
+#[test]
+fn same_seed_gives_the_same_trace() {
+    assert_passes(2, "--seed 11 --twice");
+}
+
+#[test]
+fn simulated_parts_behave_like_the_real_ones() {
+    assert_passes(1, "--seed 1 --contracts");
+}
+
+#[test]
+fn planted_faults_still_fit_the_code() {
+    let status = Command::new("git")
+        .args(["apply", "--check", "tests/simulation/planted.patch"])
+        .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))
+        .status();
+    assert!(status.unwrap().success(), "update planted.patch");
+}
