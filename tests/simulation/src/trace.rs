@@ -58,6 +58,8 @@ impl Subscriber for Trace {
         event.record(&mut |field: &Field, value: &dyn Debug| {
             let written = match field.name() {
                 "message" => write!(line, " {value:?}"),
+                // Follows the sizes of RocksDB's files, which differ by a few bytes from run to run.
+                "reserve_bytes" => Ok(()),
                 name => write!(line, " {name}={value:?}"),
             };
             written.expect("a string accepts all text");

@@ -4,7 +4,9 @@ use std::process::Command;
 
 /// Runs `cairn-sim` on one core, and asserts that this number of seeds has passed.
 fn assert_passes(count: u32, arguments: &str) {
-    let output = Command::new(env!("CARGO_BIN_EXE_cairn-sim"))
+    // The shell of `.ci/rustc-wrapper` drops Cargo's variable with this path, because its name has a hyphen.
+    let own_path = std::env::current_exe().expect("the test has a path");
+    let output = Command::new(own_path.with_file_name("../cairn-sim"))
         .args(["--jobs", "1", "--log", "off", "--seeds", &count.to_string()])
         .args(arguments.split(' '))
         .output()
