@@ -96,18 +96,24 @@ pub(crate) async fn run(cluster: &'static Cluster) -> Result<()> {
 /// Sends commands that only rearrange the cluster, and may fail.
 pub(crate) async fn meddle(cluster: &Cluster) {
     let commands = moments(cluster.plan.storm, 15_000).map(|at| async move {
-tokio::time::sleep(at).await;
-let weight = json!({"targets": [cluster.any(Role::Storage).name], "weight_percent": pick(&[10, 500]), "is_dry_run": false});
-let (name, body) = pick(&[
-("transfer-leader", json!({"group": 0})),
-("transfer-leader", json!({"group": 1})),
-("request-backup", json!({"is_verify_only": false})),
-("set-weight", weight),
-("convert", json!({"action": "start"})),
-]);
-tracing::info!("operator: {name} {body}");
-if let Err(error) = admin(cluster, name, &body).await { tracing::info!("operator: {name} has failed: {error:#}"); }
-});
+        tokio::time::sleep(at).await;
+        let weight = json!({
+            "targets": [cluster.any(Role::Storage).name],
+            "weight_percent": pick(&[10, 500]),
+            "is_dry_run": false,
+        });
+        let (name, body) = pick(&[
+            ("transfer-leader", json!({"group": 0})),
+            ("transfer-leader", json!({"group": 1})),
+            ("request-backup", json!({"is_verify_only": false})),
+            ("set-weight", weight),
+            ("convert", json!({"action": "start"})),
+        ]);
+        tracing::info!("operator: {name} {body}");
+        if let Err(error) = admin(cluster, name, &body).await {
+            tracing::info!("operator: {name} has failed: {error:#}");
+        }
+    });
     futures::future::join_all(commands).await;
 }
 

@@ -27,12 +27,11 @@ pub(crate) fn alias(dir: &Path) -> io::Result<PathBuf> {
 pub(crate) fn cut_power(dir: &Path) -> io::Result<()> {
     settle()?;
     let kept_percent = fastrand::u64(..=150).saturating_sub(50);
-    for entry in dir
-        .canonicalize()
-        .and_then(fs::read_dir)
-        .into_iter()
-        .flatten()
-    {
+    // The process may not have created its database yet.
+    if !dir.try_exists()? {
+        return Ok(());
+    }
+    for entry in fs::read_dir(dir.canonicalize()?)? {
         let log = entry?.path();
         if log.extension().is_some_and(|extension| extension == "log") {
             let record = fs::metadata(log.to_string_lossy().replace('/', "_"));
