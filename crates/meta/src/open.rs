@@ -3,12 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
-use std::time::Duration;
 
 use cairn_runtime::threads::{self, JoinHandle};
-use cairn_runtime::{CpuPool, Metrics, SharedClock, Tasks, error_chain};
+use cairn_runtime::{CpuPool, DedicatedRuntime, Metrics, SharedClock, Tasks, error_chain};
 use cairn_types::id::NodeId;
-use tokio::runtime::{Handle, Runtime};
 
 use crate::config::MetaConfig;
 use crate::damage;
@@ -176,61 +174,26 @@ impl OpenError {
 pub(crate) struct Opened {
     pub(crate) node: Arc<Node>,
     pub(crate) database: Arc<Database>,
-    pub(crate) runtime: RaftRuntime,
+    pub(crate) runtime: DedicatedRuntime,
     pub(crate) threads: Vec<JoinHandle<()>>,
 }
 
-/// Dedicated runtime for Raft. Dropping it does not wait for its tasks. This matters when opening a node is
-/// cancelled: the drop then happens inside another runtime, where waiting would panic.
-///
-/// A simulated process has only one runtime, which Raft shares.
-pub(crate) struct RaftRuntime(Option<Runtime>);
-
-impl RaftRuntime {
-    fn start(config: &MetaConfig) -> std::io::Result<Self> {
-        if cairn_runtime::simulator::installed().is_some() {
-            return Ok(Self(None));
-        }
-        let has_network = config.frontiers.is_none();
-        // Without network work or a spare core, a second thread is mostly woken in vain. Applying entries still
-        // runs on further threads (see `blocking`).
-        let threads = if has_network && cairn_runtime::process::cores() > RAFT_THREADS {
-            RAFT_THREADS
-        } else {
-            1
-        };
-        let mut builder = tokio::runtime::Builder::new_multi_thread();
-        // A thread that also waits for sockets costs more to wake.
-        if has_network {
-            builder.enable_io();
-        }
-        let runtime = builder
-            .worker_threads(threads)
-            .thread_name("meta-raft")
-            .enable_time()
-            .build()?;
-        Ok(Self(Some(runtime)))
+fn start_raft_runtime(config: &MetaConfig) -> std::io::Result<DedicatedRuntime> {
+    let has_network = config.frontiers.is_none();
+    // Without network work or a spare core, a second thread is mostly woken in vain. Applying entries still
+    // runs on further threads (see `blocking`).
+    let threads = if has_network && cairn_runtime::process::cores() > RAFT_THREADS {
+        RAFT_THREADS
+    } else {
+        1
+    };
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    // A thread that also waits for sockets costs more to wake.
+    if has_network {
+        builder.enable_io();
     }
-
-    pub(crate) fn handle(&self) -> Handle {
-        let runtime = self.0.as_ref();
-        runtime.map_or_else(Handle::current, |runtime| runtime.handle().clone())
-    }
-
-    /// Stops all tasks. Blocks, for `limit` at most.
-    pub(crate) fn end(mut self, limit: Duration) {
-        if let Some(runtime) = self.0.take() {
-            runtime.shutdown_timeout(limit);
-        }
-    }
-}
-
-impl Drop for RaftRuntime {
-    fn drop(&mut self) {
-        if let Some(runtime) = self.0.take() {
-            runtime.shutdown_background();
-        }
-    }
+    builder.worker_threads(threads).thread_name("meta-raft");
+    DedicatedRuntime::start(builder.enable_time())
 }
 
 /// Identity and storage that were read from the directory.
@@ -255,7 +218,7 @@ pub(crate) async fn open(
         return Err(OpenError::Config(reason));
     }
     let failure = FailureCell::new();
-    let runtime = RaftRuntime::start(&config).map_err(OpenError::Threads)?;
+    let runtime = start_raft_runtime(&config).map_err(OpenError::Threads)?;
     // The first histogram that openraft creates computes lookup tables of 26 MiB, which takes about as long
     // as opening the database. Creating a histogram here lets both run at the same time.
     let prepare_histograms = || drop(base2histogram::Histogram::<()>::new());

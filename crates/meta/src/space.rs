@@ -26,13 +26,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::MutexGuard;
 
-use cairn_runtime::Mutex;
+use cairn_runtime::{Mutex, file_system};
 
 use crate::config::MeasureMemory;
 use crate::database::{CompactionMode, Resources, Usage};
 use crate::service::DiskStatus;
 use ballast::Ballast;
-use medium::{Medium, file_system};
+use medium::Medium;
 
 pub(crate) use admission::admit;
 pub(crate) use ballast::FILE as BALLAST_FILE;
@@ -104,7 +104,7 @@ impl Space {
     /// Measures the file system of `dir`. If space is short, removes the ballast, so that the database can
     /// open. Blocks.
     pub(crate) fn open(dir: &Path, sharers: u64) -> io::Result<Self> {
-        let (size, available) = file_system(dir)?;
+        let (size, available) = file_system::measure(dir)?;
         let mut ballast = Ballast::open(dir);
         if available < 4 * fixed_reserve(size) {
             ballast.resize(0);
@@ -296,7 +296,7 @@ impl Space {
 /// # Errors
 /// When the file system cannot be measured.
 pub fn space_to_leave_free(dir: &Path) -> io::Result<u64> {
-    let (size, _) = file_system(dir)?;
+    let (size, _) = file_system::measure(dir)?;
     Ok(fixed_reserve(size) / 2 * 3)
 }
 

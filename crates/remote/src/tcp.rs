@@ -7,11 +7,12 @@ use std::time::Duration;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use cairn_runtime::Secret;
+use cairn_runtime::net::TcpStream;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use http::Uri;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::lookup_host;
 
 /// Time after which the next address is tried while earlier attempts go on (RFC 8305).
 const ATTEMPT_INTERVAL: Duration = Duration::from_millis(250);
@@ -104,7 +105,8 @@ mod tests {
         let _queued = TcpStream::connect(silent).await.unwrap();
         let connecting = connect_to_any(vec![silent, closed, working]);
         let stream = tokio::time::timeout(Duration::from_secs(30), connecting).await;
-        assert_eq!(stream.unwrap().unwrap().peer_addr().unwrap(), working);
+        let stream = stream.unwrap().unwrap().into_std().unwrap();
+        assert_eq!(stream.peer_addr().unwrap(), working);
         let error = connect_to_any(vec![closed]).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);
     }

@@ -6,7 +6,9 @@
 mod backoff;
 pub mod clock;
 pub mod cpu;
+mod dedicated;
 mod error_chain;
+pub mod file_system;
 pub mod huge_pages;
 mod locks;
 pub mod log_filter;
@@ -27,6 +29,7 @@ pub mod warnings;
 pub use backoff::Backoff;
 pub use clock::{Clock, ManualClock, SharedClock, SystemClock, millis, timer_now};
 pub use cpu::CpuPool;
+pub use dedicated::DedicatedRuntime;
 pub use error_chain::error_chain;
 pub use locks::{Mutex, RwLock};
 pub use low_priority::LowPriorityPool;

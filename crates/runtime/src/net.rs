@@ -108,6 +108,17 @@ impl TcpStream {
         poll_fn(|cx| with_socket!(&self.0, socket => socket.poll_peek(cx, &mut buf))).await
     }
 
+    /// Returns the system's socket, for a library that accepts no other type. It stays in non-blocking mode.
+    ///
+    /// # Errors
+    /// The system call fails, or the socket is simulated.
+    pub fn into_std(self) -> io::Result<std::net::TcpStream> {
+        match self.0 {
+            Provider::System(stream) => stream.into_std(),
+            Provider::Simulator(_) => Err(io::ErrorKind::Unsupported.into()),
+        }
+    }
+
     /// Sets `TCP_NODELAY`, with which short writes are sent at once.
     ///
     /// # Errors

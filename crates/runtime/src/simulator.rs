@@ -36,7 +36,7 @@ pub trait Simulator: Sync {
     /// Connects to `host:port`.
     fn connect(&self, address: &str) -> Connecting;
 
-    /// Returns the total and the available bytes of the file system of a metadata directory.
+    /// Returns the total and the available bytes of the file system of a directory.
     fn file_system(&self, dir: &Path) -> (u64, u64);
 }
 
@@ -60,8 +60,8 @@ pub fn install(simulator: &'static dyn Simulator) {
     INSTALLED.get_or_init(|| simulator);
 }
 
-/// Returns the simulator; `None` in the server.
+/// Returns the simulator; `None` in the server. Private, so that no other crate can behave differently in a simulation.
 #[inline]
-pub fn installed() -> Option<&'static dyn Simulator> {
+pub(crate) fn installed() -> Option<&'static dyn Simulator> {
     INSTALLED.get().copied()
 }

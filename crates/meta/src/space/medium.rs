@@ -3,6 +3,8 @@
 use std::io;
 use std::path::Path;
 
+use cairn_runtime::file_system;
+
 use super::MIB;
 use crate::config::MeasureMemory;
 
@@ -31,7 +33,7 @@ impl Medium {
     /// Returns the total and the available bytes. `dir` is the node's directory.
     pub(super) fn measure(&self, dir: &Path) -> io::Result<(u64, u64)> {
         match self {
-            Self::Disk | Self::Tmpfs => file_system(dir),
+            Self::Disk | Self::Tmpfs => file_system::measure(dir),
             Self::Memory(measure) => Ok(measure()),
         }
     }
@@ -68,18 +70,4 @@ impl Medium {
             Self::Memory(_) => 0,
         }
     }
-}
-
-/// Returns the total and the available bytes of a file system. A file system that reports no size counts as
-/// unlimited.
-pub(super) fn file_system(dir: &Path) -> io::Result<(u64, u64)> {
-    if let Some(simulator) = cairn_runtime::simulator::installed() {
-        return Ok(simulator.file_system(dir));
-    }
-    let stats = rustix::fs::statvfs(dir)?;
-    if stats.f_blocks == 0 {
-        return Ok((u64::MAX, u64::MAX));
-    }
-    let bytes = |blocks: u64| blocks.saturating_mul(stats.f_frsize);
-    Ok((bytes(stats.f_blocks), bytes(stats.f_bavail)))
 }
