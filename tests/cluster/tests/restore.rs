@@ -382,11 +382,13 @@ fn flipped_bits_are_found_in_a_table_by_the_scrub_and_in_the_backup_by_a_trial_r
     let old_label = fs::read(&label).unwrap();
     let tables = files(&directory(&cluster, "meta-3").join("db")).into_iter();
     let tables = tables.filter(|path| path.extension().is_some_and(|kind| kind == "sst"));
-    flip_bit(
-        &tables
-            .max_by_key(|path| fs::metadata(path).unwrap().len())
-            .unwrap(),
-    );
+    let table = tables
+        .max_by_key(|path| fs::metadata(path).unwrap().len())
+        .unwrap();
+    // RocksDB reads the block before the footer only when it opens the file. Damage in a data block could be found
+    // first by any other reader, such as a new leader.
+    let before_footer = |len| len - 64;
+    flip_bit_at(&table, before_footer);
     cluster.admin_stdout(&["scrub", "start"]);
     let has_stopped = || cluster.log_of("meta-3").contains("start this node again");
     assert!(wait::until(TIMEOUT, has_stopped));
@@ -396,6 +398,8 @@ fn flipped_bits_are_found_in_a_table_by_the_scrub_and_in_the_backup_by_a_trial_r
             .contains("the scrub found a damaged metadata file")
     );
     cluster.run(&["stop", "meta-3"]);
+    // The record of the scrub must be enough, because a start does not read every block.
+    flip_bit_at(&table, before_footer);
     cluster.control("start", &["meta-3"]);
     assert!(wait::until(TIMEOUT, is_ready));
     assert_ne!(fs::read(&label).unwrap(), old_label);
@@ -634,8 +638,12 @@ fn files(directory: &Path) -> Vec<PathBuf> {
 }
 
 fn flip_bit(path: &Path) {
+    flip_bit_at(path, |len| len / 3);
+}
+
+fn flip_bit_at(path: &Path, offset_for_len: fn(usize) -> usize) {
     let bytes = fs::read(path).unwrap();
-    let at = bytes.len() / 3;
+    let at = offset_for_len(bytes.len());
     let file = fs::File::options().write(true).open(path).unwrap();
     file.write_all_at(&[bytes[at] ^ 1], at as u64).unwrap();
 }
