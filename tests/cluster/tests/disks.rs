@@ -144,38 +144,44 @@ fn disk_that_vanishes_is_noticed_replaced_and_rebuilt_without_a_restart() {
 }
 
 #[test]
-fn disk_that_was_missing_at_the_start_is_replaced_in_another_directory() {
+fn disks_that_were_missing_at_the_start_are_replaced_in_other_directories() {
     let cluster = start("replace-elsewhere");
     wait_for_conditions(&cluster, "storage-1", &["in"]);
     let own = cluster.description().process("storage-1").data[0].clone();
-    let [old, new] = ["old-disk", "new-disk"].map(|name| own.with_file_name(name));
-    fs::create_dir(&old).unwrap();
-    let added = cluster.admin_stdout(&["add-disk", "storage-1", text(&old), "--json"]);
-    let added: Value = serde_json::from_str(&added).unwrap();
+    let old = ["old-disk-1", "old-disk-2"].map(|name| {
+        let path = own.with_file_name(name);
+        fs::create_dir(&path).unwrap();
+        let added = cluster.admin_stdout(&["add-disk", "storage-1", text(&path), "--json"]);
+        let added: Value = serde_json::from_str(&added).unwrap();
+        (path, added["disk"].as_str().unwrap().to_owned())
+    });
     cluster.control("stop", &["storage-1"]);
-    fs::remove_dir_all(&old).unwrap();
+    for (path, _) in &old {
+        fs::remove_dir_all(path).unwrap();
+        fs::create_dir(path).unwrap();
+    }
     cluster.control("start", &["storage-1"]);
     let status = || String::from_utf8(cluster.admin(&["status"]).stdout).unwrap();
-    assert!(
-        until(TIMEOUT, || status().contains("old-disk")),
-        "{}",
-        status()
-    );
+    for (number, (path, disk)) in old.iter().enumerate().rev() {
+        let is_reported = || status().contains(text(path));
+        assert!(until(TIMEOUT, is_reported), "{}", status());
+        let new = own.with_file_name(format!("new-disk-{number}"));
+        fs::create_dir(&new).unwrap();
+        cluster.admin_stdout(&["replace-disk", disk, "--path", text(&new)]);
+    }
 
-    fs::create_dir(&new).unwrap();
-    cluster.admin_stdout(&[
-        "replace-disk",
-        added["disk"].as_str().unwrap(),
-        "--path",
-        text(&new),
-    ]);
-
-    wait_for_conditions(&cluster, "storage-1", &["in", "in"]);
-    assert!(
-        until(TIMEOUT, || cluster.admin(&["status"]).status.success()),
-        "{}",
-        status()
-    );
+    let wait_until_healthy = || {
+        wait_for_conditions(&cluster, "storage-1", &["in", "in", "in"]);
+        let is_healthy = || cluster.admin(&["status"]).status.success();
+        assert!(until(TIMEOUT, is_healthy), "{}", status());
+    };
+    wait_until_healthy();
+    cluster.control("stop", &["storage-1"]);
+    cluster.control("start", &["storage-1"]);
+    wait_until_healthy();
+    for (path, _) in &old {
+        assert_eq!(fs::read_dir(path).unwrap().count(), 0, "{path:?}");
+    }
     cluster.finish(&["failed to open a disk"]);
 }
 
