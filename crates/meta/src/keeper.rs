@@ -155,6 +155,10 @@ impl Keeper {
     /// Changes the members of a group to `target`. If some new voters are not up to date, makes only the part
     /// of the change that does not need them.
     async fn change_group(&self, group: &Group, target: &Members) {
+        let me = self.node.id().get();
+        if !group.has_live_leader() && group.membership().voter_ids().all(|voter| voter != me) {
+            return self.request_change_from_all(group, target).await;
+        }
         let Some(leader) = group.leader() else { return };
         for step in plan::steps(target, &group.membership()) {
             match self.request_change(group, leader, &step).await {
@@ -180,6 +184,22 @@ impl Keeper {
                 }
             }
         }
+    }
+
+    /// Sends a change to all other nodes, of which only the group's leader accepts it. A new node can come to lead the
+    /// root group before another group has added it, and then receives no message from that group's leader.
+    async fn request_change_from_all(&self, group: &Group, target: &Members) {
+        let Some(root) = self.node.root() else { return };
+        let membership = root.membership();
+        let others = membership
+            .nodes()
+            .filter(|(node, _)| **node != self.node.id().get());
+        let requests = others.map(|(node, _)| {
+            let connection = self.node.peers().connection(GroupId::ROOT.get(), *node);
+            members::request_change(connection, group.id(), target)
+        });
+        // The next round repeats or continues the change.
+        join_all(requests).await;
     }
 
     async fn request_change(

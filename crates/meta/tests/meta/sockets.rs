@@ -150,6 +150,34 @@ impl Cluster {
         }
     }
 
+    /// Stops the third node, and registers an empty one under its name. The new node runs its keeper.
+    async fn replace_third_node(&mut self) {
+        self.processes.remove(2).stop().await;
+        let new = Process::start(self.dirs[3].path(), "m3").await;
+        new.meta.keep_members();
+        let id = new.meta.node();
+        invite(new.channel(), IDENTITY, id).await.unwrap();
+        let mut node = new.row("m3");
+        node.is_voter = false;
+        self.processes.push(new);
+        let request = MutationRequest {
+            request: RequestId::new(cairn_runtime::random::u128()),
+            id_created_at: now(),
+            guard: None,
+            origin: None,
+            mutation: Mutation::Root(RootMutation::RegisterMeta { node }),
+        };
+        let registered = async || {
+            for process in &self.processes {
+                if let Ok((_, result)) = mutate(&mut process.client(), 0, &request).await {
+                    return result.is_ok();
+                }
+            }
+            false
+        };
+        eventually("the new node is registered", registered).await;
+    }
+
     fn places(&self) -> BTreeMap<u64, String> {
         let processes = self.processes.iter();
         processes
@@ -332,6 +360,34 @@ async fn learners_are_added_at_once_and_voters_once_up_to_date() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_node_that_leads_the_root_group_adds_itself_to_the_other_groups() {
+    let mut cluster = Cluster::create().await;
+    cluster.replace_third_node().await;
+    let new = &cluster.processes[2].meta;
+    let change = ChangeMembersRequest {
+        group: 0,
+        voters: proto(&cluster.places()),
+        learners: Vec::new(),
+    };
+    let transfer = TransferLeaderRequest {
+        group: 0,
+        to: new.node().get(),
+    };
+    eventually("the new node leads the root group", async || {
+        let Some(mut leader) = cluster.leader(0).map(Process::client) else {
+            return false;
+        };
+        leader.change_members(change.clone()).await.is_ok()
+            && leader.transfer_leader(transfer).await.is_ok()
+    })
+    .await;
+
+    let voters: Vec<u64> = cluster.places().into_keys().collect();
+    cluster.wait_for_members(&voters, &[]).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_follow_their_registration_and_leaders_are_spread() {
     let mut cluster = Cluster::create().await;
     for process in &cluster.processes {
@@ -346,31 +402,7 @@ async fn members_follow_their_registration_and_leaders_are_spread() {
     };
     let is_spread = || cluster.processes.iter().all(|process| leads(process) == 1);
     eventually("each leads one of three groups", async || is_spread()).await;
-    // The third node loses its data, and a new node registers under its name.
-    cluster.processes.remove(2).stop().await;
-    let new = Process::start(cluster.dirs[3].path(), "m3").await;
-    new.meta.keep_members();
-    let id = new.meta.node();
-    invite(new.channel(), IDENTITY, id).await.unwrap();
-    let mut node = new.row("m3");
-    node.is_voter = false;
-    cluster.processes.push(new);
-    let request = MutationRequest {
-        request: RequestId::new(cairn_runtime::random::u128()),
-        id_created_at: now(),
-        guard: None,
-        origin: None,
-        mutation: Mutation::Root(RootMutation::RegisterMeta { node }),
-    };
-    let registered = async || {
-        for process in &cluster.processes {
-            if let Ok((_, result)) = mutate(&mut process.client(), 0, &request).await {
-                return result.is_ok();
-            }
-        }
-        false
-    };
-    eventually("the new node is registered", registered).await;
+    cluster.replace_third_node().await;
     let voters: Vec<u64> = cluster.places().into_keys().collect();
     cluster.wait_for_members(&voters, &[]).await;
     cluster.wait_until_ready().await;
