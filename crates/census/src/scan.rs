@@ -6,6 +6,7 @@ use std::sync::Arc;
 use cairn_client::shards::ShardSummary;
 use cairn_client::topology::Layout;
 use cairn_client::{QueryError, TopologyCache};
+use cairn_types::cluster::PlacementGroup;
 use cairn_types::id::{BlobId, DiskId, GroupId, PlacementGroupId};
 use cairn_types::namespace::data::BlobEntry;
 use futures::future::BoxFuture;
@@ -21,7 +22,7 @@ const PAGE_LEN: u32 = 1000;
 /// Number of shards per window of a disk: about 1 MiB of memory.
 const WINDOW_LEN: usize = 8000;
 
-/// Result of a scan for one range of blob ids. Both lists may be empty.
+/// Result of a scan for one range of blob ids. All lists may be empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Page {
     /// Referenced blobs in the order of their ids; fewer than 2,000.
@@ -29,6 +30,8 @@ pub struct Page {
     /// Live shards on members and sources whose blob had no reference when the metadata was read. Their
     /// write may still be committed.
     pub unreferenced: Vec<(DiskId, ShardSummary)>,
+    /// Members with *misplaced* shards: live ones from an earlier place in the group.
+    pub misplaced_on: BTreeSet<DiskId>,
 }
 
 /// Scan of one placement group, in the order of blob ids. It holds one page per data group and one window per
@@ -147,13 +150,10 @@ impl GroupScan {
                 blobs.extend(entries.map(|entry| survey_of(entry, &layout, group, &self.windows)));
             }
             self.references = Some(references);
-            let unreferenced = self.take_unreferenced(&blobs, last);
-            let blobs = self.confirm(blobs).await?;
+            let mut page = self.take_surplus(group, &blobs, last);
+            page.blobs = self.confirm(blobs).await?;
             self.position = (last < self.last).then(|| BlobId::from_bits(last.get() + 1));
-            Ok(Some(Page {
-                blobs,
-                unreferenced,
-            }))
+            Ok(Some(page))
         })
     }
 
@@ -202,22 +202,22 @@ impl GroupScan {
         Ok(BlobId::last_in(self.group))
     }
 
-    /// Advances the windows past `last`, and returns the shards that belong to none of `blobs`.
-    fn take_unreferenced(
-        &mut self,
-        blobs: &[BlobSurvey],
-        last: BlobId,
-    ) -> Vec<(DiskId, ShardSummary)> {
-        let mut unreferenced = Vec::new();
+    /// Advances the windows past `last`. Returns a page with the shards that are misplaced or belong to none of `blobs`.
+    fn take_surplus(&mut self, group: &PlacementGroup, blobs: &[BlobSurvey], last: BlobId) -> Page {
+        let mut page = Page::default();
         for window in &mut self.windows {
+            let place = group.members.iter().position(|disk| *disk == window.disk);
             for shard in window.take_through(last) {
+                if place.is_some_and(|place| place != usize::from(shard.shard)) {
+                    page.misplaced_on.insert(window.disk);
+                }
                 let at = blobs.binary_search_by_key(&shard.blob, |blob| blob.entry.extent.blob);
                 if at.is_err() {
-                    unreferenced.push((window.disk, shard));
+                    page.unreferenced.push((window.disk, shard));
                 }
             }
         }
-        unreferenced
+        page
     }
 
     /// Looks again at the blobs that are not in place, because a window may be older than their commit, and

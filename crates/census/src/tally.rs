@@ -389,7 +389,7 @@ mod tests {
         let mut tally = Tally::new(Timestamp::from_millis(1), Epoch::new(1));
         tally.add(&Page {
             blobs,
-            unreferenced: Vec::new(),
+            ..Page::default()
         });
         serde_json::from_str(&serde_json::to_string(&tally).unwrap()).unwrap()
     }

@@ -434,6 +434,40 @@ impl Ledger {
         Ok((sequence, found))
     }
 
+    /// Removes the shards of these blobs that have another number than `own_shard` and were not written after
+    /// `epoch`. Returns their number.
+    ///
+    /// No tombstone is written, because it would cover all shards of a blob. So a crash or a rebuild of the index may
+    /// bring a shard back until its space is freed. The census then finds it again.
+    pub(crate) fn remove_misplaced(
+        &self,
+        blobs: &BTreeSet<BlobId>,
+        own_shard: u8,
+        epoch: Epoch,
+        now_ms: u64,
+    ) -> Result<u64, IndexError> {
+        let mut backlog = self.begin_change()?;
+        let (mut change, mut misplaced) = (Change::default(), Vec::new());
+        for &blob in blobs {
+            for (shard, row) in self.index.shards_of(blob)? {
+                if shard != own_shard && row.removed_at.is_none() && row.epoch <= epoch {
+                    change.load(&self.index, blob, shard)?;
+                    misplaced.push(((blob, shard), row));
+                }
+            }
+        }
+        let count = misplaced.len() as u64;
+        {
+            let mut state = self.lock_state();
+            for (id, row) in misplaced {
+                change.remove_shard(&mut state, id, row, now_ms, None);
+            }
+            change.finish(&mut state);
+        }
+        self.write(&mut backlog, change.into_batch())?;
+        Ok(count)
+    }
+
     /// Deletes garbage rows. Call this only after the space of their cells was freed durably.
     ///
     /// # Errors

@@ -232,6 +232,32 @@ impl ShardClient {
         })
     }
 
+    /// Like `drop_placement_group`, for the disk that is the member for `own_shard` at `epoch`. Removes only the
+    /// shards with other numbers. A crash of the disk's node may bring them back.
+    ///
+    /// # Errors
+    /// As for `drop_placement_group`, and if the node is of an earlier release.
+    pub fn drop_misplaced_shards(
+        &self,
+        disk: DiskId,
+        group: PlacementGroupId,
+        epoch: Epoch,
+        own_shard: u8,
+    ) -> BoxFuture<'_, Result<u64, ShardError>> {
+        Box::pin(async move {
+            let (channel, caller) = self.route_to(disk)?;
+            let mut stub = RepairClient::with_interceptor(channel, caller);
+            let call = stub.drop_misplaced_shards(proto::DropMisplacedShardsRequest {
+                disk: id_bytes(disk),
+                placement_group: group.get(),
+                epoch: epoch.get(),
+                own_shard: own_shard.into(),
+            });
+            self.await_repair(disk, call, |message| message.shard_count)
+                .await
+        })
+    }
+
     /// Reads a whole cell on behalf of a storage node that rebuilds a shard. The cell is not verified yet.
     /// `share_percent` is the share of the disk's time that repair may take while clients use the disk.
     ///

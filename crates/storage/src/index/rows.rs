@@ -72,7 +72,7 @@ pub struct GarbageRow {
     pub blob: BlobId,
     /// Shard that the cells belong to.
     pub shard: u8,
-    /// Segment that holds the shard's tombstone, if the shard was removed. The tombstone keeps an index
+    /// Segment that holds the shard's tombstone, if its blob was removed. The tombstone keeps an index
     /// rebuild from restoring the shard.
     pub tombstone_segment: Option<u32>,
     /// Locations of the cells in stripe order.

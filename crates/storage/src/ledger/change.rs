@@ -57,22 +57,38 @@ impl Change {
                 .filter_map(|((_, shard), row)| Some((*shard, row.clone()?)))
                 .filter(|(_, row)| row.removed_at.is_none() && row.sequence < removal.sequence)
                 .collect();
-            for (shard, mut row) in live {
-                row.removed_at = Some(removal.removed_at);
-                self.mark_garbage(
+            for (shard, row) in live {
+                self.remove_shard(
                     state,
-                    &GarbageRow {
-                        since: removal.removed_at,
-                        sequence: row.sequence,
-                        blob: *blob,
-                        shard,
-                        tombstone_segment: Some(removal.segment),
-                        cells: row.cells.clone(),
-                    },
+                    (*blob, shard),
+                    row,
+                    removal.removed_at,
+                    Some(removal.segment),
                 );
-                self.put(state, *blob, shard, Some(row));
             }
         }
+    }
+
+    /// Marks a live shard as removed, and its cells as garbage.
+    pub(super) fn remove_shard(
+        &mut self,
+        state: &mut LedgerState,
+        (blob, shard): (BlobId, u8),
+        mut row: ShardRow,
+        removed_at: u64,
+        tombstone_segment: Option<u32>,
+    ) {
+        row.removed_at = Some(removed_at);
+        let garbage = GarbageRow {
+            since: removed_at,
+            sequence: row.sequence,
+            blob,
+            shard,
+            tombstone_segment,
+            cells: row.cells.clone(),
+        };
+        self.mark_garbage(state, &garbage);
+        self.put(state, blob, shard, Some(row));
     }
 
     /// Commits a write attempt as a shard. Its cells must be durable.

@@ -54,6 +54,7 @@ impl Storage {
 impl proto::repair_server::Repair for RepairService {
     type RebuildShardStream = ResponseStream<proto::RebuildShardResponse>;
     type RebuildShardsStream = ResponseStream<proto::RebuildShardsResponse>;
+    type DropMisplacedShardsStream = ResponseStream<proto::DropPlacementGroupResponse>;
     type DropPlacementGroupStream = ResponseStream<proto::DropPlacementGroupResponse>;
 
     async fn rebuild_shard(
@@ -122,12 +123,39 @@ impl proto::repair_server::Repair for RepairService {
         request: Request<proto::DropPlacementGroupRequest>,
     ) -> Result<Response<Self::DropPlacementGroupStream>, Status> {
         let request = request.into_inner();
-        let shards = self.disks.shards(&request.disk)?;
-        let group = PlacementGroupId::new(request.placement_group);
+        self.start_drop(&request.disk, request.placement_group, request.epoch, None)
+    }
+
+    async fn drop_misplaced_shards(
+        &self,
+        request: Request<proto::DropMisplacedShardsRequest>,
+    ) -> Result<Response<Self::DropMisplacedShardsStream>, Status> {
+        let request = request.into_inner();
+        let own_shard = u8::try_from(request.own_shard)
+            .map_err(|_| Status::invalid_argument("invalid shard number"))?;
+        self.start_drop(
+            &request.disk,
+            request.placement_group,
+            request.epoch,
+            Some(own_shard),
+        )
+    }
+}
+
+impl RepairService {
+    fn start_drop(
+        &self,
+        disk: &[u8],
+        group: u32,
+        epoch: u64,
+        own_shard: Option<u8>,
+    ) -> Result<Response<ResponseStream<proto::DropPlacementGroupResponse>>, Status> {
+        let shards = self.disks.shards(disk)?;
+        let (group, epoch) = (PlacementGroupId::new(group), Epoch::new(epoch));
         let tasks = self.disks.storage.tasks();
         let step_tasks = tasks.clone();
         let work = async move {
-            let dropping = shards.drop_group(group, Epoch::new(request.epoch), &step_tasks);
+            let dropping = shards.drop_group(group, epoch, own_shard, &step_tasks);
             let shard_count = dropping.await.map_err(|error| write_status(&error))?;
             Ok(proto::DropPlacementGroupResponse {
                 shard_count: Some(shard_count),
@@ -135,9 +163,7 @@ impl proto::repair_server::Repair for RepairService {
         };
         Ok(respond(tasks, "drop", HEARTBEAT_INTERVAL, work))
     }
-}
 
-impl RepairService {
     fn accept(&self, request: &proto::RebuildShardRequest) -> Result<(Order, Vec<Source>), Status> {
         // A rebuild does not count as a write in flight: a stop must not wait for a throttled one.
         if self.disks.storage.intake().is_stopping() {

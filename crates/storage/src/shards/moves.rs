@@ -16,6 +16,9 @@ use crate::ledger::WriteConflict;
 /// Number of shards that a drop examines in one step. A fence waits for one step at most.
 const DROP_STEP_SHARDS: usize = 1024;
 
+/// Blob of a shard, and the epoch of its write unless it is removed.
+type StepRow = (BlobId, Option<Epoch>);
+
 /// Blobs that one step of a drop removes.
 #[derive(Default)]
 struct DropStep {
@@ -41,11 +44,13 @@ impl Shards {
     }
 
     /// Removes the blobs of a placement group, except those with a shard that was written after `epoch`.
+    /// With `own_shard`, removes single shards instead: those with other numbers that were not written after `epoch`.
     /// Returns the number of removed shards. Fails with `StaleEpoch` once the disk is fenced at a later epoch.
     pub(crate) async fn drop_group(
         self: &Arc<Self>,
         group: PlacementGroupId,
         epoch: Epoch,
+        own_shard: Option<u8>,
         tasks: &Tasks,
     ) -> Result<u64, WriteError> {
         let mut next = Some(BlobId::from_bits(u128::from(group.get()) << 96));
@@ -55,7 +60,7 @@ impl Shards {
             let (shards, (reply, result)) = (Arc::clone(self), oneshot::channel());
             tasks.spawn_until_done("drop placement group", async move {
                 // Sending fails if the caller was cancelled.
-                drop(reply.send(shards.drop_from(first, epoch).await));
+                drop(reply.send(shards.drop_from(first, epoch, own_shard).await));
             });
             let stopped = |_| WriteError::OutOfService("the node is stopping".to_owned());
             let step = result.await.map_err(stopped)??;
@@ -99,10 +104,21 @@ impl Shards {
     }
 
     /// Runs the step of a drop that begins with blob `first`.
-    async fn drop_from(&self, first: BlobId, epoch: Epoch) -> Result<DropStep, WriteError> {
-        // Held from the check of the fence until the removal is durable: see `fence`.
+    async fn drop_from(
+        &self,
+        first: BlobId,
+        epoch: Epoch,
+        own_shard: Option<u8>,
+    ) -> Result<DropStep, WriteError> {
+        // Held from the check of the fence until the removal is done: see `fence`.
         let _step = self.drop_step.lock().await;
         let core = Arc::clone(&self.core);
+        if let Some(own_shard) = own_shard {
+            let dropping = self
+                .threads
+                .run(move || drop_misplaced(&core, first, epoch, own_shard));
+            return dropping.await.map_err(OutOfService::from)?;
+        }
         let planning = self.threads.run(move || plan_drop(&core, first, epoch));
         let mut step = planning.await.map_err(OutOfService::from)??;
         self.remove(std::mem::take(&mut step.blobs)).await?;
@@ -118,7 +134,31 @@ impl ShardWriter {
     }
 }
 
-fn plan_drop(core: &Core, first: BlobId, epoch: Epoch) -> Result<DropStep, WriteError> {
+fn drop_misplaced(
+    core: &Core,
+    first: BlobId,
+    epoch: Epoch,
+    own_shard: u8,
+) -> Result<DropStep, WriteError> {
+    core.check_writable()?;
+    let (rows, next) = read_step(core, first, epoch)?;
+    let blobs = rows.into_iter().map(|(blob, _)| blob).collect();
+    let removed = core
+        .ledger
+        .remove_misplaced(&blobs, own_shard, epoch, core.now());
+    Ok(DropStep {
+        blobs: Vec::new(),
+        shard_count: removed.map_err(|error| core.index_write_error(&error))?,
+        next,
+    })
+}
+
+/// Checks the fence. Returns the rows of one step, and the first blob of the next one.
+fn read_step(
+    core: &Core,
+    first: BlobId,
+    epoch: Epoch,
+) -> Result<(Vec<StepRow>, Option<BlobId>), WriteError> {
     core.check_in_service()?;
     let group = first.placement_group();
     let known = core.ledger.fence(group);
@@ -126,7 +166,7 @@ fn plan_drop(core: &Core, first: BlobId, epoch: Epoch) -> Result<DropStep, Write
         let writer = epoch;
         return Err(WriteConflict::StaleEpoch { writer, known }.into());
     }
-    let (mut rows, mut next) = (Vec::<(BlobId, Option<Epoch>)>::new(), None);
+    let (mut rows, mut next) = (Vec::<StepRow>::new(), None);
     let index = core.ledger.index();
     let visited = index.visit_shards(first, 0, |blob, _, row| {
         if blob.placement_group() != group {
@@ -140,6 +180,11 @@ fn plan_drop(core: &Core, first: BlobId, epoch: Epoch) -> Result<DropStep, Write
         true
     });
     visited.map_err(|error| core.handle_index_error(&error))?;
+    Ok((rows, next))
+}
+
+fn plan_drop(core: &Core, first: BlobId, epoch: Epoch) -> Result<DropStep, WriteError> {
+    let (rows, next) = read_step(core, first, epoch)?;
     let mut step = DropStep {
         next,
         ..DropStep::default()

@@ -97,6 +97,33 @@ async fn disk_stays_readable_while_index_has_no_space_and_then_resumes() {
 }
 
 #[tokio::test]
+async fn misplaced_shard_is_freed_and_its_sibling_survives_the_loss_of_the_index() {
+    let dir = tempfile::tempdir().unwrap();
+    let shards = open(dir.path());
+    let (blob, cell) = (BlobId::from_bits(7), Bytes::from_static(b"bytes"));
+    for number in [0, 1] {
+        let mut writer = shards.begin(blob, number, Epoch::new(1)).unwrap();
+        let hashes = frame_hashes(blob, 0, number, &cell);
+        writer.write_cell(0, cell.clone(), hashes).await.unwrap();
+        writer.finish().await.unwrap();
+    }
+
+    // The time 0 skips the read grace.
+    let removed = (shards.core.ledger).remove_misplaced(&[blob].into(), 1, Epoch::new(1), 0);
+    assert_eq!((removed.unwrap(), shards.collect().await), (1, Ok(1)));
+
+    let index_dir = shards.core.disk.index_dir().to_owned();
+    shards.close();
+    drop(shards);
+    std::fs::remove_dir_all(index_dir).unwrap();
+    let shards = open(dir.path());
+    let list = shards.list(None, None, 10).await.unwrap();
+    let states: Vec<_> = list.iter().map(|one| (one.shard, one.removed)).collect();
+    assert_eq!(states, [(1, false)]);
+    shards.close();
+}
+
+#[tokio::test]
 async fn aborted_cells_that_a_stalled_index_does_not_cover_are_not_settled() {
     let dir = tempfile::tempdir().unwrap();
     let shards = open(dir.path());

@@ -462,6 +462,29 @@ async fn drop_spares_other_groups_and_later_epochs_and_is_refused_after_a_later_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn member_drops_only_older_shards_of_other_places_and_not_after_a_later_fence() {
+    let cluster = Cluster::start();
+    let (client, disk) = (&cluster.client, cluster.disk(0));
+    let [misplaced, own, later] = [0, 1, 2].map(|shard| TestShard::new(blob(1), shard, &[64]));
+    for (shard, epoch) in [(&misplaced, 1), (&own, 2), (&later, 4)] {
+        cluster.write(0, shard, epoch).await;
+    }
+    client
+        .advance_epoch(disk, GROUP, Epoch::new(3))
+        .await
+        .unwrap();
+    let drop_at = |epoch| client.drop_misplaced_shards(disk, GROUP, Epoch::new(epoch), 1);
+
+    assert_eq!(drop_at(2).await.unwrap_err().kind, ShardErrorKind::Stale);
+    assert_eq!((drop_at(3).await, drop_at(3).await), (Ok(1), Ok(0)));
+
+    let list = cluster.list(0).await;
+    let removed: Vec<_> = list.iter().map(|shard| shard.is_removed).collect();
+    assert_eq!(removed, [true, false, false]);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn drop_removes_more_shards_than_fit_one_step() {
     let cluster = Cluster::start();
     let shards: Vec<_> = (0..1100)

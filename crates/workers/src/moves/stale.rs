@@ -1,4 +1,5 @@
-//! Removes the copy of a placement group from a disk that is neither member nor source any more.
+//! Removes the copy of a placement group from a disk that is neither member nor source any more. A disk
+//! that has become a member again at another place loses only the *misplaced* shards of its earlier places.
 //!
 //! If the disk was away when its move was closed, it may have shards that its successor has never got: those
 //! of blobs that were committed later, or that still can be. So each of its shards must first be on the
@@ -6,11 +7,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cairn_census::Page;
 use cairn_client::ShardError;
 use cairn_client::shards::ShardSummary;
 use cairn_client::topology::Layout;
 use cairn_types::cluster::{DiskHealth, PlacementGroup};
 use cairn_types::id::{BlobId, DiskId, GroupId, PlacementGroupId};
+use cairn_types::namespace::DIGEST_VERSION;
 use futures::{StreamExt, stream};
 
 use crate::coordinator::{StepError, Term};
@@ -31,6 +34,15 @@ pub(crate) async fn search_disks(term: &Term<'_>) {
     }
     let searches = stream::iter(searches).buffer_unordered(CONCURRENCY);
     searches.collect::<()>().await;
+}
+
+/// Puts the members on which a scan has found misplaced shards into the queue.
+pub(crate) fn record_misplaced(term: &Term<'_>, group: PlacementGroupId, page: &Page) {
+    for &disk in &page.misplaced_on {
+        if may_clear(term, disk) {
+            term.queue.record_stale_copy(group, disk, term.now());
+        }
+    }
 }
 
 /// Reads about one page of each placement group that the disk has shards of without being a member.
@@ -74,8 +86,17 @@ pub(crate) async fn clear(
     disk: DiskId,
     is_whole: bool,
 ) -> Result<bool, StepError> {
+    let is_source = layout
+        .moves_of(group.id)
+        .iter()
+        .any(|open| open.sources.contains(&disk));
+    let own_shard = (0..)
+        .zip(&group.members)
+        .find_map(|(shard, member)| (*member == disk).then_some(shard));
+    // Nodes of earlier releases cannot remove single shards.
+    let is_too_early = own_shard.is_some() && term.meta.apply_version().await? < DIGEST_VERSION;
     // A disk that is away is searched again when it returns.
-    if layout.holders(group.id).contains(&disk) || !may_clear(term, disk) {
+    if is_source || is_too_early || !may_clear(term, disk) {
         return Ok(true);
     }
     // After a restore of the metadata, unreferenced shards may be all that is left of newer objects.
@@ -86,13 +107,14 @@ pub(crate) async fn clear(
     }
     let mut after = None;
     loop {
-        let page = next_page(term, disk, after, Some(group.id)).await?;
+        let mut page = next_page(term, disk, after, Some(group.id)).await?;
         let Some(last) = page.last().map(|listed| listed.blob) else {
             break;
         };
         // The next page may have another shard of the last blob, so it starts with that blob again.
         let is_one_blob = page.iter().all(|listed| listed.blob == last);
         after = Some(BlobId::from_bits(last.get() - u128::from(!is_one_blob)));
+        page.retain(|listed| Some(listed.shard) != own_shard);
         let unique = not_on_members(term, group, page).await?;
         if !term.may_work_on(group) {
             return Ok(false);
@@ -103,11 +125,17 @@ pub(crate) async fn clear(
     if !may_drop || newest.controls().is_collector_off || !term.may_work_on(group) {
         return Ok(false);
     }
-    let dropping = term
-        .shards
-        .drop_placement_group(disk, group.id, group.epoch);
-    let shards = dropping.await?;
-    tracing::info!(group = %group.id, %disk, shards, "removed the copy of a former member");
+    let (id, epoch) = (group.id, group.epoch);
+    if let Some(own_shard) = own_shard {
+        let shards = term
+            .shards
+            .drop_misplaced_shards(disk, id, epoch, own_shard)
+            .await?;
+        tracing::info!(group = %id, %disk, shards, "removed the shards of a member's earlier place");
+    } else {
+        let shards = term.shards.drop_placement_group(disk, id, epoch).await?;
+        tracing::info!(group = %id, %disk, shards, "removed the copy of a former member");
+    }
     Ok(true)
 }
 

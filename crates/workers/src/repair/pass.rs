@@ -170,6 +170,7 @@ async fn scan(
     let mut scan = scan.with_page_len(PAGE_LEN);
     let mut is_whole = true;
     while let Some(page) = scan.next_page().await? {
+        stale::record_misplaced(term, group.id, &page);
         is_whole &= page.blobs.iter().all(|blob| blob.lost() == 0);
         if is_whole && page.blobs.iter().any(|blob| !blob.is_in_place()) {
             yield_to_rebuilds(term, &[group]).await;

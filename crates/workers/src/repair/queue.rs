@@ -51,7 +51,7 @@ struct GroupWork {
     move_count: usize,
     backoff: Backoff,
     backlog: Backlog,
-    /// Disks that have shards of the group, although they are neither member nor source.
+    /// Disks that have shards of the group for which they are neither member nor source.
     stale_copies: Vec<DiskId>,
     /// Newest epoch of the group, and the time by which all gateways have seen it.
     noticed: Option<(Epoch, Duration)>,
@@ -71,7 +71,7 @@ impl Queue {
         }
     }
 
-    /// Records that a disk has shards of a group, although it is neither member nor source.
+    /// Records that a disk has shards of a group for which it is neither member nor source.
     pub(crate) fn record_stale_copy(&self, group: PlacementGroupId, disk: DiskId, now: Duration) {
         let mut groups = self.groups.lock();
         let work = groups.entry(group).or_default();

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use cairn_census::reports::CENSUS_RECORD;
 use cairn_census::{Census, GroupTotals, PASS_RECORD};
-use cairn_client::{Peers, ShardClient, WorkRecords};
+use cairn_client::shards::Rebuild;
+use cairn_client::{Blobs, Peers, ShardClient, WorkRecords};
 use cairn_dev_tests::body::Pattern;
 use cairn_rpc::socket::Dialer;
 use cairn_testkit::catalog_node::gateway;
@@ -102,6 +103,42 @@ async fn old_orphan_costs_the_rows_of_its_group_once() {
     let version = cluster.commit(&engine, "late", &mut late).await.unwrap();
     cluster.lose_shard(blob_of(&version)).await;
     assert_eq!(cluster.next_census().await.missing_shards, 1);
+}
+
+#[tokio::test]
+async fn shard_from_an_earlier_place_of_a_member_is_removed() {
+    let (cluster, blobs) = filled_cluster().await;
+    let (blob, disk, layout) = (blobs[0], cluster.disks[1], cluster.topology.current());
+    let entries = Blobs::new(cluster.meta.clone())
+        .entries(blob.group(), &[blob])
+        .await;
+    let copy = Rebuild {
+        disk,
+        epoch: layout.topology().placement_groups[0].epoch,
+        extent: entries.unwrap().remove(0).extent,
+        shard: 0,
+        sources: vec![(0, cluster.disks[0])],
+        is_urgent: false,
+    };
+    cluster.shards.rebuild_shard(&copy).await.unwrap();
+    let numbers = async || -> Vec<u8> {
+        let mut list = cluster.shards.list_blobs(disk, None, None).await.unwrap();
+        let page = list.next().await.unwrap().unwrap().into_iter();
+        let live = page.filter(|one| one.blob == blob && !one.is_removed);
+        live.map(|one| one.shard).collect()
+    };
+    assert_eq!(numbers().await, [0, 1]);
+
+    let resume = MaintenanceMutation::SetControl(Control::RepairPaused(false));
+    cluster.maintain(resume).await;
+    cluster.start_collecting(0, NEVER);
+
+    until("only its own shard is left", async || {
+        numbers().await == [1]
+    })
+    .await;
+    let census = cluster.next_census().await;
+    assert_eq!(census.counts.versions_by_lost_shards, [OBJECTS]);
 }
 
 #[tokio::test]

@@ -14,7 +14,7 @@ use cairn_rpc::proto::meta::meta_server::MetaServer;
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::{Clock, CpuPool, Metrics, SharedClock, SystemClock, Tasks};
 use cairn_storage::memory::Memory;
-use cairn_storage::{Storage, StorageConfig};
+use cairn_storage::{Repair, Storage, StorageConfig};
 use cairn_testkit::catalog_node::{CLUSTER, NODE, gateway, genesis};
 use cairn_testkit::metadata_service::MetadataService;
 use cairn_types::cluster::{Disk, Location, Profile, StorageNode};
@@ -83,7 +83,8 @@ impl Cluster {
         let (connection, incoming) = in_process();
         let server = Services::new(&metrics)
             .add_service(MetaServer::new(MetadataService(metadata.clone())))
-            .add_service(storage.service());
+            .add_service(storage.service())
+            .add_service(storage.repair_service(Repair::new(None, || 100, &metrics)));
         tasks.spawn("serve", async move {
             server.serve(incoming).await;
         });

@@ -15,6 +15,7 @@ use futures::stream::FuturesUnordered;
 
 use crate::collect::Round;
 use crate::coordinator::Term;
+use crate::moves::stale;
 use crate::repair::Backlog;
 use crate::repair::restore::is_restorable;
 
@@ -116,6 +117,7 @@ impl GroupCount<'_> {
                 scan.through(*rows.end()).following(term.topology.clone())
             });
             let page = scan.next_page().await?.unwrap_or_default();
+            stale::record_misplaced(term, group, &page);
             let strays = page
                 .unreferenced
                 .iter()
