@@ -6,11 +6,30 @@ use cairn_cluster_tests::cluster::Cluster;
 use cairn_cluster_tests::description::Role;
 use cairn_dev_tests::rng::Rng;
 use cairn_dev_tests::wait;
+use rustix::process::{Pid, Signal, kill_process};
 
 use crate::fixture::{MIB, TIMEOUT, runtime, start_cluster};
 use crate::traffic::{DEFAULT_MIX, Traffic};
 
 const SMALL: [&str; 6] = ["--meta", "1", "--storage", "3", "--gateways", "1"];
+
+#[test]
+fn node_that_has_missed_the_arrival_of_the_leader_finds_it() {
+    let cluster = start_cluster("unknown-leader", &SMALL);
+    let pid = cluster.description().process("storage-1").pid.unwrap();
+    let pid = Pid::from_raw(pid.cast_signed()).unwrap();
+    kill_process(pid, Signal::STOP).unwrap();
+    cluster.run(&["add", "meta"]);
+    let transfer = || cluster.admin(&["transfer-leader", "0", "meta-2"]);
+    let has_moved = wait::until(TIMEOUT, || transfer().status.success());
+    kill_process(pid, Signal::CONT).unwrap();
+
+    assert!(has_moved, "{:?}", transfer());
+    let address = cluster.description().process("meta-2").address.to_string();
+    let has_found_it = || cluster.log_of("storage-1").contains(&address);
+    assert!(wait::until(TIMEOUT, has_found_it));
+    cluster.finish(&[]);
+}
 
 #[test]
 fn cluster_grows_to_standard_size_under_load() {

@@ -14,7 +14,7 @@ use cairn_rpc::identity::Role;
 use cairn_rpc::socket::Dialer;
 use cairn_rpc::tls::NodeName;
 use cairn_runtime::Backoff;
-use cairn_types::id::{ClusterId, NodeId};
+use cairn_types::id::{ClusterId, GroupId, NodeId};
 use futures::future::join_all;
 
 /// Timeout for a metadata node to identify itself.
@@ -54,6 +54,9 @@ pub(super) struct MemberResponse {
 /// Task that finds the metadata nodes again when they stop responding. It tries the host names in
 /// `cluster.members`, which may resolve to new addresses by now. This is needed if all metadata nodes have
 /// moved, because they can register their new addresses only after they have found each other.
+///
+/// It also finds a leader of the root group that this process has not seen join. The topology would have its address,
+/// but only that leader serves the topology.
 pub(super) struct Rediscovery {
     pub(super) cluster: ClusterId,
     pub(super) members: Vec<Member>,
@@ -226,7 +229,7 @@ impl Rediscovery {
         let mut restored_ms = first.map_or(0, |first| last_restore_ms(&first, self.cluster));
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
-            if self.client.unanswered_for() < SILENCE_TIMEOUT {
+            if self.unknown_leader().is_none() && self.client.unanswered_for() < SILENCE_TIMEOUT {
                 continue;
             }
             match identify_members(self.members.iter().cloned(), &self.dialer).await {
@@ -236,10 +239,28 @@ impl Rediscovery {
                     let nodes = addresses(&responses, self.cluster);
                     self.client.update_addresses(&nodes);
                     on_found(&nodes);
+                    self.add_unknown_leader(&responses);
                 }
                 Err(error) => tracing::warn!(%error, "failed to connect to the cluster members"),
             }
         }
+    }
+
+    /// Returns the node that followers name as the leader of the root group, if the client has no address for it.
+    fn unknown_leader(&self) -> Option<NodeId> {
+        let leader = self.client.leader(GroupId::ROOT);
+        leader.filter(|leader| !self.client.nodes().contains(leader))
+    }
+
+    fn add_unknown_leader(&self, responses: &[MemberResponse]) {
+        let Some(node) = self.unknown_leader() else {
+            return;
+        };
+        let reported = (responses.iter().filter_map(|one| one.identity.as_ref()))
+            .filter(|one| one.cluster.is_some_and(|own| own.id == self.cluster))
+            .flat_map(|one| &one.members)
+            .find(|(id, _)| *id == node);
+        self.client.update_addresses(reported.cloned().as_slice());
     }
 }
 
