@@ -1,11 +1,15 @@
 //! Runs seeds, each in a process and a directory of its own, and sums up their reports.
 
+use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use cairn_runtime::{Mutex, process, random};
+use signal_hook::consts::{SIGINT, SIGTERM};
 
 use crate::report::Report;
 use crate::{Arguments, coverage};
@@ -26,6 +30,13 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
         .log
         .as_deref()
         .unwrap_or(if count == 1 { "cairn=info" } else { "off" });
+    let is_interrupted = Arc::new(AtomicBool::new(false));
+    for signal in [SIGINT, SIGTERM] {
+        // A second signal ends the program at once.
+        signal_hook::flag::register_conditional_default(signal, Arc::clone(&is_interrupted))?;
+        signal_hook::flag::register(signal, Arc::clone(&is_interrupted))?;
+    }
+    let is_interrupted = || is_interrupted.load(Ordering::Relaxed);
     println!("seeds {first} to {last}");
     let (seeds, reports) = (Mutex::new(first..=last), Mutex::new(Vec::<Report>::new()));
     let next_seed = || {
@@ -33,7 +44,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
         seeds
             .lock()
             .next()
-            .filter(|_| arguments.keep_going || !has_failed)
+            .filter(|_| !is_interrupted() && (arguments.keep_going || !has_failed))
     };
     std::thread::scope(|scope| {
         for _ in 0..arguments.jobs.map_or_else(process::cores, usize::from) {
@@ -57,7 +68,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
             });
         }
     });
-    summarize(&reports.into_inner())
+    summarize(&reports.into_inner())?;
+    ensure!(!is_interrupted(), "interrupted before the last seed");
+    Ok(())
 }
 
 fn run_seed(arguments: &Arguments, seed: u64, log: &str) -> Result<Report> {
@@ -78,6 +91,8 @@ fn run_process(arguments: &Arguments, seed: u64, log: &str) -> Result<Report> {
         .args(arguments.contracts.then_some("--contracts"))
         .env("CAIRN_SIM_SEED", seed.to_string())
         .env("RUST_LIB_BACKTRACE", "0")
+        // Ctrl-C lets the running seeds end, so that the summary counts them.
+        .process_group(0)
         .current_dir(&directory)
         .stderr(Stdio::inherit())
         .output()?;

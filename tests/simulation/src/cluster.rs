@@ -24,6 +24,9 @@ pub(crate) const SECRET_KEY: &str = "secret-of-the-simulation";
 /// Time that the manual allows a process after SIGTERM.
 const STOP_TIMEOUT: Duration = Duration::from_secs(75);
 
+/// A little more than the interval at which `cairn-rpc` pings idle connections.
+const PING_GRACE: Duration = Duration::from_secs(6);
+
 /// Settings that are the same for all seeds. The sizes would otherwise follow the real machine.
 const FIXED_SETTINGS: &[(&str, &str)] = &[
     ("ROOT_ACCESS_KEY", ACCESS_KEY),
@@ -44,6 +47,7 @@ const FIXED_SETTINGS: &[(&str, &str)] = &[
 pub(crate) struct Cluster {
     pub(crate) plan: Plan,
     nodes: RefCell<Vec<&'static Node>>,
+    last_power_cut: Cell<Duration>,
 }
 
 pub(crate) struct Node {
@@ -54,6 +58,8 @@ pub(crate) struct Node {
     pub(crate) drives: RefCell<Vec<Arc<Drive>>>,
     /// Held by whoever stops and starts the process.
     pub(crate) control: tokio::sync::Mutex<()>,
+    /// Whether the operator has begun to remove the node.
+    pub(crate) is_leaving: Cell<bool>,
     /// Whether the node has left the cluster, and is off for good.
     pub(crate) is_removed: Cell<bool>,
     cluster: &'static Cluster,
@@ -71,6 +77,7 @@ impl Cluster {
         let cluster: &Self = Box::leak(Box::new(Self {
             plan,
             nodes: RefCell::default(),
+            last_power_cut: Cell::default(),
         }));
         for (role, count) in counts {
             for _ in 0..count {
@@ -99,12 +106,20 @@ impl Cluster {
             role,
             machine,
             control: tokio::sync::Mutex::default(),
+            is_leaving: Cell::new(false),
             is_removed: Cell::new(false),
             cluster: self,
             running: Cell::new(None),
         }));
         self.nodes.borrow_mut().push(node);
         Ok(node)
+    }
+
+    /// Waits until pings have found the idle connections that power cuts have broken. Until then, each fails one
+    /// request. A real machine takes longer than that to start.
+    pub(crate) async fn await_pings(&self) {
+        let end = self.last_power_cut.get() + PING_GRACE;
+        tokio::time::sleep(end.saturating_sub(world::elapsed())).await;
     }
 
     pub(crate) fn nodes(&self) -> Vec<&'static Node> {
@@ -141,10 +156,13 @@ impl Node {
             (setup.clock, setup.mount) = (clock::start(), disk::mount);
             let signals = futures::stream::once(stopped).map(|_| "SIGTERM");
             let served = setup.serve(signals.boxed()).await;
-            if let Err(error) = served {
-                report::finish(Err(
-                    error.context(format!("process: {} has ended", self.name))
-                ));
+            // A node that is removed during its start must end in this way.
+            let is_rejection =
+                |error: &anyhow::Error| error.to_string().contains("the cluster rejects this node");
+            if let Err(error) = &served
+                && !(self.is_leaving.get() && is_rejection(error))
+            {
+                report::finish(served.with_context(|| format!("process: {} has ended", self.name)));
             }
             end.send(()).expect("the node keeps the receiver");
         });
@@ -168,6 +186,7 @@ impl Node {
 
     pub(crate) fn cut_power(&self) -> Result<()> {
         self.machine.has_power.set(false);
+        self.cluster.last_power_cut.set(world::elapsed());
         self.kill();
         self.drives
             .borrow()
@@ -212,8 +231,8 @@ impl Node {
         ];
         let shared = FIXED_SETTINGS
             .iter()
-            .chain(&self.cluster.plan.settings)
-            .copied();
+            .copied()
+            .chain(self.cluster.plan.settings.clone());
         let all = own
             .iter()
             .map(|(name, value)| (*name, value.as_str()))

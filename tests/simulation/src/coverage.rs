@@ -15,6 +15,7 @@ const LINES: &[&str] = &[
     "moved leadership to balance the nodes",
     "closed a move",
     "removed the copy of a former member",
+    "removed the shards of a member's earlier place",
     "removed an empty placement group",
     "retired a replaced disk",
     "rewrote damaged shards",

@@ -7,6 +7,7 @@ mod cluster;
 mod contracts;
 mod coverage;
 mod faults;
+mod flood;
 mod history;
 mod inspector;
 mod operator;

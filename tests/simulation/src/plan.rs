@@ -1,11 +1,14 @@
 //! Choices that a seed makes before its run: topology, settings, load and faults.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::faults::{FAULTS, Fault};
+use crate::flood;
 use crate::operator::Change;
 
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a separate choice")]
 pub(crate) struct Plan {
     /// Step of the simulation, and so the shortest time that a packet takes.
     pub(crate) tick: Duration,
@@ -14,7 +17,7 @@ pub(crate) struct Plan {
     pub(crate) disks_per_node: usize,
     pub(crate) gateways: usize,
     /// Settings of all processes, as variables without `CAIRN_`.
-    pub(crate) settings: Vec<(&'static str, &'static str)>,
+    pub(crate) settings: BTreeMap<&'static str, &'static str>,
     /// Longest time between the starts of two requests.
     pub(crate) request_interval_ms: u64,
     /// Longest time of a sync of a healthy storage disk.
@@ -29,6 +32,9 @@ pub(crate) struct Plan {
     pub(crate) faults: Vec<Fault>,
     /// Longest time between the beginnings of two faults.
     pub(crate) fault_interval_ms: u64,
+    pub(crate) has_flood: bool,
+    /// Whether repair is paused until the shards have been checked once.
+    pub(crate) pauses_repair: bool,
     pub(crate) change: Option<Change>,
 }
 
@@ -82,9 +88,16 @@ impl Plan {
         // Faults hide each other, so each seed has only some kinds. A write survives the loss of one disk only.
         let is_allowed =
             |fault: &Fault| !(fault.destroys_data() && change == Some(Change::ReplaceDisk));
-        let faults = FAULTS
+        let faults: Vec<_> = FAULTS
             .into_iter()
-            .filter(|fault| is_allowed(fault) && one_in(3));
+            .filter(|fault| is_allowed(fault) && one_in(3))
+            .collect();
+        let needs_repair = faults.iter().any(|fault| fault.destroys_data())
+            || matches!(
+                change,
+                Some(Change::ReplaceDisk | Change::RemoveNode | Change::RemoveDisk)
+            );
+        let has_flood = one_in(25);
         let settings = SETTINGS.iter().map(|(name, values)| (*name, pick(values)));
         Self {
             tick: Duration::from_millis(pick(&[2, 5, 10, 10, 10, 10, 10])),
@@ -94,6 +107,7 @@ impl Plan {
             gateways: pick(&[1, 2, 2]),
             settings: settings
                 .chain(profile.map(|profile| ("POOL_PROFILE", profile)))
+                .chain(flood::SETTINGS.into_iter().filter(|_| has_flood))
                 .collect(),
             request_interval_ms: pick(&[150, 300, 600]),
             sync_ms: pick(&[1, 10, 100]),
@@ -101,8 +115,10 @@ impl Plan {
             keys: pick(&[1, 2, 8]),
             has_large_upload: one_in(20),
             storm: Duration::from_secs(pick(&[8, 12, 20])),
-            faults: faults.collect(),
+            faults,
             fault_interval_ms: pick(&[1000, 2000, 4000]),
+            has_flood,
+            pauses_repair: !needs_repair && fastrand::bool(),
             change,
         }
     }

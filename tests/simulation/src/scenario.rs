@@ -12,8 +12,8 @@ use crate::inspector::Inspector;
 use crate::plan::Plan;
 use crate::timeline::Timeline;
 use crate::workload::Workload;
-use crate::world::databases;
-use crate::{checks, faults, operator};
+use crate::world::{databases, threads};
+use crate::{checks, faults, flood, operator};
 
 pub(crate) async fn run(plan: Plan) -> Result<()> {
     tracing::info!("{plan:?}");
@@ -22,12 +22,18 @@ pub(crate) async fn run(plan: Plan) -> Result<()> {
     let workload = Workload::prepare(cluster).await.context("start")?;
     let is_healthy = async || checks::health::check(cluster, &operator::status(cluster).await?);
     eventually(is_healthy).await.context("start")?;
+    if cluster.plan.pauses_repair {
+        operator::command(cluster, "repair", json!({"is_paused": true}))
+            .await
+            .context("start")?;
+    }
 
     tracing::info!("the storm begins");
     let operating = async { Box::pin(operator::run(cluster)).await.context("operator") };
     tokio::try_join!(
         Box::pin(workload.run()),
         Box::pin(faults::storm(cluster)),
+        Box::pin(flood::run(cluster)),
         operator::meddle(cluster).map(Ok),
         operating
     )?;
@@ -44,6 +50,16 @@ pub(crate) async fn run(plan: Plan) -> Result<()> {
     let inspector = eventually(async || Inspector::connect(cluster).await)
         .await
         .context("health")?;
+    if cluster.plan.pauses_repair {
+        eventually(async || {
+            checks::shards::check_before_repair(&inspector.inventory().await.context("health")?)
+        })
+        .await?;
+        operator::command(cluster, "repair", json!({"is_paused": false}))
+            .await
+            .context("operator")?;
+    }
+    cluster.await_pings().await;
     eventually(async || {
         workload.clean_up().await.context("health")?;
         let inventory = inspector.inventory().await.context("health")?;
@@ -57,7 +73,7 @@ pub(crate) async fn run(plan: Plan) -> Result<()> {
     for bucket in Bucket::ALL {
         check_bucket(&workload, &inspector, bucket).await?;
     }
-    Ok(())
+    threads::check_names()
 }
 
 /// Verifies all disks, because nothing else finds damage that no client reads.

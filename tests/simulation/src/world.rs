@@ -8,7 +8,7 @@ pub(crate) mod databases;
 pub(crate) mod disk;
 pub(crate) mod network;
 mod sockets;
-mod threads;
+pub(crate) mod threads;
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -75,10 +75,9 @@ impl Machine {
         format!("127.0.0.{}:{port}", self.number)
     }
 
-    /// Returns the same address in the form of IPv6, for gRPC. The roles then take each other for remote machines whose
-    /// consoles they cannot reach. Their client for HTTP is not simulated.
+    /// Returns the address for gRPC.
     pub(crate) fn node_address(&self) -> String {
-        format!("[::ffff:127.0.0.{}]:9002", self.number)
+        self.address(9002)
     }
 
     /// Starts a process, which first runs in the next tick.

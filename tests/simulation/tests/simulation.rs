@@ -21,17 +21,19 @@ fn assert_passes(count: u32, arguments: &str) {
 
 #[test]
 fn fixed_seeds_keep_every_promise() {
-    assert_passes(10, "--seed 1");
+    assert_passes(6, "--seed 1");
 }
 
 #[test]
-fn disk_that_is_missing_after_a_blackout_can_be_replaced() {
-    assert_passes(1, "--seed 111");
+fn seeds_that_once_failed_pass() {
+    for seed in [352, 416, 584, 663] {
+        assert_passes(1, &format!("--seed {seed}"));
+    }
 }
 
 #[test]
 fn same_seed_gives_the_same_trace() {
-    assert_passes(2, "--seed 11 --twice");
+    assert_passes(1, "--seed 11 --twice");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! No orphan stays: in the end, every shard belongs to a referenced blob, and is on a member of its placement group.
+//! No orphan stays: in the end, every shard belongs to a referenced blob, and is on the member for its number.
 
 use anyhow::{Result, ensure};
 
@@ -15,12 +15,13 @@ pub(crate) fn check(inventory: &Inventory) -> Result<()> {
             inventory.referenced.contains_key(&blob),
             "orphans: disk {disk} keeps a shard of the unreferenced blob {blob}"
         );
+        let (group, number) = (
+            inventory.layout.placement_group(blob.placement_group()),
+            shard.shard,
+        );
         ensure!(
-            inventory
-                .layout
-                .holders(blob.placement_group())
-                .contains(disk),
-            "orphans: disk {disk} keeps a shard of blob {blob}, but has left its placement group"
+            group.and_then(|group| group.members.get(usize::from(number))) == Some(disk),
+            "orphans: disk {disk} keeps shard {number} of blob {blob}, but is not its member"
         );
     }
     Ok(())

@@ -59,7 +59,7 @@ pub(super) fn ip_of(machine: u8) -> IpAddr {
 }
 
 pub(super) fn number_of(ip: IpAddr) -> u8 {
-    match ip.to_canonical() {
+    match ip {
         IpAddr::V4(ip) => ip.octets()[3],
         IpAddr::V6(_) => unreachable!("machines have only IPv4"),
     }

@@ -1,11 +1,13 @@
 //! Threads as coroutines. Each has a stack of its own, and is resumed by a task of its process.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use anyhow::{Result, ensure};
 use generator::Gn;
 
 use crate::plan::one_in;
@@ -13,7 +15,12 @@ use crate::plan::one_in;
 /// Size of a stack in words: 2 MiB, as for a real thread.
 const STACK_WORDS: usize = 1 << 18;
 
+/// Names of the product's threads that faults slow down.
+const LOG_WRITER: &str = "meta-log";
+const DISK_READER: &str = "disk-read";
+
 thread_local! {
+    static NAMES: RefCell<BTreeSet<String>> = const { RefCell::new(BTreeSet::new()) };
     static RESUMED: RefCell<Option<Thread>> = const { RefCell::new(None) };
 }
 
@@ -29,12 +36,13 @@ struct Thread {
     reason = "a thread ends only with its work or its process"
 )]
 pub(super) fn spawn(name: &str, work: Box<dyn FnOnce() + Send>) {
+    NAMES.with_borrow_mut(|names| names.insert(name.to_owned()));
     let disk_delay_ms = match name {
-        "meta-log" => || super::running().log_delay_ms.get(),
-        "disk-read" => || super::running().read_delay_ms.get(),
+        LOG_WRITER => || super::running().log_delay_ms.get(),
+        DISK_READER => || super::running().read_delay_ms.get(),
         _ => || 0,
     };
-    if name == "meta-log" {
+    if name == LOG_WRITER {
         // The node has just opened its database, and is about to estimate the size of its logs from the files.
         super::databases::settle().expect("the threads of this process can be listed");
     }
@@ -52,6 +60,19 @@ pub(super) fn spawn(name: &str, work: Box<dyn FnOnce() + Send>) {
             Poll::Pending
         }
     }));
+}
+
+/// Fails if a thread that faults slow down has never run, because those faults then have no effect.
+pub(crate) fn check_names() -> Result<()> {
+    for name in [LOG_WRITER, DISK_READER] {
+        let has_run = NAMES.with_borrow(|names| names.contains(name));
+        ensure!(
+            has_run,
+            "process: no thread is named {name}: update {}",
+            file!()
+        );
+    }
+    Ok(())
 }
 
 /// Suspends the calling thread. It may wake late, so that threads overtake each other.
