@@ -1,15 +1,17 @@
 //! Runs seeds, each in a process and a directory of its own, and sums up their reports.
 
-use std::os::unix::process::CommandExt;
+use std::io::{self, Write};
+use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use cairn_runtime::{Mutex, process, random};
-use signal_hook::consts::{SIGINT, SIGTERM};
+use rustix::process::{Resource, Rlimit, setrlimit};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
 use crate::report::Report;
 use crate::{Arguments, coverage};
@@ -20,24 +22,38 @@ const COVERING_SEEDS: usize = 1000;
 /// Free space that a directory in memory needs to be used.
 const SPACE_BYTES_MIN: u64 = 1 << 30;
 
+/// Limit of open files for every seed, because the roles adapt to it.
+const OPEN_FILES: u64 = 4096;
+
+/// Signals that end a run with its summary.
+const SIGNALS: [i32; 3] = [SIGINT, SIGTERM, SIGHUP];
+
+static IS_INTERRUPTED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
+
+/// Prints a line. Interrupts the run if the reader is gone.
+macro_rules! report {
+    ($($argument:tt)*) => {
+        if writeln!(io::stdout(), $($argument)*).is_err() {
+            IS_INTERRUPTED.store(true, Ordering::Relaxed);
+        }
+    };
+}
+
 pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let first = arguments.seed.unwrap_or_else(|| random::u32().into());
     let count = arguments
         .seeds
         .unwrap_or(if arguments.seed.is_some() { 1 } else { 100 });
-    let last = first.saturating_add(count - 1);
+    let last = first
+        .checked_add(count - 1)
+        .context("the last seed is too large")?;
     let log = arguments
         .log
         .as_deref()
         .unwrap_or(if count == 1 { "cairn=info" } else { "off" });
-    let is_interrupted = Arc::new(AtomicBool::new(false));
-    for signal in [SIGINT, SIGTERM] {
-        // A second signal ends the program at once.
-        signal_hook::flag::register_conditional_default(signal, Arc::clone(&is_interrupted))?;
-        signal_hook::flag::register(signal, Arc::clone(&is_interrupted))?;
-    }
-    let is_interrupted = || is_interrupted.load(Ordering::Relaxed);
-    println!("seeds {first} to {last}");
+    prepare_process()?;
+    let is_interrupted = || IS_INTERRUPTED.load(Ordering::Relaxed);
+    report!("seeds {first} to {last}");
     let (seeds, reports) = (Mutex::new(first..=last), Mutex::new(Vec::<Report>::new()));
     let next_seed = || {
         let has_failed = reports.lock().iter().any(|report| report.failure.is_some());
@@ -50,17 +66,23 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
         for _ in 0..arguments.jobs.map_or_else(process::cores, usize::from) {
             scope.spawn(|| {
                 while let Some(seed) = next_seed() {
-                    let report = run_seed(arguments, seed, log).unwrap_or_else(|error| Report {
-                        failure: Some(format!("{error:#}")),
-                        ..Report::default()
-                    });
+                    let report = match run_seed(arguments, seed, log) {
+                        Ok(report) => report,
+                        Err(_) if is_interrupted() => break,
+                        Err(error) => Report {
+                            failure: Some(format!("{error:#}")),
+                            ..Report::default()
+                        },
+                    };
                     match &report.failure {
-                        Some(failure) => println!(
+                        Some(failure) => report!(
                             "seed {seed} FAILED: {failure}\n  replay it with: make sim SEED={seed}"
                         ),
-                        None => println!(
-                            "seed {seed} passed: {:.0?} in {:.2?}, trace {:016x}",
-                            report.simulated, report.cpu, report.trace_hash
+                        None => report!(
+                            "seed {seed} passed: {:.0?} simulated in {:.2?}, trace {:016x}",
+                            report.simulated,
+                            report.cpu,
+                            report.trace_hash
                         ),
                     }
                     reports.lock().push(report);
@@ -68,9 +90,25 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
             });
         }
     });
-    summarize(&reports.into_inner())?;
-    ensure!(!is_interrupted(), "interrupted before the last seed");
+    let reports = reports.into_inner();
+    if !reports.is_empty() {
+        summarize(&reports)?;
+    }
+    ensure!(
+        reports.len() as u64 == count,
+        "interrupted after {} of {count} seeds",
+        reports.len()
+    );
     Ok(())
+}
+
+fn prepare_process() -> Result<()> {
+    for signal in SIGNALS {
+        signal_hook::flag::register(signal, Arc::clone(&IS_INTERRUPTED))?;
+    }
+    let (current, maximum) = (Some(OPEN_FILES), Some(OPEN_FILES));
+    setrlimit(Resource::Nofile, Rlimit { current, maximum })
+        .with_context(|| format!("raise the limit of open files (ulimit -Hn) to {OPEN_FILES}"))
 }
 
 fn run_seed(arguments: &Arguments, seed: u64, log: &str) -> Result<Report> {
@@ -91,11 +129,17 @@ fn run_process(arguments: &Arguments, seed: u64, log: &str) -> Result<Report> {
         .args(arguments.contracts.then_some("--contracts"))
         .env("CAIRN_SIM_SEED", seed.to_string())
         .env("RUST_LIB_BACKTRACE", "0")
-        // Ctrl-C lets the running seeds end, so that the summary counts them.
-        .process_group(0)
         .current_dir(&directory)
         .stderr(Stdio::inherit())
         .output()?;
+    // Ctrl-C may reach the child first.
+    if output
+        .status
+        .signal()
+        .is_some_and(|signal| SIGNALS.contains(&signal))
+    {
+        IS_INTERRUPTED.store(true, Ordering::Relaxed);
+    }
     serde_json::from_slice(&output.stdout)
         .ok()
         .with_context(|| format!("the run has ended with {}", output.status))
@@ -120,12 +164,12 @@ fn summarize(reports: &[Report]) -> Result<()> {
         .filter(|report| report.failure.is_some())
         .count();
     if reports.len() - failed > 1 {
-        println!("\n seeds  rare branch");
-        coverage::branches().for_each(|branch| println!("{:6}  {branch}", reaching(branch)));
+        report!("\n seeds  rare branch");
+        coverage::branches().for_each(|branch| report!("{:6}  {branch}", reaching(branch)));
     }
     let simulated: Duration = reports.iter().map(|report| report.simulated).sum();
     let cpu: Duration = reports.iter().map(|report| report.cpu).sum();
-    println!(
+    report!(
         "{} passed, {failed} failed; {simulated:.0?} simulated in {cpu:.0?} of one core, {:.1} times as fast as real time",
         reports.len() - failed,
         simulated.div_duration_f64(cpu)

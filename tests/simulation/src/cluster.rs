@@ -36,6 +36,7 @@ const FIXED_SETTINGS: &[(&str, &str)] = &[
         "6d1f0c9a4b7e2358a0c4e6f8123579bd02468ace13579bdf0f1e2d3c4b5a6978",
     ),
     ("S3_TRUSTED_PROXIES", "192.0.2.1/32"),
+    ("S3_MAX_CONNECTIONS", "1000"),
     ("CONSOLE_PAGES", "false"),
     ("ENGINE_SPOOL_DIRECTORY", "/proc/self/cwd"),
     ("ENGINE_BUDGET_BYTES", "268435456"),

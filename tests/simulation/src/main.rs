@@ -24,6 +24,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use clap::Parser;
+use tracing::level_filters::LevelFilter;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -69,12 +70,12 @@ fn main() -> ExitCode {
 }
 
 fn run(arguments: &Arguments) -> Result<()> {
-    let printed = arguments
-        .log
-        .as_deref()
-        .unwrap_or("off")
-        .parse()
-        .context("invalid --log")?;
+    let log = arguments.log.as_deref().unwrap_or("off");
+    // A misspelt level would count as the name of a module.
+    let has_level = |part: &str| part.contains('=') || part.parse::<LevelFilter>().is_ok();
+    let printed = log.parse().ok().filter(|_| log.split(',').all(has_level));
+    let printed = printed
+        .context("invalid --log: expected a level, or a list such as cairn=debug,openraft=info")?;
     let Some(seed) = arguments.seed.filter(|_| arguments.child) else {
         return batch::run(arguments);
     };

@@ -5,6 +5,7 @@
 use std::cell::RefCell;
 use std::fmt::{Debug, Write};
 use std::hash::Hash;
+use std::io::{self, Write as _};
 
 use tracing::field::Field;
 use tracing::span::{Attributes, Id, Record};
@@ -69,7 +70,8 @@ impl Subscriber for Trace {
             coverage::count_line(&line);
         }
         if self.printed.would_enable(source.target(), source.level()) {
-            eprintln!("{line}");
+            // The reader may have seen enough.
+            let _ = writeln!(io::stderr(), "{line}");
         }
     }
 
