@@ -131,8 +131,7 @@ impl proto::repair_server::Repair for RepairService {
         request: Request<proto::DropMisplacedShardsRequest>,
     ) -> Result<Response<Self::DropMisplacedShardsStream>, Status> {
         let request = request.into_inner();
-        let own_shard = u8::try_from(request.own_shard)
-            .map_err(|_| Status::invalid_argument("invalid shard number"))?;
+        let own_shard = shard_index(request.own_shard)?;
         self.start_drop(
             &request.disk,
             request.placement_group,
