@@ -200,7 +200,6 @@ async fn remove_disk(cluster: &Cluster, node: &Node, drive: &Drive) -> Result<()
 /// Removes a node and switches it off. It is not restarted meanwhile, because it would then register again.
 async fn remove(cluster: &Cluster, node: &Node) -> Result<()> {
     let _control = node.control.lock().await;
-    node.is_leaving.set(true);
     let is_gone = |status: &ClusterStatus| {
         let has_left = |group: &cairn_admin::status::GroupStatus| {
             group.leader.is_some() && group.voters.len() == cluster.plan.meta_nodes
