@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::ops::Bound;
 use std::sync::MutexGuard;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -77,6 +78,15 @@ impl DamagedCells {
 
     pub(super) fn contains(&self, cell: CellId) -> bool {
         self.cells().contains(&cell)
+    }
+
+    /// Returns the listed cell that follows `cell`, or the first one.
+    pub(super) fn next_after(&self, cell: Option<CellId>) -> Option<CellId> {
+        let start = cell.map_or(Bound::Unbounded, Bound::Excluded);
+        self.cells()
+            .range((start, Bound::Unbounded))
+            .next()
+            .copied()
     }
 
     /// Returns whether `count` more cells can be listed.

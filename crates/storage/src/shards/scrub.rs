@@ -5,6 +5,7 @@
 //! shards.
 
 mod plan;
+mod recheck;
 mod schedule;
 
 use std::collections::BTreeSet;
@@ -16,6 +17,7 @@ use cairn_runtime::Mutex;
 use cairn_types::time::Timestamp;
 
 use self::plan::Plan;
+use self::recheck::Recheck;
 use self::schedule::{CellPosition, PassRecord};
 use super::damage::CellId;
 use super::{Core, OutOfService, Shards, millis};
@@ -79,6 +81,7 @@ struct ScrubState {
     planned_sequence: Option<u64>,
     /// Bytes that recent steps have verified, and the time that they took.
     recent: (u64, Duration),
+    recheck: Recheck,
 }
 
 impl Scrub {
@@ -95,6 +98,7 @@ impl Scrub {
                 plan: None,
                 planned_sequence: None,
                 recent: (0, Duration::ZERO),
+                recheck: Recheck::default(),
             }),
             file: Mutex::new(()),
             plan_bytes,
@@ -137,6 +141,11 @@ impl Shards {
         if is_save_due {
             let core = Arc::clone(&core);
             self.threads.run(move || save(&core)).await?;
+        }
+        let listed = core.scrub.lock().recheck.next_due(&core.damaged, start);
+        if let Some(cell) = listed {
+            let step = move || recheck::verify(&core, cell, settings.share_percent);
+            return self.threads.run(step).await?;
         }
         let Some(position) = position.filter(|_| core.damaged.has_room(STEP_CELLS)) else {
             return Ok(IDLE_INTERVAL);

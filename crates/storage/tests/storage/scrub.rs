@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_storage::shards::ScrubSettings;
-use cairn_testkit::simulated_disk::SimulatedDisk;
+use cairn_testkit::simulated_disk::{Faults, SimulatedDisk};
 use cairn_types::time::Timestamp;
 
 use crate::shard::{TestShard, blob};
@@ -114,5 +114,35 @@ async fn damage_that_a_read_finds_causes_one_pass_even_after_its_repair_and_a_po
     store.read(blob(0), 0, 0).await.unwrap_err();
     let progress = store.shards.scrub_progress();
     assert!(!progress.is_unconfirmed && !progress.is_running);
+    store.close();
+}
+
+#[tokio::test]
+async fn cells_leave_the_list_of_damage_once_they_can_be_read_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let disk = Arc::new(SimulatedDisk::new(dir.path().join("index"), 1 << 30));
+    let store = Store::open(disk.clone());
+    for number in 0..5 {
+        let shard = TestShard::new(blob(number), 0, &[1000]);
+        store.write(&shard).await.unwrap();
+    }
+    let damaged_after_a_minute = async || {
+        for _ in 0..2 {
+            store.clock.advance(Duration::from_secs(30));
+            finish_pass(&store).await;
+        }
+        store.shards.damaged_shards().await.unwrap().len()
+    };
+    disk.set_faults(Faults {
+        read_fails: true,
+        ..Faults::default()
+    });
+    assert_eq!(damaged_after_a_minute().await, 5);
+
+    disk.set_faults(Faults::default());
+    finish_pass(&store).await;
+    let damaged = store.shards.damaged_shards().await.unwrap();
+    assert_eq!(damaged.len(), 5, "a failed read is followed by a pause");
+    assert_eq!(damaged_after_a_minute().await, 0);
     store.close();
 }
