@@ -10,7 +10,7 @@ mod typed;
 mod watch;
 
 use std::collections::HashMap;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -101,8 +101,8 @@ struct SharedMetaClient {
     leaders: Mutex<HashMap<GroupId, NodeId>>,
     /// Clock of a group minus this process's clock in milliseconds, for the groups that have refused a timestamp.
     clock_offsets: Mutex<HashMap<GroupId, i64>>,
-    /// Time of the first failed attempt since the last reply, on the monotonic clock.
-    unanswered_since: Mutex<Option<Duration>>,
+    /// Time of the first failed attempt at each group since the last reply, on the monotonic clock.
+    unanswered_since: Mutex<HashMap<GroupId, Duration>>,
     /// Apply version that the root group has last reported; 0 before the first report.
     known_format: Mutex<u32>,
 }
@@ -304,9 +304,10 @@ impl MetaClient {
     }
 
     /// Returns how long requests have gone unanswered, measured from the first failed attempt after the last
-    /// reply. Returns zero if no attempt has failed since that reply.
+    /// reply. Returns zero if no attempt has failed since that reply. The silence of the root group ends only
+    /// with its own reply, because no other group reports new addresses.
     pub fn unanswered_for(&self) -> Duration {
-        let since = *self.shared.unanswered_since();
+        let since = self.shared.unanswered_since.lock().values().min().copied();
         let now = self.shared.clock.monotonic();
         since.map_or(Duration::ZERO, |since| now.saturating_sub(since))
     }
@@ -450,13 +451,11 @@ impl SharedMetaClient {
         self.leaders.lock().get(&group).copied()
     }
 
-    fn unanswered_since(&self) -> MutexGuard<'_, Option<Duration>> {
-        self.unanswered_since.lock()
-    }
-
     /// Remembers `node` as the group's leader after a reply from it, because only leaders reply successfully.
     fn record_leader(&self, group: GroupId, node: NodeId) {
-        *self.unanswered_since() = None;
+        self.unanswered_since
+            .lock()
+            .retain(|silent, _| *silent == GroupId::ROOT && group != GroupId::ROOT);
         let mut leaders = self.leaders.lock();
         leaders.insert(group, node);
     }
@@ -465,7 +464,7 @@ impl SharedMetaClient {
     /// Otherwise forgets the group's leader if it was `node`.
     fn record_failure(&self, group: GroupId, node: NodeId, leader: Option<NodeId>) {
         let now = self.clock.monotonic();
-        self.unanswered_since().get_or_insert(now);
+        self.unanswered_since.lock().entry(group).or_insert(now);
         let mut leaders = self.leaders.lock();
         match leader.filter(|leader| *leader != node) {
             Some(leader) => {

@@ -612,6 +612,21 @@ async fn client_follows_nodes_to_new_addresses_and_skips_one_at_the_wrong_addres
 }
 
 #[tokio::test]
+async fn reply_of_a_data_group_does_not_end_the_silence_of_the_root_group() {
+    let (tasks, node, id) = (Tasks::new(), Node::default(), NodeId::new(1));
+    let known = [(id, serve(&tasks, id, &node).await)];
+    let dialer = Dialer::new(&Metrics::new());
+    let client = MetaClient::dial(caller(), dialer, &known, SystemClock::shared(), LONG).unwrap();
+    node.answer_next([Answer::Status(tonic::Code::InvalidArgument)]);
+    client.mutate(GroupId::ROOT, mutation()).await.unwrap_err();
+
+    client.mutate(GROUP, mutation()).await.unwrap();
+    assert!(client.unanswered_for() > Duration::ZERO);
+    client.mutate(GroupId::ROOT, mutation()).await.unwrap();
+    assert_eq!(client.unanswered_for(), Duration::ZERO);
+}
+
+#[tokio::test]
 async fn request_in_flight_continues_at_the_new_address_of_a_node() {
     let tasks = Tasks::new();
     let node = Node::default();
