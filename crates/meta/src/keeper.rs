@@ -199,7 +199,17 @@ impl Keeper {
             members::request_change(connection, group.id(), target)
         });
         // The next round repeats or continues the change.
-        join_all(requests).await;
+        let results = join_all(requests).await;
+        if results.iter().all(Result::is_err) {
+            let errors = results.iter().filter_map(|result| result.as_ref().err());
+            let reasons: Vec<_> = errors.map(tonic::Status::message).collect();
+            let group = group.id().get();
+            tracing::debug!(
+                group,
+                ?reasons,
+                "no node has changed the members of a group"
+            );
+        }
     }
 
     async fn request_change(
