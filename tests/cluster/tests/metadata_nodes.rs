@@ -122,6 +122,45 @@ fn moved_group_has_only_the_chosen_voters_until_one_of_them_is_removed() {
 }
 
 #[test]
+fn retired_node_votes_until_it_has_left_its_groups() {
+    let cluster = start_cluster("retired-voter", &arguments("5"));
+    let buckets = create_buckets(&runtime(), &cluster, "retired", DATA_GROUPS);
+    cluster.admin_stdout(&["move-group", "1", "meta-3", "meta-4", "meta-5"]);
+    cluster.kill(&["meta-4", "meta-5"]);
+    let changes = || {
+        let words = ["changing the members of a group", "group=0"];
+        ["meta-1", "meta-2", "meta-3"].map(|name| log_lines(&cluster, name, &words))
+    };
+    let changes_before = changes();
+    // A start without its disk retires the node, although group 1 has no majority without it.
+    let directory = cluster.description().process("meta-5").data[0].clone();
+    let unmounted = directory.with_extension("unmounted");
+    fs::rename(&directory, &unmounted).unwrap();
+    cluster.control("start", &["meta-5"]);
+    assert!(wait::until(TIMEOUT, || changes() != changes_before));
+    cluster.kill(&["meta-5"]);
+    fs::remove_dir_all(&directory).unwrap();
+    fs::rename(&unmounted, &directory).unwrap();
+
+    cluster.run(&["start", "meta-5"]);
+    let is_waiting = || log_lines(&cluster, "meta-5", &["WARN", "this node was removed"]) > 0;
+    assert!(wait::until(TIMEOUT, is_waiting));
+    cluster.status();
+    assert_serves(&cluster, &buckets);
+
+    // The groups keep a voter until its replacement is up to date or removed.
+    cluster.admin_stdout(&["remove-node", "meta-5"]);
+    let has_exited = || log_lines(&cluster, "meta-5", &["cairn: ", "the node id is retired"]) > 0;
+    assert!(
+        wait::until(TIMEOUT, has_exited),
+        "{}",
+        cluster.log_of("meta-5")
+    );
+    cluster.status();
+    assert_serves(&cluster, &buckets);
+}
+
+#[test]
 fn last_metadata_node_logs_the_loss_and_the_return_of_its_peers() {
     let cluster = start_cluster("lost-peers", &arguments("3"));
     let wait_for_line = |words: &[&str]| {

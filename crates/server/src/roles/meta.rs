@@ -1,5 +1,6 @@
 //! `cairn meta`: a metadata node.
 
+mod leaving;
 mod opening;
 
 use std::collections::HashMap;
@@ -120,15 +121,23 @@ async fn join(
         rediscovered.write().extend(nodes.iter().cloned());
     })?;
     reporting::start(process, super::Role::Meta, &client, tasks).await?;
-    registration::register_meta(&client, dialer, own_row(process, meta.node())).await?;
-    let clients = process.clients(client, caller.clone(), dialer, tasks).await;
     let members = process.config.members()?;
-    if members
-        .iter()
-        .any(|member| member.name == process.config.node.name)
-    {
-        become_voter(&clients, meta.node()).await?;
+    let registering = async {
+        registration::register_meta(&client, dialer, own_row(process, meta.node())).await?;
+        let clients = process
+            .clients(client.clone(), caller.clone(), dialer, tasks)
+            .await;
+        let name = &process.config.node.name;
+        if members.iter().any(|member| member.name == *name) {
+            become_voter(&clients, meta.node()).await?;
+        }
+        anyhow::Ok(clients)
+    };
+    let registered = registering.await;
+    if registered.is_err() {
+        leaving::leave_groups(meta, &client).await?;
     }
+    let clients = registered?;
     follow_topology(addresses, &clients.topology, tasks);
     meta.keep_members();
     let responsible = Arc::downgrade(meta);
