@@ -51,7 +51,17 @@ pub(super) async fn register_meta(
             ));
         }
     }
-    register(client, RootMutation::RegisterMeta { node }).await
+    loop {
+        let registration = RootMutation::RegisterMeta { node: node.clone() };
+        let Err(error) = register(client, registration).await else {
+            return Ok(());
+        };
+        let layout = topology(client).await.current();
+        let known = layout.topology().meta_nodes.iter();
+        let own = known.filter(|known| known.name == node.name && known.address == node.address);
+        node.incarnation =
+            after_late_run(own.map(|own| own.incarnation), node.incarnation).ok_or(error)?;
+    }
 }
 
 /// Checks that no other process runs with this storage node's id or name.
@@ -99,6 +109,12 @@ pub(super) fn next_incarnation(known: impl Iterator<Item = u64>, started: u64) -
     known
         .map(|known| known.saturating_add(1))
         .fold(started, u64::max)
+}
+
+/// Returns the incarnation for another attempt if the `refused` one is below one that is registered at this process's
+/// own address. The registration of a killed run may be committed after the next run has read the topology.
+pub(super) fn after_late_run(own: impl Iterator<Item = u64>, refused: u64) -> Option<u64> {
+    own.max().filter(|own| *own > refused)?.checked_add(1)
 }
 
 /// Registers a storage node and its disks. Waits indefinitely for the root group.

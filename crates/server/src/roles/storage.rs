@@ -158,7 +158,7 @@ async fn start(
         accepted_disks: Vec::new(),
         registered_disks: Vec::new(),
     };
-    running.register().await?;
+    running.register_at_start().await?;
     topology.watch(services);
     let neighborhood = Neighborhood::PlacementGroups;
     let neighbors = Neighbors::new(node, neighborhood, topology, dialer, caller, turns.clone());
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn rejected_disks_are_registered_only_once() {
+    async fn rejected_registration_is_repeated_only_by_a_start_at_the_same_address() {
         let root = tempfile::tempdir().unwrap();
         let context = ProcessContext {
             clock: SystemClock::shared(),
@@ -380,6 +380,13 @@ mod tests {
         let refused = running.register_changes().await.unwrap_err();
         assert!(refused.to_string().contains("rejects"), "{refused}");
         running.register_changes().await.unwrap();
+
+        running.row.address = "127.0.0.1:1".to_owned();
+        running.register_at_start().await.unwrap_err();
+        // The registered run had the same address, so it has ended.
+        running.row.address.clear();
+        running.register_at_start().await.unwrap();
+        assert_eq!(running.row.incarnation, 3);
 
         assert!(tasks.stop_and_join(Duration::from_secs(10)).await);
         running.storage.close().await;

@@ -25,6 +25,20 @@ pub(crate) struct RegisteredStorage {
 }
 
 impl RegisteredStorage {
+    /// Like `register`, but supersedes earlier runs whose registrations were committed late.
+    pub(crate) async fn register_at_start(&mut self) -> Result<()> {
+        while let Err(error) = self.register().await {
+            let layout = registration::topology(&self.client).await.current();
+            let known = layout.node(self.row.id).into_iter();
+            let own = known
+                .filter(|known| known.address == self.row.address)
+                .map(|own| own.incarnation);
+            self.row.incarnation =
+                registration::after_late_run(own, self.row.incarnation).ok_or(error)?;
+        }
+        Ok(())
+    }
+
     /// Registers all disks whose labels have been read, including those that are out of service.
     pub(crate) async fn register(&mut self) -> Result<()> {
         let labelled = self.storage.disks();
