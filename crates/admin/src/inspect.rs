@@ -221,10 +221,10 @@ impl Inspector {
         let mut nodes: Vec<NodeStatus> = metadata.nodes().iter().map(meta_node).collect();
         nodes.append(&mut storage.nodes);
         processes::add_releases(&mut nodes, list.as_ref());
+        findings.extend(processes::check_contact(&nodes, list.as_ref()));
         nodes.sort_by_key(|node| (node.role, name_order(&node.name)));
-        storage
-            .disks
-            .sort_by_key(|disk| (name_order(&disk.node), disk.path.clone()));
+        let mut disks = std::mem::take(&mut storage.disks);
+        disks.sort_by_key(|disk| (name_order(&disk.node), disk.path.clone()));
         let mut status = ClusterStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster: topology.cluster.to_string(),
@@ -237,7 +237,7 @@ impl Inspector {
             encryption: None,
             blobs_on_unavailable_disks: counts.values().copied().sum(),
             unreadable_blobs: storage.unreadable_blobs(),
-            disks: storage.disks,
+            disks,
             meta_disks: metadata.disks(),
             pools: storage.pools,
             problems: Vec::new(),

@@ -22,6 +22,30 @@ pub(super) fn add_releases(nodes: &mut [NodeStatus], list: Option<&ProcessList>)
     }
 }
 
+/// Reports the storage nodes that respond, but have stopped calling the leader of the root group.
+pub(super) fn check_contact(nodes: &[NodeStatus], list: Option<&ProcessList>) -> Vec<Finding> {
+    // During an upgrade, nodes may run a release that does not call regularly.
+    let Some(list) = list.filter(|list| list.is_complete && list.apply_version >= APPLY_VERSION)
+    else {
+        return Vec::new();
+    };
+    let is_cut_off = |node: &&NodeStatus| {
+        (node.role, node.state) == (NodeRole::Storage, NodeState::Up)
+            && list
+                .processes
+                .iter()
+                .all(|process| process.node.get() != node.id)
+    };
+    let findings = nodes.iter().filter(is_cut_off).map(|NodeStatus { name, .. }| {
+        let message = format!(
+            "storage node {name} does not reach the leader of group 0: check its network, or restart it with the \
+             current metadata nodes in cluster.members"
+        );
+        FindingKind::StorageNodeCutOff.about(name, message)
+    });
+    findings.collect()
+}
+
 /// Returns the gateways, ordered by name.
 pub(super) fn gateways(list: Option<&ProcessList>) -> Vec<NodeStatus> {
     let processes = list.iter().flat_map(|list| &list.processes);
@@ -70,5 +94,45 @@ fn gateway(process: &ListedProcess) -> NodeStatus {
         replaced: false,
         release: report.map(|report| report.release.clone()),
         format: report.map(|report| report.apply_version),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_types::id::NodeId;
+
+    use super::*;
+
+    #[test]
+    fn storage_node_is_cut_off_if_it_is_up_and_a_complete_list_lacks_it() {
+        let process = |id| ListedProcess {
+            node: NodeId::new(id),
+            role: Role::Storage,
+            report: None,
+            is_caller: false,
+        };
+        let nodes =
+            [(1, NodeState::Up), (2, NodeState::Up), (3, NodeState::Down)].map(|(id, state)| {
+                NodeStatus {
+                    role: NodeRole::Storage,
+                    state,
+                    ..gateway(&process(id))
+                }
+            });
+        let cut_off = |is_complete, apply_version| -> Vec<String> {
+            let list = ProcessList {
+                processes: vec![process(1)],
+                is_complete,
+                apply_version,
+                ..ProcessList::default()
+            };
+            check_contact(&nodes, Some(&list))
+                .into_iter()
+                .map(|finding| finding.subject)
+                .collect()
+        };
+        assert_eq!(cut_off(true, APPLY_VERSION), ["node-2"]);
+        assert!(cut_off(false, APPLY_VERSION).is_empty());
+        assert!(cut_off(true, APPLY_VERSION - 1).is_empty());
     }
 }

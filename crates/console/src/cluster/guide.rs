@@ -93,6 +93,7 @@ guides! {
     BackupStale => backup_stale, Cause, old_backup, Resumes, "backup";
     ClockStepped => clock_stepped, Cause, expiry_held, Operator, "clock status";
     StorageNodeUnreachable => storage_node_unreachable, Cause, fewer_shards, Repair, "census";
+    StorageNodeCutOff => storage_node_cut_off, Cause, old_topology, Operator, "nodes";
     DiskMissing => disk_missing, Cause, fewer_shards, Repair, "census";
     DiskOutOfService => disk_out_of_service, Cause, fewer_shards, Repair, "disks";
     DiskReplaced => disk_replaced, Cause, fewer_shards, Repair, "repair --wait";

@@ -23,9 +23,12 @@ const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(1);
 /// Intervals between attempts.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
 
-/// Time without a response from any metadata node after which rediscovery starts. It is longer than an
-/// election takes.
+/// Time without a response from the root group, or from all groups, after which rediscovery starts. It is
+/// longer than an election takes.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Number of consecutive rounds of rediscovery before each warning.
+const ROUNDS_PER_WARNING: u64 = 30;
 
 /// Interval at which rediscovery checks for missing responses.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -227,16 +230,25 @@ impl Rediscovery {
         // Nodes from before a restore must not be taken for the cluster while the restored ones are silent.
         let first = identify_members(self.members.iter().cloned(), &self.dialer).await;
         let mut restored_ms = first.map_or(0, |first| last_restore_ms(&first, self.cluster));
+        let mut rounds: u64 = 0;
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             if self.unknown_leader().is_none() && self.client.unanswered_for() < SILENCE_TIMEOUT {
+                rounds = 0;
                 continue;
             }
+            rounds += 1;
             match identify_members(self.members.iter().cloned(), &self.dialer).await {
                 Ok(mut responses) => {
                     restored_ms = restored_ms.max(last_restore_ms(&responses, self.cluster));
                     disregard_before_restore(&mut responses, self.cluster, restored_ms);
                     let nodes = addresses(&responses, self.cluster);
+                    if nodes.is_empty() && rounds.is_multiple_of(ROUNDS_PER_WARNING) {
+                        tracing::warn!(
+                            causes = failures(&responses),
+                            "no metadata node responds: if all were replaced, correct cluster.members and restart"
+                        );
+                    }
                     self.client.update_addresses(&nodes);
                     on_found(&nodes);
                     self.add_unknown_leader(&responses);

@@ -76,6 +76,8 @@ kinds! {
     BackupHolding = "backup-holding", WARNING;
     /// A storage node does not respond.
     StorageNodeUnreachable = "storage-node-unreachable", PROBLEM;
+    /// A storage node responds, but does not reach the leader of the root group.
+    StorageNodeCutOff = "storage-node-cut-off", PROBLEM;
     /// A running node cannot find one of its disks.
     DiskMissing = "disk-missing", PROBLEM;
     /// A disk was replaced, and some blobs had a shard on it.
