@@ -59,6 +59,8 @@ pub(crate) struct Node {
     pub(crate) drives: RefCell<Vec<Arc<Drive>>>,
     /// Held by whoever stops and starts the process.
     pub(crate) control: tokio::sync::Mutex<()>,
+    /// Whether the operator has begun to remove the node.
+    pub(crate) is_leaving: Cell<bool>,
     /// Whether the node has left the cluster, and is off for good.
     pub(crate) is_removed: Cell<bool>,
     cluster: &'static Cluster,
@@ -105,6 +107,7 @@ impl Cluster {
             role,
             machine,
             control: tokio::sync::Mutex::default(),
+            is_leaving: Cell::new(false),
             is_removed: Cell::new(false),
             cluster: self,
             running: Cell::new(None),
@@ -154,7 +157,12 @@ impl Node {
             (setup.clock, setup.mount) = (clock::start(), disk::mount);
             let signals = futures::stream::once(stopped).map(|_| "SIGTERM");
             let served = setup.serve(signals.boxed()).await;
-            if served.is_err() {
+            // A node that is removed during its start ends in this way. If that is too early, groups fail.
+            let is_rejection =
+                |error: &anyhow::Error| error.to_string().contains("the cluster rejects this node");
+            if let Err(error) = &served
+                && !(self.is_leaving.get() && is_rejection(error))
+            {
                 report::finish(served.with_context(|| format!("process: {} has ended", self.name)));
             }
             end.send(()).expect("the node keeps the receiver");

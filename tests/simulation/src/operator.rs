@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use cairn_admin::status::ClusterStatus;
 use cairn_config::Role;
 use cairn_runtime::millis;
@@ -80,6 +80,9 @@ pub(crate) async fn run(cluster: &'static Cluster) -> Result<()> {
             })
             .await?;
             remove(cluster, meta).await?;
+            if cluster.plan.meta_nodes == 1 {
+                eventually(async || restart_stranded(cluster).await).await?;
+            }
         }
         Change::AddDataGroups => command(cluster, "add-groups", json!({"total": 3})).await?,
         Change::WipeMetaNode => {
@@ -200,6 +203,7 @@ async fn remove_disk(cluster: &Cluster, node: &Node, drive: &Drive) -> Result<()
 /// Removes a node and switches it off. It is not restarted meanwhile, because it would then register again.
 async fn remove(cluster: &Cluster, node: &Node) -> Result<()> {
     let _control = node.control.lock().await;
+    node.is_leaving.set(true);
     let is_gone = |status: &ClusterStatus| {
         let has_left = |group: &cairn_admin::status::GroupStatus| {
             group.leader.is_some() && group.voters.len() == cluster.plan.meta_nodes
@@ -210,6 +214,29 @@ async fn remove(cluster: &Cluster, node: &Node) -> Result<()> {
     tracing::info!("operator: switching off {}", node.name);
     node.is_removed.set(true);
     node.kill();
+    Ok(())
+}
+
+/// Restarts the processes that have missed the exchange of the only metadata node, which gives them the new
+/// `cluster.members`. The status must show which ones they are. Fails until all have reported to the new node.
+async fn restart_stranded(cluster: &Cluster) -> Result<()> {
+    let status = status(cluster).await?;
+    for node in [Role::Storage, Role::Gateway]
+        .into_iter()
+        .flat_map(|role| cluster.with_role(role))
+    {
+        let mut listed = status.nodes.iter().chain(&status.gateways);
+        if listed.any(|one| one.name == node.name && one.release.is_some()) {
+            continue;
+        }
+        if node.role == Role::Gateway || status.findings.iter().any(|one| one.subject == node.name)
+        {
+            let _control = node.control.lock().await;
+            node.kill();
+            node.start()?;
+        }
+        bail!("{} does not report to the new metadata node", node.name);
+    }
     Ok(())
 }
 
