@@ -68,9 +68,8 @@ pub(super) struct DurableShards {
 
 /// Error returned when fewer than a write quorum of disks accept or confirm their shards.
 #[derive(Debug, thiserror::Error)]
-#[error("only {available} of {quorum} required shards are available: {reason}")]
+#[error("fewer than the {quorum} required shards are available: {reason}")]
 pub(super) struct NoQuorum {
-    available: usize,
     quorum: usize,
     reason: String,
     /// Whether the last error was a disk refusing its shard because the sender's topology is outdated.
@@ -258,7 +257,7 @@ impl<'a> ShardUploads<'a> {
             self.last_error = Some(error);
         }
         if durable_count < self.quorum {
-            return Err(self.no_quorum(durable_count));
+            return Err(self.no_quorum());
         }
         let left_out = u64::try_from(missing.len()).expect("at most 12 shards");
         self.shared.counters.left_out_shards.inc_by(left_out);
@@ -299,16 +298,14 @@ impl<'a> ShardUploads<'a> {
     }
 
     fn check_quorum(&self) -> Result<(), NoQuorum> {
-        let available = self.remaining_shards().count();
-        if available < self.quorum {
-            return Err(self.no_quorum(available));
+        if self.remaining_shards().count() < self.quorum {
+            return Err(self.no_quorum());
         }
         Ok(())
     }
 
-    fn no_quorum(&self, available: usize) -> NoQuorum {
+    fn no_quorum(&self) -> NoQuorum {
         NoQuorum {
-            available,
             quorum: self.quorum,
             reason: self.last_error.as_ref().map_or_else(
                 || "the disks do not reply in time".to_owned(),

@@ -292,6 +292,8 @@ async fn write_without_quorum_fails_and_leaves_no_object_or_shards() {
         matches!(error, WriteError::Stage(StageError::Unavailable { .. })),
         "{error:?}"
     );
+    let text = format!("{error:?}");
+    assert!(text.contains("fewer than the 5 required shards"), "{text}");
     assert_eq!(error.outcome(), Outcome::Refused);
     assert!(!cluster.exists("key").await);
 
