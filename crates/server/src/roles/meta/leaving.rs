@@ -7,8 +7,10 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use cairn_client::MetaClient;
-use cairn_meta::Meta;
+use cairn_client::meta::ReplicaStatus;
+use cairn_meta::{GroupStatus, Meta};
 use cairn_runtime::threads;
+use cairn_types::id::NodeId;
 use futures::future::join_all;
 
 use crate::roles::discovery::Attempts;
@@ -52,11 +54,48 @@ async fn remaining_groups(meta: &Arc<Meta>, client: &MetaClient) -> Result<Vec<u
     let nodes = client.nodes().into_iter();
     let statuses = join_all(nodes.map(|node| client.node_status(node))).await;
     for replica in statuses.iter().flatten().flat_map(|node| &node.replicas) {
-        // A voter first becomes a learner, and is dropped only after that change is committed.
-        let is_member = replica.voters.contains(&me) || replica.learners.contains(&me);
-        if replica.state == "leader" && !is_member {
-            groups.retain(|own| own.group != u32::from(replica.group.get()));
-        }
+        groups.retain(|own| !confirms_departure(replica, me, own));
     }
     Ok(groups.iter().map(|own| own.group).collect())
+}
+
+/// Returns whether `replica` shows that the node `me` has left the group of its replica `own`.
+fn confirms_departure(replica: &ReplicaStatus, me: NodeId, own: &GroupStatus) -> bool {
+    // An isolated former leader may have missed that this node has joined.
+    let is_current = replica.state == "leader" && replica.applied_index >= own.applied_index;
+    // A voter first becomes a learner, and is dropped only after that change is committed.
+    let is_member = replica.voters.contains(&me) || replica.learners.contains(&me);
+    u32::from(replica.group.get()) == own.group && is_current && !is_member
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_types::id::GroupId;
+
+    use super::*;
+
+    #[test]
+    fn leader_that_is_behind_this_node_does_not_confirm_its_departure() {
+        let own = GroupStatus {
+            applied_index: 20,
+            ..GroupStatus::default()
+        };
+        let leader = |applied_index| ReplicaStatus {
+            group: GroupId::ROOT,
+            state: "leader".to_owned(),
+            leader: Some(NodeId::new(1)),
+            term: 1,
+            last_log_index: 30,
+            applied_index,
+            snapshot_index: 0,
+            purged_index: 0,
+            voters: vec![NodeId::new(1), NodeId::new(2)],
+            learners: vec![NodeId::new(3)],
+            state_hash: 0,
+        };
+        let confirmed =
+            |index| [2, 3, 4].map(|me| confirms_departure(&leader(index), NodeId::new(me), &own));
+        assert_eq!(confirmed(19), [false, false, false]);
+        assert_eq!(confirmed(20), [false, false, true]);
+    }
 }
