@@ -27,6 +27,9 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(75);
 /// A little more than the interval at which `cairn-rpc` pings idle connections.
 const PING_GRACE: Duration = Duration::from_secs(6);
 
+/// A little more than the interval at which gateways query the state of the disks.
+const DISK_GRACE: Duration = Duration::from_secs(3);
+
 /// Settings that are the same for all seeds. The sizes would otherwise follow the real machine.
 const FIXED_SETTINGS: &[(&str, &str)] = &[
     ("ROOT_ACCESS_KEY", ACCESS_KEY),
@@ -49,6 +52,7 @@ pub(crate) struct Cluster {
     pub(crate) plan: Plan,
     nodes: RefCell<Vec<&'static Node>>,
     last_power_cut: Cell<Duration>,
+    pub(crate) last_disk_pull: Cell<Duration>,
 }
 
 pub(crate) struct Node {
@@ -79,6 +83,7 @@ impl Cluster {
             plan,
             nodes: RefCell::default(),
             last_power_cut: Cell::default(),
+            last_disk_pull: Cell::default(),
         }));
         for (role, count) in counts {
             for _ in 0..count {
@@ -116,10 +121,11 @@ impl Cluster {
         Ok(node)
     }
 
-    /// Waits until pings have found the idle connections that power cuts have broken. Until then, each fails one
-    /// request. A real machine takes longer than that to start.
-    pub(crate) async fn await_pings(&self) {
+    /// Waits until pings have found the idle connections that power cuts have broken, and gateways have noticed a
+    /// pulled disk. Until then, requests may fail. Starting a real machine or exchanging a real disk takes longer.
+    pub(crate) async fn await_detection(&self) {
         let end = self.last_power_cut.get() + PING_GRACE;
+        let end = end.max(self.last_disk_pull.get() + DISK_GRACE);
         tokio::time::sleep(end.saturating_sub(world::elapsed())).await;
     }
 

@@ -26,7 +26,7 @@ fn fixed_seeds_keep_every_promise() {
 
 #[test]
 fn seeds_that_once_failed_pass() {
-    for seed in [352, 416, 584, 663, 1379, 1409, 1708, 1752] {
+    for seed in [352, 416, 584, 663, 1379, 1409, 1708, 1752, 6280] {
         assert_passes(1, &format!("--seed {seed}"));
     }
 }
