@@ -130,7 +130,8 @@ pub fn multipart_etag(parts: &[&[u8]]) -> String {
 
 /// Computes the SHA-256 in hexadecimal, as in `x-amz-content-sha256`.
 pub fn sha256_hex(bytes: &[u8]) -> String {
-    hex::encode(Sha256::digest(bytes))
+    // Every signed body passes through here. Without SHA instructions, `ring` is faster than `sha2`.
+    hex::encode(ring::digest::digest(&ring::digest::SHA256, bytes))
 }
 
 fn crc32(algorithm: CrcAlgorithm, bytes: &[u8]) -> Vec<u8> {
