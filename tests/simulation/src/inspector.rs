@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
 use cairn_client::shards::ShardSummary;
 use cairn_client::topology::Layout;
@@ -44,6 +44,8 @@ impl Inspector {
             .filter(|_| node.is_initialized)
             .context("the node has no cluster")?
             .id;
+        // A node that was wiped can have votes or other logs before it has received any membership.
+        ensure!(!node.members.is_empty(), "the node knows no members");
         // A gateway would have to report itself.
         let caller = CallerIdentity::new(id, NodeId::new(1), identity::Role::Meta);
         let dialer = Dialer::new(&Metrics::new());
