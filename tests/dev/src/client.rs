@@ -20,6 +20,10 @@ use crate::xml;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_mins(1);
 
+/// Time after which an idle connection is no longer used. The server closes it after 20 s, and a request that is
+/// sent at that moment gets no response.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// Client of one endpoint, or of several in turn. Clones share the connections.
 #[derive(Clone, Debug)]
 pub struct S3Client {
@@ -81,6 +85,7 @@ impl S3Client {
         Self {
             pool: Client::builder(TokioExecutor::new())
                 .pool_max_idle_per_host(4_096)
+                .pool_idle_timeout(IDLE_TIMEOUT)
                 .build(connector),
             hosts: hosts.into(),
             turn: Arc::default(),
@@ -153,6 +158,21 @@ impl S3Client {
             .unwrap_or(Err(SendError::Timeout(self.timeout)))
     }
 
+    /// Sends a request that is expected to be acknowledged.
+    ///
+    /// # Errors
+    /// A description of the request, and of its response or the reason why there is none.
+    pub async fn perform(&self, request: Request) -> Result<Response, String> {
+        let name = format!("{} {}", request.method, request.target());
+        let sent = self.send(request).await;
+        let response = sent.map_err(|error| format!("{name}: {error:?}"))?;
+        if answer_outcome(&response) == Outcome::Done {
+            return Ok(response);
+        }
+        let (status, headers) = (response.status, &response.headers);
+        Err(format!("{name}: {status} {} {headers:?}", response.text()))
+    }
+
     /// Creates a bucket.
     ///
     /// # Errors
@@ -188,7 +208,7 @@ impl S3Client {
     /// Writes an object as a multipart upload. If a request before the last one fails, the outcome is
     /// *refused*: only the completion of an upload changes the object.
     pub async fn put_parts(&self, bucket: &str, key: &str, parts: &[Bytes]) -> Outcome {
-        let Some((upload, document)) = self.upload_parts(bucket, key, parts).await else {
+        let Ok((upload, document)) = self.upload_parts(bucket, key, parts).await else {
             return Outcome::Refused;
         };
         let complete = Request::key("POST", bucket, key)
@@ -198,27 +218,30 @@ impl S3Client {
     }
 
     /// Creates an upload and sends its parts, but does not complete it. Returns the upload id and the
-    /// document for the completion, or `None` if any request failed.
+    /// document for the completion.
+    ///
+    /// # Errors
+    /// A description of the first request that failed.
     pub async fn upload_parts(
         &self,
         bucket: &str,
         key: &str,
         parts: &[Bytes],
-    ) -> Option<(String, String)> {
+    ) -> Result<(String, String), String> {
         let create = Request::key("POST", bucket, key).query("uploads", "");
-        let upload = xml::text(&self.send(create).await.ok()?.body, "UploadId")?;
+        let upload = self.perform(create).await?.field("UploadId");
         let mut document = String::from("<CompleteMultipartUpload>");
         for (number, part) in (1..).zip(parts) {
             let put = Request::key("PUT", bucket, key)
                 .query("partNumber", format!("{number}"))
                 .query("uploadId", &upload)
                 .body(part.clone());
-            let response = self.send(put).await.ok()?;
-            let etag = response.header("etag")?;
+            let response = self.perform(put).await?;
+            let etag = response.header("etag").ok_or("a part has no ETag")?;
             document.push_str(&part_element(number, etag));
         }
         document.push_str("</CompleteMultipartUpload>");
-        Some((upload, document))
+        Ok((upload, document))
     }
 
     /// Lists all keys of a bucket in the order of the response, in pages of 1,000. Returns `None` if a page

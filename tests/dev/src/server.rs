@@ -429,6 +429,9 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!("last log lines of the server:\n{}", self.log_tail());
+        }
         // Both calls fail only if the process no longer exists.
         let _ = self.child.kill();
         let _ = self.child.wait();

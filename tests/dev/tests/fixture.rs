@@ -3,7 +3,8 @@
 use std::future::Future;
 
 use cairn_dev_tests::body::Pattern;
-use cairn_dev_tests::client::{Outcome, S3Client, outcome};
+use cairn_dev_tests::client::S3Client;
+use cairn_dev_tests::request::Request;
 use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{Options, Server};
 use tokio::runtime::Runtime;
@@ -97,18 +98,18 @@ pub(crate) async fn write_all(client: &S3Client, test_objects: &[TestObject]) {
     let created = client.create_bucket(BUCKET).await.unwrap();
     assert_eq!(created.status, 200, "{}", created.text());
     in_batches(test_objects, 4, |object| {
-        let client = client.clone();
+        let client = client.clone().with_unsigned_bodies();
         async move {
             let (key, pattern) = (&object.key, &object.pattern);
-            let done = match object.part_bytes {
-                Some(part_bytes) => {
-                    client
-                        .put_parts(BUCKET, key, &pattern.parts(part_bytes))
-                        .await
-                }
-                None => outcome(&client.put(BUCKET, key, pattern.bytes()).await),
+            let write = if let Some(part_bytes) = object.part_bytes {
+                let parts = pattern.parts(part_bytes);
+                let (upload, document) = client.upload_parts(BUCKET, key, &parts).await.unwrap();
+                let complete = Request::key("POST", BUCKET, key);
+                complete.query("uploadId", upload).body(document)
+            } else {
+                Request::key("PUT", BUCKET, key).body(pattern.bytes())
             };
-            assert_eq!(done, Outcome::Done, "{key}");
+            client.perform(write).await.unwrap();
         }
     })
     .await;

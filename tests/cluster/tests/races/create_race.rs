@@ -112,7 +112,7 @@ impl CreateRace {
             WriteMethod::Parts => {
                 let parts = [body];
                 let upload = client.upload_parts(&self.bucket, &self.key, &parts);
-                let (upload, document) = upload.await?;
+                let (upload, document) = upload.await.ok()?;
                 let complete = Request::key("POST", &self.bucket, &self.key);
                 complete.query("uploadId", upload).body(document)
             }
