@@ -27,9 +27,6 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(75);
 /// A little more than the interval at which `cairn-rpc` pings idle connections.
 const PING_GRACE: Duration = Duration::from_secs(6);
 
-/// A little more than the interval at which gateways query the state of the disks.
-const DISK_GRACE: Duration = Duration::from_secs(3);
-
 /// Settings that are the same for all seeds. The sizes would otherwise follow the real machine.
 const FIXED_SETTINGS: &[(&str, &str)] = &[
     ("ROOT_ACCESS_KEY", ACCESS_KEY),
@@ -52,7 +49,6 @@ pub(crate) struct Cluster {
     pub(crate) plan: Plan,
     nodes: RefCell<Vec<&'static Node>>,
     last_power_cut: Cell<Duration>,
-    pub(crate) last_disk_pull: Cell<Duration>,
 }
 
 pub(crate) struct Node {
@@ -83,7 +79,6 @@ impl Cluster {
             plan,
             nodes: RefCell::default(),
             last_power_cut: Cell::default(),
-            last_disk_pull: Cell::default(),
         }));
         for (role, count) in counts {
             for _ in 0..count {
@@ -121,11 +116,10 @@ impl Cluster {
         Ok(node)
     }
 
-    /// Waits until pings have found the idle connections that power cuts have broken, and gateways have noticed a
-    /// pulled disk. Until then, requests may fail. Starting a real machine or exchanging a real disk takes longer.
-    pub(crate) async fn await_detection(&self) {
+    /// Waits until pings have found the idle connections that power cuts have broken. Until then, each fails one
+    /// request. A real machine takes longer than that to start.
+    pub(crate) async fn await_pings(&self) {
         let end = self.last_power_cut.get() + PING_GRACE;
-        let end = end.max(self.last_disk_pull.get() + DISK_GRACE);
         tokio::time::sleep(end.saturating_sub(world::elapsed())).await;
     }
 

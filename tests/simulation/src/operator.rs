@@ -12,7 +12,7 @@ use crate::calls::{admin, eventually};
 use crate::cluster::{Cluster, Node};
 use crate::plan::{moments, pick};
 use crate::world::disk::Drive;
-use crate::world::{self, databases, sleep_ms};
+use crate::world::{databases, sleep_ms};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Change {
@@ -166,7 +166,6 @@ async fn replace_disk(cluster: &Cluster, node: &Node, drive: &Drive) -> Result<(
     // The manual has the node keep running.
     let _control = node.control.lock().await;
     drive.pull()?;
-    cluster.last_disk_pull.set(world::elapsed());
     let new = attach_drive(node)?;
     let is_done = |status: &ClusterStatus| status.disks.iter().any(|one| new.dir == one.path);
     command_until(

@@ -59,7 +59,7 @@ pub(crate) async fn run(plan: Plan) -> Result<()> {
             .await
             .context("operator")?;
     }
-    cluster.await_detection().await;
+    cluster.await_pings().await;
     eventually(async || {
         workload.clean_up().await.context("health")?;
         let inventory = inspector.inventory().await.context("health")?;

@@ -9,14 +9,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_rpc::bulk;
+use cairn_rpc::channel::Channel;
+use cairn_rpc::identity::CallerIdentity;
 use cairn_rpc::proto::storage::{
     Cell as CellMessage, End as EndMessage, ShardHeader as HeaderMessage, WriteShardRequest,
     WriteShardResponse, write_shard_request,
 };
 use cairn_types::id::{BlobId, DiskId, Epoch};
 use futures::Stream;
-use tokio::sync::{mpsc, oneshot};
+use futures::future::BoxFuture;
+use tokio::sync::mpsc;
 use tokio::time::Sleep;
+use tonic::{Code, Status};
 
 use super::{ShardClient, ShardError, blob_bytes, id_bytes};
 
@@ -52,8 +56,6 @@ pub struct Cell {
 #[derive(Debug)]
 pub struct CellSender {
     queue: mpsc::Sender<QueueItem>,
-    /// Signal that the upload has reached the node; `None` once it was received.
-    reached: Option<oneshot::Receiver<()>>,
 }
 
 #[derive(Debug)]
@@ -86,20 +88,6 @@ const SENT_TIMEOUT: Duration = Duration::from_millis(20);
 pub struct CellRefused;
 
 impl CellSender {
-    /// Waits until the upload has started on a connection to the disk's node. Returns at once if the node is
-    /// connected already. The disk may still refuse the shard. Cancel safe.
-    ///
-    /// # Errors
-    /// When the upload ended before that.
-    pub async fn reached(&mut self) -> Result<(), CellRefused> {
-        let Some(reached) = &mut self.reached else {
-            return Ok(());
-        };
-        reached.await.map_err(|_| CellRefused)?;
-        self.reached = None;
-        Ok(())
-    }
-
     /// Queues the next cell in stripe order, and waits while the queue is full. Cancel safe: the cell is
     /// either queued or not.
     ///
@@ -125,6 +113,23 @@ impl CellSender {
 }
 
 impl ShardClient {
+    /// Checks in one round trip that the disk would accept this shard now. Stores nothing.
+    ///
+    /// # Errors
+    /// When the disk is unavailable or full, or knows a newer epoch.
+    pub fn offer_shard(&self, header: ShardHeader) -> BoxFuture<'_, Result<(), ShardError>> {
+        Box::pin(async move {
+            // An offer is an upload that ends after its header, which nodes of all releases understand.
+            let (_, no_cells) = mpsc::channel(1);
+            let messages = ShardMessages::new(header, no_cells);
+            match send_messages(self.route_to(header.disk)?, messages).await {
+                Err(status) if status.code() == Code::Aborted => Ok(()),
+                Err(status) => Err(self.record_failure(header.disk, &status)),
+                Ok(_) => Err(ShardError::malformed(header.disk, "a shard without cells")),
+            }
+        })
+    }
+
     /// Creates the upload of a shard. Returns a sender, which queues at most `queue_len` cells, and a future.
     /// The future resolves to the shard's root hash (the hash of all frame hashes in order) once all cells
     /// are on stable storage.
@@ -139,20 +144,13 @@ impl ShardClient {
         impl Future<Output = Result<[u8; 16], ShardError>> + Send + 'static,
     ) {
         let (queue, cells) = mpsc::channel(queue_len);
-        let (on_start, reached) = oneshot::channel();
         let client = self.clone();
         let upload = async move {
             let route = client.route_to(header.disk)?;
-            let mut messages = ShardMessages::new(header, on_start, cells);
+            let mut messages = ShardMessages::new(header, cells);
             messages.splits_cells = !route.0.is_in_process();
             let is_aborted = Arc::clone(&messages.is_aborted);
-            let call = async {
-                bulk::call(route, bulk::WRITE_SHARD, messages)
-                    .await?
-                    .single()
-                    .await
-            };
-            let reply: WriteShardResponse = call.await.map_err(|status| {
+            let reply = send_messages(route, messages).await.map_err(|status| {
                 // A disk must not be avoided because it has rejected an upload that the sender gave up.
                 if is_aborted.load(Ordering::SeqCst) {
                     ShardError::from_status(header.disk, &status)
@@ -163,17 +161,23 @@ impl ShardClient {
             <[u8; 16]>::try_from(reply.root.as_ref())
                 .map_err(|_| ShardError::malformed(header.disk, "the root of a shard"))
         };
-        let reached = Some(reached);
-        (CellSender { queue, reached }, upload)
+        (CellSender { queue }, upload)
     }
+}
+
+async fn send_messages(
+    route: (Channel, CallerIdentity),
+    messages: ShardMessages,
+) -> Result<WriteShardResponse, Status> {
+    let replies = bulk::call(route, bulk::WRITE_SHARD, messages).await?;
+    replies.single().await
 }
 
 /// Messages of one upload: the header, the cells, the end. If the upload is aborted, the disk gets no end
 /// message, and discards the shard.
 struct ShardMessages {
-    /// Header to send first, and a channel that is notified when the header is taken. Only an open connection
-    /// takes messages, so the notification shows that the node was reached.
-    header: Option<(ShardHeader, oneshot::Sender<()>)>,
+    /// Header to send first.
+    header: Option<ShardHeader>,
     cells: mpsc::Receiver<QueueItem>,
     has_ended: bool,
     /// Whether the messages have ended because the `CellSender` was dropped.
@@ -195,10 +199,7 @@ impl Stream for ShardMessages {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<WriteShardRequest>> {
-        if let Some((header, on_start)) = self.header.take() {
-            // Sending fails if the `CellSender` was dropped. Then nobody is waiting for the signal, so the
-            // failure is ignored.
-            let _ = on_start.send(());
+        if let Some(header) = self.header.take() {
             let message = write_shard_request::Message::Header(HeaderMessage {
                 disk: id_bytes(header.disk),
                 blob: blob_bytes(&header.blob),
@@ -230,13 +231,9 @@ impl Stream for ShardMessages {
 }
 
 impl ShardMessages {
-    fn new(
-        header: ShardHeader,
-        on_start: oneshot::Sender<()>,
-        cells: mpsc::Receiver<QueueItem>,
-    ) -> Self {
+    fn new(header: ShardHeader, cells: mpsc::Receiver<QueueItem>) -> Self {
         Self {
-            header: Some((header, on_start)),
+            header: Some(header),
             cells,
             has_ended: false,
             is_aborted: Arc::default(),
@@ -308,8 +305,6 @@ impl ShardMessages {
 
 #[cfg(test)]
 mod tests {
-    use std::pin::pin;
-
     use futures::StreamExt;
 
     use super::*;
@@ -322,10 +317,8 @@ mod tests {
             shard: 3,
             epoch: Epoch::new(4),
         };
-        let (on_start, reached) = oneshot::channel();
-        let messages = ShardMessages::new(header, on_start, cells);
-        let reached = Some(reached);
-        (CellSender { queue, reached }, messages)
+        let messages = ShardMessages::new(header, cells);
+        (CellSender { queue }, messages)
     }
 
     fn cell() -> Cell {
@@ -353,24 +346,6 @@ mod tests {
         assert_eq!(sent.len(), 3);
         assert!(sent.iter().all(|message| message.message.is_some()));
         assert_eq!(sent.iter().position(is_end), Some(2));
-    }
-
-    #[tokio::test]
-    async fn upload_has_reached_its_node_when_the_connection_requests_the_header() {
-        let (mut sender, mut messages) = messages();
-        assert!(futures::poll!(pin!(sender.reached())).is_pending());
-        messages.next().await.unwrap();
-        assert_eq!(sender.reached().await, Ok(()));
-        drop(messages);
-        assert_eq!(
-            sender.reached().await,
-            Ok(()),
-            "it has reached the node before"
-        );
-
-        let (mut sender, messages) = self::messages();
-        drop(messages);
-        assert_eq!(sender.reached().await, Err(CellRefused));
     }
 
     #[tokio::test]

@@ -160,8 +160,8 @@ async fn write_to<S: Source>(
     let mut stripes = stripes.map_err(|error| unavailable(&error))?;
     let first = stripes.read(0).await?;
     // A blob can be retried only while all bytes read so far are in memory, which ends when its second stripe
-    // is read. So the second stripe is read only after a quorum of disks has connected, by which time any
-    // unavailable nodes have been detected.
+    // is read. So the second stripe is read only after a quorum of disks has accepted the shards, by which
+    // time unavailable disks and an outdated topology have been detected.
     let whole_blob = first.is_last.then(|| first.received.clone());
     let id = BlobId::new(
         placement.group.id,
@@ -179,7 +179,7 @@ async fn write_to<S: Source>(
     uncommitted.add(id, target_disks(placement, &blob));
     let mut uploads = ShardUploads::start(shared, placement, &blob);
     if whole_blob.is_none()
-        && let Err(error) = uploads.await_connected().await
+        && let Err(error) = uploads.await_accepted().await
     {
         // Only the first stripe has been read, so another attempt can begin with it.
         return Err(without_quorum(shared, error, Some(&first.received)).await);

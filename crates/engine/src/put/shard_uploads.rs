@@ -101,6 +101,7 @@ struct ShardUpload {
 }
 
 struct UploadStream {
+    header: ShardHeader,
     cells: CellSender,
     /// Root hash that the disk computed. It arrives once the shard is durable.
     reply: oneshot::Receiver<Result<[u8; 16], ShardError>>,
@@ -134,29 +135,28 @@ impl<'a> ShardUploads<'a> {
         }
     }
 
-    /// Waits until the nodes of the disks are connected. Returns at once if they are connected already.
-    /// Leaves out stragglers.
-    pub(super) async fn await_connected(&mut self) -> Result<(), NoQuorum> {
+    /// Waits until the disks have agreed to take their shards. Leaves out the others, and stragglers.
+    pub(super) async fn await_accepted(&mut self) -> Result<(), NoQuorum> {
         let expected: Vec<u8> = self.remaining_shards().collect();
         let suspects = self.suspects();
+        let shards = &self.shared.shards;
         let pending: FuturesUnordered<_> = self
             .uploads
-            .iter_mut()
+            .iter()
             .filter_map(|upload| {
-                let stream = upload.stream.as_mut()?;
-                let (shard, disk) = (upload.shard, upload.disk);
-                Some(async move { (shard, await_connection(stream, disk).await) })
+                let header = upload.stream.as_ref()?.header;
+                Some(async move { (header.shard, shards.offer_shard(header).await) })
             })
             .collect();
         let (limits, clock) = (&self.shared.config.stragglers, &self.shared.clock);
-        let connected = await_shards(pending, self.quorum, &suspects, limits, clock).await;
-        self.report_stragglers(&expected, &connected);
+        let accepted = await_shards(pending, self.quorum, &suspects, limits, clock).await;
+        self.report_stragglers(&expected, &accepted);
         for upload in &mut self.uploads {
-            if !connected.has_succeeded(upload.shard) {
+            if !accepted.has_succeeded(upload.shard) {
                 upload.stream = None;
             }
         }
-        if let Some((_, error)) = connected.failed.into_iter().next() {
+        if let Some((_, error)) = accepted.failed.into_iter().next() {
             self.last_error = Some(error);
         }
         self.check_quorum()
@@ -331,18 +331,11 @@ fn open_stream(shared: &SharedEngine, header: ShardHeader) -> UploadStream {
         // Sending fails if the shard was left out.
         let _ = sender.send(result);
     });
-    UploadStream { cells, reply }
-}
-
-async fn await_connection(stream: &mut UploadStream, disk: DiskId) -> Result<(), ShardError> {
-    if stream.cells.reached().await.is_ok() {
-        return Ok(());
+    UploadStream {
+        header,
+        cells,
+        reply,
     }
-    await_reply(&mut stream.reply, disk).await?;
-    Err(damaged(
-        disk,
-        "the disk replied before it received a request",
-    ))
 }
 
 /// Ends the stream, and waits until the disk confirms all cells under the expected root hash.

@@ -16,7 +16,7 @@ use cairn_runtime::SharedClock;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 
-/// Limits on how long a write waits for late shards, measured from the start of each step (connect, send a
+/// Limits on how long a write waits for late shards, measured from the start of each step (offer, send a
 /// stripe, sync).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StragglerLimits {

@@ -268,10 +268,10 @@ impl Storage for Disks {
         let disk = cairn_rpc::bytes::disk(&header.disk)?;
         let blob = cairn_rpc::bytes::blob(&header.blob)?;
         let fault = self.fault(disk)?;
-        let cells = self.receive_cells(&header, &fault, &mut messages).await?;
         if header.epoch < self.state().epoch_min {
             return Err(Status::failed_precondition("a newer epoch is known"));
         }
+        let cells = self.receive_cells(&header, &fault, &mut messages).await?;
         let mut root = ShardRoot::new();
         for cell in cells.values() {
             root.update(&cell.frame_hashes);

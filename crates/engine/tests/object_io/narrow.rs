@@ -249,3 +249,16 @@ async fn write_during_a_move_uses_the_old_members_until_the_disks_are_fenced() {
         assert!(cluster.get("key").await.unwrap() == bytes, "{case}");
     }
 }
+
+#[tokio::test]
+async fn long_write_with_an_outdated_topology_goes_to_the_new_members() {
+    let cluster = start(|setup| setup.spare_disks = 2).await;
+    let old_epoch = cluster.topology.current().topology().placement_groups[0].epoch;
+    open_two_moves(&cluster).await;
+    cluster.disks.fence(old_epoch);
+    let bytes = pattern(9 * MIB);
+    let extent = put(&cluster, &bytes).await;
+    let expected: Vec<_> = (2..14).map(disk).collect();
+    assert_eq!(cluster.disks.holders(extent.blob), expected);
+    assert!(cluster.get("key").await.unwrap() == bytes);
+}

@@ -278,8 +278,10 @@ async fn nothing_is_sent_to_a_disk_known_to_be_unavailable() {
 }
 
 #[tokio::test]
-async fn write_without_quorum_fails_and_leaves_no_object_or_shards() {
+async fn long_write_goes_around_disks_that_have_just_become_unavailable() {
     let cluster = Cluster::start(Setup::default()).await;
+    let bytes = pattern(2_000_000);
+    cluster.put("before", &bytes).await.unwrap();
     for shard in [1, 3] {
         let unavailable = DiskFault {
             is_unavailable: true,
@@ -287,6 +289,26 @@ async fn write_without_quorum_fails_and_leaves_no_object_or_shards() {
         };
         cluster.disks.set_fault(disk(shard), unavailable);
     }
+    cluster.put("key", &bytes).await.unwrap();
+    assert_eq!(profile_of(&cluster, "key").await, "2+2");
+    assert!(cluster.get("key").await.unwrap() == bytes);
+}
+
+/// Makes two disks fail during the second stripe of a write, when it can no longer be repeated.
+fn fail_two_disks_midway(cluster: &Cluster) {
+    for shard in [1, 3] {
+        let failing = DiskFault {
+            fails_after: Some(1),
+            ..DiskFault::default()
+        };
+        cluster.disks.set_fault(disk(shard), failing);
+    }
+}
+
+#[tokio::test]
+async fn write_without_quorum_fails_and_leaves_no_object_or_shards() {
+    let cluster = Cluster::start(Setup::default()).await;
+    fail_two_disks_midway(&cluster);
     let error = cluster.put("key", &pattern(500_000)).await.unwrap_err();
     assert!(
         matches!(error, WriteError::Stage(StageError::Unavailable { .. })),
@@ -385,13 +407,7 @@ async fn recheck_ends_the_fallback_only_if_the_disks_are_back() {
 #[tokio::test]
 async fn writes_without_a_placement_fail_together_when_the_metadata_is_unavailable() {
     let cluster = Cluster::start(Setup::default()).await;
-    for shard in [1, 3] {
-        let unavailable = DiskFault {
-            is_unavailable: true,
-            ..DiskFault::default()
-        };
-        cluster.disks.set_fault(disk(shard), unavailable);
-    }
+    fail_two_disks_midway(&cluster);
     // After this failed write, the shard client has marked the disks as unavailable.
     assert!(cluster.put("key", &pattern(500_000)).await.is_err());
     cluster.metadata.set_unavailable(true);
@@ -437,19 +453,28 @@ async fn retried_writes_do_not_wait_for_each_others_memory() {
 }
 
 #[tokio::test]
-async fn profile_1_1_needs_both_disks_for_a_write() {
+async fn server_with_two_disks_needs_both_for_a_write_unless_one_is_away() {
     let cluster = Cluster::start(Setup {
         profile: "1+1",
         ..Setup::default()
     })
     .await;
     cluster.put("both", &pattern(100_000)).await.unwrap();
+    let failing = DiskFault {
+        fails_after: Some(0),
+        ..DiskFault::default()
+    };
+    cluster.disks.set_fault(disk(0), failing);
+    for len in [50_000, 100_000] {
+        assert!(cluster.put("one", &pattern(len)).await.is_err());
+    }
     let unavailable = DiskFault {
         is_unavailable: true,
         ..DiskFault::default()
     };
     cluster.disks.set_fault(disk(0), unavailable);
-    assert!(cluster.put("one", &pattern(100_000)).await.is_err());
+    cluster.put("one", &pattern(100_000)).await.unwrap();
+    assert_eq!(profile_of(&cluster, "one").await, "1+0");
     assert_eq!(cluster.get("both").await.unwrap(), pattern(100_000));
 }
 
