@@ -45,7 +45,7 @@ impl Inspector {
             .context("the node has no cluster")?
             .id;
         // A node that was wiped can have votes or other logs before it has received any membership.
-        ensure!(!node.members.is_empty(), "the node knows no members");
+        ensure!(!node.members.is_empty(), "the node lists no members");
         // A gateway would have to report itself.
         let caller = CallerIdentity::new(id, NodeId::new(1), identity::Role::Meta);
         let dialer = Dialer::new(&Metrics::new());

@@ -116,7 +116,7 @@ impl ShardClient {
     /// Checks in one round trip that the disk would accept this shard now. Stores nothing.
     ///
     /// # Errors
-    /// When the disk is unavailable or full, or knows a newer epoch.
+    /// When the disk is unavailable or full, or has recorded a newer epoch.
     pub fn offer_shard(&self, header: ShardHeader) -> BoxFuture<'_, Result<(), ShardError>> {
         Box::pin(async move {
             // An offer is an upload that ends after its header, which nodes of all releases understand.
