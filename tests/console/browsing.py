@@ -12,6 +12,7 @@ from paths import CACHE
 from playwright.sync_api import Browser, BrowserContext, Locator, Page, Request, expect, sync_playwright
 from servers import Person, Server
 
+BROWSER = os.environ.get("CAIRN_TEST_BROWSER", "chromium")
 TIMEOUT_MS = int(os.environ.get("CAIRN_TEST_TIMEOUT_MS", "60000"))
 WIDE = {"width": 1280, "height": 800}
 NARROW = {"width": 360, "height": 740}
@@ -29,8 +30,10 @@ def chromium() -> Iterator[Browser]:
     arguments = ["--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost"]
     # Colored edges of letters suit only one kind of screen, and make screenshots larger.
     arguments += ["--disable-lcd-text", "--font-render-hinting=none"]
+    program = shutil.which(BROWSER)
+    assert program, f"{BROWSER} is not installed: run `.ci/setup console-test`"
     with sync_playwright() as playwright:
-        yield playwright.chromium.launch(executable_path=shutil.which("chromium"), args=arguments)
+        yield playwright.chromium.launch(executable_path=program, args=arguments)
 
 
 class Browsers:
