@@ -70,6 +70,8 @@ pub struct Replica {
 pub struct Node {
     /// Process name.
     pub name: String,
+    /// gRPC address.
+    pub address: String,
     /// `up` or `down`.
     pub state: String,
     /// Zone; may be empty.

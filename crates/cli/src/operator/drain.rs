@@ -6,11 +6,12 @@ use anyhow::Result;
 use cairn_admin::drain::{self, DrainAction, DrainRequest, DrainStatus};
 use cairn_admin::listener::api::{self, NodeReference};
 use cairn_admin::removal::{self, DiskRemoval, NodeRemovalCheck, Removal};
+use cairn_admin::status::NodeRole;
 use clap::Args;
 
 use super::progress::{Progress, Unit, WaitArguments, Waited, delay_note, request};
 use super::rebalance::moves_table;
-use super::{Cli, change, report_line};
+use super::{Cli, change, fetch, report_line};
 
 /// Arguments of `cairn admin drain`.
 #[derive(Debug, Args)]
@@ -93,6 +94,7 @@ pub(super) fn remove_disk(cli: &Cli, arguments: &RemoveDiskArguments) -> Result<
 
 pub(super) fn remove_node(cli: &Cli, arguments: &RemoveNodeArguments) -> Result<ExitCode> {
     let node = arguments.name.clone();
+    warn_about_members(cli, &node);
     // Without these options, the command also works with servers of earlier releases.
     if arguments.dry_run || arguments.wait.wait {
         let body = NodeRemovalCheck {
@@ -106,6 +108,26 @@ pub(super) fn remove_node(cli: &Cli, arguments: &RemoveNodeArguments) -> Result<
     }
     change(cli, api::REMOVE_NODE, &NodeReference { node })?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Warns if `name` is a metadata node, because a process that has only the addresses of removed nodes cannot
+/// find the cluster. The cluster cannot check that: such a process may be stopped or cut off.
+fn warn_about_members(cli: &Cli, name: &str) {
+    // The removal must also work without the right to read the status, and reports other errors itself.
+    let Ok(status) = fetch(cli) else { return };
+    let nodes = status.nodes.iter();
+    let (leaving, remaining): (Vec<_>, Vec<_>) = nodes
+        .filter(|node| node.role == NodeRole::Meta)
+        .partition(|node| node.name == name || node.id.to_string() == name);
+    if leaving.is_empty() || remaining.is_empty() {
+        return;
+    }
+    let addresses: Vec<&str> = remaining.iter().map(|node| node.address.as_str()).collect();
+    report_line(&format!(
+        "cairn: warning: a process can lose the cluster if its cluster.members lists none of the remaining \
+         metadata nodes ({}): correct and restart such processes",
+        addresses.join(", ")
+    ));
 }
 
 /// Drains the disks of a removal if they are in use. Returns an exit code if the removal must not follow.
