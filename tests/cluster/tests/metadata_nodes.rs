@@ -65,9 +65,9 @@ fn removed_leader_hands_over_its_groups_while_it_keeps_running() {
 
         let status = cluster.status();
         let nodes = status.nodes.iter();
-        let remaining: Vec<&str> = nodes
+        let remaining: Vec<String> = nodes
             .filter(|node| node.name.starts_with("meta-") && node.name != leader)
-            .map(|node| node.address.as_str())
+            .map(|node| format!("{}={}", node.name, node.address))
             .collect();
         let warning = format!("remaining metadata nodes ({})", remaining.join(", "));
         for output in [dry_run, removal] {
@@ -83,6 +83,11 @@ fn removed_leader_hands_over_its_groups_while_it_keeps_running() {
         );
         assert_serves(&cluster, &buckets);
     }
+    let last = root_leader(&cluster);
+    assert_refused(&cluster, &["remove-node", &last, "--dry-run"], "last voter");
+    let refusal = cluster.admin(&["remove-node", &last, "--json"]);
+    let refusal: serde_json::Value = serde_json::from_slice(&refusal.stderr).unwrap();
+    assert_eq!(refusal["error"], "the last voter cannot be removed");
     assert_eq!(user.stop(&runtime).1, Vec::<String>::new());
     cluster.finish(&[]);
 }

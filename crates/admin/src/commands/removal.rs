@@ -95,6 +95,12 @@ pub(crate) async fn check_node(
     let nodes = match nodes_to_remove(&layout, name)? {
         NodesToRemove::Storage(nodes) => nodes,
         NodesToRemove::Meta(node) => {
+            let mut all = layout.topology().meta_nodes.iter();
+            if !all.any(|other| other.is_voter && other.id != node.id) {
+                return Err(ChangeError::Refused(
+                    "the last voter cannot be removed: add another metadata node first".to_owned(),
+                ));
+            }
             check_majority_without(node, &query_meta_nodes(&manager.meta, &layout).await)?;
             Vec::new()
         }

@@ -93,8 +93,17 @@ pub(super) fn remove_disk(cli: &Cli, arguments: &RemoveDiskArguments) -> Result<
 }
 
 pub(super) fn remove_node(cli: &Cli, arguments: &RemoveNodeArguments) -> Result<ExitCode> {
+    let warning = members_warning(cli, &arguments.name);
+    let code = check_and_remove_node(cli, arguments)?;
+    // Not before a failure, because with `--json` standard error must then contain only the error.
+    if let Some(warning) = warning {
+        report_line(&warning);
+    }
+    Ok(code)
+}
+
+fn check_and_remove_node(cli: &Cli, arguments: &RemoveNodeArguments) -> Result<ExitCode> {
     let node = arguments.name.clone();
-    warn_about_members(cli, &node);
     // Without these options, the command also works with servers of earlier releases.
     if arguments.dry_run || arguments.wait.wait {
         let body = NodeRemovalCheck {
@@ -110,24 +119,27 @@ pub(super) fn remove_node(cli: &Cli, arguments: &RemoveNodeArguments) -> Result<
     Ok(ExitCode::SUCCESS)
 }
 
-/// Warns if `name` is a metadata node, because a process that has only the addresses of removed nodes cannot
-/// find the cluster. The cluster cannot check that: such a process may be stopped or cut off.
-fn warn_about_members(cli: &Cli, name: &str) {
+/// Returns a warning if `name` is a metadata node, because a process that has only the addresses of removed nodes
+/// cannot find the cluster. The cluster cannot check that: such a process may be stopped or cut off.
+fn members_warning(cli: &Cli, name: &str) -> Option<String> {
     // The removal must also work without the right to read the status, and reports other errors itself.
-    let Ok(status) = fetch(cli) else { return };
+    let status = fetch(cli).ok()?;
     let nodes = status.nodes.iter();
     let (leaving, remaining): (Vec<_>, Vec<_>) = nodes
         .filter(|node| node.role == NodeRole::Meta)
         .partition(|node| node.name == name || node.id.to_string() == name);
-    if leaving.is_empty() || remaining.is_empty() {
-        return;
+    if leaving.is_empty() {
+        return None;
     }
-    let addresses: Vec<&str> = remaining.iter().map(|node| node.address.as_str()).collect();
-    report_line(&format!(
+    let members: Vec<String> = remaining
+        .iter()
+        .map(|node| format!("{}={}", node.name, node.address))
+        .collect();
+    Some(format!(
         "cairn: warning: a process can lose the cluster if its cluster.members lists none of the remaining \
          metadata nodes ({}): correct and restart such processes",
-        addresses.join(", ")
-    ));
+        members.join(", ")
+    ))
 }
 
 /// Drains the disks of a removal if they are in use. Returns an exit code if the removal must not follow.
