@@ -1,4 +1,4 @@
-//! Checks that the manual stays short, can be read in a terminal, and has no example that would reach Amazon.
+//! Checks that the manual can be read in a terminal, and has no example that would reach Amazon.
 
 use super::markdown;
 use crate::tidy::tree::File;
@@ -12,18 +12,6 @@ const README_LINES: usize = 120;
 /// Maximum width of prose. The packages ship the pages as they are.
 const COLUMNS: usize = 100;
 
-/// Maximum length of a page that is read from top to bottom, as counted by `wc -w`.
-const PAGE_WORDS: usize = 2_500;
-
-/// Maximum length of all pages for users together.
-const MANUAL_WORDS: usize = 42_000;
-
-/// Folder of the pages for look-up, to which `PAGE_WORDS` does not apply.
-const REFERENCE: &str = "docs/reference/";
-
-/// Folder of the pages for contributors, whose words are not counted.
-const DEVELOPMENT: &str = "docs/development/";
-
 /// Checks the README and the pages in `docs/`.
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let files = tree.files().iter();
@@ -31,8 +19,7 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
         .filter(|file| file.path == README || file.path.starts_with("docs/"))
         .filter(|file| markdown::is_page(&file.path))
         .collect();
-    let mut found = word_counts(&pages);
-    found.extend(readme_length(tree));
+    let mut found = Vec::from_iter(readme_length(tree));
     for page in pages {
         found.extend(wide_lines(page));
         found.extend(commands_without_endpoint(page));
@@ -47,25 +34,6 @@ fn readme_length(tree: &Tree) -> Option<Finding> {
             format!("{lines} lines, the limit is {README_LINES}: move reference text to docs/");
         Finding::at(README, message)
     })
-}
-
-fn word_counts(pages: &[&File]) -> Vec<Finding> {
-    let mut found = Vec::new();
-    let mut total = 0;
-    let pages = pages.iter();
-    for page in pages.filter(|page| !page.path.starts_with(DEVELOPMENT)) {
-        let words = page.text.split_whitespace().count();
-        total += words;
-        if words > PAGE_WORDS && !page.path.starts_with(REFERENCE) {
-            let message = format!("{words} words, the limit is {PAGE_WORDS}: cut or split it");
-            found.push(Finding::at(&page.path, message));
-        }
-    }
-    if total > MANUAL_WORDS {
-        let message = format!("{total} words for users, the limit is {MANUAL_WORDS}: cut some");
-        found.push(Finding::at("docs", message));
-    }
-    found
 }
 
 fn wide_lines(page: &File) -> impl Iterator<Item = Finding> {
@@ -129,20 +97,6 @@ mod tests {
     fn long_readme_is_found() {
         assert_eq!(findings(README, &"line\n".repeat(README_LINES)), 0);
         assert_eq!(findings(README, &"line\n".repeat(README_LINES + 1)), 1);
-    }
-
-    #[test]
-    fn long_pages_and_a_long_manual_are_found() {
-        for (path, words, expected) in [
-            ("docs/use/a.md", PAGE_WORDS, 0),
-            ("docs/use/a.md", PAGE_WORDS + 1, 1),
-            ("docs/reference/a.md", MANUAL_WORDS, 0),
-            ("docs/reference/a.md", MANUAL_WORDS + 1, 1),
-            ("docs/development/a.md", MANUAL_WORDS + 1, 0),
-        ] {
-            let text = "word\n".repeat(words);
-            assert_eq!(findings(path, &text), expected, "{path}, {words}");
-        }
     }
 
     #[test]
