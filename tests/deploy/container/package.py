@@ -10,6 +10,7 @@ import unittest
 from pathlib import Path
 
 from harness import S3, Container, run, serve_from_empty_directory, temporary_directory
+from links import dead_links
 from paths import REPOSITORY
 
 OUTPUT = REPOSITORY / "target/package"
@@ -26,6 +27,7 @@ class TarArchive(unittest.TestCase):
         manual = [f"doc/cairn/manual/{page}" for page in ("README.md", "start/install.md", "reference/settings.md")]
         for path in ("man/man1/cairn.1.gz", "bash-completion/completions/cairn", "doc/cairn/LICENSE", *manual):
             self.assertGreater((prefix / "share" / path).stat().st_size, 0)
+        self.assertEqual(dead_links(prefix / "share/doc/cairn/manual"), [])
         serve_from_empty_directory(self, prefix / "bin/cairn")
 
 
