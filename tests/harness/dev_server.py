@@ -1,4 +1,4 @@
-"""Starts `cairn dev`."""
+"""Starts `cairn dev` or `cairn serve`."""
 
 import secrets
 import subprocess
@@ -18,7 +18,7 @@ class DevServer:
 
     `home` is its working directory and gets its log. `disks` is the data directories, or the number to create in
     `home`. The server has random root keys and inherits no variable. `variables` adds or replaces variables, and a
-    value of None removes one.
+    value of None removes one. `subcommand="serve"` starts `cairn serve` instead.
     """
 
     process: subprocess.Popen[bytes]
@@ -30,11 +30,13 @@ class DevServer:
         disks: int | Sequence[Path] = 1,
         variables: Mapping[str, object] | None = None,
         binary: Path = BINARY,
+        subcommand: str = "dev",
     ) -> None:
         home = home.resolve()
         if isinstance(disks, int):
             disks = [home / f"disk-{number + 1}" for number in range(disks)]
         self.home, self.log_file, self.binary = home, home / "server.log", binary.resolve()
+        self.subcommand = subcommand
         self.arguments = [*arguments, *disks]
         self.variables: dict[str, object] = {
             "CAIRN_S3_ADDRESS": free_address(),
@@ -65,7 +67,7 @@ class DevServer:
         """Starts the server, and waits until it is ready. It is killed when the calling thread ends."""
         if not self.binary.exists():
             raise SystemExit(f"{self.binary} is missing: run `make build`, or set CAIRN_BIN")
-        command = ["setpriv", "--pdeathsig", "KILL", "--", self.binary, "dev", *self.arguments]
+        command = ["setpriv", "--pdeathsig", "KILL", "--", self.binary, self.subcommand, *self.arguments]
         with self.log_file.open("ab") as log:
             earlier = len(self.log())
             self.process = subprocess.Popen(
