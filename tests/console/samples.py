@@ -61,8 +61,9 @@ def add_objects(server: Server) -> None:
         kind = "application/x-tar" if key.endswith(".tar") else "application/octet-stream"
         s3.put_object(Bucket="builds", Key=key, Body=data.randbytes(size), ContentType=kind, **details)
     s3.create_multipart_upload(Bucket="builds", Key="2026/12/installer.iso")
+    details |= {"Metadata": {"source": "billing"}, "Tagging": "quarter=2026-Q4"}
     for key in ("finance/revenue.csv", "sales/forecast.csv"):
-        s3.put_object(Bucket="reports", Key=key, Body=REVENUE, ContentType="text/csv")
+        s3.put_object(Bucket="reports", Key=key, Body=REVENUE, ContentType="text/csv", **details)
     for bucket, (count, size) in OTHER_BUCKETS.items():
         for number in range(count):
             s3.put_object(Bucket=bucket, Key=f"part-{number:04}", Body=data.randbytes(data.randrange(size)))

@@ -24,22 +24,23 @@ def save(page: Page, name: str, height: int = 760) -> None:
 
 
 def check_an_object(page: Page) -> None:
-    page.get_by_label("Go to path").fill("s3://builds/2026/12/app.tar")
-    save(page, "buckets", 540)
+    page.get_by_label("Go to path").fill("s3://reports/finance/revenue.csv")
+    save(page, "buckets", 600)
     page.keyboard.press("Enter")
-    save(page, "object")
+    expect(page.get_by_role("group", name="Preview of")).to_contain_text("Americas")
+    save(page, "object", 955)
     page.goto("objects?bucket=builds&prefix=2026/12/")
-    save(page, "objects", 720)
+    save(page, "objects", 760)
 
 
 def give_access(page: Page) -> None:
     page.goto("objects?bucket=reports&prefix=finance/")
     page.get_by_role("link", name="Give access", exact=True).click()
     page.get_by_role("radio", name="maria").click()
-    save(page, "give-access")
+    save(page, "give-access", 660)
     page.get_by_role("button", name="Save", exact=True).click()
     page.get_by_role("link", name="Who can read now").click()
-    save(page, "access")
+    save(page, "access", 710)
 
 
 def find_a_fault(page: Page, cluster: Cluster) -> None:
@@ -49,12 +50,12 @@ def find_a_fault(page: Page, cluster: Cluster) -> None:
     expect(sentence).to_be_visible()
     page.goto("nodes")
     page.emulate_media(color_scheme="dark")
-    save(page, "nodes")
+    save(page, "nodes", 650)
     page.emulate_media(color_scheme="light")
     sentence.click()
     for text in ("Waiting until", "Further effects"):
         expect(page.get_by_text(text)).to_be_visible()
-    save(page, "health")
+    save(page, "health", 750)
 
 
 def main() -> None:
