@@ -46,7 +46,7 @@ class Cluster(MachineTest):
     def setUpClass(cls) -> None:
         cls.create_machines(12)
 
-        [block] = guide.commands("Three machines")
+        block = "".join(guide.commands("Three machines"))
         cls.workstation.shell(f"cd cairn\n{guide.after_build(block, 'make package')}")
         keys = cls.operate(". ~/my-cluster/root-keys.env; echo $CAIRN_ROOT_ACCESS_KEY $CAIRN_ROOT_SECRET_KEY").split()
         cls.s3 = [client(f"http://{machine.host.address}:9000", *keys) for machine in cls.three]

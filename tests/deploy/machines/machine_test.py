@@ -63,7 +63,7 @@ class MachineTest(unittest.TestCase):
 
     @classmethod
     def operate(cls, script: str) -> str:
-        """Runs commands in the state in which the first block of the guide leaves the operator's shell."""
+        """Runs commands in the state in which the first section of the guide leaves the operator's shell."""
         return cls.workstation.shell(f"cd cairn; PATH=~/.local/bin:$PATH\n{script}")
 
     def refusal(self, script: str) -> str:
