@@ -1,4 +1,4 @@
-"""Checks that a binary opens a copy of the data of a release, serves all of it, and can change it."""
+"""Checks that a binary opens a copy of a folder's data, serves all of it, can change it, and restores its backup."""
 
 import argparse
 import contextlib
@@ -24,11 +24,14 @@ from store import (
     LARGE_BUCKET,
     RULES_BUCKET,
     Json,
+    ProductionServer,
     Server,
     answer,
     callers,
+    describe_access_keys,
     describe_buckets,
     describe_identities,
+    describe_page,
     describe_versions,
 )
 from waiting import WaitFailed, wait_until
@@ -102,7 +105,11 @@ def check_permissions(server: Server, manifest: Json) -> Iterator[str]:
         if arguments.get("VersionId") == "@":
             versions = manifest["buckets"][arguments["Bucket"]]["versions"]
             arguments["VersionId"] = next(row["version"] for row in versions if row["key"] == arguments["Key"])
-        found = answer(getattr(clients[user], call), **arguments).get("error", "ok")
+        response = answer(getattr(clients[user], call), **arguments)
+        found = response.get("error", "ok")
+        # A successful call is recorded as "ok", or as some fields of its response.
+        if found == "ok" and isinstance(expected, dict):
+            found = {name: response.get(name) for name in expected}
         yield from differences(expected, found, f"{user} {call} {arguments}")
 
 
@@ -204,7 +211,7 @@ def check_interface(server: Server, s3: BaseClient, recorded: Json) -> Iterator[
     # The recorded entries of a feed expire after a day.
     for bucket in recorded["changes"]:
         s3.put_object(Bucket=bucket, Key="change", Body=b"c")
-    yield from interface.missing_flags(server.binary, recorded["flags"])
+    yield from interface.missing_flags(server, recorded["flags"])
     # Some fields and metrics appear only after the first report of a background task.
     yield from lasting_differences([], lambda: interface.missing_output(server, recorded), "missing output")
 
@@ -219,37 +226,78 @@ def check_user_policies(server: Server, manifest: Json) -> Iterator[str]:
         yield from differences("AccessDenied", found, f"policy of {user['id']}")
 
 
+def check_contents(server: Server, manifest: Json, release: Path, stage: str) -> Iterator[str]:
+    """Compares everything that is stored with the manifest, and leaves it unchanged."""
+    expected = by_version(corrected(manifest["buckets"]), release)
+    yield from (f"{stage}: {difference}" for difference in check_permissions(server, manifest))
+    yield from differences(expected, by_version(describe_buckets(server, manifest), release), stage)
+    yield from differences(manifest.get("identities", {}), describe_identities(server, manifest), stage)
+    yield from differences(manifest.get("access_keys", {}), describe_access_keys(server, manifest), stage)
+    for url, page in manifest.get("pages", {}).items():
+        yield from differences(page, describe_page(server, url), f"{stage}/{url}")
+    yield from check_new_object(server.client(manifest["root"]))
+
+
+def check_changes(server: Server, manifest: Json, release: Path) -> Iterator[str]:
+    """Changes what is stored. Afterwards, the server no longer matches the manifest."""
+    s3 = server.client(manifest["root"])
+    buckets = by_version(corrected(manifest["buckets"]), release)
+    yield from check_completion_of_uploads(s3, without(buckets, EXPIRING_BUCKET))
+    yield from check_encrypted_copies(s3, buckets)
+    if EXPIRING_BUCKET in buckets:
+        yield from check_expiration(s3)
+    if RULES_BUCKET in buckets:
+        yield from check_recorded_rules(s3)
+    if HISTORY_BUCKET in buckets:
+        yield from check_replication(s3)
+    yield from check_recorded_replication(s3, buckets)
+    if "interface" in manifest:
+        yield from check_interface(server, s3, manifest["interface"])
+    yield from check_user_policies(server, manifest)
+
+
+def check_restore(binary: Path, manifest: Json, release: Path, scratch: Path) -> Iterator[str]:
+    """Restores the backup onto one empty directory, with only the master key of the original server."""
+    backup, key_file = scratch / manifest["backup"], scratch / manifest["serve"]["master_key_file"]
+    disk = scratch / "restored-disk"
+    disk.mkdir()
+    server = ProductionServer(binary, scratch / "restored-home", [disk], manifest["root"], key_file)
+    restore = server.run("restore", "--from", backup, "--master-key-file", key_file, disk)
+    if restore.returncode != 0:
+        yield f"`cairn restore` exited with {restore.returncode}: {restore.stderr.strip()}"
+        return
+    with server:
+        yield from check_contents(server, manifest, release, "restored backup")
+        yield from differences(0, server.stop(), "exit code on the restored backup")
+
+
+def recorded_server(binary: Path, manifest: Json, release: Path, scratch: Path) -> Server:
+    """Returns the kind of server that wrote the data in `scratch`, not yet started."""
+    if paths := manifest.get("serve"):
+        disks = [scratch / directory for directory in paths["directories"]]
+        key_file = scratch / paths["master_key_file"]
+        return ProductionServer(binary, scratch / paths["home"], disks, manifest["root"], key_file)
+    key_file = release / "master.key"
+    master_key = key_file.read_text().strip() if key_file.exists() else None
+    return Server(binary, scratch, sorted(scratch.iterdir()), manifest["root"], master_key)
+
+
 def check(binary: Path, release: Path, scratch: Path) -> Iterator[str]:
     """Starts the server twice: the second start reads what the first one has migrated."""
     manifest = json.loads((release / "manifest.json").read_text())
-    root, key_file = manifest["root"], release / "master.key"
-    master_key = key_file.read_text().strip() if key_file.exists() else None
-    expected = by_version(corrected(manifest["buckets"]), release)
     subprocess.run(["tar", "-xJf", release / "data.tar.xz", "-C", scratch], check=True)
-    server = Server(binary, scratch, sorted(scratch.iterdir()), root, master_key)
+    server = recorded_server(binary, manifest, release, scratch)
     # Only for the checks of expiration: in short days, even a rule of 30,000 days would expire its objects.
-    if EXPIRING_BUCKET in expected or RULES_BUCKET in expected:
+    if EXPIRING_BUCKET in manifest["buckets"] or RULES_BUCKET in manifest["buckets"]:
         server.variables["CAIRN_LIFECYCLE_DAY"] = "200ms"
     for start in ("first start", "second start"):
         with server:
-            yield from check_permissions(server, manifest)
-            yield from differences(expected, by_version(describe_buckets(server, manifest), release), start)
-            yield from differences(manifest.get("identities", {}), describe_identities(server, manifest), start)
-            yield from check_new_object(server.client(root))
+            yield from check_contents(server, manifest, release, start)
             if start == "second start":
-                yield from check_completion_of_uploads(server.client(root), without(expected, EXPIRING_BUCKET))
-                yield from check_encrypted_copies(server.client(root), expected)
-                if EXPIRING_BUCKET in expected:
-                    yield from check_expiration(server.client(root))
-                if RULES_BUCKET in expected:
-                    yield from check_recorded_rules(server.client(root))
-                if HISTORY_BUCKET in expected:
-                    yield from check_replication(server.client(root))
-                yield from check_recorded_replication(server.client(root), expected)
-                if "interface" in manifest:
-                    yield from check_interface(server, server.client(root), manifest["interface"])
-                yield from check_user_policies(server, manifest)
+                yield from check_changes(server, manifest, release)
             yield from differences(0, server.stop(), f"exit code after the {start}")
+    if "backup" in manifest:
+        yield from check_restore(binary, manifest, release, scratch)
 
 
 def main() -> int:

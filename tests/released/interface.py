@@ -7,26 +7,25 @@
 """
 
 import json
+import os
 import re
-import subprocess
 import urllib.request
 from collections.abc import Iterator
-from pathlib import Path
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 from loopback import HTTP
-from store import Json, Server
-
-TIMEOUT_SECONDS = 60
+from store import TIMEOUT_SECONDS, Json, Server
 
 
-def missing_flags(binary: Path, recorded: dict[str, str]) -> Iterator[str]:
+def missing_flags(server: Server, recorded: dict[str, str]) -> Iterator[str]:
     """Reads the help of each command, which also finds commands that the help of their parent no longer lists."""
-    for command, flags in recorded.items():
-        text = output([binary, *command.split()[1:], "--help"], {})
+    with ThreadPoolExecutor(os.cpu_count()) as pool:
+        texts = pool.map(lambda command: server.run(*command.split()[1:], "--help").stdout, recorded)
+    for (command, flags), text in zip(recorded.items(), texts, strict=True):
         offered = set(re.findall(r"--[a-z-]+", text))
         yield from (f"{command} {flag} is missing" for flag in flags.split() if flag not in offered)
 
@@ -35,18 +34,18 @@ def missing_output(server: Server, recorded: Json) -> list[str]:
     """Returns the recorded JSON fields and metrics that the server does not report."""
     missing = []
     for report, names in recorded["reports"].items():
-        offered = fields(output([server.binary, "admin", *report.split(), "--json"], server.environment()))
+        offered = fields(server.report(report))
         missing += [f"{report}: {name}" for name in names if name not in offered]
     for bucket, names in recorded["changes"].items():
         request = AWSRequest("GET", f"{server.endpoint}/{bucket}?changes=")
         S3SigV4Auth(Credentials(server.access_key, server.secret_key), "s3", "us-east-1").add_auth(request)
-        offered = fields(fetch(request.url, dict(request.headers)))
+        offered = fields(json.loads(fetch(request.url, dict(request.headers))))
         missing += [f"changes of {bucket}: {name}" for name in names if name not in offered]
     metrics = re.findall(r"(?m)^# TYPE (\S+ \S+)", fetch(f"http://{server.console}/metrics", {}))
     return missing + [f"metric {metric}" for metric in recorded["metrics"] if metric not in metrics]
 
 
-def fields(document: str) -> set[str]:
+def fields(document: Any) -> set[str]:
     """Returns the paths of all fields of a JSON document, such as `.disks[].path`."""
 
     def walk(value: Any, path: str) -> Iterator[str]:
@@ -58,13 +57,7 @@ def fields(document: str) -> set[str]:
             for item in value:
                 yield from walk(item, f"{path}[]")
 
-    return set(walk(json.loads(document or "null"), ""))
-
-
-def output(command: list[str | Path], environment: dict[str, str]) -> str:
-    """Returns the standard output, whatever the exit code: a report with findings exits with 2."""
-    options = {"env": environment, "timeout": TIMEOUT_SECONDS}
-    return subprocess.run(command, capture_output=True, text=True, check=False, **options).stdout
+    return set(walk(document, ""))
 
 
 def fetch(url: str, headers: dict[str, str]) -> str:

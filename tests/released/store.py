@@ -1,9 +1,12 @@
-"""Runs `cairn dev` on stored data, and describes its contents in the form of a manifest."""
+"""Runs a server on stored data, and describes its contents in the form of a manifest."""
 
 import base64
 import hashlib
+import http.client
 import json
+import subprocess
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -12,9 +15,11 @@ from botocore.client import BaseClient
 from botocore.config import Config
 from botocore.exceptions import ClientError
 from dev_server import DevServer
+from loopback import free_address
 
 Json = dict[str, Any]
 
+TIMEOUT_SECONDS = 60
 BUCKET_SETTINGS = [
     "get_bucket_accelerate_configuration",
     "get_bucket_acl",
@@ -29,6 +34,7 @@ BUCKET_SETTINGS = [
     "get_bucket_request_payment",
     "get_bucket_tagging",
     "get_bucket_versioning",
+    "get_bucket_website",
     "get_object_lock_configuration",
     "get_public_access_block",
 ]
@@ -50,7 +56,7 @@ CUSTOMER_KEY = {
 
 
 class Server(DevServer):
-    """Server on the given data directories. Without `master_key`, it uses the key that they contain."""
+    """`cairn dev` on the given data directories. Without `master_key`, it uses the key that they contain."""
 
     def __init__(self, binary: Path, home: Path, disks: list[Path], root: Json, master_key: str | None) -> None:
         keys = {"ROOT_ACCESS_KEY": root["access_key"], "ROOT_SECRET_KEY": root["secret_key"], "MASTER_KEY": master_key}
@@ -66,6 +72,26 @@ class Server(DevServer):
             region_name="us-east-1",
             config=Config(s3={"addressing_style": "path"}, retries={"total_max_attempts": 1}),
         )
+
+    def run(self, *arguments: str | Path) -> subprocess.CompletedProcess[str]:
+        """Runs `cairn` with the server's variables. The exit code is not checked: a report with findings has 2."""
+        options = {"env": self.environment(), "timeout": TIMEOUT_SECONDS}
+        return subprocess.run([self.binary, *arguments], capture_output=True, text=True, check=False, **options)
+
+    def report(self, command: str) -> Any:
+        """Returns the JSON output of a command of `cairn admin`, or None if it has no output."""
+        return json.loads(self.run("admin", *command.split(), "--json").stdout or "null")
+
+
+class ProductionServer(Server):
+    """`cairn serve` with a listener for websites. Its state directory is the default one, below `home`."""
+
+    def __init__(self, binary: Path, home: Path, disks: list[Path], root: Json, key_file: Path) -> None:
+        super().__init__(binary, home, disks, root, master_key=None)
+        self.subcommand = "serve"
+        self.website = free_address()
+        self.arguments += ["--master-key-file", key_file, "--website-address", self.website]
+        self.variables["HOME"] = self.home
 
 
 def answer(call: Callable[..., Json], *ignored: str, **arguments: Any) -> Json:
@@ -158,6 +184,29 @@ def describe_identities(server: Server, manifest: Json) -> Json:
             for account, iam in clients.items()
         }
     )
+
+
+def describe_access_keys(server: Server, manifest: Json) -> Json:
+    """Returns the access keys of the IAM users that the field `access_keys` names, with their names and expiries."""
+
+    def describe(user: str) -> Json:
+        listed = server.client(manifest["root"], "iam").list_access_keys(UserName=user)["AccessKeyMetadata"]
+        reported = server.report(f"user key-list {user}") or []
+        terms = {key["access_key"]: {name: key.get(name) for name in ("name", "expires_ms")} for key in reported}
+        return {key["AccessKeyId"]: {"status": key["Status"]} | terms.get(key["AccessKeyId"], {}) for key in listed}
+
+    return {user: describe(user) for user in manifest.get("access_keys", {})}
+
+
+def describe_page(server: ProductionServer, url: str) -> Json:
+    """Requests `HOST/PATH` from the listener for websites. A redirect is described, not followed."""
+    host, _, path = url.partition("/")
+    with closing(http.client.HTTPConnection(server.website, timeout=TIMEOUT_SECONDS)) as connection:
+        connection.request("GET", f"/{path}", headers={"Host": host})
+        response = connection.getresponse()
+        if location := response.getheader("Location"):
+            return {"status": response.status, "location": location}
+        return {"status": response.status, "body": response.read().decode()}
 
 
 def callers(server: Server, manifest: Json) -> dict[str, BaseClient]:
