@@ -1,7 +1,6 @@
 """Code blocks of the manual, and the environment in which they run."""
 
 import os
-import re
 import shutil
 import subprocess
 import sys
@@ -16,9 +15,9 @@ def blocks(page: str, language: str) -> list[str]:
 
 
 def example(page: str, text: str) -> str:
-    """Returns the shell block that contains `text`, without the lines that `export_variables` replaces."""
+    """Returns the shell block that contains `text`."""
     [block] = [block for block in blocks(page, "sh") if text in block]
-    return re.sub(r"(?m)^export AWS_(ACCESS_KEY_ID|DEFAULT_REGION)=.*\n", "", block)
+    return block
 
 
 def shell(commands: str) -> None:

@@ -14,6 +14,7 @@ from botocore.client import BaseClient
 from botocore.config import Config
 from local_cluster import LocalCluster
 from loopback import free_address
+from pages import code_blocks
 from paths import BINARY, REPOSITORY
 from waiting import wait_until
 
@@ -53,10 +54,10 @@ def vault(directory: Path) -> Iterator[Vault]:
                 lambda: re.search(r"Unseal Key: (\S+)", log.read_text()), "Vault runs", timeout_seconds=60
             )
             server = Vault(process, directory, environment, started[1])
-            [setup] = [block for block in MANUAL.read_text().split("```") if "vault secrets enable" in block]
+            [setup] = [block.text for block in code_blocks(MANUAL) if "vault secrets enable" in block.text]
             # The operator's own login ends after the setup.
             login = "export VAULT_TOKEN=$(vault token create -field=token)"
-            server.shell(f"{login}{setup.removeprefix('sh')}vault token revoke -self")
+            server.shell(f"{login}\n{setup}vault token revoke -self")
             yield server
         finally:
             process.kill()

@@ -68,7 +68,7 @@ def replicate_as_documented() -> None:
         s3.create_bucket(Bucket=bucket)
         s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     s3.put_object(Bucket="demo", Key="existing")
-    setup = example("replication.md", "put-bucket-replication")
+    setup = example("replication.md", "west/demo")
     shell(ADMIN + setup.replace("west/demo", "west/copy"))
     check_replica("existing")
 
