@@ -1,0 +1,4 @@
+# shellcheck shell=bash
+# Creates the directory of the audit log, as the package's service does. Only the test's namespace has the mount.
+mount -t tmpfs tmpfs /var/log
+mkdir /var/log/cairn
