@@ -70,13 +70,15 @@ def fresh(starter: Starter, parent: Path) -> Iterator[Server]:
         os.sync()
 
 
-def cairn_dev(binary: Path, directories: int = DIRECTORIES, **settings: str) -> Starter:
-    """`cairn dev` with the caller's variables, so that a setting can be measured."""
+def cairn_serve(binary: Path, directories: int = DIRECTORIES, **settings: str) -> Starter:
+    """`cairn serve` with the caller's variables, so that a setting can be measured."""
 
     @contextlib.contextmanager
     def start(directory: Path) -> Iterator[Server]:
         variables = os.environ | settings | {"CAIRN_ROOT_ACCESS_KEY": KEY, "CAIRN_ROOT_SECRET_KEY": KEY}
-        with DevServer(directory, disks=directories, variables=variables, binary=binary) as server:
+        # The server's state directory must not be the caller's own.
+        variables |= {"HOME": str(directory), "XDG_STATE_HOME": str(directory / "state")}
+        with DevServer(directory, disks=directories, variables=variables, binary=binary, subcommand="serve") as server:
             yield Server([server.address], [server.process.pid])
 
     return start
