@@ -26,8 +26,8 @@ use crate::provisioning::Provisioner;
 
 pub(crate) use faults::{faults_text, read_faults, rules_to_json};
 
-const DISABLED: &str = "the test controls are disabled, because they can delete all data: to enable them, set \
-                        dev.test_controls to on (CAIRN_DEV_TEST_CONTROLS=on)";
+const DISABLED: &str = "the test controls are disabled, because they can delete all data: only `cairn dev` has \
+                        them, with dev.test_controls set to on (CAIRN_DEV_TEST_CONTROLS=on)";
 
 const NO_KEYS: &str = "the test controls require the root access key and its secret as the user name and the \
                        password of HTTP Basic authentication, as in curl -u ACCESS_KEY:SECRET_KEY";
