@@ -143,13 +143,13 @@ impl Meta {
     ///
     /// # Errors
     /// See `GenesisError`.
-    pub async fn genesis(
+    pub fn genesis(
         &self,
         cluster: ClusterId,
         region: String,
         members: BTreeMap<NodeId, String>,
-    ) -> Result<(), GenesisError> {
-        self.create(cluster, region, members, Vec::new()).await
+    ) -> BoxFuture<'_, Result<(), GenesisError>> {
+        Box::pin(self.create(cluster, region, members, Vec::new()))
     }
 
     /// Creates the cluster like `genesis`, and also registers its members in the root group, which
