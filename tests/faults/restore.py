@@ -36,7 +36,7 @@ def restore(run: Run, cluster: Cluster, destroyed: list[str], source: str) -> No
 
 
 def rebuild(run: Run, cluster: Cluster, destroyed: list[str], source: str) -> None:
-    """Destroys metadata nodes of a stopped cluster, and restores it on meta-1 as docs/operate/backup.md says."""
+    """Destroys metadata nodes of a stopped cluster, and restores it on meta-1 as docs/operate/emergencies.md says."""
     for name in destroyed:
         cluster.disks[name][0].replace()
     run.fire("destroy-metadata", " ".join(destroyed))

@@ -1,0 +1,6 @@
+# shellcheck shell=bash
+# Creates the place of the backup, and an object to back up. Only the test's namespace has the mount.
+mount -t tmpfs tmpfs /mnt
+mkdir -p /mnt/backup/cairn
+cairn admin bucket create files
+head -c 3M /dev/urandom | aws --endpoint-url "$S3" s3 cp - s3://files/report
