@@ -1,21 +1,32 @@
-"""Follows docs/operate/one-server.md with the Debian package. Each test continues where the previous one has ended."""
+"""Follows docs/operate/one-server.md and docs/operate/emergencies.md with the Debian package.
+
+Each test continues where the previous one has ended.
+"""
 
 import json
 import unittest
 
-import guide
 from harness import run
 from machine_test import MachineTest
 from network import isolate
+from pages import DOCS, code_blocks
 from waiting import wait_until
 
-PAGE = "one-server.md"
+SETUP = "one-server.md"
+EMERGENCIES = "emergencies.md"
 CLIENT = """. /etc/cairn/root-keys.env
 export AWS_ACCESS_KEY_ID=$CAIRN_ROOT_ACCESS_KEY AWS_SECRET_ACCESS_KEY=$CAIRN_ROOT_SECRET_KEY
 aws --region us-east-1 --endpoint-url http://127.0.0.1:9000 s3"""
 SUDO = 'sudo() { if [ "$1" = -u ]; then runuser -u "$2" -- "${@:3}"; else "$@"; fi; }\n'
 TRUST = "export AWS_CA_BUNDLE=/etc/cairn/certificate.pem\n"
 WAIT = "timeout 60 sh -c 'until cairn healthcheck; do sleep 0.2; done'"
+
+
+def block(page: str, text: str, heading: str | None = None, language: str = "sh") -> str:
+    """Returns the only code block of a page or section that contains `text`."""
+    blocks = code_blocks(DOCS / "operate" / page, heading)
+    [found] = [one.text for one in blocks if one.language == language and text in one.text]
+    return found
 
 
 class OneServer(MachineTest):
@@ -27,8 +38,26 @@ class OneServer(MachineTest):
         for machine in cls.three:
             cls.operate(f"scp target/package/cairn_*.deb {machine.name}:cairn.deb")
             machine.shell(f"apt-get install -y ./cairn.deb; {WAIT}")
-        cls.server.shell(guide.commands("Add a person", PAGE)[0])
+        cls.set_up_server()
+        cls.server.shell("cairn admin bucket create photos")
         cls.server.shell(f"head -c 3M /dev/urandom >photo; {CLIENT} cp photo s3://photos/")
+
+    @classmethod
+    def set_up_server(cls):
+        """Goes from the directories to the first verified backup. The container has no block devices to format."""
+        configuration = cls.server.root / "etc/cairn/cairn.toml"
+        directories = block(SETUP, "/mnt/disk1/cairn", language="toml")
+        cls.follow(SETUP, "/mnt/disk{1,2,3,4}/cairn", "ReadWritePaths")
+        configuration.write_text(configuration.read_text().replace('directories = ["/var/lib/cairn"]\n', directories))
+        cls.follow(SETUP, "systemctl restart", "-m 700 /mnt/backup/cairn")
+        configuration.write_text(configuration.read_text() + block(SETUP, "[backup]", language="toml"))
+        cls.server.shell(f"{WAIT}; systemctl restart cairn; {WAIT}")
+        cls.follow(SETUP, "admin status", "admin backup verify")
+
+    @classmethod
+    def follow(cls, page, *texts):
+        """Runs the commands of a page that contain these texts."""
+        cls.server.shell(SUDO + "".join(block(page, text) for text in texts))
 
     def assert_photo(self, client=CLIENT):
         self.server.shell(f"{client} cp s3://photos/photo - | cmp - photo")
@@ -36,49 +65,64 @@ class OneServer(MachineTest):
     def wait_until_safe(self):
         def is_safe():
             done = self.server.attempt("cairn admin status --json")
-            return done.returncode == 0 and json.loads(done.stdout)["survives"]["disks"] == 1
+            return done.returncode == 0 and json.loads(done.stdout)["survives"]["disks"] == 2
 
         wait_until(
             is_safe,
-            "a disk may fail",
+            "two disks may fail",
             interval_seconds=1,
             details=lambda: self.server.attempt("cairn admin status").stdout,
         )
 
+    def assert_start_fails(self, message):
+        """Checks that the service does not start, and that its log has the message that the page shows."""
+        self.server.shell("systemctl start cairn")
+        wait_until(lambda: message in self.server.shell("journalctl --unit cairn"), f"the log has {message!r}")
+        self.server.shell("systemctl stop cairn; systemctl reset-failed")
+
     def test_1_backup_is_restored_into_a_new_installation(self):
         self.server.shell(f"""
-            install -d -o cairn /mnt/backup/cairn
-            mkdir /etc/systemd/system/cairn.service.d
-            printf '[Service]\\nReadWritePaths=/mnt\\n' >/etc/systemd/system/cairn.service.d/override.conf
-            printf '[backup]\\nurl = "/mnt/backup/cairn"\\n' >>/etc/cairn/cairn.toml
-            systemctl daemon-reload; systemctl restart cairn; {WAIT}
             cairn admin backup now --wait
-            cp /var/lib/cairn-state/master.key .
-            dpkg --purge cairn; rm -rf /var/lib/cairn /var/lib/cairn-state /etc/cairn
+            cp -a /var/lib/cairn-state/master.key /etc/cairn .
+            dpkg --purge cairn; rm -rf /var/lib/cairn /var/lib/cairn-state /etc/cairn /mnt/disk?/cairn
             apt-get install -y ./cairn.deb; {WAIT}
+            cp -a cairn /etc
         """)
-        restore = SUDO + guide.commands("Back up and restore", PAGE)[0]
+        self.follow(SETUP, "/mnt/disk{1,2,3,4}/cairn")
+        restore = SUDO + block(EMERGENCIES, "sudo -u cairn cairn restore")
         self.assertIn("as that user", self.server.attempt(restore.replace("sudo -u cairn", "")).stderr)
         self.server.shell(restore + WAIT)
         self.assert_photo()
 
-    def test_2_disk_is_added_and_replaced(self):
-        disk = "/mnt/cairn/disk1/cairn"
-        create = f"install -d -o cairn -g cairn -m 700 {disk}"
-        self.server.shell(f"{create}; cairn admin add-disk {disk}")
-        self.wait_until_safe()
-        self.server.shell(f"systemctl stop cairn; rm -r {disk}; systemctl start cairn; {WAIT}")
+    def test_2_disk_is_replaced(self):
+        self.server.shell(f"systemctl stop cairn; rm -r /mnt/disk2/cairn; systemctl start cairn; {WAIT}")
         self.assert_photo()
-        self.server.shell(f"{create}; cairn admin replace-disk {disk}; cairn admin repair status --wait")
+        self.follow(EMERGENCIES, "-m 700 /mnt/disk2/cairn", "admin replace-disk", "admin repair")
         self.wait_until_safe()
 
     def test_3_server_starts_without_a_directory_of_another_owner(self):
-        self.server.shell(f"chown root: /mnt/cairn/disk1/cairn; systemctl restart cairn; {WAIT}")
+        self.server.shell(f"chown root: /mnt/disk1/cairn; systemctl restart cairn; {WAIT}")
         self.assert_photo()
-        self.server.shell("chown cairn: /mnt/cairn/disk1/cairn")
+        self.server.shell("chown cairn: /mnt/disk1/cairn")
         self.wait_until_safe()
 
-    def test_4_card_works_over_https(self):
+    def test_4_metadata_is_restored(self):
+        self.server.shell("systemctl stop cairn; rm -r /mnt/disk?/cairn/meta")
+        self.assert_start_fails("none of the directories holds the cluster's metadata")
+        self.follow(EMERGENCIES, "sudo -u cairn env")
+        self.server.shell(f"systemctl start cairn; {WAIT}")
+        self.follow(EMERGENCIES, "admin collector on")
+        self.assert_photo()
+        self.wait_until_safe()
+
+    def test_5_master_key_is_put_back(self):
+        self.server.shell("systemctl stop cairn; rm /var/lib/cairn-state/master.key")
+        self.assert_start_fails("this server cannot decrypt")
+        self.server.shell(SUDO + block(EMERGENCIES, "sudo install -b", heading="The key is lost"))
+        self.server.shell(f"systemctl start cairn; {WAIT}")
+        self.assert_photo()
+
+    def test_6_card_works_over_https(self):
         files = self.server.root / "etc/cairn"
         names = ["-subj", "/CN=cairn1", "-addext", "subjectAltName=DNS:localhost,DNS:cairn1,IP:127.0.0.1"]
         run(
@@ -91,12 +135,12 @@ class OneServer(MachineTest):
         commands = card.split("AWS CLI:")[1].split("rclone:")[0]
         self.assertIn("photo", self.server.shell(TRUST + commands))
 
-    def test_5_server_grows_into_a_cluster(self):
+    def test_7_server_grows_into_a_cluster(self):
         forgetful = (
             "cairn-cluster init ~/other cairn1; cairn-cluster pack ~/other cairn1 | ssh cairn1 cairn-cluster join"
         )
         self.assertIn("add --keep-data", self.refusal(forgetful))
-        self.operate(guide.commands("Grow into a cluster", PAGE)[0])
+        self.operate(block(SETUP, "join --keep-data"))
         self.assertNotEqual(self.server.attempt("systemctl start cairn").returncode, 0)
         wait_until(lambda: self.status()["survives"].get("nodes") == 1, "a machine may fail", interval_seconds=1)
         self.assert_photo(TRUST + CLIENT.replace("http:", "https:"))
