@@ -238,7 +238,7 @@ pub struct TargetArguments {
     pub cluster: Option<PathBuf>,
     /// Console address of a server, as HOST:PORT or :PORT [default: 127.0.0.1:9001]. Requests are signed with
     /// `CAIRN_ROOT_ACCESS_KEY` and `CAIRN_ROOT_SECRET_KEY`, by default the keys that `cairn serve` has generated,
-    /// or those of `cairn dev`.
+    /// or those of `cairn serve`.
     #[arg(long, value_name = "ADDRESS", value_parser = parse_address, global = true)]
     pub console_address: Option<SocketAddr>,
     /// Configuration file of a server, to read the console address from.
@@ -631,7 +631,7 @@ pub struct FullRestoreArguments {
 /// Arguments of `cairn salvage`.
 #[derive(Debug, Args)]
 pub struct SalvageArguments {
-    /// Metadata directory of a stopped server: `meta` in a directory of `cairn dev`, or `meta.directory`.
+    /// Metadata directory of a stopped server: `meta` in a directory of `cairn serve`, or `meta.directory`.
     #[arg(value_name = "DIR")]
     pub directory: PathBuf,
     /// Continue even if the newest changes cannot be recovered. Objects written by those changes are lost.

@@ -41,7 +41,7 @@ pub(super) fn run(
     ensure!(
         target.cluster.is_none() && target.console_address.is_none(),
         "restore-metadata works on files: name the configuration of one metadata node with --config, or the \
-         directories of `cairn dev` after --from-disks"
+         directories of `cairn serve` after --from-disks"
     );
     let environment = Environment::of_process()?;
     let mut config = Config::load(target.config.as_deref(), &environment)?;

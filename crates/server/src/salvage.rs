@@ -47,8 +47,8 @@ pub(crate) fn run(arguments: &SalvageArguments) -> Result<()> {
 pub(crate) fn with_advice(error: &anyhow::Error, dir: &Path) -> anyhow::Error {
     anyhow!(
         "{error:#}. Keep this directory: too few other copies are available to replace it. Start with the other \
-         copies if there are any; otherwise run `cairn salvage {}`, which keeps the original files. If that \
-         would lose changes or leave damage, see `cairn admin restore-metadata --help`",
+         copies if there are any; otherwise restore it from its backup: see `cairn admin restore-metadata --help`. \
+         If that backup is missing or older, run `cairn salvage {}`, which keeps the original files",
         dir.display()
     )
 }

@@ -1,4 +1,4 @@
-//! `--from-disks`: restores the backup that a cluster or `cairn dev` keeps on its own storage disks.
+//! `--from-disks`: restores the backup that a cluster or `cairn serve` keeps on its own storage disks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -26,7 +26,7 @@ use crate::{clients, dev, replicas, roles};
 const NO_KEY: &str = "the backup is encrypted, but there is no master key: put master.key back, or set \
                       cluster.master_key_file or CAIRN_MASTER_KEY";
 
-/// Directories of a `cairn dev` that does not run.
+/// Directories of a `cairn serve` that does not run.
 pub(super) struct StoppedServer {
     /// Paths at which the directories have, or once had, their disks.
     places: Vec<PathBuf>,
@@ -50,7 +50,7 @@ impl StoppedServer {
             Some(_) if config.cluster.members.is_empty() => {
                 ensure!(
                     has_file && !config.dev.directories.is_empty(),
-                    "name all directories of `cairn dev` after --from-disks, or a metadata node's configuration with --config"
+                    "name all directories of `cairn serve` after --from-disks, or a metadata node's configuration with --config"
                 );
                 &config.dev.directories
             }
@@ -89,7 +89,7 @@ impl StoppedServer {
         }
         let (first, _) = disks.first().with_context(|| {
             format!(
-                "found no disk ({}): as the server's user, name the same directories as for `cairn dev`, or none for a cluster",
+                "found no disk ({}): as the server's user, name the same directories as for `cairn serve`, or none for a cluster",
                 unusable.join("; ")
             )
         })?;
