@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cairn_client::{Buckets, QueryError, Quotas};
 use cairn_runtime::metrics::gauge_value;
-use cairn_runtime::{Metrics, Tasks};
+use cairn_runtime::{Metrics, Tasks, polling};
 use cairn_types::account::CanonicalId;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::feed::ConsumerPage;
@@ -70,7 +70,7 @@ async fn follow_usage(buckets: Buckets, metrics: Metrics) {
         if let Err(error) = update_owners(&buckets, &metrics, &mut owners).await {
             tracing::debug!(%error, "failed to list the quotas for their metrics");
         }
-        tokio::time::sleep(PASS_INTERVAL).await;
+        polling::pause(PASS_INTERVAL).await;
     }
 }
 

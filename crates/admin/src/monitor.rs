@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use cairn_census::reports::Counts;
 use cairn_runtime::metrics::gauge_value;
-use cairn_runtime::{Metrics, Mutex, SharedClock, millis, random};
+use cairn_runtime::{Metrics, Mutex, SharedClock, millis, polling, random};
 use cairn_types::cluster::DiskHealth;
 use futures::future::BoxFuture;
 use tokio::sync::watch;
@@ -126,7 +126,7 @@ impl Monitor {
     async fn keep_checking(&self) {
         loop {
             self.status().await;
-            tokio::time::sleep(CHECK_INTERVAL).await;
+            polling::pause(CHECK_INTERVAL).await;
             if self.inspector.keys.serves_s3 {
                 self.traffic.sample();
             }
@@ -138,7 +138,7 @@ impl Monitor {
     async fn keep_history(&self) {
         let mut looked_ms = self.clock.now().as_millis();
         loop {
-            tokio::time::sleep(CHECK_INTERVAL).await;
+            polling::pause(CHECK_INTERVAL).await;
             let now = self.clock.now().as_millis();
             if now.abs_diff(looked_ms) < millis(HISTORY_INTERVAL) {
                 continue;

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_client::{Feeds, MetaClient};
-use cairn_runtime::{SharedClock, Tasks, random};
+use cairn_runtime::{SharedClock, Tasks, polling, random};
 use cairn_types::id::GroupId;
 use cairn_types::namespace::feed::ConsumerKind;
 use cairn_types::namespace::{FEED_VERSION, RootQuery, RootView};
@@ -75,7 +75,7 @@ pub fn start(runner: Runner, tasks: &Tasks) {
                 let run = group::run(Arc::clone(&shared), GroupId::new(started));
                 shared.tasks.spawn_essential_until_done("feed group", run);
             }
-            tokio::time::sleep(GROUPS_INTERVAL).await;
+            polling::pause(GROUPS_INTERVAL).await;
         }
     });
 }
@@ -89,6 +89,6 @@ async fn groups_with_feeds(meta: &MetaClient) -> u16 {
         {
             return info.data_group_count;
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
+        polling::pause(POLL_INTERVAL).await;
     }
 }

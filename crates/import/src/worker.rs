@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_feed::{Handler, Step, Work};
-use cairn_runtime::{millis, timer_now};
+use cairn_runtime::{millis, polling, timer_now};
 use cairn_types::import::ImportMutation;
 use cairn_types::namespace::DataReply;
 use futures::future::BoxFuture;
@@ -49,7 +49,7 @@ impl Worker {
     /// Does the next piece of work, and returns the pause after it.
     async fn step(&self, work: &Work, progress: &mut Progress) -> Result<Duration, ImportError> {
         let Ok(_queued) = self.queue.try_acquire() else {
-            return Ok(PASS_INTERVAL);
+            return Ok(polling::scaled(PASS_INTERVAL));
         };
         let started = timer_now();
         let _turn = self.turns.acquire().await;
@@ -64,7 +64,7 @@ impl Worker {
         };
         let Some(job) = Job::of(&current.settings)?.filter(is_active) else {
             progress.rate = Tally::default();
-            return Ok(PASS_INTERVAL);
+            return Ok(polling::scaled(PASS_INTERVAL));
         };
         let link = self
             .importer
@@ -78,7 +78,7 @@ impl Worker {
         let was_idle = progress.current.is_none();
         self.begin_pass(&link, &job, progress).await?;
         let Some(pass) = &mut progress.current else {
-            return Ok(PASS_INTERVAL);
+            return Ok(polling::scaled(PASS_INTERVAL));
         };
 
         // A throttled step may take long, and the status should show the pass and its size meanwhile.
@@ -244,7 +244,7 @@ fn has_rested(pass: &Pass, now_ms: u64) -> bool {
     } else {
         0
     };
-    now_ms.abs_diff(ended_ms) >= idle_ms.max(millis(PASS_INTERVAL))
+    now_ms.abs_diff(ended_ms) >= idle_ms.max(millis(polling::scaled(PASS_INTERVAL)))
 }
 
 /// Counts some more of the source's versions, until the total is known.

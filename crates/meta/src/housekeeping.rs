@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_catalog::StoreError;
-use cairn_runtime::{Tasks, error_chain};
+use cairn_runtime::{Tasks, error_chain, polling};
 use cairn_types::namespace::{DataMutation, Mutation};
 use futures::future::join_all;
 use openraft::LogIdOptionExt;
@@ -59,7 +59,7 @@ pub(crate) fn start(node: &Arc<Node>, tasks: &Tasks, log_bytes: u64) {
     tasks.spawn_essential("meta group chores", async move {
         let mut totals = FeedTotals::default();
         loop {
-            tokio::time::sleep(CHORE_INTERVAL).await;
+            polling::pause(CHORE_INTERVAL).await;
             let budget = expiry.space().feed_budget();
             if let Err(error) = limit_feeds(&expiry, budget, &mut totals).await {
                 tracing::warn!(error = error_chain(&error), "failed to measure the feeds");

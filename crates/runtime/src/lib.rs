@@ -15,6 +15,7 @@ pub mod log_filter;
 pub mod low_priority;
 pub mod metrics;
 pub mod net;
+pub mod polling;
 pub mod pool;
 pub mod process;
 pub mod random;

@@ -91,6 +91,7 @@ fn run_with(
     let secrets = Secrets::configured(root, &config, environment)?;
     let setup = Setup::read(&config)?;
     config.start_logging(environment)?;
+    crate::polling::configure(environment)?;
     for mistake in unused {
         tracing::warn!(%mistake, "ignored a setting");
     }
@@ -103,7 +104,7 @@ fn run_with(
     let kms_key = aliases.add_kms_key(&mut config);
     secrets.root.log_warnings();
     let remotes = Remotes::all(&config)?;
-    crate::processor::log_kernels();
+    crate::processor::log_build_and_kernels();
     // Dropping this value removes the directory, so it must outlive the runtime.
     let memory_directory = config
         .dev

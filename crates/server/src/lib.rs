@@ -19,6 +19,7 @@ mod meta_resources;
 mod minio;
 mod monitoring;
 mod open_files;
+mod polling;
 mod processor;
 mod provisioning;
 mod remotes;

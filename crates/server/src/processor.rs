@@ -1,7 +1,10 @@
-//! Log of the kernels that a server selects for its processor.
+//! Log of the facts that decide the speed of a server: its build, and the kernels for its processor.
 
-/// Logs the kernels that are selected for this processor.
-pub(crate) fn log_kernels() {
+/// Logs whether this is a quick build, and the kernels that are selected for this processor.
+pub(crate) fn log_build_and_kernels() {
+    if env!("BUILT_PROFILE") != "release" {
+        tracing::info!("this is a quick build, which runs slower; `make build` makes the fast one");
+    }
     let features = Features::detect();
     let kind = |is_present| if is_present { "hardware" } else { "software" };
     tracing::info!(

@@ -93,6 +93,7 @@ pub(crate) fn run(role: Role, file: Option<&Path>) -> Result<()> {
     let config = Config::load(file, &environment)?;
     let setup = RoleSetup::new(role, config, &environment)?;
     setup.config.start_logging(&environment)?;
+    crate::polling::configure(&environment)?;
     let runtime = setup.config.node.runtime().context("start the runtime")?;
     let served = runtime.block_on(async {
         let signals = Signals::of_process().context("install the signal handlers")?;
@@ -133,7 +134,7 @@ async fn serve(setup: RoleSetup, signals: StopSignals) -> Result<()> {
     let (role, config, secrets) = (setup.role, setup.config, setup.secrets);
     secrets.root.log_warnings();
     let remotes = Remotes::of_role(role, &config)?;
-    crate::processor::log_kernels();
+    crate::processor::log_build_and_kernels();
     let context = ProcessContext {
         clock: setup.clock,
         metrics: setup.metrics,

@@ -18,7 +18,7 @@ use cairn_client::{
     Blobs, MetaClient, MutateError, QueryError, ShardClient, TopologyCache, WorkRecords,
 };
 use cairn_engine::{RecodeError, Recoded};
-use cairn_runtime::{Backoff, Metrics};
+use cairn_runtime::{Backoff, Metrics, polling};
 use cairn_types::cluster::PlacementGroup;
 use cairn_types::id::{BlobId, Epoch, GroupId};
 use cairn_types::namespace::data::BlobEntry;
@@ -142,7 +142,7 @@ impl Converter {
                         self.rest(self.now().saturating_sub(started)).await;
                     }
                     Ok(RoundResult::Stalled) => tokio::time::sleep(backoff.next_delay()).await,
-                    Ok(RoundResult::Idle) => tokio::time::sleep(IDLE_INTERVAL).await,
+                    Ok(RoundResult::Idle) => polling::pause(IDLE_INTERVAL).await,
                     Err(error) => {
                         // Elections cause these errors, and the metadata nodes report their own problems.
                         tracing::debug!(reason = &error as &dyn Error, "failed to convert blobs");
@@ -235,7 +235,7 @@ impl Converter {
         let done = std::mem::take(&mut pass.progress);
         pass.not_before = self.now()
             + match done.failed.blobs {
-                0 => PASS_INTERVAL,
+                0 => polling::scaled(PASS_INTERVAL),
                 _ => PASS_RETRY_INTERVAL,
             };
         Ok((result, (done.converted.blobs > 0).then_some(done.converted)))

@@ -10,6 +10,7 @@ use cairn_census::planning::{
 use cairn_client::topology::Layout;
 use cairn_client::{MetaClient, ShardClient, TopologyCache};
 use cairn_erasure::placement::default_profile;
+use cairn_runtime::polling;
 use cairn_types::cluster::Profile;
 use cairn_types::id::{DiskId, GroupId, NodeId, PoolId};
 use futures::future::BoxFuture;
@@ -81,7 +82,7 @@ impl Planner {
                             history.failed_rounds = 0;
                             pause = match result {
                                 RoundResult::Unfinished => PLANNING_INTERVAL,
-                                RoundResult::Finished => IDLE_INTERVAL,
+                                RoundResult::Finished => polling::scaled(IDLE_INTERVAL),
                             };
                         }
                         Err(error) => {

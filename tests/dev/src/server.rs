@@ -31,6 +31,9 @@ pub const REGION: &str = "us-east-1";
 const READY_TIMEOUT: Duration = Duration::from_mins(1);
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Variable that shortens the polling intervals of a server. Servers inherit it from the test.
+const POLLING_DIVISOR: &str = "CAIRN_TEST_POLLING_DIVISOR";
+
 /// Command line and environment of a server. The ports stay the same over restarts.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -174,6 +177,7 @@ impl Options {
             .stdout(append(&self.home.join("stdout.log"))?)
             .stderr(append(&self.home.join("stderr.log"))?);
         remove_server_variables(&mut command);
+        command.envs(std::env::var_os(POLLING_DIVISOR).map(|value| (POLLING_DIVISOR, value)));
         command.env("XDG_STATE_HOME", self.home.join("state"));
         if self.has_root_keys {
             command

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use cairn_crypto::KeyId;
 use cairn_meta::{DiskUpkeep, UpkeepReport};
+use cairn_runtime::polling;
 use cairn_types::id::{DiskId, Epoch};
 
 use super::{Cluster, DiskStore, remove_superseded};
@@ -45,12 +46,12 @@ impl LastRun {
     pub(super) fn count_write(&mut self, len: usize, has_trouble: bool) {
         self.room = self.room.saturating_sub(len as u64);
         if has_trouble {
-            self.pause = self.pause.min(TROUBLE_INTERVAL);
+            self.pause = self.pause.min(polling::scaled(TROUBLE_INTERVAL));
         }
     }
 
     pub(super) fn count_deletion(&mut self) {
-        self.pause = self.pause.min(TROUBLE_INTERVAL);
+        self.pause = self.pause.min(polling::scaled(TROUBLE_INTERVAL));
     }
 }
 
@@ -99,7 +100,7 @@ impl DiskUpkeep for DiskStore {
                 conditions: Some(conditions),
                 ended: now,
                 pause: if has_trouble {
-                    TROUBLE_INTERVAL
+                    polling::scaled(TROUBLE_INTERVAL)
                 } else {
                     INTERVAL
                 },

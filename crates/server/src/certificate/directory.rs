@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use cairn_gateway::{Certificate, Tls};
-use cairn_runtime::{SystemClock, Tasks};
+use cairn_runtime::{SystemClock, Tasks, polling};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 
@@ -57,7 +57,7 @@ pub(crate) async fn load(directory: &Path, tasks: &Tasks) -> Result<Arc<Tls>> {
     tasks.spawn("watch certificates of websites", async move {
         let mut problem = None;
         loop {
-            tokio::time::sleep(SCAN_INTERVAL).await;
+            polling::pause(SCAN_INTERVAL).await;
             warn_once(
                 &directory,
                 scan(&directory, &mut folders, &served).await,

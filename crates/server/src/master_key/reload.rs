@@ -7,7 +7,7 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use cairn_admin::master_key::{ClusterKeyList, secret_counts};
 use cairn_client::{Accounts, MetaClient};
 use cairn_crypto::{KeyId, KeyRing, MasterKey};
-use cairn_runtime::{Tasks, error_chain, threads};
+use cairn_runtime::{Tasks, error_chain, polling, threads};
 
 use super::{LoadedKeys, read_copies};
 
@@ -24,7 +24,7 @@ impl LoadedKeys {
         tasks.spawn_essential("reload master keys", async move {
             let (mut previous, mut logged) = (None, None);
             loop {
-                tokio::time::sleep(CHECK_INTERVAL).await;
+                polling::pause(CHECK_INTERVAL).await;
                 let files = files.lock().clone();
                 let rejection = reload(&ring, files, &meta).await.err();
                 let rejection = rejection.map(|error| error_chain(&*error));

@@ -9,7 +9,7 @@ use cairn_config::Config;
 use cairn_config::provisioning::Plan;
 use cairn_config::toml_file::LEN_MAX;
 use cairn_runtime::metrics::Gauge;
-use cairn_runtime::{SharedClock, Tasks, random, text, threads};
+use cairn_runtime::{SharedClock, Tasks, polling, random, text, threads};
 use cairn_s3::dialect::Dialect;
 
 use super::{apply, check, log_warnings};
@@ -91,7 +91,7 @@ impl WatchedFile {
                     error,
                 });
             }
-            tokio::time::sleep(CHECK_INTERVAL).await;
+            polling::pause(CHECK_INTERVAL).await;
         }
     }
 

@@ -9,7 +9,7 @@ use cairn_rpc::identity;
 use cairn_rpc::socket::{self, Dialer, Incoming};
 use cairn_rpc::tls::{Credentials, Tls};
 use cairn_runtime::metrics::gauge_value;
-use cairn_runtime::{Metrics, SystemClock, Tasks};
+use cairn_runtime::{Metrics, SystemClock, Tasks, polling};
 
 use crate::certificate::PemFiles;
 use crate::clients::cannot_listen;
@@ -165,6 +165,6 @@ async fn warn_of_expiry(tls: Tls) {
                 );
             }
         }
-        tokio::time::sleep(EXPIRY_CHECK_INTERVAL).await;
+        polling::pause(EXPIRY_CHECK_INTERVAL).await;
     }
 }

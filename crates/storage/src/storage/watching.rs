@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_client::TopologyCache;
+use cairn_runtime::polling;
 
 use super::{DiskSlot, Storage};
 use crate::shards::{CHECK_INTERVAL, ScrubSettings};
@@ -40,7 +41,7 @@ impl Storage {
 
 async fn keep_checking(slot: Arc<DiskSlot>) {
     loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        polling::pause(CHECK_INTERVAL).await;
         if let Ok(shards) = slot.shards() {
             // An error was logged when it occurred.
             let _ = shards.check().await;

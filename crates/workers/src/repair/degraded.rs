@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cairn_runtime::polling;
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{BlobId, GroupId};
 use cairn_types::namespace::data::BlobEntry;
@@ -39,7 +40,7 @@ pub(super) async fn run(term: &Term<'_>) {
         known = searches.len() / 2;
         tokio::select! {
             Some(()) = searches.next() => {}
-            () = tokio::time::sleep(SEARCH_INTERVAL) => {}
+            () = polling::pause(SEARCH_INTERVAL) => {}
         }
     }
 }

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use cairn_runtime::polling;
 use cairn_types::archive::RemoteCopy;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::LIFECYCLE_VERSION;
@@ -46,7 +47,7 @@ impl Transfers {
     /// grace is longer.
     pub fn sweep(self, is_responsible: IsResponsible, day: Duration) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let interval = SWEEP_INTERVAL.min(day);
+            let interval = polling::scaled(SWEEP_INTERVAL).min(day);
             while self.meta.apply_version().await.unwrap_or(0) < LIFECYCLE_VERSION {
                 tokio::time::sleep(interval).await;
             }
