@@ -24,6 +24,7 @@ fn acknowledged_writes_survive_kills_of_every_role_and_of_all_processes() {
     let runtime = runtime();
     let cluster = start_cluster("storm", &STANDARD_CLUSTER);
     let traffic = Traffic::start(&runtime, &cluster, &mut rng, WRITERS, DEFAULT_MIX);
+    traffic.stop_pacing();
     traffic.wait_for_operations(MIN_OPERATIONS);
 
     // One gateway stays up, and requests through it must not fail.

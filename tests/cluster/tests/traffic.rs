@@ -13,10 +13,15 @@ use cairn_dev_tests::wait;
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 
-use crate::fixture::{TIMEOUT, create_buckets};
+use crate::fixture::{TIMEOUT, create_buckets, short_or_full};
 
 /// Delay after a refused operation, because the next attempt would probably be refused, too.
 const PAUSE_AFTER_REFUSAL: Duration = Duration::from_millis(50);
+
+/// Pause of a paced writer after an operation, as a multiple of the operation's duration. It leaves processor time to
+/// the work that a test waits for, and to the clusters of other tests.
+const PAUSE_FACTOR: u32 = 2;
+const PAUSE_MAX: Duration = Duration::from_millis(250);
 
 /// Object kinds, each with its percentage of all operations.
 pub(crate) type Mix = [(ObjectKind, u64); 4];
@@ -29,7 +34,7 @@ pub(crate) const DEFAULT_MIX: Mix = [
     (ObjectKind::Parts, 3),
 ];
 
-/// Running writers. Each has its own bucket.
+/// Running writers. Each has its own bucket. They are paced, except in the long suites.
 pub(crate) struct Traffic {
     shared: Arc<TrafficState>,
     writers: Vec<JoinHandle<Ledger>>,
@@ -39,6 +44,7 @@ pub(crate) struct Traffic {
 struct TrafficState {
     clients: Vec<S3Client>,
     stops: AtomicBool,
+    is_paced: AtomicBool,
     done: AtomicU64,
     // Failed operations and reads, by operation and reason.
     failures: Mutex<BTreeMap<String, u64>>,
@@ -84,6 +90,7 @@ impl Traffic {
         let shared = Arc::new(TrafficState {
             clients: cluster.clients(),
             stops: AtomicBool::new(false),
+            is_paced: AtomicBool::new(short_or_full(true, false)),
             done: AtomicU64::new(0),
             failures: Mutex::default(),
             slowest: Mutex::default(),
@@ -100,6 +107,11 @@ impl Traffic {
         });
         let writers = writers.collect();
         Self { shared, writers }
+    }
+
+    /// Ends the pauses of the writers, so that an operation is in flight at any moment.
+    pub(crate) fn stop_pacing(&self) {
+        self.shared.is_paced.store(false, Ordering::Relaxed);
     }
 
     /// Returns the number of acknowledged operations.
@@ -222,6 +234,9 @@ impl Writer {
                     // A write that one gateway has acknowledged must be visible through all gateways
                     // immediately.
                     self.read_back(&key).await;
+                    if self.shared.is_paced.load(Ordering::Relaxed) {
+                        tokio::time::sleep((started.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX)).await;
+                    }
                 }
                 Outcome::Refused | Outcome::Unknown => {
                     tokio::time::sleep(PAUSE_AFTER_REFUSAL).await;
