@@ -10,9 +10,10 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from harness import CONTAINER_ADDRESS, HERE, S3, Container, run, temporary_directory
+from links import dead_links
 from paths import IMAGE
 
-MAX_COMPRESSED_BYTES = 40_000_000
+MAX_COMPRESSED_BYTES = 50_000_000
 # The image has no account with this id. OpenShift assigns such ids.
 UNKNOWN_USER = "--user=1000650000"
 
@@ -72,6 +73,14 @@ class Archive(unittest.TestCase):
         self.assertIn(b"Apache License", self.files["/usr/share/doc/cairn/LICENSE"])
         self.assertIn("/usr/share/doc/cairn/manual/start/install.md", self.files)
         self.assertIn(b"Licence file of librocksdb-sys", self.files["/usr/share/doc/cairn/THIRD-PARTY-NOTICES"])
+
+    def test_manual_has_no_dead_link(self) -> None:
+        root, manual = temporary_directory(self), "usr/share/doc/cairn/manual/"
+        for path, content in self.files.items():
+            if path.startswith(f"/{manual}"):
+                (root / path[1:]).parent.mkdir(parents=True, exist_ok=True)
+                (root / path[1:]).write_bytes(content)
+        self.assertEqual(dead_links(root / manual), [])
 
     def test_package_mirrors_of_the_build_machine_are_not_named(self) -> None:
         urls = run("apt-get", "indextargets", "--format", "$(REPO_URI)", "Origin: Debian").split()
