@@ -3,7 +3,7 @@
 
 # Data directory of `make run`.
 DATA ?= .cairn
-# Additional arguments of the targets whose description in `make help` names ARGS.
+# Additional arguments of the targets whose description in `make help-all` names ARGS.
 ARGS ?=
 # `make install` writes $(DESTDIR)$(PREFIX)/bin/cairn.
 PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
@@ -22,39 +22,93 @@ override CAIRN_BINARIES := $(abspath $(CAIRN_BINARIES))
 export CAIRN_BINARIES
 endif
 
+# The targets for daily work share a quick build, and all others use the release build. BUILD_PROFILE=release on the
+# command line gives every target the release build.
+export BUILD_PROFILE := release
+run test test-rest check lint fmt docs sim: export BUILD_PROFILE := quick
+
 # Every call of Cargo selects the whole workspace. With `-p`, dependencies get other features and are compiled again.
 CARGO := . .ci/environment && cargo
 # Builds and runs a program of the workspace.
-RUN = $(CARGO) build --release --quiet $$LOCKED --workspace --bin $(1) && "$$CARGO_TARGET_DIR/release/$(1)"
+RUN = $(CARGO) build $$RELEASE --quiet $$LOCKED --workspace --bin $(1) && "$$BUILT/$(1)"
 XTASK = $(call RUN,xtask)
 BUILD_UNLESS_GIVEN := $(if $(CAIRN_BIN),,build)
 AS_ROOT := $(if $(filter 0,$(shell id -u)),,sudo)
 # Prefix of a test that needs root and the tools in the caller's cache.
 TEST_AS_ROOT := . .ci/environment; $(if $(AS_ROOT),sudo --preserve-env env "PATH=$$PATH")
+SERVER = target/$(if $(filter release,$(BUILD_PROFILE)),release,debug)/cairn
+ANNOUNCE_QUICK = @$(if $(filter release,$(BUILD_PROFILE)),,echo 'This is a quick build, which runs slower. `make build` makes the fast one.')
+
+# Builds the server, and links it as $(SERVER).
+define BUILD_SERVER
+@.ci/setup
+$(CARGO) build $$RELEASE $$LOCKED --workspace --bin cairn
+@. .ci/environment && mkdir -p $(dir $(SERVER)) && \
+if ! [ "$$BUILT/cairn" -ef $(SERVER) ]; then ln -sf "$$(realpath "$$BUILT/cairn")" $(SERVER); fi
+endef
 
 .DEFAULT_GOAL := help
-.PHONY: help setup setup-test build install uninstall run test bench races endurance fuzz conformance model clients fmt lint deny
+.PHONY: help help-all setup setup-test build install uninstall run test test-rest bench races endurance fuzz conformance model clients fmt lint deny
 .PHONY: check cluster-test topologies docs testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test manual-test
 .PHONY: active-storage faults profile scale vault-test targets-test services-test minio-test import-test website-test console-test suites
 .PHONY: release release-test platform-test small-machine-test sim sim-planted
 
-help: ## list the targets
-	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/make \1\t\2/p' Makefile | expand -t 26
+# `make help` describes the targets whose comment begins with `###`, and `make help-all` those with `##` too.
+help:
+	@sed -n 's/^\([a-z-]*\):.* ### \(.*\)/make \1\t\2/p' Makefile | expand -t 16
+	@sed -n 's/^    Suite("\([a-z0-9-]*\)",.*/\1/p' tests/harness/suites.py | xargs | fold -s -w 64 | sed 's/^/\t/; s/ $$//' | expand -t 16
+	@echo 'make help-all   list all targets, with their variables'
 
-setup: ## install what the build needs: packages, Rust, a prebuilt RocksDB
+help-all:
+	@sed -n 's/^\([a-z-]*\):.* ##* \(.*\)/make \1\t\2/p' Makefile | expand -t 26
+
+run: ### start a quick build: S3 on :9000, console on :9001 (DATA= ARGS=)
+	$(ANNOUNCE_QUICK)
+	$(BUILD_SERVER)
+	$(SERVER) dev $(ARGS) $(DATA)
+
+test: ### run the first tier of tests: crates, S3, one server, a few clusters
+	$(ANNOUNCE_QUICK)
+	@.ci/phase set-up .ci/setup test
+	@.ci/test first
+
+test-rest: ### run the second tier: the other clusters, the model, the browser
+	$(ANNOUNCE_QUICK)
+	@.ci/phase set-up .ci/setup test-rest
+	@.ci/test rest
+
+check: ### before a commit: lints, and the tests of what differs (BASE=HEAD)
+	$(ANNOUNCE_QUICK)
+	@.ci/setup all-tests
+	@.ci/test since $(or $(BASE),HEAD)
+
+lint: ### check formatting, lints and the architecture rules
+	@.ci/phase set-up .ci/setup lint
+	@.ci/test lint
+
+fmt: ### format the code
+	@.ci/setup lint
+	$(CARGO) fmt --all
+	. .ci/environment && "$$RUFF" format
+	tests/console/lint --write
+	gofmt -w tests/faults/porcupine
+
+sim: ### simulate clusters with faults (SEED= SEEDS=100 ARGS=--help)
+	$(ANNOUNCE_QUICK)
+	@.ci/setup
+	$(call RUN,cairn-sim) $(if $(SEED),--seed $(SEED)) $(if $(SEEDS),--seeds $(SEEDS)) $(ARGS)
+
+setup: ## install what the release build needs: packages, Rust, an optimized RocksDB
 	@.ci/setup
 
-setup-test: ## also install what the tests need: AWS CLI, rclone, boto3, NumPy, ruff, Chromium, Node.js, Go
-	@.ci/setup test
+setup-test: ## also install what tests and lints need: AWS CLI, rclone, boto3, NumPy, ruff, Chromium, Node.js, Go
+	@.ci/setup all-tests
 
-build: setup ## build the server: target/release/cairn
-	$(CARGO) build --release $$LOCKED --workspace --bin cairn
-	@. .ci/environment && mkdir -p target/release && \
-	if ! [ "$$CARGO_TARGET_DIR/release/cairn" -ef target/release/cairn ]; then \
-		ln -sf "$$(realpath "$$CARGO_TARGET_DIR/release/cairn")" target/release/cairn; \
-	fi
+build: export BUILD_PROFILE := release
+build: ### make the fast release build: target/release/cairn
+	$(BUILD_SERVER)
 
-install: build ## install cairn in ~/.local/bin, or as root in /usr/local/bin (PREFIX= DESTDIR=)
+install: build ### install it in ~/.local/bin, as root in /usr/local/bin (PREFIX=)
 	install -D -m 755 target/release/cairn "$(DESTDIR)$(PREFIX)/bin/cairn"
 	strip --strip-debug "$(DESTDIR)$(PREFIX)/bin/cairn"
 	@case ":$$PATH:" in *":$(PREFIX)/bin:"*) ;; *) echo 'To call cairn by name: export PATH="$(PREFIX)/bin:$$PATH"' ;; esac
@@ -62,30 +116,23 @@ install: build ## install cairn in ~/.local/bin, or as root in /usr/local/bin (P
 uninstall: ## remove the installed binary, but no data (PREFIX= DESTDIR=)
 	rm -f "$(DESTDIR)$(PREFIX)/bin/cairn"
 
-run: build ## run a development server: S3 on :9000, console on :9001 (DATA=.cairn ARGS=)
-	target/release/cairn dev $(ARGS) $(DATA)
-
-test: setup-test ## check formatting and lints, run all tests; the last line is `N passed, N failed, N skipped`
-	@.ci/test
-
-check: setup-test ## before a commit: formatting, lints, and the tests of what differs from BASE (BASE=HEAD)
-	@.ci/test --since $(or $(BASE),HEAD)
-
-cluster-test: setup-test ## run the cluster tests with more rounds than `make test` (ARGS=test name)
+cluster-test: setup-test ## run the cluster tests with more rounds than CI (ARGS=test name)
 	export CAIRN_TEST_FULL=1; $(CARGO) nextest run --release $$LOCKED --workspace --test cluster $(ARGS)
 
 topologies: setup-test ## repeat the S3 tests against a cluster, whole and without two storage nodes
 	$(CARGO) nextest run --release $$LOCKED --workspace --test cluster --profile topologies
 
-docs: setup ## update the generated tables of the manual
+docs: ## update the generated tables of the manual
+	@.ci/setup
 	$(XTASK) docs
 
 ifeq ($(firstword $(ARGS)),peers)
 bench: $(BUILD_UNLESS_GIVEN)
 	@.ci/setup peers
+	$(if $(findstring --warp,$(ARGS)),,.ci/setup && $(CARGO) build --release $$LOCKED --workspace --bin cairn-bench)
 	tests/bench/tools/$(ARGS)
 else
-bench: build ## run the benchmark suite against a new server (ARGS=--help), or compare it with others (ARGS='peers --help')
+bench: build ### benchmark a new server (ARGS=--help, or ARGS='peers --help')
 	$(if $(findstring active-storage,$(ARGS)),@.ci/setup active-storage-bench)
 	$(call RUN,cairn-bench) $(or $(ARGS),suite)
 endif
@@ -108,10 +155,6 @@ endif
 small-machine-test: setup-test $(BUILD_UNLESS_GIVEN) ## as root, load one server that has 512 MiB and one core
 	$(TEST_AS_ROOT) PYTHONPATH=tests/harness:tests/faults "$$CAIRN_TEST_PYTHON" -B tests/scale/small_machine.py
 
-suites: $(BUILD_UNLESS_GIVEN) ## run all long suites against one binary; resumes (ONLY=a,b SKIP=a,b MINUTES= ARGS=--help)
-	@.ci/setup suites
-	@. .ci/environment; exec python3 -B tests/harness/suites.py --only=$(ONLY) --skip=$(SKIP) $(if $(MINUTES),--minutes=$(MINUTES)) $(ARGS)
-
 races: setup $(BUILD_UNLESS_GIVEN) ## test concurrent clients that write the same key of a cluster (ROUNDS=1000)
 	export CAIRN_TEST_FULL=1 CAIRN_TEST_ROUNDS=$(or $(ROUNDS),1000); $(CARGO) test --release $$LOCKED --workspace --test cluster races -- --nocapture
 
@@ -121,10 +164,8 @@ endurance: setup $(BUILD_UNLESS_GIVEN) ## as root, run the tests that need minut
 faults: setup-test $(BUILD_UNLESS_GIVEN) ## as root, inject faults into clusters under load (ARGS=--help)
 	$(TEST_AS_ROOT) "$$CAIRN_TEST_PYTHON" tests/faults/run $(ARGS)
 
-sim: setup ## simulate clusters with faults from new seeds, or replay one with its trace (SEED= SEEDS=100 ARGS=--help)
-	$(call RUN,cairn-sim) $(if $(SEED),--seed $(SEED)) $(if $(SEEDS),--seeds $(SEEDS)) $(ARGS)
-
 sim-planted: setup ## plant faults in a copy of the code, and test that the simulation finds each (ARGS=names)
+	@.ci/setup sim-planted
 	tests/simulation/planted $(ARGS)
 
 fuzz: setup ## fuzz the parsers and decoders; installs a nightly Rust and cargo-fuzz (TARGET=all SECONDS=60)
@@ -152,7 +193,7 @@ active-storage: $(BUILD_UNLESS_GIVEN) ## run the public suite of the active-stor
 testcontainers: $(BUILD_UNLESS_GIVEN) ## test the testcontainers libraries against a server process (ARGS=--help)
 	. .ci/environment; tests/interop/testcontainers/run $(ARGS)
 
-image: $(BUILD_UNLESS_GIVEN) ## build the container image, without a registry: target/image/cairn.tar.gz
+image: $(BUILD_UNLESS_GIVEN) ### build the container image: target/image/cairn.tar.gz
 	@.ci/setup image
 	deploy/container/build
 
@@ -161,7 +202,7 @@ image-test: image ## test the image, alone and with the testcontainers libraries
 	$(AS_ROOT) tests/deploy/container/image.py
 	. .ci/environment; $(AS_ROOT) tests/interop/testcontainers/run --image $(ARGS)
 
-package: $(BUILD_UNLESS_GIVEN) ## build a Debian package and a tar archive in target/package
+package: $(BUILD_UNLESS_GIVEN) ### build a Debian package and a tar archive in target/package
 	@.ci/setup package
 	deploy/package/build
 
@@ -233,20 +274,11 @@ console-test: $(BUILD_UNLESS_GIVEN) ## test the web console in Chromium (ARGS='-
 	@.ci/setup console-test
 	tests/console/run $(ARGS)
 
-fmt: setup-test ## format the code
-	$(CARGO) fmt --all
-	. .ci/environment && "$$RUFF" format
-	tests/console/lint --write
-	gofmt -w tests/faults/porcupine
-
-lint: setup-test ## check formatting, lints and the architecture rules
-	$(CARGO) fmt --all --check
-	. .ci/environment && "$$RUFF" check && "$$RUFF" format --check
-	tests/console/lint
-	tests/faults/porcupine/lint
-	$(CARGO) clippy --release $$LOCKED --workspace --all-targets -- -D warnings
-	$(XTASK) tidy
-
 deny: ## check licences, advisories and banned crates (ARGS=names of checks)
 	@.ci/setup deny
 	. .ci/environment; PATH=$$PATH:$$CAIRN_CACHE/conda/cargo-deny/bin cargo deny check $(ARGS)
+
+# The last target in `make help`, which lists the names of the suites below it. Also SKIP=a,b MINUTES= ARGS=--help.
+suites: $(BUILD_UNLESS_GIVEN) ### run the long suites, for hours; or with ONLY=a,b some of these:
+	@.ci/setup suites
+	@. .ci/environment; exec python3 -B tests/harness/suites.py --only=$(ONLY) --skip=$(SKIP) $(if $(MINUTES),--minutes=$(MINUTES)) $(ARGS)

@@ -5,8 +5,8 @@ from pathlib import Path
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 CACHE = Path(os.environ.get("CAIRN_CACHE") or Path.home() / ".cache/cairn").resolve()
-# Directory of the programs that Cargo has built.
-BUILT = Path(os.environ.get("CARGO_TARGET_DIR") or REPOSITORY / "target").resolve() / "release"
+# Directory of the programs that Cargo has built. `.ci/environment` sets the variable.
+BUILT = Path(os.environ.get("BUILT") or REPOSITORY / "target/release").resolve()
 BINARY = Path(os.environ.get("CAIRN_BIN") or BUILT / "cairn").resolve()
 IMAGE = Path(os.environ.get("CAIRN_IMAGE") or REPOSITORY / "target/image/cairn.tar.gz")
 CLUSTER_SCRIPT = REPOSITORY / "deploy/local/cluster"

@@ -11,6 +11,7 @@ from paths import BUILT
 
 def serve(ready: int, nextest: int) -> None:
     """Runs the server until the process with the descriptor `nextest` has ended. Writes to `ready` once it serves."""
+    # Always on a disk: on a tmpfs, the server would neither preallocate nor use direct I/O.
     scratch = BUILT / "scratch"
     scratch.mkdir(exist_ok=True)
     # Six directories are the minimum for 4+2, the default erasure profile of clusters.

@@ -1,11 +1,12 @@
-//! Tests of `.ci/test` with a fake `cargo`: it must count results correctly and report every failure.
+//! Tests of the scripts of CI. `.ci/test`, with a fake `cargo`, must count results correctly and report every
+//! failure. `.ci/phase` must warn of a slower phase.
 //!
 //! These tests have their own binary, because they execute files that they have just written. That can fail
 //! while another test forks.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Script of the fake `cargo`. It prints the output that the test prepared for the subcommand, and exits with
@@ -23,8 +24,10 @@ const TWO_FAIL: &str =
 /// Output and exit codes of the fake `cargo`, with the expected result of the script.
 struct Case {
     name: &'static str,
-    /// Exit codes of `fmt`, `clippy` and `nextest`.
-    codes: [u8; 3],
+    /// Argument of the script.
+    group: &'static str,
+    /// Subcommands of `cargo` that fail.
+    failing: &'static [&'static str],
     tests: &'static str,
     /// Lines of tests that report that they cannot run.
     skipped: &'static str,
@@ -36,7 +39,8 @@ struct Case {
 
 const SUCCESS: Case = Case {
     name: "all is well",
-    codes: [0, 0, 0],
+    group: "first",
+    failing: &[],
     tests: ALL_PASS,
     skipped: "",
     browser: ("", 0),
@@ -45,7 +49,7 @@ const SUCCESS: Case = Case {
 };
 const FAILURE: Case = Case {
     name: "a test fails and another hangs",
-    codes: [0, 0, 100],
+    failing: &["nextest"],
     tests: TWO_FAIL,
     last_line: "40 passed, 2 failed, 0 skipped",
     succeeds: false,
@@ -57,42 +61,57 @@ const CASES: &[Case] = &[
     FAILURE,
     Case {
         name: "tests cannot run on this machine",
+        group: "rest",
         skipped: "a\tno mounts\na\tno namespaces\nb\tno mounts\n",
         browser: ("test result: 5 passed; 0 failed; 1 skipped;", 0),
-        last_line: "45 passed, 0 failed, 3 skipped",
+        last_line: "47 passed, 0 failed, 3 skipped",
         ..SUCCESS
     },
     Case {
         name: "the tests do not compile",
-        tests: "error: could not compile\n",
+        failing: &["test"],
+        last_line: "0 passed, 1 failed, 0 skipped",
+        ..FAILURE
+    },
+    Case {
+        name: "the runner of the tests does not start",
+        tests: "error: no such command\n",
         last_line: "0 passed, 1 failed, 0 skipped",
         ..FAILURE
     },
     Case {
         name: "there are no tests",
-        codes: [0, 0, 0],
+        failing: &[],
         tests: "",
         last_line: "0 passed, 0 failed, 0 skipped",
         ..FAILURE
     },
     Case {
+        name: "all lints pass",
+        group: "lint",
+        last_line: "7 passed, 0 failed, 0 skipped",
+        ..SUCCESS
+    },
+    Case {
         name: "the formatting and a lint are off",
-        codes: [1, 101, 0],
-        tests: ALL_PASS,
-        last_line: "42 passed, 2 failed, 0 skipped",
+        group: "lint",
+        failing: &["fmt", "clippy"],
+        last_line: "5 passed, 2 failed, 0 skipped",
         ..FAILURE
     },
     Case {
         name: "a test of the console fails",
+        group: "rest",
         browser: ("test result: 5 passed; 1 failed; 0 skipped;", 1),
-        last_line: "47 passed, 1 failed, 0 skipped",
+        last_line: "49 passed, 1 failed, 0 skipped",
         succeeds: false,
         ..SUCCESS
     },
     Case {
         name: "the tests of the console do not start",
+        group: "rest",
         browser: ("", 2),
-        last_line: "40 passed, 3 failed, 0 skipped",
+        last_line: "42 passed, 3 failed, 0 skipped",
         ..FAILURE
     },
 ];
@@ -103,11 +122,19 @@ fn install(program: &Path, script: &str) {
     fs::set_permissions(program, fs::Permissions::from_mode(0o755)).expect("made executable");
 }
 
+fn script(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../../.ci")
+        .join(name)
+}
+
 #[test]
 fn last_line_and_exit_code_report_every_failure() {
     let home = tempfile::tempdir().expect("a directory");
     install(&home.path().join("bin/cargo"), CARGO);
     for linter in [
+        "bin/go",
+        "bin/gofmt",
         "venv/bin/ruff",
         "venv/bin/python",
         "console-tools/node_modules/.bin/tsc",
@@ -116,12 +143,15 @@ fn last_line_and_exit_code_report_every_failure() {
         install(&home.path().join(linter), "#!/bin/sh\n");
     }
 
+    install(&home.path().join("target/debug/xtask"), "#!/bin/sh\n");
+
     for case in CASES {
         let (summary, exit_code) = case.browser;
         let python = format!("#!/bin/sh\necho '{summary}'\nexit {exit_code}\n");
         install(&home.path().join("venv-console/bin/python"), &python);
         fs::write(home.path().join("skipped"), case.skipped).expect("written");
-        for (subcommand, code) in ["fmt", "clippy", "nextest"].into_iter().zip(case.codes) {
+        for subcommand in ["fmt", "clippy", "build", "test", "nextest"] {
+            let code = u8::from(case.failing.contains(&subcommand));
             let output = if subcommand == "nextest" {
                 case.tests
             } else {
@@ -135,9 +165,9 @@ fn last_line_and_exit_code_report_every_failure() {
             .expect("written");
         }
 
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../.ci/test");
-        let output = Command::new("bash")
-            .arg(script)
+        let output = Command::new(script("test"))
+            .arg(case.group)
+            .env("BUILD_PROFILE", "quick")
             .env("CARGO_HOME", home.path())
             .env("CARGO_TARGET_DIR", home.path().join("target"))
             .env("CAIRN_CACHE", home.path())
@@ -160,4 +190,48 @@ fn last_line_and_exit_code_report_every_failure() {
             case.name
         );
     }
+}
+
+#[test]
+fn phase_is_recorded_and_keeps_its_exit_code() {
+    let home = tempfile::tempdir().expect("a directory");
+    let log = home.path().join("phases");
+
+    let status = Command::new(script("phase"))
+        .args(["first tier", "sh", "-c", "exit 3"])
+        .env("PHASE_LOG", &log)
+        .status();
+
+    assert_eq!(status.expect("the script runs").code(), Some(3));
+    let line = fs::read_to_string(log).expect("a log");
+    assert!(line.starts_with("first tier\t"), "{line}");
+}
+
+#[test]
+fn phase_that_takes_a_tenth_more_than_recorded_causes_a_warning() {
+    let home = tempfile::tempdir().expect("a directory");
+    let phase = home.path().join("phase");
+    let log = home.path().join("phases");
+    install(&phase, &fs::read_to_string(script("phase")).expect("read"));
+    let recorded = "# comment\nbuild\t1000\ntests\t1000\nshort\t10\n";
+    fs::write(home.path().join("recorded-times.tsv"), recorded).expect("written");
+    let measured = "build\t1\t600\ntests\t1\t1100\nbuild\t1\t501\nshort\t1\t20\n";
+    fs::write(&log, measured).expect("written");
+
+    let output = Command::new(phase)
+        .arg("--report")
+        .env("PHASE_LOG", &log)
+        .output()
+        .expect("the script runs");
+
+    let text = String::from_utf8_lossy(&output.stdout);
+    let warnings: Vec<&str> = text
+        .lines()
+        .filter(|line| line.starts_with("warning"))
+        .collect();
+    assert_eq!(
+        warnings,
+        ["warning: the phase \"build\" took over a tenth more CPU time than recorded"],
+        "{text}"
+    );
 }

@@ -26,6 +26,12 @@ done
 # Docker gives each container its own /dev/shm of this size.
 mount -t tmpfs -o size=64m tmpfs "$root/dev/shm"
 mount_file "$server" /opt/cairn/cairn
+# A quick build loads RocksDB from the build's cache.
+libraries=$(LC_ALL=C readelf --dynamic "$server" | sed -n 's/.*(RUNPATH).*\[\(.*\)\]$/\1/p')
+if [ -n "$libraries" ]; then
+    mkdir -p "$root$libraries"
+    mount --bind "$libraries" "$root$libraries"
+fi
 while [ "$1" = -v ]; do
     mount_file "${2%%:*}" "${2#*:}"
     shift 2

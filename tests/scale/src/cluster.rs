@@ -1,5 +1,5 @@
 //! A large cluster on paper: the real catalog, topology cache, planner and decisions of the coordinator over
-//! imaginary disks. `docs/development/benchmarks.md` describes the model.
+//! imaginary disks. `docs/development/scale.md` describes the model.
 
 #![expect(
     clippy::cast_precision_loss,

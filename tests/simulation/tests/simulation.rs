@@ -1,4 +1,4 @@
-//! The part of the simulation that `make test` runs.
+//! The part of the simulation that CI runs.
 
 use std::process::Command;
 
@@ -21,7 +21,12 @@ fn assert_passes(count: u32, arguments: &str) {
 
 #[test]
 fn fixed_seeds_keep_every_promise() {
-    assert_passes(6, "--seed 1");
+    assert_passes(3, "--seed 1");
+}
+
+#[test]
+fn further_seeds_keep_every_promise() {
+    assert_passes(3, "--seed 4");
 }
 
 #[test]

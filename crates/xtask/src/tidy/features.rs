@@ -1,4 +1,4 @@
-//! Checks that `make build` and `make test` share one build.
+//! Checks that `make run` and `make test` share one build.
 //!
 //! If only tests enable a feature of a package, Cargo compiles that package twice, and with it everything that
 //! depends on it.
