@@ -26,6 +26,9 @@ endif
 # command line gives every target the release build.
 export BUILD_PROFILE := release
 run test test-rest check lint fmt docs sim: export BUILD_PROFILE := quick
+ifneq ($(BUILD_PROFILE),release)
+$(error BUILD_PROFILE can only be set to release)
+endif
 
 # Every call of Cargo selects the whole workspace. With `-p`, dependencies get other features and are compiled again.
 CARGO := . .ci/environment && cargo
@@ -104,7 +107,6 @@ setup: ## install what the release build needs: packages, Rust, an optimized Roc
 setup-test: ## also install what tests and lints need: AWS CLI, rclone, boto3, NumPy, ruff, Chromium, Node.js, Go
 	@.ci/setup all-tests
 
-build: export BUILD_PROFILE := release
 build: ### make the fast release build: target/release/cairn
 	$(BUILD_SERVER)
 
@@ -130,7 +132,7 @@ ifeq ($(firstword $(ARGS)),peers)
 bench: $(BUILD_UNLESS_GIVEN)
 	@.ci/setup peers
 	$(if $(findstring --warp,$(ARGS)),,.ci/setup && $(CARGO) build --release $$LOCKED --workspace --bin cairn-bench)
-	tests/bench/tools/$(ARGS)
+	. .ci/environment; tests/bench/tools/$(ARGS)
 else
 bench: build ### benchmark a new server (ARGS=--help, or ARGS='peers --help')
 	$(if $(findstring active-storage,$(ARGS)),@.ci/setup active-storage-bench)

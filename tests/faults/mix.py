@@ -1,4 +1,4 @@
-"""Short mix of faults, which `make test` runs."""
+"""Short mix of faults, which `make test-rest` runs."""
 
 import time
 

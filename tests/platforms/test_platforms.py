@@ -167,7 +167,7 @@ class MixedCluster(Case):
 class Conformance(Case):
     def check(self, machine: Machine) -> None:
         self.assertNotIn("CAIRN_TEST_ENDPOINT", os.environ, "the tests would use that server")
-        # With the whole workspace, Cargo reuses the executable of `make test`. Under nextest, a hundred tests
+        # With the whole workspace, Cargo reuses the executable of `make conformance`. Under nextest, a hundred tests
         # would each start a server, which QEMU would have to translate again.
         selection = ["--release", "--workspace", "--test", "conformance"]
         run("cargo", "test", *selection, "--", "--test-threads", CORES + 1, CAIRN_BIN=machine.server(self.home))

@@ -89,14 +89,14 @@ const CASES: &[Case] = &[
     Case {
         name: "all lints pass",
         group: "lint",
-        last_line: "7 passed, 0 failed, 0 skipped",
+        last_line: "8 passed, 0 failed, 0 skipped",
         ..SUCCESS
     },
     Case {
         name: "the formatting and a lint are off",
         group: "lint",
         failing: &["fmt", "clippy"],
-        last_line: "5 passed, 2 failed, 0 skipped",
+        last_line: "6 passed, 2 failed, 0 skipped",
         ..FAILURE
     },
     Case {

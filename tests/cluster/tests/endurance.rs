@@ -1,4 +1,4 @@
-//! Tests that need minutes, gigabytes or loop devices. `make test` skips them; `make endurance` runs them.
+//! Tests that need minutes, gigabytes or loop devices. CI skips them; `make endurance` runs them.
 
 mod capacity;
 mod disturbances;
