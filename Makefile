@@ -42,6 +42,8 @@ TEST_AS_ROOT := . .ci/environment; $(if $(AS_ROOT),sudo --preserve-env env "PATH
 SERVER = target/$(if $(filter release,$(BUILD_PROFILE)),release,debug)/cairn
 ANNOUNCE_QUICK = @$(if $(filter release,$(BUILD_PROFILE)),,echo 'This is a quick build, which runs slower. `make build` makes the fast one.')
 
+LIST_SUITES := sed -n 's/^    Suite("\([a-z0-9-]*\)",.*/\1/p' tests/harness/suites.py | xargs | fold -s -w 64 | sed 's/^/\t/; s/ $$//'
+
 # Builds the server, and links it as $(SERVER).
 define BUILD_SERVER
 @.ci/setup
@@ -59,28 +61,29 @@ endef
 # `make help` describes the targets whose comment begins with `###`, and `make help-all` those with `##` too.
 help:
 	@sed -n 's/^\([a-z-]*\):.* ### \(.*\)/make \1\t\2/p' Makefile | expand -t 16
-	@sed -n 's/^    Suite("\([a-z0-9-]*\)",.*/\1/p' tests/harness/suites.py | xargs | fold -s -w 64 | sed 's/^/\t/; s/ $$//' | expand -t 16
-	@echo 'make help-all   list all targets, with their variables'
+	@$(LIST_SUITES) | expand -t 16
+	@echo 'make help-all   list all targets'
 
 help-all:
 	@sed -n 's/^\([a-z-]*\):.* ##* \(.*\)/make \1\t\2/p' Makefile | expand -t 26
+	@$(LIST_SUITES) | expand -t 26
 
-run: ### start a quick build: S3 on :9000, console on :9001 (DATA= ARGS=)
+run: ### start a quick build: S3 on :9000, console :9001 (DATA= ARGS=)
 	$(ANNOUNCE_QUICK)
 	$(BUILD_SERVER)
 	$(SERVER) dev $(ARGS) $(DATA)
 
-test: ### run the first tier of tests: crates, S3, one server, a few clusters
+test: ### run the first tier of tests: crates, S3, one server, 3 clusters
 	$(ANNOUNCE_QUICK)
 	@.ci/phase set-up .ci/setup test
 	@.ci/test first
 
-test-rest: ### run the second tier: the other clusters, the model, the browser
+test-rest: ### run the second tier: other clusters, the model, the browser
 	$(ANNOUNCE_QUICK)
 	@.ci/phase set-up .ci/setup test-rest
 	@.ci/test rest
 
-check: ### before a commit: lints, and the tests of what differs (BASE=HEAD)
+check: ### before a commit: lints, and the tests of what differs (BASE=)
 	$(ANNOUNCE_QUICK)
 	@.ci/setup all-tests
 	@.ci/test since $(or $(BASE),HEAD)
@@ -280,7 +283,7 @@ deny: ## check licences, advisories and banned crates (ARGS=names of checks)
 	@.ci/setup deny
 	. .ci/environment; PATH=$$PATH:$$CAIRN_CACHE/conda/cargo-deny/bin cargo deny check $(ARGS)
 
-# The last target in `make help`, which lists the names of the suites below it. Also SKIP=a,b MINUTES= ARGS=--help.
-suites: $(BUILD_UNLESS_GIVEN) ### run the long suites, for hours; or with ONLY=a,b some of these:
+# The last target in `make help`, which lists the names of the suites below it.
+suites: $(BUILD_UNLESS_GIVEN) ### run these long suites, for hours (ONLY=a,b SKIP=a,b MINUTES=):
 	@.ci/setup suites
 	@. .ci/environment; exec python3 -B tests/harness/suites.py --only=$(ONLY) --skip=$(SKIP) $(if $(MINUTES),--minutes=$(MINUTES)) $(ARGS)

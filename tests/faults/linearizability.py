@@ -36,7 +36,7 @@ class Operation:
 def checker() -> Path:
     """Builds the program in `porcupine/`, and returns its path."""
     if not shutil.which("go"):
-        raise SystemExit("the check of histories needs Go: run `make setup-test`")
+        raise SystemExit("the check of histories needs Go: run `.ci/setup test-rest`")
     program = CACHE / "porcupine"
     command = ["go", "build", "-buildvcs=false", "-o", program]
     subprocess.run(command, cwd=Path(__file__).parent / "porcupine", check=True)

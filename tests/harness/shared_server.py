@@ -5,6 +5,9 @@ import select
 import tempfile
 from pathlib import Path
 
+# As in .ci/environment, so that this server is the one that nextest has built.
+os.environ.setdefault("BUILD_PROFILE", "quick")
+
 from dev_server import DevServer
 from paths import BUILT
 

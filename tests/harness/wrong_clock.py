@@ -13,7 +13,7 @@ class WrongClock:
     def variables(self) -> dict[str, str]:
         library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
         if library is None:
-            raise SystemExit("libfaketime is missing: run `make setup-test`")
+            raise SystemExit("libfaketime is missing: run `.ci/setup test`")
         return {
             "LD_PRELOAD": str(library),
             "FAKETIME_TIMESTAMP_FILE": str(self.file),

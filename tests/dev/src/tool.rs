@@ -74,7 +74,7 @@ pub fn python() -> PathBuf {
     });
     assert!(
         path.is_file(),
-        "no Python with boto3 at {}: run `make setup-test`, or set CAIRN_TEST_PYTHON",
+        "no Python with boto3 at {}: run `.ci/setup test`, or set CAIRN_TEST_PYTHON",
         path.display()
     );
     path

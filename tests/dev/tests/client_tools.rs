@@ -107,7 +107,7 @@ fn installed(name: &str) -> PathBuf {
     let found = std::env::split_paths(&paths)
         .map(|directory| directory.join(name))
         .find(|candidate| candidate.is_file());
-    found.unwrap_or_else(|| panic!("{name} is not installed: run `make setup-test`"))
+    found.unwrap_or_else(|| panic!("{name} is not installed: run `.ci/setup test`"))
 }
 
 /// Creates a file tree with the sources of this package, and with empty files, large files and unusual names.
