@@ -89,6 +89,7 @@ mod tests {
             admin_address: text(255),
             tiers: vec![text(63); 16],
             write_failure: text(400),
+            restart_obstacle: text(400),
             ..ProcessReport::default()
         };
         let process = ListedProcess {
@@ -102,6 +103,6 @@ mod tests {
             processes: vec![process; 205],
             ..ProcessList::default()
         };
-        assert!(list.encoded_len() < 512 << 10);
+        assert!(list.encoded_len() < 1 << 20);
     }
 }

@@ -96,6 +96,7 @@ impl From<&Controls> for proto::Controls {
             is_repair_paused: controls.is_repair_paused,
             is_rebalancing_paused: controls.is_rebalancing_paused,
             is_collector_off: controls.is_collector_off,
+            is_quiet: controls.is_quiet,
             scrub_period_ms: controls.scrub_period_ms,
             scrub_requested_ms: controls.scrub_requested.map(Timestamp::as_millis),
         }
@@ -112,6 +113,7 @@ impl TryFrom<proto::Controls> for Controls {
             is_repair_paused: message.is_repair_paused,
             is_rebalancing_paused: message.is_rebalancing_paused,
             is_collector_off: message.is_collector_off,
+            is_quiet: message.is_quiet,
             scrub_period_ms: message.scrub_period_ms,
             scrub_requested: message.scrub_requested_ms.map(Timestamp::from_millis),
         })

@@ -136,6 +136,7 @@ fn set_control<S: Store>(
         Control::RepairPaused(is_paused) => controls.is_repair_paused = is_paused,
         Control::RebalancingPaused(is_paused) => controls.is_rebalancing_paused = is_paused,
         Control::CollectorOff(is_off) => controls.is_collector_off = is_off,
+        Control::Quiet(is_quiet) => controls.is_quiet = is_quiet,
         Control::ScrubPeriod(Some(0)) => {
             return Err(limits::malformed("the scrub period must not be 0").into());
         }

@@ -196,6 +196,7 @@ impl From<&Control> for proto::Control {
             Control::RepairPaused(is_paused) => Kind::IsRepairPaused(is_paused),
             Control::RebalancingPaused(is_paused) => Kind::IsRebalancingPaused(is_paused),
             Control::CollectorOff(is_off) => Kind::IsCollectorOff(is_off),
+            Control::Quiet(is_quiet) => Kind::IsQuiet(is_quiet),
             Control::ScrubPeriod(period_ms) => Kind::ScrubPeriod(ScrubPeriod { period_ms }),
             Control::RequestScrub => Kind::RequestScrub(RequestScrub {}),
         };
@@ -216,6 +217,7 @@ impl TryFrom<proto::Control> for Control {
             Kind::IsRepairPaused(is_paused) => Self::RepairPaused(is_paused),
             Kind::IsRebalancingPaused(is_paused) => Self::RebalancingPaused(is_paused),
             Kind::IsCollectorOff(is_off) => Self::CollectorOff(is_off),
+            Kind::IsQuiet(is_quiet) => Self::Quiet(is_quiet),
             Kind::ScrubPeriod(ScrubPeriod { period_ms }) => Self::ScrubPeriod(period_ms),
             Kind::RequestScrub(RequestScrub {}) => Self::RequestScrub,
         })

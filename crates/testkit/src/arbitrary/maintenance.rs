@@ -159,11 +159,12 @@ fn disk_condition() -> impl Strategy<Value = DiskCondition> {
 
 fn controls() -> impl Strategy<Value = Controls> {
     let scrub = (any::<Option<u64>>(), option::of(timestamp()));
-    (any::<u8>(), any::<(bool, bool, bool)>(), scrub).prop_map(|(share, flags, scrub)| Controls {
+    (any::<u8>(), any::<[bool; 4]>(), scrub).prop_map(|(share, flags, scrub)| Controls {
         repair_share_percent: share,
-        is_repair_paused: flags.0,
-        is_rebalancing_paused: flags.1,
-        is_collector_off: flags.2,
+        is_repair_paused: flags[0],
+        is_rebalancing_paused: flags[1],
+        is_collector_off: flags[2],
+        is_quiet: flags[3],
         scrub_period_ms: scrub.0,
         scrub_requested: scrub.1,
     })
@@ -175,6 +176,7 @@ fn control() -> impl Strategy<Value = Control> {
         any::<bool>().prop_map(Control::RepairPaused),
         any::<bool>().prop_map(Control::RebalancingPaused),
         any::<bool>().prop_map(Control::CollectorOff),
+        any::<bool>().prop_map(Control::Quiet),
         any::<Option<u64>>().prop_map(Control::ScrubPeriod),
         Just(Control::RequestScrub),
     ]

@@ -134,6 +134,7 @@ pub struct MemberMove {
 
 /// Settings of background work that the operator changes while the cluster runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "independent switches")]
 pub struct Controls {
     /// Share of a disk's time that repair may use while clients use the disk, 1 to 100.
     pub repair_share_percent: u8,
@@ -143,6 +144,9 @@ pub struct Controls {
     pub is_rebalancing_paused: bool,
     /// Whether the collector is switched off.
     pub is_collector_off: bool,
+    /// Whether the store may be a copy of one that runs elsewhere. Until an operator promotes it, it expires
+    /// nothing, and neither sends nor deletes anything outside itself.
+    pub is_quiet: bool,
     /// Time within which each disk is scrubbed once, in milliseconds; `None` means each node's own setting.
     pub scrub_period_ms: Option<u64>,
     /// Time of the latest request to scrub all disks at once, by the root group's clock.
@@ -156,6 +160,7 @@ impl Default for Controls {
             is_repair_paused: false,
             is_rebalancing_paused: false,
             is_collector_off: false,
+            is_quiet: false,
             scrub_period_ms: None,
             scrub_requested: None,
         }

@@ -2,7 +2,7 @@
 
 use super::data::{LifecycleMutation, WriteCondition, extents};
 use super::feed::FeedMutation;
-use super::{AccountMutation, DataMutation, MaintenanceMutation, Mutation, RootMutation};
+use super::{AccountMutation, Control, DataMutation, MaintenanceMutation, Mutation, RootMutation};
 use crate::account::{Account, IssuedKey};
 use crate::checksum::{Checksum, ChecksumAlgorithm, ObjectChecksum};
 use crate::object::Extent;
@@ -50,10 +50,15 @@ use crate::version::NamedVersion;
 /// - imports, foreign version ids, and access keys with `@` or `+`
 /// - the count of replaced bytes, by which old copies are kept for a backup
 ///
+/// Version 10 adds:
+/// - quiet stores
+/// - orders of versions that follow their dates after a stop
+/// - locks that protect the copies of an import from that import
+///
 /// A command of an older version can follow one of a newer version, because leaders of data groups learn of
 /// the activation with a delay. Fields that a newer version has stored therefore keep their effect under all
 /// versions. For example, a stored quota also limits a command of version 2.
-pub const APPLY_VERSION: u32 = 9;
+pub const APPLY_VERSION: u32 = 10;
 
 /// Apply version that introduced the maintenance state. Once it is active, every process supports repair.
 pub const MAINTENANCE_VERSION: u32 = 5;
@@ -120,6 +125,15 @@ pub const IMPORT_VERSION: u32 = 9;
 /// Apply version that introduced copies by reference and renames.
 pub const SHARING_VERSION: u32 = 9;
 
+/// Apply version that introduced quiet stores.
+pub const QUIET_VERSION: u32 = 10;
+
+/// Apply version from which the order of a new version follows its date while the clock catches up after a stop.
+pub const DATED_ORDER_VERSION: u32 = 10;
+
+/// Apply version from which an import cannot remove a locked version.
+pub const IMPORT_LOCK_VERSION: u32 = 10;
+
 impl Mutation {
     /// Returns the lowest apply version that supports every feature that the mutation uses.
     ///
@@ -170,6 +184,9 @@ impl Mutation {
                 MaintenanceMutation::AddDataGroups { .. }
                 | MaintenanceMutation::OpenDataGroups { .. },
             )) => return DATA_GROUPS_VERSION,
+            Self::Root(RootMutation::Maintenance(MaintenanceMutation::SetControl(
+                Control::Quiet(_),
+            ))) => return QUIET_VERSION,
             Self::Root(RootMutation::Maintenance(_))
             | Self::Data(DataMutation::MarkRepaired { .. } | DataMutation::ReplaceBlob { .. }) => {
                 return MAINTENANCE_VERSION;

@@ -151,6 +151,8 @@ pub enum Control {
     RebalancingPaused(bool),
     /// Switches the collector off or on.
     CollectorOff(bool),
+    /// Makes the store quiet, or promotes it.
+    Quiet(bool),
     /// Scrub period in milliseconds, above 0; `None` returns to each node's own setting.
     ScrubPeriod(Option<u64>),
     /// Requests a scrub of all disks. Each request gets a later time than the one before.

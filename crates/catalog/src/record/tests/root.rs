@@ -174,6 +174,7 @@ fn maintenance_rows(golden: &mut Golden) {
         is_repair_paused: true,
         is_rebalancing_paused: false,
         is_collector_off: true,
+        is_quiet: false,
         scrub_period_ms: Some(86_400_000),
         scrub_requested: Some(TIME),
     };
