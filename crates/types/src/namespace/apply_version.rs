@@ -174,21 +174,10 @@ impl Mutation {
                     ..
                 }),
             ) => return IDENTITY_VERSION,
-            Self::Root(RootMutation::Maintenance(MaintenanceMutation::RetirePlacementGroups {
-                ..
-            })) => return RETIREMENT_VERSION,
-            Self::Root(RootMutation::Maintenance(
-                MaintenanceMutation::SetFilled { .. } | MaintenanceMutation::Batch(_),
-            )) => return LARGE_TOPOLOGY_VERSION,
-            Self::Root(RootMutation::Maintenance(
-                MaintenanceMutation::AddDataGroups { .. }
-                | MaintenanceMutation::OpenDataGroups { .. },
-            )) => return DATA_GROUPS_VERSION,
-            Self::Root(RootMutation::Maintenance(MaintenanceMutation::SetControl(
-                Control::Quiet(_),
-            ))) => return QUIET_VERSION,
-            Self::Root(RootMutation::Maintenance(_))
-            | Self::Data(DataMutation::MarkRepaired { .. } | DataMutation::ReplaceBlob { .. }) => {
+            Self::Root(RootMutation::Maintenance(mutation)) => {
+                return version_of_maintenance(mutation);
+            }
+            Self::Data(DataMutation::MarkRepaired { .. } | DataMutation::ReplaceBlob { .. }) => {
                 return MAINTENANCE_VERSION;
             }
             Self::Data(DataMutation::Sharing(_)) => return SHARING_VERSION,
@@ -276,6 +265,20 @@ fn has_foreign_parts(mutation: &Mutation) -> bool {
             }
             _ => false,
         },
+    }
+}
+
+const fn version_of_maintenance(mutation: &MaintenanceMutation) -> u32 {
+    match mutation {
+        MaintenanceMutation::RetirePlacementGroups { .. } => RETIREMENT_VERSION,
+        MaintenanceMutation::SetFilled { .. } | MaintenanceMutation::Batch(_) => {
+            LARGE_TOPOLOGY_VERSION
+        }
+        MaintenanceMutation::AddDataGroups { .. } | MaintenanceMutation::OpenDataGroups { .. } => {
+            DATA_GROUPS_VERSION
+        }
+        MaintenanceMutation::SetControl(Control::Quiet(_)) => QUIET_VERSION,
+        _ => MAINTENANCE_VERSION,
     }
 }
 
