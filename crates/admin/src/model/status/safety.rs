@@ -61,6 +61,10 @@ pub struct FullBackup {
     pub restorable_ms: Option<u64>,
     /// Bytes that a restore of that point needs.
     pub len_bytes: u64,
+    /// Ids of the master keys that a restore of that point needs.
+    pub master_keys: Vec<String>,
+    /// Ids of the master keys that only older points need.
+    pub older_master_keys: Vec<String>,
     /// Bytes that the running or the last backup has sent.
     pub sent_bytes: u64,
     /// Time of the last check that has passed.
