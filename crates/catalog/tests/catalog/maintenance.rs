@@ -245,6 +245,7 @@ fn weights_and_controls_are_checked_and_stored() {
         is_repair_paused: true,
         is_rebalancing_paused: true,
         is_collector_off: true,
+        is_quiet: false,
         scrub_period_ms: Some(5),
         scrub_requested: Some(group.now.plus_millis(1)),
     };
