@@ -12,6 +12,7 @@ pub mod drain;
 pub mod events;
 pub mod explain;
 pub mod feeds;
+pub mod history;
 pub mod iam;
 pub mod import;
 pub mod keys;

@@ -4,6 +4,7 @@ pub(crate) mod backup;
 mod blob_counts;
 pub(crate) mod clock;
 pub(crate) mod feeds;
+pub(crate) mod history;
 mod inventory;
 mod keys;
 mod memo;
@@ -25,6 +26,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_census::conversion::Conversions;
+use cairn_census::history::History;
 use cairn_census::reports::{CENSUS_RECORD, REPAIR_RECORD};
 use cairn_census::{Census, RepairReport, Surveyor};
 use cairn_client::reports::{ProcessList, ProcessReport, Role, WriteHealth};
@@ -130,9 +132,11 @@ impl Inspector {
             timeout(STATUS_TIMEOUT, Box::pin(self.feeds.read(&buckets))),
         );
         let now = self.meta.clock().now();
+        let mut history = History::default();
         match records {
             Ok(Ok(None)) => {}
-            Ok(Ok(Some(records))) => {
+            Ok(Ok(Some((records, recorded_history)))) => {
+                history = recorded_history;
                 let census = records.census.clone();
                 redundancy::add(&mut status, &layout, records, now);
                 status.survives = Box::pin(survival::count(
@@ -150,6 +154,7 @@ impl Inspector {
             status.feeds = Some(summary);
             status.findings.extend(findings);
         }
+        history::add(&mut status.findings, &history, layout.controls().is_quiet);
         let uptime = self
             .meta
             .clock()
@@ -163,22 +168,27 @@ impl Inspector {
         status
     }
 
-    /// Returns the coordinator's records; `None` if the root group has no leader or a format without them.
-    async fn read_records(&self, is_root_led: bool) -> Result<Option<Records>, QueryError> {
+    /// Returns the coordinator's records and the history; `None` if the root group has no leader or a format without them.
+    async fn read_records(
+        &self,
+        is_root_led: bool,
+    ) -> Result<Option<(Records, History)>, QueryError> {
         if !is_root_led || !self.meta.has_maintenance().await? {
             return Ok(None);
         }
         let records = WorkRecords::new(self.meta.clone());
-        let (census, repair, conversions) = futures::try_join!(
+        let (census, repair, conversions, history) = futures::try_join!(
             records.get(CENSUS_RECORD),
             records.get(REPAIR_RECORD),
-            Conversions::load(&records)
+            Conversions::load(&records),
+            History::load(&records)
         )?;
-        Ok(Some(Records {
+        let records = Records {
             census: census.and_then(|record| Census::from_record(&record)),
             repair: repair.and_then(|record| RepairReport::from_record(&record)),
             conversions: conversions.unfinished(),
-        }))
+        };
+        Ok(Some((records, history)))
     }
 
     /// Returns the status as far as the groups and nodes report it, without the list of problems.

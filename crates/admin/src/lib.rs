@@ -27,7 +27,7 @@ pub mod users;
 
 pub use commands::{
     Admin, Authenticate, Outbound, accounts, activity, add_groups, backup, census, clock, convert,
-    disks, drain, events, explain, feeds, iam, import, keys, move_group, orphan_collector,
+    disks, drain, events, explain, feeds, history, iam, import, keys, move_group, orphan_collector,
     placement, provision, quotas, rebalance, removal, repair, replication, rewind, scrub,
     storage_classes, usage,
 };

@@ -5,11 +5,12 @@
 //!
 //! The plans that the workers share with the admin API are here too: [`planning`] of pools, [`placement`] of
 //! members that move, [`filling`] and [`retirement`] of groups, [`conversion`] of blobs, and the mapping of
-//! [`storage_classes`].
+//! [`storage_classes`]. So are the records of the store's [`history`].
 
 mod comparison;
 pub mod conversion;
 pub mod filling;
+pub mod history;
 mod listing;
 mod pass;
 pub mod placement;

@@ -370,6 +370,25 @@ pub(crate) enum AdminCommand {
     /// then start with empty directories. Changes that the backup or this node's copy lacks are lost.
     /// For a single server, stop it, and use --from-disks.
     RestoreMetadata(RestoreArguments),
+    /// Declare a restored or copied store to be the real one.
+    ///
+    /// After a restore, a copy or --accept-outdated, a store is quiet. It serves reads and writes, but its lifecycle
+    /// rules expire and move nothing, it aborts no uploads, and it holds back replication, events, imports, changes of
+    /// cold tiers and backups to backup.url. This command lets all of that resume, and takes the cold tiers over from
+    /// any other copy. Never run it on a trial whose original is in use.
+    Promote {
+        /// Only show what would resume.
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Use a backup's place or a cold tier that was emptied or replaced.
+    ///
+    /// A store leaves a mark in each such place. If the mark is gone, the place may be an empty mount point, so the
+    /// store writes nothing there until you run this command. A changed URL needs no command.
+    AcceptPlace {
+        /// `backup`, or a cold tier as `tiers.NAME`.
+        place: String,
+    },
     /// Create certificates for TLS inside a cluster.
     ///
     /// Needs no server.
@@ -437,7 +456,7 @@ pub(crate) enum AdminCommand {
     /// Switch the removal of unused data on or off.
     ///
     /// The collector removes data on the disks that belongs to no object. A restore of the metadata switches it
-    /// off.
+    /// off. Switching it on after such a restore also promotes the store: see `cairn admin promote --help`.
     Collector {
         #[arg(value_enum, default_value = "status")]
         action: operator::collector::CollectorAction,

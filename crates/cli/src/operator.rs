@@ -15,6 +15,7 @@ pub(crate) mod drain;
 pub(crate) mod events;
 pub(crate) mod explain;
 pub(crate) mod grants;
+mod history;
 pub(crate) mod iam;
 pub(crate) mod import;
 pub(crate) mod key_terms;
@@ -170,6 +171,8 @@ pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<Exit
         AdminCommand::RestoreMetadata(restore) => {
             (server.restore_metadata)(&arguments.target, json, restore)?;
         }
+        AdminCommand::Promote { dry_run } => history::promote(&cli()?, *dry_run)?,
+        AdminCommand::AcceptPlace { place } => history::accept_place(&cli()?, place)?,
         AdminCommand::Ca(arguments) => ca::run(arguments, json)?,
         AdminCommand::Grant(grant) => grants::grant(&cli()?, grant)?,
         AdminCommand::Revoke(revoke) => grants::revoke(&cli()?, revoke)?,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use cairn_client::Awaited;
 use cairn_runtime::{error_chain, timer_now};
 use cairn_types::id::GroupId;
-use cairn_types::namespace::feed::{Consumer, ConsumerId, ConsumerPage, LEASE_TIME};
+use cairn_types::namespace::feed::{Consumer, ConsumerId, ConsumerKind, ConsumerPage, LEASE_TIME};
 use futures::future::join_all;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
@@ -74,6 +74,12 @@ impl Group {
     async fn acquire(&self) -> Instant {
         let (mut known, mut known_since) = (None, timer_now());
         loop {
+            // No long poll reports a promotion.
+            let wait_time = if (self.shared.is_quiet)() {
+                POLL_INTERVAL
+            } else {
+                WAIT_TIME
+            };
             let page = self.pending().await;
             let now = timer_now();
             if page.lease != known {
@@ -86,7 +92,7 @@ impl Group {
                     && now < known_since + LEASE_TIME
             });
             if !is_taken && page.consumers.is_empty() {
-                self.wait(page.stamp, WAIT_TIME).await;
+                self.wait(page.stamp, wait_time).await;
                 sleep_until(now + LIST_INTERVAL).await;
             } else if !is_taken && self.lease().await == Some(true) {
                 return now;
@@ -150,11 +156,21 @@ impl Group {
         sender
     }
 
-    /// Lists the consumers with work, and retries until that succeeds.
+    /// Lists the consumers with work that they may do now, and retries until that succeeds.
     async fn pending(&self) -> ConsumerPage {
         loop {
             match self.shared.feeds.consumers(self.id, None, true).await {
-                Ok(page) => return page,
+                Ok(mut page) => {
+                    if (self.shared.is_quiet)() {
+                        page.consumers.retain(|consumer| {
+                            matches!(
+                                consumer.id.kind,
+                                ConsumerKind::Journal | ConsumerKind::AccessLog
+                            )
+                        });
+                    }
+                    return page;
+                }
                 Err(error) => tracing::debug!(error = error_chain(&error), "cannot list consumers"),
             }
             sleep(POLL_INTERVAL).await;

@@ -39,6 +39,8 @@ pub struct Runner {
     pub meta: MetaClient,
     /// Handler for each kind of consumer.
     pub handlers: BTreeMap<ConsumerKind, Arc<dyn Handler>>,
+    /// Returns whether the store is quiet. Only logs are then handled, which stay in the store. Must not block.
+    pub is_quiet: Arc<dyn Fn() -> bool + Send + Sync>,
 }
 
 /// State that all tasks of a process share.
@@ -46,6 +48,7 @@ struct Shared {
     feeds: Feeds,
     clock: SharedClock,
     handlers: BTreeMap<ConsumerKind, Arc<dyn Handler>>,
+    is_quiet: Arc<dyn Fn() -> bool + Send + Sync>,
     tasks: Tasks,
     /// Id of this process in leases.
     holder: u64,
@@ -56,11 +59,16 @@ struct Shared {
 /// Runs consumers until `tasks` is stopped. Running steps then get a moment to finish, and the leases are
 /// released, so the metadata should stay reachable until `tasks` is joined.
 pub fn start(runner: Runner, tasks: &Tasks) {
-    let Runner { meta, handlers } = runner;
+    let Runner {
+        meta,
+        handlers,
+        is_quiet,
+    } = runner;
     let shared = Arc::new(Shared {
         feeds: Feeds::new(meta.clone()),
         clock: Arc::clone(meta.clock()),
         handlers,
+        is_quiet,
         tasks: tasks.clone(),
         holder: random::u64(),
         steps: Semaphore::new(STEPS_MAX),

@@ -36,7 +36,9 @@ pub struct Conditions<'a> {
     pub deletes_from: Timestamp,
     /// Destinations to which the bucket replicates.
     pub destinations: &'a [Destination],
-    /// Time of the next evaluation of a version whose actions wait for a destination; later than `now`.
+    /// Whether no version expires or moves. Restores from cold tiers go on.
+    pub is_quiet: bool,
+    /// Time of the next evaluation of a version whose actions wait for a destination or a promotion; later than `now`.
     pub review_at: Timestamp,
 }
 
@@ -300,12 +302,13 @@ impl<'a> Evaluation<'a> {
         Some(due.max(earliest).max(self.conditions.deletes_from))
     }
 
-    /// Returns the time before which a version neither expires nor moves, if a destination awaits it.
+    /// Returns the time before which a version neither expires nor moves, if a destination awaits it or the store is
+    /// quiet.
     fn held_until(&self, version: &VersionSummary) -> Option<Timestamp> {
         let state = version.replication.as_deref();
         let mut destinations = self.conditions.destinations.iter();
         let is_awaited = destinations.any(|destination| destination.awaits(state));
-        is_awaited.then_some(self.conditions.review_at)
+        (is_awaited || self.conditions.is_quiet).then_some(self.conditions.review_at)
     }
 
     fn matching(&self, len: u64, tags: &Tags) -> impl Iterator<Item = &'a Rule> {

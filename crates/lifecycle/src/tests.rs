@@ -23,6 +23,7 @@ struct Case {
     targets: BTreeMap<StorageClass, ClassTarget>,
     history: KeyHistory,
     deletes_from: Timestamp,
+    is_quiet: bool,
     destinations: Vec<Destination>,
 }
 
@@ -44,6 +45,7 @@ impl Case {
             now,
             deletes_from: self.deletes_from,
             destinations: &self.destinations,
+            is_quiet: self.is_quiet,
             review_at: now.plus_millis(86_400_000),
         };
         Evaluation::new(conditions, KEY)

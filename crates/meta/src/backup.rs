@@ -85,6 +85,19 @@ pub trait BackupStore: Send + Sync {
     fn disks(&self) -> Option<&dyn DiskUpkeep> {
         None
     }
+
+    /// Whether no backup is to be attempted, because the place is outside a store that is quiet.
+    fn is_paused(&self) -> bool {
+        false
+    }
+
+    /// Checks that files may be written now, as `put` does.
+    ///
+    /// # Errors
+    /// The place cannot be read, lacks the store's mark, or has that of another copy.
+    async fn confirm(&self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 /// Place and schedule of the backup.
@@ -376,17 +389,24 @@ impl Backup {
         self.metrics.counter(name, &[("kind", kind)]).inc_by(len);
     }
 
-    /// Returns the folder of the node's cluster since its last restore.
+    /// Returns the folder of the present history of the node's cluster.
     fn folder(&self, node: &Node) -> Result<Folder, BackupError> {
         let closed = || io::Error::other("the node is closing");
         let cluster = node.cluster().ok_or_else(closed)?;
-        let restored_ms = crate::restore::restored_ms(node.root().ok_or_else(closed)?.tables())?;
+        let history_ms = crate::restore::history_ms(node.root().ok_or_else(closed)?.tables())?;
         let store = Arc::clone(&self.config.store);
-        Ok(Folder::new(store, cluster, restored_ms))
+        Ok(Folder::new(store, cluster, history_ms))
     }
 }
 
 impl BackupProgress {
+    /// Records that the files which were written so far are gone, or belong to another history.
+    fn forget_files(&mut self) {
+        self.status.restorable_ms = 0;
+        self.stream_number += 1;
+        (self.unbroken_from, self.snapshot_cut) = (None, None);
+    }
+
     /// Whether the stream continues the newest snapshot without a gap.
     fn has_base(&self) -> bool {
         self.unbroken_from.is_some() && self.snapshot_cut >= self.unbroken_from

@@ -42,6 +42,12 @@ use crate::watermark::{self, Position};
 /// Name of the work record with the time of the last restore, in milliseconds as decimal digits.
 const RESTORE_RECORD: &str = "restore";
 
+/// Name of the work record that begins with the name of the present history: see `cairn_census::history`.
+///
+/// A history can also begin through the log. It is apart from `RESTORE_RECORD`, because a replica that lacks such a
+/// change is merely behind, and must not be kept out.
+const HISTORY_RECORD: &str = "history";
+
 /// Work records that describe the disks as they were before the restore.
 const OUTDATED_RECORDS: [&str; 3] = ["census", "unfinished-census", "repair"];
 
@@ -227,9 +233,20 @@ pub fn is_superseded(topology: &Topology, node: NodeId) -> bool {
 
 /// Returns the time of the last restore according to the root group's tables; 0 if there was none.
 pub(crate) fn restored_ms(root: &Tables) -> io::Result<u64> {
-    let records = crate::keeper::work_records(root, RESTORE_RECORD).map_err(io::Error::other)?;
-    let record = records.iter().find(|record| record.name == RESTORE_RECORD);
-    let time = record.and_then(|record| str::from_utf8(&record.value).ok()?.parse().ok());
+    recorded_time(root, RESTORE_RECORD)
+}
+
+/// Returns the time at which the present history began, according to the root group's tables; 0 for the first.
+pub(crate) fn history_ms(root: &Tables) -> io::Result<u64> {
+    Ok(recorded_time(root, HISTORY_RECORD)?.max(restored_ms(root)?))
+}
+
+/// Returns the number with which a work record begins; 0 if there is no such record.
+fn recorded_time(root: &Tables, name: &str) -> io::Result<u64> {
+    let records = crate::keeper::work_records(root, name).map_err(io::Error::other)?;
+    let record = records.iter().find(|record| record.name == name);
+    let text = record.and_then(|record| str::from_utf8(&record.value).ok());
+    let time = text.and_then(|text| text.split(' ').next()?.parse().ok());
     Ok(time.unwrap_or(0))
 }
 
@@ -245,7 +262,8 @@ fn adapt(
     for tables in groups {
         until = until.max(cairn_catalog::group_clock(&tables.latest()).map_err(io::Error::other)?);
     }
-    let now = target.now.max(until).plus_millis(1);
+    let former = Timestamp::from_millis(history_ms(root)?);
+    let now = target.now.max(until).max(former).plus_millis(1);
     let node = MetaNode {
         id: crate::open::new_node(),
         name: target.name.clone(),
@@ -304,8 +322,7 @@ fn read_topology(root: &Tables) -> io::Result<Topology> {
     }
 }
 
-/// Makes the groups agree on the buckets, and switches the collector off: shards that the restored metadata
-/// does not refer to may be the only trace of lost objects.
+/// Makes the groups agree on the buckets, and begins a new history.
 fn edit_rows(
     groups: &[Arc<Tables>],
     node: MetaNode,
@@ -350,19 +367,33 @@ fn edit_rows(
         cairn_catalog::restore_feeds(&mut overlay, now).map_err(io::Error::other)?;
         tables.write(overlay.into_writes(), tables.applied())?;
     }
+    begin_history(root, now)?;
+    Ok(restored)
+}
+
+/// Records the restore, and makes the store quiet, because its original may still run. Also switches the collector
+/// off: shards that the restored metadata does not refer to may be the only trace of lost objects.
+fn begin_history(root: &Tables, now: Timestamp) -> io::Result<()> {
+    let history = format!(
+        "{} {} restored-metadata",
+        now.as_millis(),
+        history_ms(root)?
+    );
     let record = |name: &str, value: String| MaintenanceMutation::PutWorkRecord {
         name: name.to_owned(),
         value: Bytes::from(value),
     };
     let changes = [
         MaintenanceMutation::SetControl(Control::CollectorOff(true)),
+        MaintenanceMutation::SetControl(Control::Quiet(true)),
         record(RESTORE_RECORD, now.as_millis().to_string()),
+        record(HISTORY_RECORD, history),
     ];
     let deletions = OUTDATED_RECORDS.map(|name| record(name, String::new()));
     for change in deletions.into_iter().chain(changes) {
         execute(root, Mutation::Root(RootMutation::Maintenance(change)))?;
     }
-    Ok(restored)
+    Ok(())
 }
 
 /// Applies a mutation without a log entry. Other nodes get its effects with their first snapshot.
@@ -372,7 +403,7 @@ fn execute(tables: &Tables, mutation: Mutation) -> io::Result<Reply> {
     let view = tables.latest();
     let now = cairn_catalog::group_clock(&view).map_err(io::Error::other)?;
     let command = Command {
-        apply_version: MAINTENANCE_VERSION,
+        apply_version: mutation.min_apply_version().max(MAINTENANCE_VERSION),
         request: MutationRequest {
             request: RequestId::new(random::u128()),
             id_created_at: now,

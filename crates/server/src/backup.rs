@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use cairn_client::Blobs;
-use cairn_config::{BackupLocation, BackupSection};
+use cairn_config::{BackupLocation, BackupSection, RemoteBucket};
 use cairn_crypto::KeyRing;
 use cairn_disk_backup::DiskStore;
 use cairn_meta::{BackupConfig, BackupStore};
@@ -32,21 +32,23 @@ pub(crate) struct Backup {
 }
 
 impl Backup {
-    /// Selects the place. The disks are the default if `can_use_disks`, which needs a master key. Blocks.
-    pub(crate) fn new(section: &BackupSection, can_use_disks: bool) -> Result<Self> {
+    /// Selects the place. Without `elsewhere`, the disks are the default if `can_use_disks`, which needs a master key.
+    pub(crate) fn new(
+        section: &BackupSection,
+        elsewhere: Option<Arc<dyn BackupStore>>,
+        can_use_disks: bool,
+    ) -> Self {
         let disks = Arc::new(DiskStore::default());
         let default: Arc<dyn BackupStore> = Arc::<DiskStore>::clone(&disks);
         let default = (section.on_disks && can_use_disks).then_some(default);
-        let config = configured_store(section)?
-            .or(default)
-            .map(|store| BackupConfig {
-                store,
-                interval: section.interval.get(),
-                snapshot_interval: section.snapshot_interval.get(),
-                retention: section.retention.get(),
-                max_held_bytes: section.max_held_bytes,
-            });
-        Ok(Self { config, disks })
+        let config = elsewhere.or(default).map(|store| BackupConfig {
+            store,
+            interval: section.interval.get(),
+            snapshot_interval: section.snapshot_interval.get(),
+            retention: section.retention.get(),
+            max_held_bytes: section.max_held_bytes,
+        });
+        Self { config, disks }
     }
 
     /// Gives the backup access to the disks. If it has another place or is off, a task in `tasks` frees them.
@@ -81,10 +83,13 @@ pub(crate) fn configured_store(section: &BackupSection) -> Result<Option<Arc<dyn
     Ok(match section.location()? {
         None => None,
         Some(BackupLocation::Directory(path)) => Some(Arc::new(DirectoryStore::new(path))),
-        Some(BackupLocation::Bucket(bucket)) => {
-            Some(Arc::new(BucketStore(remotes::bucket(&bucket)?)))
-        }
+        Some(BackupLocation::Bucket(bucket)) => Some(bucket_store(&bucket)?),
     })
+}
+
+/// Returns the files of a bucket. Reads the files of keys and certificates. Blocks.
+pub(crate) fn bucket_store(settings: &RemoteBucket) -> Result<Arc<dyn BackupStore>> {
+    Ok(Arc::new(BucketStore(remotes::bucket(settings)?)))
 }
 
 /// Removes the backup from the disks whenever the leader has a verified one elsewhere, or none. Runs forever.

@@ -184,12 +184,7 @@ impl Roles {
     }
 
     /// Starts the workers, and the backup of everything if it is configured.
-    pub(crate) fn start_workers(
-        &self,
-        config: &Config,
-        secrets: &Secrets,
-        remotes: &Remotes,
-    ) -> Result<()> {
+    pub(crate) fn start_workers(&self, config: &Config, secrets: &Secrets, remotes: &Remotes) {
         let (all, tasks) = (Arc::new(|_| true), &self.client_tasks);
         let activity = self.clients.start_workers(
             config,
@@ -198,10 +193,10 @@ impl Roles {
             all,
             tasks,
         );
-        if let Some(schedule) = Schedule::new(&config.backup, self, secrets, activity)? {
+        let place = remotes.places.backup();
+        if let Some(schedule) = Schedule::new(&config.backup, place, self, secrets, activity) {
             tasks.spawn_essential("back up everything", schedule.run());
         }
-        Ok(())
     }
 
     /// Stops all roles in reverse order of their start, so that clients stop before the services they call.

@@ -180,9 +180,11 @@ impl GatewayParts<'_> {
             (ConsumerKind::AccessLog, logs),
             (ConsumerKind::Import, Arc::new(passes)),
         ];
+        let topology = self.services.clients.topology.clone();
         let runner = Runner {
             meta: self.services.clients.meta.clone(),
             handlers: BTreeMap::from(handlers),
+            is_quiet: Arc::new(move || topology.current().controls().is_quiet),
         };
         cairn_feed::start(runner, tasks);
         replication

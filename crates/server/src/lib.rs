@@ -12,6 +12,7 @@ mod directories;
 mod encryption;
 mod explain;
 mod gateway;
+mod history;
 mod identity;
 mod machine;
 mod master_key;

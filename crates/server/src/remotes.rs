@@ -17,6 +17,8 @@ use cairn_runtime::{Secret, SystemClock, text};
 use cairn_targets::Targets;
 use http::Uri;
 
+use crate::history::Places;
+
 /// Maximum length of a file with a secret key in bytes.
 const SECRET_FILE_LEN_MAX: u64 = 4096;
 
@@ -25,6 +27,8 @@ const SECRET_FILE_LEN_MAX: u64 = 4096;
 pub(crate) struct Remotes {
     pub(crate) vault: Option<VaultConfig>,
     pub(crate) tiers: BTreeMap<String, Bucket>,
+    /// `backup.url` and the tiers, with their marks.
+    pub(crate) places: Places,
     pub(crate) targets: Targets,
     pub(crate) replication: cairn_replication::Remotes,
 }
@@ -34,6 +38,7 @@ impl Remotes {
     pub(crate) fn all(config: &Config) -> Result<Self> {
         Ok(Self {
             tiers: tiers(config)?,
+            places: Places::of_server(config)?,
             ..Self::of_role(Role::Gateway, config)?
         })
     }
@@ -53,6 +58,7 @@ impl Remotes {
             Role::Meta => Self {
                 vault: vault(config)?,
                 tiers: tiers(config)?,
+                places: Places::of_cluster(config)?,
                 ..common
             },
             Role::Gateway => Self {

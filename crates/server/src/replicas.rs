@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use cairn_config::{BackupSection, Config, values};
+use cairn_config::{Config, values};
 use cairn_crypto::KeyRing;
 use cairn_meta::{BackupStore, ClusterIdentity, Meta};
 use cairn_rpc::channel::Channel;
@@ -90,11 +90,11 @@ impl Replicas {
             .cluster
             .unwrap_or_else(|| ClusterId::new(random::u128()));
         // `backup.url` is the place for the backup of everything, which builds on this one.
-        let section = BackupSection {
-            url: String::new(),
-            ..config.backup.clone()
-        };
-        let backup = Arc::new(Backup::new(&section, directories.memory.is_none())?);
+        let backup = Arc::new(Backup::new(
+            &config.backup,
+            None,
+            directories.memory.is_none(),
+        ));
         let opener = Arc::new(Opener::new(config, backup.config.clone(), context, tasks));
         directories.roster.cluster = cluster.to_string();
         let locations = locations(directories);
@@ -226,13 +226,13 @@ impl Replicas {
         Some(Arc::clone(&self.backup.config.as_ref()?.store))
     }
 
-    /// Returns the directory of the root group's leader, and the time of the metadata's last restore or 0.
+    /// Returns the directory of the root group's leader, and the time at which the history began or 0.
     pub(crate) fn leader(&self) -> Option<(PathBuf, u64)> {
         let leader = self
             .running
             .iter()
             .find(|replica| replica.meta.leads(GroupId::ROOT))?;
-        Some((leader.dir.clone(), leader.meta.restored_ms()?))
+        Some((leader.dir.clone(), leader.meta.history_ms()?))
     }
 
     /// Tries for a moment to add the newest changes to the backup, so that a restore after a stop loses nothing.

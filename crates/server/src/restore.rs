@@ -20,18 +20,24 @@ use crate::{backup, identity};
 use disks::StoppedServer;
 use report::Restored;
 
+/// Last lines of every restore.
+const QUIET: &str = "\
+The restored store is quiet: it expires nothing, and holds back replication, events, imports, cold
+tiers and backup.url. If it replaces the original, check its lifecycle rules, and then run
+`cairn admin promote`.";
+
 const NEXT_STEPS: &str = "\
 Next:
   1. Empty the directories of the other metadata nodes, keeping their contents in a safe place.
   2. Start this node, then all other processes. Restart any that kept running since before the loss.
   3. Run `cairn admin fsck`. The collector is off, so that shards of lost objects stay on the disks.
-  4. Run `cairn admin collector on` to free their space.";
+  4. Run `cairn admin collector on` to free their space. This also promotes the store.";
 
 const NEXT_STEPS_OF_ONE_SERVER: &str = "\
 Next:
   1. Start the server.
   2. Run `cairn admin fsck`. The collector is off, so that shards of lost objects stay on the disks.
-  3. Run `cairn admin collector on` to free their space.";
+  3. Run `cairn admin collector on` to free their space. This also promotes the store.";
 
 pub(super) fn run(
     target: &TargetArguments,
@@ -73,7 +79,9 @@ pub(super) fn run(
     } else {
         NEXT_STEPS
     };
-    print(json, &restored, || restored.text(next_steps))
+    print(json, &restored, || {
+        restored.text(&format!("{next_steps}\n{QUIET}"))
+    })
 }
 
 /// Builds the restored node beside the present files, provided that no metadata node runs.

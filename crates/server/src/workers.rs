@@ -35,6 +35,7 @@ impl Clients {
         is_responsible: IsResponsible,
         tasks: &Tasks,
     ) -> Arc<Activity> {
+        remotes.places.keep(self, &is_responsible, tasks);
         let converter = Converter {
             is_responsible: Arc::clone(&is_responsible),
             recoder: recoder.clone(),
@@ -107,6 +108,7 @@ impl Clients {
             self.meta.clone(),
             self.topology.clone(),
             remotes.tiers.clone(),
+            remotes.places.tier_guard(),
             self.context.metrics.clone(),
         );
         let sweeping = transfers

@@ -47,7 +47,7 @@ pub use decisions::Decisions;
 pub use lifecycle::Lifecycle;
 pub use planner::Planner;
 pub use recoder::{CallRecoder, Recoder};
-pub use transfers::Transfers;
+pub use transfers::{TierAccess, TierGuard, Transfers};
 pub use uploads::UploadExpiry;
 
 /// Intervals of the background tasks, and the minimum age of an orphan.

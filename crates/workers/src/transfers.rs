@@ -26,10 +26,24 @@ use cairn_types::namespace::{DataQuery, DataView, Refusal};
 use cairn_types::object::ObjectVersion;
 use cairn_types::storage_class::StorageClass;
 use cairn_types::version::NamedVersion;
+use futures::future::BoxFuture;
 
 use crate::backup::RoomCache;
 use crate::recoder::Recoder;
 use tiers::{ActiveCopy, TierError, Tiers};
+
+/// Change of a cold tier.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TierAccess {
+    /// Upload of a copy.
+    Write,
+    /// Deletion of copies.
+    Delete,
+}
+
+/// Returns whether the store may change the tier with this name now. Another copy of the store may use the tier too.
+pub type TierGuard =
+    Arc<dyn Fn(&str, TierAccess) -> BoxFuture<'static, io::Result<bool>> + Send + Sync>;
 
 /// Mover of bytes between pools and cold tiers. Clones share their state.
 #[derive(Clone)]
@@ -40,6 +54,7 @@ pub struct Transfers {
     schedule: Schedule,
     topology: TopologyCache,
     tiers: Arc<Tiers>,
+    guard: TierGuard,
     backup: Arc<RoomCache>,
     metrics: Metrics,
 }
@@ -91,10 +106,12 @@ impl Transfers {
         meta: MetaClient,
         topology: TopologyCache,
         tiers: BTreeMap<String, Bucket>,
+        guard: TierGuard,
         metrics: Metrics,
     ) -> Self {
         Self {
             tiers: Arc::new(Tiers::new(tiers, metrics.clone())),
+            guard,
             backup: Arc::default(),
             schedule: Schedule::new(meta.clone()),
             engine: recoder.engine.clone(),

@@ -69,7 +69,7 @@ impl UploadExpiry {
     async fn search(&self) -> Result<(), QueryError> {
         let layout = self.topology.refresh().await?;
         // Restored metadata may show an upload as open that was completed later.
-        if layout.controls().is_collector_off {
+        if layout.controls().is_collector_off || layout.controls().is_quiet {
             return Ok(());
         }
         let mut result = Ok(());

@@ -8,10 +8,12 @@ use serde::{Deserialize, Serialize};
 use super::Admin;
 use crate::inspect::backup::writer;
 pub use crate::inspect::backup::{Backup, NO_BACKUP};
+use crate::inspect::history::{NO_BACKUP_WHILE_QUIET, follows_from_quiet};
 use crate::inspect::query_meta_nodes;
 use crate::inspect::server::check_backup;
 use crate::manage::ClusterManager;
 use crate::model::error::ChangeError;
+use crate::model::status::FindingKind;
 
 /// Path of the endpoint that returns a [`Backup`].
 pub const STATUS_PATH: &str = "/admin/v1/backup";
@@ -35,10 +37,22 @@ pub struct BackupRequest {
 
 /// Returns the state of the backup. Needs no leader.
 pub(crate) async fn show(admin: &Admin) -> Result<Backup, ChangeError> {
-    match of_everything(&admin.manager) {
-        Some(backup) => Ok(backup),
-        None => Ok(of_metadata(&admin.manager).await),
+    let mut backup = match of_everything(&admin.manager) {
+        Some(backup) => backup,
+        None => of_metadata(&admin.manager).await,
+    };
+    if admin.manager.topology.current().controls().is_quiet
+        && backup.location.is_some()
+        && !backup.is_on_disks
+    {
+        backup
+            .findings
+            .retain(|finding| !follows_from_quiet(finding));
+        backup
+            .findings
+            .push(FindingKind::Quiet.about("", NO_BACKUP_WHILE_QUIET));
     }
+    Ok(backup)
 }
 
 async fn of_metadata(manager: &ClusterManager) -> Backup {
@@ -84,6 +98,12 @@ fn of_everything(manager: &ClusterManager) -> Option<Backup> {
 
 /// Passes a request to the node that writes the backup.
 pub(crate) async fn request(admin: &Admin, body: BackupRequest) -> Result<Backup, ChangeError> {
+    if admin.manager.layout().await?.controls().is_quiet {
+        let backup = show(admin).await?;
+        if backup.location.is_some() && !backup.is_on_disks {
+            return Err(ChangeError::refused(NO_BACKUP_WHILE_QUIET));
+        }
+    }
     let clock = admin.manager.meta.clock();
     if let Some(server) = admin
         .manager

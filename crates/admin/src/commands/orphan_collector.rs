@@ -3,7 +3,7 @@
 use cairn_types::namespace::Control;
 use serde::{Deserialize, Serialize};
 
-use super::Admin;
+use super::{Admin, history};
 use crate::model::error::ChangeError;
 
 /// Path of the endpoint that returns the [`CollectorSwitch`].
@@ -17,21 +17,32 @@ pub const SWITCH_PATH: &str = "/admin/v1/switch-collector";
 pub struct CollectorSwitch {
     /// Whether orphans are removed and forgotten uploads aborted.
     pub is_on: bool,
+    /// Whether the store is quiet, so that it aborts no uploads either way. Ignored in a request.
+    #[serde(default)]
+    pub is_quiet: bool,
 }
 
 pub(crate) async fn show(admin: &Admin) -> Result<CollectorSwitch, ChangeError> {
-    let is_on = !admin.manager.layout().await?.controls().is_collector_off;
-    Ok(CollectorSwitch { is_on })
+    let controls = admin.manager.layout().await?.controls();
+    Ok(CollectorSwitch {
+        is_on: !controls.is_collector_off,
+        is_quiet: controls.is_quiet,
+    })
 }
 
 pub(crate) async fn switch(
     admin: &Admin,
     wanted: CollectorSwitch,
 ) -> Result<CollectorSwitch, ChangeError> {
-    if show(admin).await? != wanted {
+    let before = show(admin).await?;
+    if before.is_on != wanted.is_on {
+        // Scripts for earlier releases end a restore of the metadata with this switch.
+        if wanted.is_on && before.is_quiet {
+            history::finish_metadata_restore(&admin.manager).await?;
+        }
         let control = Control::CollectorOff(!wanted.is_on);
         admin.manager.set_control(control).await?;
         tracing::info!(is_on = wanted.is_on, "switched the orphan collector");
     }
-    Ok(wanted)
+    show(admin).await
 }

@@ -17,8 +17,8 @@ use crate::commands::feeds::{self, cursor, limits};
 use crate::commands::keys::{self, reseal};
 use crate::commands::{
     Admin, accounts, activity, add_groups, backup, clock, convert, disks, drain, events, explain,
-    iam, import, move_group, orphan_collector, placement, provision, quotas, rebalance, removal,
-    repair, replication, rewind, scrub, storage_classes, usage,
+    history, iam, import, move_group, orphan_collector, placement, provision, quotas, rebalance,
+    removal, repair, replication, rewind, scrub, storage_classes, usage,
 };
 use crate::model::ChangeResult;
 use crate::model::error::ChangeError;
@@ -199,6 +199,8 @@ endpoints! {
     POST, UPKEEP_BODY_LIMIT {
         RequestBackup = backup::REQUEST_PATH => backup::request(admin, read(body)?),
         SwitchCollector = orphan_collector::SWITCH_PATH => orphan_collector::switch(admin, read(body)?),
+        Promote = history::PROMOTE_PATH => history::promote(admin, read(body)?),
+        AcceptPlace = history::ACCEPT_PLACE_PATH => history::accept_place(admin, read(body)?),
         ConfirmClock = clock::CONFIRM_PATH => clock::confirm(admin, read(body)?),
         CensusStep = census::STEP_PATH => census::step(admin, read(body)?),
         FsckStep = strays::STEP_PATH => strays::step(admin, read(body)?),

@@ -22,12 +22,21 @@ pub(super) fn run(cli: &Cli, action: CollectorAction) -> Result<()> {
         request(cli.api.get(PATH))?
     } else {
         let is_on = action == CollectorAction::On;
-        request(cli.api.post(SWITCH_PATH, &CollectorSwitch { is_on }))?
+        let wanted = CollectorSwitch {
+            is_on,
+            is_quiet: false,
+        };
+        request(cli.api.post(SWITCH_PATH, &wanted))?
     };
     let text = if switch.is_on {
         "the collector is on: orphaned data is removed"
     } else {
         "the collector is off: orphaned data and forgotten uploads are kept"
     };
-    cli.print(&switch, || text.to_owned())
+    let quiet = if switch.is_quiet {
+        "\nthe store is quiet: if it is the real one, run `cairn admin promote`"
+    } else {
+        ""
+    };
+    cli.print(&switch, || format!("{text}{quiet}"))
 }

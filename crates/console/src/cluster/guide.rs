@@ -91,6 +91,8 @@ guides! {
     ReplicaStopped => replica_stopped, Cause, fewer_copies, Operator, "activity";
     MetadataDamaged => metadata_damaged, Cause, fewer_copies, Operator, "scrub";
     BackupStale => backup_stale, Cause, old_backup, Resumes, "backup";
+    PlaceMissing => place_missing, Cause, place_unused, Resumes, "status";
+    OtherCopy => other_copy, Cause, two_copies, Operator, "promote --dry-run";
     ClockStepped => clock_stepped, Cause, expiry_held, Operator, "clock status";
     StorageNodeUnreachable => storage_node_unreachable, Cause, fewer_shards, Repair, "census";
     StorageNodeCutOff => storage_node_cut_off, Cause, old_topology, Operator, "nodes";
@@ -111,6 +113,7 @@ guides! {
     RepairStuck => repair_stuck, Warning, no_repair, Resumes, "repair";
     RepairPaused => repair_paused, Warning, no_repair, Operator, "repair resume";
     CollectorOff => collector_off, Warning, orphans_stay, Operator, "fsck";
+    Quiet => quiet, Warning, work_held, Operator, "promote --dry-run";
     ClockCatchingUp => clock_catching_up, Warning, expiry_held, Automatic, "clock status";
     CensusMissing => census_missing, Warning, unknown_losses, Operator, "census";
     BackupFailing => backup_failing, Warning, old_backup, Resumes, "backup";

@@ -202,6 +202,20 @@ fn version_is_restored_while_its_deletion_is_withheld() {
 }
 
 #[test]
+fn quiet_store_neither_expires_nor_moves_versions_but_restores_them() {
+    let rules = vec![expire_noncurrent(1, None), transition(1, GlacierIr)];
+    let mut case = Case::new(rules, vec![object(2), object(1)]);
+    case.object(1).restore = Some(RestoreState::Ongoing { days: 2 });
+    case.is_quiet = true;
+
+    let (work, next) = case.evaluate(midnight(9));
+
+    assert_eq!((work.actions, next), (Vec::new(), Some(midnight(10))));
+    let kinds: Vec<_> = work.transfers.iter().map(|one| one.kind).collect();
+    assert_eq!(kinds, [TransferKind::Restore { days: 2 }]);
+}
+
+#[test]
 fn small_objects_move_only_if_the_minimum_or_a_size_condition_allows_it() {
     for (minimum, class, larger_than, moves) in [
         (MinimumSize::AllClasses, Glacier, None, false),

@@ -2,13 +2,13 @@
 //!
 //! ```text
 //! <cluster>/place                                    BackupPlace
-//! <cluster>/<restored>/snapshots/<time>-<random>     BackupSnapshot
-//! <cluster>/<restored>/rows/<time>-<random>/<group>-<part>   BackupRows
-//! <cluster>/<restored>/log/<cut>-<start>-<random>-<end>     BackupSegment
+//! <cluster>/<history>/snapshots/<time>-<random>     BackupSnapshot
+//! <cluster>/<history>/rows/<time>-<random>/<group>-<part>   BackupRows
+//! <cluster>/<history>/log/<cut>-<start>-<random>-<end>     BackupSegment
 //! ```
 //!
-//! `restored` is the time of the cluster's last restore, or 0: a restore begins a new history, whose log
-//! indexes repeat lost ones. `cut` is the sum of the log lengths that the writer was shipping up to, and `start`
+//! `history` is the time at which the cluster's history began, or 0: the log indexes of a new history repeat
+//! those of another. `cut` is the sum of the log lengths that the writer was shipping up to, and `start`
 //! and `end` are their sums before and after the segment. Earlier releases wrote no `end`.
 //! Numbers are decimal and padded, so that names sort in the order of writing.
 //!
@@ -33,20 +33,20 @@ pub(super) const MESSAGE_LEN: usize = 8 * 1024 * 1024;
 const MAGIC: &[u8; 7] = b"cairnbk";
 const FORMAT: u8 = b'1';
 
-/// Files of one cluster between two of its restores.
+/// Files of one history of a cluster.
 #[derive(Clone)]
 pub(crate) struct Folder {
     store: Arc<dyn BackupStore>,
     cluster: ClusterId,
-    restored_ms: u64,
+    history_ms: u64,
 }
 
 impl Folder {
-    pub(super) fn new(store: Arc<dyn BackupStore>, cluster: ClusterId, restored_ms: u64) -> Self {
+    pub(super) fn new(store: Arc<dyn BackupStore>, cluster: ClusterId, history_ms: u64) -> Self {
         Self {
             store,
             cluster,
-            restored_ms,
+            history_ms,
         }
     }
 
@@ -62,8 +62,8 @@ impl Folder {
                 continue;
             };
             let histories = list(store.as_ref(), &format!("{id}/")).await?;
-            for restored_ms in histories.iter().rev().filter_map(|name| name.parse().ok()) {
-                let folder = Self::new(Arc::clone(store), id, restored_ms);
+            for history_ms in histories.iter().rev().filter_map(|name| name.parse().ok()) {
+                let folder = Self::new(Arc::clone(store), id, history_ms);
                 if !folder.snapshots().await?.is_empty() {
                     found.push(folder);
                     break;
@@ -92,13 +92,17 @@ impl Folder {
         self.cluster
     }
 
+    pub(super) fn history_ms(&self) -> u64 {
+        self.history_ms
+    }
+
     pub(super) fn place(&self) -> String {
         format!("{}/place", self.cluster)
     }
 
     /// Returns the name of a file or a subfolder.
     pub(super) fn path(&self, rest: &str) -> String {
-        format!("{}/{:013}/{rest}", self.cluster, self.restored_ms)
+        format!("{}/{:013}/{rest}", self.cluster, self.history_ms)
     }
 
     pub(super) fn snapshot(&self, snapshot: &str) -> String {
@@ -157,10 +161,10 @@ impl Folder {
     pub(super) async fn others(&self) -> Result<Vec<Self>, BackupError> {
         let names = list(self.store.as_ref(), &format!("{}/", self.cluster)).await?;
         let times = names.iter().filter_map(|name| name.parse::<u64>().ok());
-        let others = times.filter(|restored_ms| *restored_ms != self.restored_ms);
+        let others = times.filter(|history_ms| *history_ms != self.history_ms);
         Ok(others
-            .map(|restored_ms| Self {
-                restored_ms,
+            .map(|history_ms| Self {
+                history_ms,
                 ..self.clone()
             })
             .collect())
@@ -168,7 +172,7 @@ impl Folder {
 
     /// Whether a restore would prefer this history to `other`.
     pub(super) async fn supersedes(&self, other: &Self) -> Result<bool, BackupError> {
-        Ok(self.restored_ms > other.restored_ms && !self.snapshots().await?.is_empty())
+        Ok(self.history_ms > other.history_ms && !self.snapshots().await?.is_empty())
     }
 
     /// Deletes all files. The segments are last, so that no snapshot is left to pass for the newest state.

@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::coverage::Coverage;
 use super::files::{Folder, MESSAGE_LEN};
-use super::{Backup, BackupError, BackupProgress, Cut, POLL_INTERVAL, take_cut};
+use super::{Backup, BackupError, BackupProgress, Cut, POLL_INTERVAL, catch_up, take_cut};
 use crate::group::Group;
 use crate::growth::founding_position;
 use crate::node::Node;
@@ -33,6 +33,8 @@ struct Shipper {
     backup: Arc<Backup>,
     /// `None` until the end has been read from the backup.
     end: Option<StreamEnd>,
+    /// History of the last round.
+    history_ms: Option<u64>,
 }
 
 /// Runs forever.
@@ -42,6 +44,7 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
         node,
         backup,
         end: None,
+        history_ms: None,
     };
     let (mut was_leader, mut due, mut seen_request) = (false, clock.monotonic(), 0);
     let mut backoff = shipper.backup.backoff(shipper.backup.config.interval);
@@ -52,6 +55,11 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
         if is_leader != was_leader {
             shipper.change_role(is_leader);
             (was_leader, due) = (is_leader, clock.monotonic());
+        }
+        if shipper.backup.config.store.is_paused() {
+            shipper.backup.update(|now| now.status.log_error.clear());
+            due = clock.monotonic();
+            continue;
         }
         let status = shipper.backup.progress().status.clone();
         let had_failed = !status.log_error.is_empty();
@@ -123,7 +131,16 @@ impl Shipper {
     }
 
     async fn round(&mut self, is_leader: bool) -> Result<(), BackupError> {
+        if let Some(root) = self.node.root().filter(|_| is_leader) {
+            // A new leader may not have applied the beginning of a history yet.
+            catch_up(&self.node, &root).await?;
+        }
         let folder = self.backup.folder(&self.node)?;
+        let former_ms = self.history_ms.replace(folder.history_ms());
+        if former_ms.is_some_and(|former_ms| former_ms != folder.history_ms()) {
+            self.end = None;
+            self.backup.update(BackupProgress::forget_files);
+        }
         if !self.backup.is_on_disks() {
             self.check_place(&folder, is_leader).await?;
         }
@@ -134,6 +151,10 @@ impl Shipper {
             self.end = self.find_end(&folder).await?;
         }
         let cut = take_cut(&self.node).await?;
+        if self.backup.folder(&self.node)?.history_ms() != folder.history_ms() {
+            // The cut belongs to a new history, whose folder the next round begins.
+            return Ok(());
+        }
         if !self.ship(&folder, &cut).await? {
             self.begin_stream(&folder, &cut).await?;
         }
@@ -219,9 +240,7 @@ impl Shipper {
             if progress.status.place != id {
                 progress.status.place = id;
                 progress.status.place_since_ms = now_ms;
-                progress.status.restorable_ms = 0;
-                progress.stream_number += 1;
-                (progress.unbroken_from, progress.snapshot_cut) = (None, None);
+                progress.forget_files();
                 self.end = None;
             }
         });

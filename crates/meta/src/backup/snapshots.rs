@@ -62,6 +62,7 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
             let is_requested = progress.status.requested_ms > progress.status.served_ms;
             // The trial restore for a request must include the changes before the request.
             if stream.is_none()
+                || config.store.is_paused()
                 || (is_requested && progress.shipped_ms < progress.status.requested_ms)
             {
                 continue;
@@ -78,9 +79,10 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
             continue;
         }
         seen_stream = stream;
+        let node = Arc::clone(&snapshotter.node);
         let result = tokio::select! {
             result = snapshotter.round(is_snapshot_requested, is_requested) => Some(result),
-            () = until_place_changes(&backup, status.place) => None,
+            () = until_folder_changes(&backup, &node, status.place) => None,
         };
         // The present writer repeats what is missing, and reports the result.
         let Some(result) = result.filter(|_| backup.is_writer()) else {
@@ -110,9 +112,12 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
     }
 }
 
-/// Waits until the marker of the place is no longer `place`, so that the files written so far may be gone.
-async fn until_place_changes(backup: &Backup, place: u64) {
-    while backup.progress().status.place == place {
+/// Waits until the marker of the place is no longer `place`, so that the files written so far may be gone,
+/// or until a new history begins.
+async fn until_folder_changes(backup: &Backup, node: &Node, place: u64) {
+    let history_ms = || backup.folder(node).ok().map(|folder| folder.history_ms());
+    let first_ms = history_ms();
+    while history_ms() == first_ms && backup.progress().status.place == place {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

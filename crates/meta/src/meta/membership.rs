@@ -77,6 +77,12 @@ impl Meta {
         crate::restore::restored_ms(self.node.root()?.tables()).ok()
     }
 
+    /// Returns the time at which the present history began, which names the folders of its backups; 0 for the first
+    /// history. Returns `None` if the tables cannot be read. Blocks for two reads.
+    pub fn history_ms(&self) -> Option<u64> {
+        crate::restore::history_ms(self.node.root()?.tables()).ok()
+    }
+
     /// Whether every group has a log on this node. A node that has just joined receives the logs from the
     /// groups' leaders.
     pub async fn is_initialized(&self) -> bool {

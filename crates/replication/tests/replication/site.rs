@@ -94,7 +94,15 @@ impl Site {
         });
         let handler: Arc<dyn Handler> = Arc::new(replication.clone());
         let handlers = [(ConsumerKind::Replication, handler)].into();
-        cairn_feed::start(Runner { meta, handlers }, &tasks);
+        let is_quiet = Arc::new(|| false);
+        cairn_feed::start(
+            Runner {
+                meta,
+                handlers,
+                is_quiet,
+            },
+            &tasks,
+        );
         let locked = InitialSettings {
             is_lock_enabled: true,
             ..InitialSettings::default()

@@ -39,20 +39,19 @@ pub(crate) struct Schedule {
 }
 
 impl Schedule {
-    /// Returns `None` if `backup.url` is not set. Blocks.
+    /// Returns `None` if `backup.url` is not set, so that there is no `place`.
     pub(crate) fn new(
         section: &BackupSection,
+        place: Option<Arc<dyn BackupStore>>,
         roles: &Roles,
         secrets: &Secrets,
         activity: Arc<Activity>,
-    ) -> Result<Option<Self>> {
+    ) -> Option<Self> {
         let (machine, clients) = (&roles.machine, &roles.clients);
-        let (Some(store), Some(keys), Some(metadata)) = (
-            super::configured_store(section)?,
-            secrets.ring(),
-            machine.replicas.backup_store(),
-        ) else {
-            return Ok(None);
+        let (Some(store), Some(keys), Some(metadata)) =
+            (place, secrets.ring(), machine.replicas.backup_store())
+        else {
+            return None;
         };
         machine.status.send_modify(|status| {
             status.backup = Some(FullBackup {
@@ -61,7 +60,7 @@ impl Schedule {
                 ..FullBackup::default()
             });
         });
-        Ok(Some(Self {
+        Some(Self {
             store,
             keys: keys.clone(),
             retention: section.retention.get(),
@@ -75,7 +74,7 @@ impl Schedule {
             replicas: machine.running.subscribe(),
             status: machine.status.clone(),
             clock: Arc::clone(&clients.context.clock),
-        }))
+        })
     }
 
     /// Makes a backup whenever one is due or requested, forever.

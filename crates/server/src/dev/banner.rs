@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use std::net::{Ipv4Addr, SocketAddr};
 
 use cairn_admin::ClusterStatus;
+use cairn_admin::status::FindingKind;
 use cairn_cli::local_server::{certified_name, local_address};
 use cairn_cli::operator::safety_lines;
 use cairn_config::{Config, LogFormatName};
@@ -63,6 +64,9 @@ pub(super) fn print_summary(plan: &Plan, console: SocketAddr, status: &ClusterSt
     );
     let missing = server.directories.iter().filter(|one| !one.is_present);
     lines.extend(missing.map(|one| format!("Missing: {}; see `cairn admin status`", one.path)));
+    let quiet =
+        (status.findings.iter()).filter(|one| FindingKind::of(one) == Some(FindingKind::Quiet));
+    lines.extend(quiet.map(|finding| format!("Note: {}", finding.message)));
     // The server runs even if its output is closed.
     let _ = writeln!(io::stdout(), "{}\nReady.", lines.join("\n"));
 }

@@ -399,7 +399,7 @@ async fn start(
             .start_watching(&services, &admin, &plan.secrets)
             .await?;
         check_key_owners(&services, &plan.config, &roles.consumer_tasks);
-        roles.start_workers(&plan.config, &plan.secrets, &plan.remotes)?;
+        roles.start_workers(&plan.config, &plan.secrets, &plan.remotes);
         anyhow::Ok((services, admin))
     };
     let opened = tokio::select! {

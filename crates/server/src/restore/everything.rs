@@ -146,6 +146,7 @@ async fn restore(
     );
     print("Restored. Start `cairn serve` with these directories and the same --master-key-file.");
     print("Its configuration file is not part of the backup: set backup.url and HTTPS again.");
+    print(super::QUIET);
     Ok(())
 }
 
@@ -238,6 +239,7 @@ async fn fill(
 ) -> Result<u64> {
     let clients = &roles.clients;
     clients.wait_for_format().await;
+    crate::history::record_full_restore(clients).await?;
     avoid_old_disks(clients, old).await?;
     let blobs = Blobs::new(clients.meta.clone());
     open.restore_blobs(&roles.engine, &blobs, |percent| {

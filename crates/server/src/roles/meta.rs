@@ -61,7 +61,8 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
     let (address, incoming) = process.transport.listen(&process.config).await?;
     let addresses = Addresses::default();
     let master_keys = process.secrets.ring();
-    let backup = Backup::new(&process.config.backup, master_keys.is_some())?;
+    let elsewhere = process.remotes.places.backup();
+    let backup = Backup::new(&process.config.backup, elsewhere, master_keys.is_some());
     let meta_config = MetaConfig {
         backup: backup.config.clone(),
         ..meta_config(&process.config, dial(&addresses, &dialer))

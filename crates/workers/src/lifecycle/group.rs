@@ -199,7 +199,8 @@ impl<'a> GroupWorker<'a> {
         let review_at = now.plus_millis(millis(self.process.review_interval()));
         // The collector is off after a restore of the metadata. Such metadata may lack a later lock, a later
         // change of the rules, or the completion of an upload.
-        let keeps_data = layout.controls().is_collector_off || may_be_ahead;
+        let controls = layout.controls();
+        let keeps_data = controls.is_collector_off || controls.is_quiet || may_be_ahead;
         let conditions = Conditions {
             configuration: &rules.configuration,
             versioning: rules.versioning,
@@ -208,6 +209,7 @@ impl<'a> GroupWorker<'a> {
             now,
             deletes_from: if keeps_data { review_at } else { now },
             destinations,
+            is_quiet: controls.is_quiet,
             review_at,
         };
         self.count("cairn_lifecycle_evaluated_keys_total", &[]);

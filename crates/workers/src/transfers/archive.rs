@@ -12,7 +12,7 @@ use cairn_types::storage_class::StorageClass;
 use sha2::{Digest, Sha256};
 
 use super::tiers::{Operation, copy_len, hash};
-use super::{Prepared, TransferError, Transfers, VersionRef};
+use super::{Prepared, TierAccess, TransferError, Transfers, VersionRef};
 
 /// Bytes per read from the disks.
 const READ_LEN: usize = 8 << 20;
@@ -62,6 +62,10 @@ impl Transfers {
     ) -> Result<[u8; 32], TransferError> {
         let failed = |reason| Operation::Archive.failed(copy, reason);
         let mut writer = self.tiers.volumes(copy).map_err(failed)?.writer();
+        let is_allowed = (self.guard)(&copy.tier, TierAccess::Write).await;
+        if !is_allowed.map_err(failed)? {
+            return Err(TransferError::Postponed);
+        }
         // The reservation is durable before the first byte is sent, so that no copy goes unrecorded.
         self.schedule
             .reserve_copy(target.group, copy.clone())

@@ -14,8 +14,8 @@ use cairn_types::namespace::data::UnreferencedCopy;
 use futures::future::BoxFuture;
 use futures::future::join_all;
 
-use super::Transfers;
 use super::tiers::{Operation, TierError};
+use super::{TierAccess, Transfers};
 use crate::IsResponsible;
 use crate::coordinator::StepError;
 
@@ -94,8 +94,12 @@ impl Pass<'_> {
         let mut after = None;
         while (self.is_responsible)(group) {
             let page = schedule.unreferenced_copies(group, after).await?;
+            if page.is_empty() {
+                break;
+            }
             // In metadata from a backup, a reserved copy may hold the only bytes that are left of a version.
-            if page.is_empty() || topology.refresh().await?.controls().is_collector_off {
+            let controls = topology.refresh().await?.controls();
+            if controls.is_collector_off || controls.is_quiet {
                 break;
             }
             let mut abandoned = Vec::new();
@@ -138,7 +142,17 @@ impl Pass<'_> {
             if self.unavailable.contains(tier) {
                 break;
             }
-            let results = join_all(batch.iter().map(|copy| self.transfers.delete_copy(copy))).await;
+            let results = match (self.transfers.guard)(tier, TierAccess::Delete).await {
+                Ok(true) => {
+                    join_all(batch.iter().map(|copy| self.transfers.delete_copy(copy))).await
+                }
+                // The status has the reason.
+                Ok(false) => Vec::new(),
+                Err(reason) => {
+                    let failed = |copy| Err(Operation::Delete.failed(copy, reason));
+                    batch.first().map(failed).into_iter().collect()
+                }
+            };
             if batch.len() == BATCH_LEN && results.iter().all(Result::is_err) {
                 self.unavailable.insert(tier.to_owned());
             }

@@ -68,6 +68,10 @@ kinds! {
     MetadataDamaged = "metadata-damaged", PROBLEM;
     /// The backup lacks changes that it should have by now.
     BackupStale = "backup-stale", PROBLEM;
+    /// The backup's place or a cold tier lacks the mark that the store has left there.
+    PlaceMissing = "place-missing", PROBLEM;
+    /// Another copy of the store uses the backup's place or a cold tier.
+    OtherCopy = "other-copy", PROBLEM;
     /// A metadata node cannot write or verify the backup.
     BackupFailing = "backup-failing", WARNING;
     /// No backup is known from which the present metadata can be restored.
@@ -130,6 +134,8 @@ kinds! {
     RepairPaused = "repair-paused", WARNING;
     /// The collector is switched off.
     CollectorOff = "collector-off", WARNING;
+    /// The store was restored or copied, and no operator has promoted it.
+    Quiet = "quiet", WARNING;
     /// The disks hold data that no census has counted within a day.
     CensusMissing = "census-missing", WARNING;
     /// No process has the master key of some versions of cluster keys.

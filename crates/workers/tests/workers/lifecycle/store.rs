@@ -103,7 +103,14 @@ impl Store {
             topology: topology.clone(),
             metrics: metrics.clone(),
             day: Day::new(DAY).unwrap(),
-            transfers: Transfers::new(recoder, meta.clone(), topology, tiers, metrics.clone()),
+            transfers: Transfers::new(
+                recoder,
+                meta.clone(),
+                topology,
+                tiers,
+                std::sync::Arc::new(|_, _| Box::pin(async { Ok(true) })),
+                metrics.clone(),
+            ),
         };
         self.worker.spawn_essential("lifecycle", lifecycle.run());
     }

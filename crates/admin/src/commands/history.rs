@@ -1,0 +1,176 @@
+//! `cairn admin promote`, which ends the quiet of a restored or copied store, and `cairn admin accept-place`.
+
+use cairn_census::history::{Cause, History, PlaceObstacle, PlaceRecord};
+use cairn_client::{Buckets, QueryError, Schedule, WorkRecords};
+use cairn_types::namespace::feed::ConsumerKind;
+use cairn_types::namespace::{Control, QUIET_VERSION, Refusal};
+use cairn_types::settings::DocumentKind;
+use cairn_types::storage_class::ClassTarget;
+use serde::{Deserialize, Serialize};
+
+use super::{Admin, backup};
+use crate::inspect::feeds::{self, ConsumerStatus};
+use crate::manage::ClusterManager;
+use crate::model::error::ChangeError;
+
+/// Path of the endpoint that takes a [`PromoteRequest`] and returns a [`Promotion`].
+pub const PROMOTE_PATH: &str = "/admin/v1/promote";
+
+/// Path of the endpoint that takes a [`PlaceReference`] and returns an [`AcceptedPlace`].
+pub const ACCEPT_PLACE_PATH: &str = "/admin/v1/accept-place";
+
+/// Number of buckets that are listed at a time.
+const PAGE_LEN: u32 = 1000;
+
+/// Statement of an operator that this store is the real one.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PromoteRequest {
+    /// Whether only the effects are returned.
+    pub is_dry_run: bool,
+}
+
+/// Work that a promotion lets a store do, in the format of `cairn admin promote --json`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Promotion {
+    /// Whether nothing was changed.
+    pub is_dry_run: bool,
+    /// Whether the store was quiet before.
+    pub was_quiet: bool,
+    /// Whether lifecycle rules and tiers still delete nothing, because the collector is off.
+    pub is_collector_off: bool,
+    /// Buckets that have lifecycle rules.
+    pub lifecycle_buckets: Vec<String>,
+    /// Notifications, replication and imports.
+    pub consumers: Vec<ConsumerStatus>,
+    /// Cold tiers to which storage classes are mapped.
+    pub tiers: Vec<String>,
+    /// Value of `backup.url`.
+    pub backup: Option<String>,
+}
+
+/// Body of a request about a place.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PlaceReference {
+    /// `backup` or `tiers.NAME`.
+    pub place: String,
+}
+
+/// Result in the format of `cairn admin accept-place --json`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct AcceptedPlace {
+    /// Path or URL.
+    pub location: String,
+}
+
+pub(crate) async fn promote(
+    admin: &Admin,
+    request: PromoteRequest,
+) -> Result<Promotion, ChangeError> {
+    let manager = &admin.manager;
+    manager.require_format(QUIET_VERSION).await?;
+    let (layout, now) = (manager.layout().await?, manager.meta.clock().now());
+    let buckets = Buckets::new(manager.meta.clone());
+    let consumers = feeds::all(&buckets).await?;
+    let held = consumers
+        .iter()
+        .map(|(_, consumer)| consumer)
+        .filter(|consumer| {
+            !matches!(
+                consumer.id.kind,
+                ConsumerKind::Journal | ConsumerKind::AccessLog
+            )
+        });
+    let targets = layout.topology().storage_classes.values();
+    let mut tiers: Vec<String> = targets
+        .filter_map(|target| match target {
+            ClassTarget::Tier(name) => Some(name.clone()),
+            ClassTarget::Pool(_) => None,
+        })
+        .collect();
+    tiers.sort();
+    tiers.dedup();
+    let backup = backup::show(admin).await?;
+    let promotion = Promotion {
+        is_dry_run: request.is_dry_run,
+        was_quiet: layout.controls().is_quiet,
+        is_collector_off: layout.controls().is_collector_off,
+        lifecycle_buckets: lifecycle_buckets(&buckets).await?,
+        consumers: held.map(|one| ConsumerStatus::new(one, now)).collect(),
+        tiers,
+        backup: backup.location.filter(|_| !backup.is_on_disks),
+    };
+    if !request.is_dry_run {
+        end_quiet(manager).await?;
+    }
+    Ok(promotion)
+}
+
+/// Promotes a store whose metadata was restored, unless that has happened or the metadata format does not allow it yet.
+pub(super) async fn finish_metadata_restore(manager: &ClusterManager) -> Result<(), ChangeError> {
+    let history = History::load(&WorkRecords::new(manager.meta.clone())).await?;
+    let is_waiting = history.cause == Some(Cause::RestoredMetadata) && !history.is_promoted();
+    if is_waiting && manager.meta.apply_version().await? >= QUIET_VERSION {
+        end_quiet(manager).await?;
+    }
+    Ok(())
+}
+
+async fn end_quiet(manager: &ClusterManager) -> Result<(), ChangeError> {
+    let records = WorkRecords::new(manager.meta.clone());
+    let history = History::load(&records).await?;
+    // The record comes first. Without it, the mark of the former owner would make the store quiet again.
+    history
+        .promote(&records, manager.meta.clock().now())
+        .await?;
+    manager.set_control(Control::Quiet(false)).await?;
+    manager.topology.refresh().await?;
+    tracing::info!(history = history.began_ms, "an operator promoted the store");
+    Ok(())
+}
+
+async fn lifecycle_buckets(buckets: &Buckets) -> Result<Vec<String>, QueryError> {
+    let schedule = Schedule::new(buckets.meta().clone());
+    let (mut names, mut after) = (Vec::new(), String::new());
+    loop {
+        let page = buckets.list(&after, "", PAGE_LEN).await?.value;
+        for entry in &page.entries {
+            after = entry.name.to_string();
+            match schedule.settings(entry.group_of(""), entry.bucket).await {
+                Ok(settings) if settings.documents.contains_key(&DocumentKind::Lifecycle) => {
+                    names.push(after.clone());
+                }
+                Ok(_) | Err(QueryError::Refused(Refusal::NoSuchBucket)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        if !page.truncated {
+            return Ok(names);
+        }
+    }
+}
+
+/// Makes the store forget the mark that it has left in a place, so that it writes a new one.
+pub(crate) async fn accept_place(
+    admin: &Admin,
+    PlaceReference { place }: PlaceReference,
+) -> Result<AcceptedPlace, ChangeError> {
+    admin.manager.require_format(QUIET_VERSION).await?;
+    let records = WorkRecords::new(admin.manager.meta.clone());
+    let Some(record) = History::load(&records).await?.places.remove(&place) else {
+        return Err(ChangeError::refused(
+            "this store has used no such place: name `backup`, or a cold tier as `tiers.NAME`",
+        ));
+    };
+    let accepted = PlaceRecord {
+        mark: None,
+        obstacle: record.obstacle.filter(|one| *one != PlaceObstacle::Missing),
+        ..record
+    };
+    accepted.store(&records, &place).await?;
+    tracing::info!(place, "an operator accepted a place");
+    Ok(AcceptedPlace {
+        location: accepted.location,
+    })
+}

@@ -1,0 +1,99 @@
+//! Findings about a quiet store, and about the places that it shares with copies of itself. Does no I/O.
+
+use cairn_census::history::{Cause, History, PlaceObstacle};
+
+use crate::model::status::{Finding, FindingKind};
+use crate::model::units::Time;
+
+/// Explanation for the backup of a quiet store.
+pub(crate) const NO_BACKUP_WHILE_QUIET: &str = "a quiet store writes nothing to backup.url: if this is the real one, run `cairn admin promote`";
+
+/// Adds the findings of `history` to all others, and removes those that only show that the store is quiet.
+pub(super) fn add(findings: &mut Vec<Finding>, history: &History, is_quiet: bool) {
+    for (name, place) in &history.places {
+        let kind = match place.obstacle {
+            // A quiet store does not look at its places, so these may have ended.
+            Some(PlaceObstacle::Missing | PlaceObstacle::Noted) if is_quiet => continue,
+            Some(PlaceObstacle::Missing) => FindingKind::PlaceMissing,
+            Some(_) if place.promoted_ms == history.promoted_ms => FindingKind::OtherCopy,
+            _ => continue,
+        };
+        let message = (place.obstacle).map(|obstacle| obstacle.message(name, &place.location));
+        findings.extend(message.map(|message| kind.about(name, message)));
+    }
+    if is_quiet {
+        findings.retain(|finding| !follows_from_quiet(finding));
+        let message = format!(
+            "the store is quiet, because {}: it expires nothing, and holds back replication, events, imports, cold \
+             tiers and backup.url. If it is the real one, run `cairn admin promote`",
+            reason(history)
+        );
+        findings.push(FindingKind::Quiet.about("", message));
+    }
+}
+
+/// Whether a finding is about work that a quiet store holds back.
+pub(crate) fn follows_from_quiet(finding: &Finding) -> bool {
+    let is_log = ["journal ", "access-log "]
+        .iter()
+        .any(|kind| finding.subject.starts_with(kind));
+    match FindingKind::of(finding) {
+        Some(FindingKind::BackupStale | FindingKind::ConsumerLagging) => true,
+        Some(FindingKind::ConsumerFailing) => !is_log,
+        _ => false,
+    }
+}
+
+fn reason(history: &History) -> String {
+    let mut places = history.places.values();
+    let is_taken_over = places.any(|place| place.obstacle == Some(PlaceObstacle::TakenOver));
+    let event = match history.cause {
+        _ if is_taken_over => return "another copy was promoted".to_owned(),
+        Some(Cause::Restored) => "it was restored",
+        Some(Cause::RestoredMetadata) => "its metadata was restored",
+        Some(Cause::AcceptedOutdated) => "it was started with --accept-outdated",
+        Some(Cause::Copied) => "it was started from copied directories",
+        Some(Cause::Forked) => "it noticed another copy of itself",
+        None => return "it may be a copy".to_owned(),
+    };
+    format!("{event} at {}", Time(history.began_ms))
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_census::history::PlaceRecord;
+
+    use super::*;
+
+    #[test]
+    fn quiet_replaces_findings_about_held_work_and_a_promotion_ends_those_about_copies() {
+        use PlaceObstacle::{Forked, Missing, Noted};
+        for (obstacle, promoted_ms, is_quiet, expected) in [
+            (None, 0, true, &["quiet"][..]),
+            (Some(Forked), 0, true, &["other-copy", "quiet"]),
+            (Some(Missing), 0, true, &["quiet"]),
+            (Some(Forked), 9, false, &["consumer-lagging"]),
+            (Some(Noted), 0, false, &["consumer-lagging", "other-copy"]),
+            (
+                Some(Missing),
+                9,
+                false,
+                &["consumer-lagging", "place-missing"],
+            ),
+        ] {
+            let place = PlaceRecord {
+                obstacle,
+                ..PlaceRecord::default()
+            };
+            let history = History {
+                promoted_ms,
+                places: [("backup".to_owned(), place)].into(),
+                ..History::default()
+            };
+            let mut findings = vec![FindingKind::ConsumerLagging.about("", "")];
+            add(&mut findings, &history, is_quiet);
+            let kinds: Vec<_> = findings.iter().map(|one| one.kind.as_str()).collect();
+            assert_eq!(kinds, expected, "{obstacle:?}");
+        }
+    }
+}

@@ -1,0 +1,239 @@
+//! Records of a store's history, and of the places that it may share with copies of itself.
+//!
+//! ```text
+//! history                 <began> <parent> <cause>; a restore writes it in `cairn_meta`
+//! history/promotion       time of the last promotion
+//! history/place/<name>    PlaceRecord, in JSON
+//! restore                 time of the last restore, which names the history in earlier releases
+//! ```
+
+use std::collections::BTreeMap;
+
+use cairn_client::{MutateError, QueryError, WorkRecords};
+use cairn_types::time::Timestamp;
+use serde::{Deserialize, Serialize};
+
+const HISTORY_RECORD: &str = "history";
+const PROMOTION_RECORD: &str = "history/promotion";
+const PLACE_PREFIX: &str = "history/place/";
+const RESTORE_RECORD: &str = "restore";
+
+/// Present history of a store. Times are in milliseconds since 1970.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct History {
+    /// Time at which the history began, which is also its name; 0 for the first one.
+    pub began_ms: u64,
+    /// Name of the history from which this one has branched off.
+    pub parent_ms: u64,
+    /// `None` for the first history.
+    pub cause: Option<Cause>,
+    /// Time of the last promotion, possibly of an earlier history; 0 if there was none.
+    pub promoted_ms: u64,
+    /// Shared places, by the sections of their settings: `backup` or `tiers.NAME`.
+    pub places: BTreeMap<String, PlaceRecord>,
+}
+
+/// Event that has begun a history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cause {
+    /// `cairn restore`.
+    Restored,
+    /// `cairn admin restore-metadata`.
+    RestoredMetadata,
+    /// A start with `--accept-outdated`.
+    AcceptedOutdated,
+    /// A start in directories that are copies.
+    Copied,
+    /// The mark of another copy of the same history in a shared place.
+    Forked,
+}
+
+/// Last known state of a place that copies of the store can reach too.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PlaceRecord {
+    /// Path or URL. With another one, the place is a new one.
+    pub location: String,
+    /// Name of the file in which the store has last seen or written its mark.
+    pub mark: Option<String>,
+    /// Promotion for which the store has taken the place over.
+    pub promoted_ms: u64,
+    /// History for which the store has left a note to its twin in the place.
+    pub noted_ms: u64,
+    /// Reason why the store does not use the place freely.
+    pub obstacle: Option<PlaceObstacle>,
+}
+
+/// Reason why a store does not use a shared place freely.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum PlaceObstacle {
+    /// The store's mark is gone.
+    Missing,
+    /// Another copy of the same history has written the mark.
+    Forked,
+    /// Another history was promoted, and has written the mark.
+    TakenOver,
+    /// Another copy has found this store's mark, and has left a note.
+    Noted,
+}
+
+impl History {
+    /// Reads the history. The metadata format must have work records.
+    ///
+    /// # Errors
+    /// When the root group does not reply.
+    pub async fn load(records: &WorkRecords) -> Result<Self, QueryError> {
+        let (own, restore) =
+            futures::try_join!(records.list(HISTORY_RECORD), records.get(RESTORE_RECORD))?;
+        let mut history = Self::default();
+        for record in own {
+            let text = String::from_utf8_lossy(&record.value);
+            if record.name == HISTORY_RECORD {
+                let mut words = text.split(' ');
+                history.began_ms = number(words.next());
+                history.parent_ms = number(words.next());
+                history.cause = words.next().and_then(Cause::named);
+            } else if record.name == PROMOTION_RECORD {
+                history.promoted_ms = number(Some(&text));
+            } else if let Some(name) = record.name.strip_prefix(PLACE_PREFIX) {
+                let place = serde_json::from_str(&text).unwrap_or_default();
+                history.places.insert(name.to_owned(), place);
+            }
+        }
+        let restored_ms = number(
+            restore
+                .as_deref()
+                .and_then(|time| str::from_utf8(time).ok()),
+        );
+        if restored_ms > history.began_ms {
+            history.parent_ms = history.began_ms;
+            history.began_ms = restored_ms;
+            history.cause = Some(Cause::Restored);
+        }
+        Ok(history)
+    }
+
+    /// Returns the history that follows this one. Its name is higher, whatever the clock shows.
+    #[must_use]
+    pub fn successor(self, cause: Cause, now: Timestamp) -> Self {
+        Self {
+            began_ms: self.next_time(now),
+            parent_ms: self.began_ms,
+            cause: Some(cause),
+            ..self
+        }
+    }
+
+    /// Stores the name, the parent and the cause.
+    ///
+    /// # Errors
+    /// See `MutateError`.
+    pub async fn store(&self, records: &WorkRecords) -> Result<(), MutateError> {
+        let cause = self.cause.map(Cause::name).unwrap_or_default();
+        let value = format!("{} {} {cause}", self.began_ms, self.parent_ms);
+        records.put(HISTORY_RECORD, value.into()).await
+    }
+
+    /// Stores a promotion, after which the store takes over each shared place at its next use.
+    ///
+    /// # Errors
+    /// See `MutateError`.
+    pub async fn promote(&self, records: &WorkRecords, now: Timestamp) -> Result<(), MutateError> {
+        let value = self.next_time(now).to_string();
+        records.put(PROMOTION_RECORD, value.into()).await
+    }
+
+    /// Whether an operator has promoted the store since this history began.
+    pub fn is_promoted(&self) -> bool {
+        self.promoted_ms > self.began_ms
+    }
+
+    fn next_time(&self, now: Timestamp) -> u64 {
+        now.as_millis().max(self.began_ms.max(self.promoted_ms) + 1)
+    }
+}
+
+impl Cause {
+    /// Returns the name in records and in JSON.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Restored => "restored",
+            Self::RestoredMetadata => "restored-metadata",
+            Self::AcceptedOutdated => "accepted-outdated",
+            Self::Copied => "copied",
+            Self::Forked => "forked",
+        }
+    }
+
+    fn named(name: &str) -> Option<Self> {
+        let all = [
+            Self::Restored,
+            Self::RestoredMetadata,
+            Self::AcceptedOutdated,
+            Self::Copied,
+            Self::Forked,
+        ];
+        all.into_iter().find(|cause| cause.name() == name)
+    }
+}
+
+impl PlaceRecord {
+    /// Stores the record of the place with this name.
+    ///
+    /// # Errors
+    /// See `MutateError`.
+    pub async fn store(&self, records: &WorkRecords, name: &str) -> Result<(), MutateError> {
+        let value = serde_json::to_vec(self).unwrap_or_default();
+        let name = format!("{PLACE_PREFIX}{name}");
+        records.put(&name, value.into()).await
+    }
+}
+
+impl PlaceObstacle {
+    /// Returns the cause and the remedy for an operator. `name` and `location` are those of the place.
+    pub fn message(self, name: &str, location: &str) -> String {
+        match self {
+            Self::Missing => format!(
+                "{location} lacks the mark that this store left there, so nothing is written to it or deleted from it: \
+                 mount or restore it; if it is meant to be new, run `cairn admin accept-place {name}`"
+            ),
+            Self::Forked => format!(
+                "another copy of this store has used {location} since this one did, so one of them is a clone, or this \
+                 one was put back to an earlier state: run `cairn admin promote` on the real one, and stop the other"
+            ),
+            Self::TakenOver => format!(
+                "another copy of this store was promoted and has taken over {location}: stop this one, or, if it is the \
+                 real one, run `cairn admin promote` here"
+            ),
+            Self::Noted => format!(
+                "another copy of this store was started with {location}, so nothing is deleted there: run \
+                 `cairn admin promote` on the real one, and stop the other"
+            ),
+        }
+    }
+}
+
+fn number(text: Option<&str>) -> u64 {
+    text.and_then(|text| text.parse().ok()).unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn successor_has_a_higher_name_and_is_not_promoted_even_if_the_clock_is_behind() {
+        let former = History {
+            began_ms: 500,
+            promoted_ms: 700,
+            ..History::default()
+        };
+        for (now_ms, began_ms) in [(100, 701), (700, 701), (900, 900)] {
+            let now = Timestamp::from_millis(now_ms);
+            let next = former.clone().successor(Cause::Copied, now);
+            assert_eq!((next.began_ms, next.parent_ms), (began_ms, 500));
+            assert!(former.is_promoted() && !next.is_promoted());
+        }
+    }
+}

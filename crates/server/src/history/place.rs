@@ -1,0 +1,365 @@
+//! Place that copies of a store can reach too, and that the store changes only while the mark there is its own.
+//!
+//! A backup's mark lies in the folder of its history, so that different histories do not disturb each other. All
+//! histories use the same objects of a tier, so a tier has one mark, which a promotion takes over. A copy that finds the
+//! mark of its twin puts a note beside it, named like the mark with `-note`.
+
+use std::io;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use bytes::Bytes;
+use cairn_census::history::{Cause, History, PlaceObstacle, PlaceRecord};
+use cairn_client::WorkRecords;
+use cairn_meta::BackupStore;
+use cairn_runtime::polling;
+use cairn_types::id::GroupId;
+use cairn_types::namespace::{Control, MaintenanceMutation, QUIET_VERSION};
+use cairn_workers::IsResponsible;
+
+use super::LEADER_INTERVAL;
+use super::mark::{Author, Mark, OwnMarks};
+use crate::clients::Clients;
+
+/// Interval at which the leader of the root group reads the mark.
+const CHECK_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Interval at which the mark is replaced. A clone of a running machine that starts later than this is the one that
+/// becomes quiet. Each replacement leaves a version in a versioned bucket.
+const ADVANCE_INTERVAL: Duration = Duration::from_mins(10);
+
+/// Time for which one check covers the many small requests of a clean-up, or of transitions.
+const BATCH_GRACE: Duration = Duration::from_secs(1);
+
+/// Content of a note, for a person who finds the file.
+const NOTE: &str =
+    "Two copies of a store use this place. Run `cairn admin promote` on the real one.\n";
+
+const QUIET: &str = "the store is quiet: if it is the real one, run `cairn admin promote`";
+
+/// Use of a place.
+pub(super) enum Kind {
+    FullBackup,
+    MetadataBackup,
+    /// Cold tier with this name.
+    Tier(String),
+}
+
+/// Purpose of a check of the mark.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Access {
+    /// The regular check, which no change follows.
+    Watch,
+    Write,
+    Delete,
+}
+
+pub(super) struct Place {
+    kind: Kind,
+    location: String,
+    files: Arc<dyn BackupStore>,
+    connection: OnceLock<Connection>,
+    /// Stays locked during a check.
+    progress: tokio::sync::Mutex<Progress>,
+}
+
+struct Connection {
+    clients: Clients,
+    records: WorkRecords,
+    /// Monotonic time of its creation.
+    since: Duration,
+    /// Lock that all places of the process share, so that only the first to meet another copy reacts to it.
+    reaction: Arc<tokio::sync::Mutex<()>>,
+}
+
+/// Work of this process on a mark. Times are monotonic.
+#[derive(Default)]
+struct Progress {
+    advanced_at: Option<Duration>,
+    /// Mark whose write has failed.
+    unwritten: Option<Mark>,
+    /// Start and purpose of the last check, if that has found no obstacle.
+    passed: Option<(Duration, Access)>,
+    /// Folder of the former history, which a backup that was under way must not change any more.
+    closed_folder: Option<String>,
+}
+
+impl Place {
+    pub(super) fn new(kind: Kind, location: String, files: Arc<dyn BackupStore>) -> Arc<Self> {
+        Arc::new(Self {
+            kind,
+            location,
+            files,
+            connection: OnceLock::new(),
+            progress: tokio::sync::Mutex::default(),
+        })
+    }
+
+    /// Returns the section of the place's settings.
+    pub(super) fn name(&self) -> String {
+        match &self.kind {
+            Kind::FullBackup | Kind::MetadataBackup => "backup".to_owned(),
+            Kind::Tier(name) => format!("tiers.{name}"),
+        }
+    }
+
+    pub(super) fn is_tier(&self, name: &str) -> bool {
+        matches!(&self.kind, Kind::Tier(own) if own == name)
+    }
+
+    pub(super) fn connect(&self, clients: &Clients, reaction: &Arc<tokio::sync::Mutex<()>>) {
+        self.connection.get_or_init(|| Connection {
+            clients: clients.clone(),
+            records: WorkRecords::new(clients.meta.clone()),
+            since: clients.context.clock.monotonic(),
+            reaction: Arc::clone(reaction),
+        });
+    }
+
+    /// Checks the mark regularly while this process leads the root group, and at once after a promotion. Runs forever.
+    pub(super) async fn watch(self: Arc<Self>, is_responsible: IsResponsible) {
+        let connection = self.connection.get().expect("connected before the task");
+        let clock = &connection.clients.context.clock;
+        let (mut seen, mut due) = (None, Duration::ZERO);
+        loop {
+            let is_quiet = is_responsible(GroupId::ROOT).then(|| self.is_paused());
+            if let Some(is_quiet) = is_quiet
+                && (seen != Some(is_quiet) || clock.monotonic() >= due)
+            {
+                let result = if is_quiet {
+                    self.leave_note(connection).await
+                } else {
+                    self.require(Access::Watch, "").await.map_err(Into::into)
+                };
+                // The status has the obstacles, and the users of the place report its failures.
+                if let Err(error) = result {
+                    tracing::debug!(%error, place = self.location, "failed to confirm a mark");
+                }
+                due = clock.monotonic() + polling::scaled(CHECK_INTERVAL);
+            }
+            seen = is_quiet;
+            polling::pause(LEADER_INTERVAL).await;
+        }
+    }
+
+    /// Returns the reason why the store must not access the place in this way now, if there is one.
+    ///
+    /// # Errors
+    /// When the place or the metadata cannot be read.
+    pub(super) async fn refusal(&self, access: Access) -> io::Result<Option<String>> {
+        let connection = self.connection.get();
+        let connection = connection.ok_or_else(|| io::Error::other("the server is starting"))?;
+        let mut progress = self.progress.lock().await;
+        let now = connection.clients.context.clock.monotonic();
+        // A directory may be unmounted at any moment, so each file of a backup has a check of its own.
+        let is_batched = access == Access::Delete || matches!(self.kind, Kind::Tier(_));
+        let covers = |(at, checked)| checked == access && now < at + BATCH_GRACE;
+        if is_batched && progress.passed.is_some_and(covers) {
+            return Ok(None);
+        }
+        let checked = Box::pin(self.check(connection, &mut progress, access)).await;
+        let refusal = checked.map_err(|error| io::Error::other(format!("{error:#}")))?;
+        progress.passed = refusal.is_none().then_some((now, access));
+        Ok(refusal)
+    }
+
+    /// Fails unless the store may access the file `name` in this way now.
+    async fn require(&self, access: Access, name: &str) -> io::Result<()> {
+        if let Some(refusal) = self.refusal(access).await? {
+            return Err(io::Error::other(refusal));
+        }
+        match &self.progress.lock().await.closed_folder {
+            Some(folder) if name.starts_with(folder) => {
+                Err(io::Error::other("the store has begun a new history"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn check(
+        &self,
+        connection: &Connection,
+        progress: &mut Progress,
+        access: Access,
+    ) -> Result<Option<String>> {
+        let (clients, records) = (&connection.clients, &connection.records);
+        if clients.topology.refresh().await?.controls().is_quiet {
+            return Ok(Some(QUIET.to_owned()));
+        }
+        if clients.meta.apply_version().await? < QUIET_VERSION {
+            return Ok(None);
+        }
+        let (name, history) = (self.name(), History::load(records).await?);
+        progress.closed_folder = history
+            .cause
+            .map(|_| self.path(connection, history.parent_ms, ""));
+        let stored = history.places.get(&name).cloned().unwrap_or_default();
+        let mut record = stored.clone();
+        if record.location != self.location {
+            record.location.clone_from(&self.location);
+            (record.mark, record.obstacle) = (None, None);
+        }
+        let renewing = self.renew(connection, progress, access, &history, &mut record);
+        let obstacle = renewing.await?;
+        // A write has not looked for a note.
+        let keeps_note = access == Access::Write && record.obstacle == Some(PlaceObstacle::Noted);
+        record.obstacle = obstacle.or(record.obstacle.filter(|_| keeps_note));
+        let _reaction = connection.reaction.lock().await;
+        if obstacle.is_some() && clients.topology.refresh().await?.controls().is_quiet {
+            return Ok(Some(QUIET.to_owned()));
+        }
+        if record != stored {
+            record.store(records, &name).await?;
+        }
+        match obstacle {
+            Some(PlaceObstacle::Forked) => super::begin(clients, Cause::Forked).await?,
+            Some(PlaceObstacle::TakenOver) => {
+                let quiet = MaintenanceMutation::SetControl(Control::Quiet(true));
+                clients.meta.maintain(quiet).await?;
+                clients.topology.refresh().await?;
+            }
+            Some(PlaceObstacle::Missing | PlaceObstacle::Noted) | None => {}
+        }
+        Ok(obstacle.map(|obstacle| obstacle.message(&name, &self.location)))
+    }
+
+    /// Reads the mark, and replaces it if that is due and allowed. Updates `record`, except for its obstacle.
+    async fn renew(
+        &self,
+        connection: &Connection,
+        progress: &mut Progress,
+        access: Access,
+        history: &History,
+        record: &mut PlaceRecord,
+    ) -> Result<Option<PlaceObstacle>> {
+        let path = self.path(connection, history.began_ms, "mark");
+        let note = format!("{path}-note");
+        let content = self.files.get(&path).await?;
+        if content.is_none() && self.has_lost(record).await? {
+            return Ok(Some(PlaceObstacle::Missing));
+        }
+        // A damaged mark proves nothing, and is replaced.
+        let found: Option<Mark> = content
+            .as_ref()
+            .and_then(|content| serde_json::from_slice(content).ok());
+        let mut own = OwnMarks::load(&connection.records, &self.name()).await?;
+        let author = found.map(|mark| own.author(mark, history.began_ms));
+        let takes_over = record.promoted_ms != history.promoted_ms;
+        match author {
+            Some(Author::Twin) if !takes_over => return Ok(Some(PlaceObstacle::Forked)),
+            Some(Author::Successor) if !takes_over => return Ok(Some(PlaceObstacle::TakenOver)),
+            _ => {}
+        }
+
+        let now = connection.clients.context.clock.monotonic();
+        let is_due = if content.is_none() && matches!(self.kind, Kind::Tier(_)) {
+            // Only deletions can do harm in a tier, so one that is merely tried out gets no extra object.
+            access == Access::Delete || now >= connection.since + ADVANCE_INTERVAL
+        } else {
+            let is_recent = (progress.advanced_at).is_some_and(|at| now < at + ADVANCE_INTERVAL);
+            author != Some(Author::Own) || !is_recent
+        };
+        if author == Some(Author::Own) {
+            record.mark = Some(path.clone());
+        }
+        if is_due || takes_over {
+            let mark = own.next(history.began_ms, found, progress.unwritten);
+            progress.unwritten = Some(mark);
+            // The token is durable before anybody can read it.
+            own.remember(&connection.records, mark).await?;
+            match self
+                .files
+                .put(&path, serde_json::to_vec(&mark)?.into())
+                .await
+            {
+                Ok(()) => {
+                    (progress.advanced_at, progress.unwritten) = (Some(now), None);
+                    record.mark = Some(path);
+                }
+                Err(error) if takes_over => return Err(error).context("write the mark"),
+                // Nothing points to another copy, and a full place needs its deletions.
+                Err(error) => tracing::debug!(%error, path, "failed to write a mark"),
+            }
+        }
+        let has_note =
+            (takes_over || access != Access::Write) && self.files.get(&note).await?.is_some();
+        if takes_over {
+            if has_note {
+                self.files.delete(&note).await?;
+            }
+            (record.promoted_ms, record.obstacle) = (history.promoted_ms, None);
+        }
+        Ok((has_note && !takes_over).then_some(PlaceObstacle::Noted))
+    }
+
+    /// Whether the last mark of the store is gone. After a new history, that mark lies in another folder.
+    async fn has_lost(&self, record: &PlaceRecord) -> io::Result<bool> {
+        match &record.mark {
+            Some(path) => Ok(self.files.get(path).await?.is_none()),
+            None => Ok(false),
+        }
+    }
+
+    /// Stops the deletions of the twin whose mark, in this or another place, has made the store quiet.
+    async fn leave_note(&self, connection: &Connection) -> Result<()> {
+        let (name, history) = (self.name(), History::load(&connection.records).await?);
+        let mut record = history.places.get(&name).cloned().unwrap_or_default();
+        let is_forked = history.cause == Some(Cause::Forked) && !history.is_promoted();
+        if !is_forked || record.noted_ms == history.began_ms {
+            return Ok(());
+        }
+        let path = self.path(connection, history.parent_ms, "mark");
+        // A directory without the mark may be an empty mount point.
+        if matches!(self.kind, Kind::Tier(_)) || self.files.get(&path).await?.is_some() {
+            self.files.put(&format!("{path}-note"), NOTE.into()).await?;
+            record.noted_ms = history.began_ms;
+            record.store(&connection.records, &name).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the name of one of the store's own files, beside those of the backup or the tier.
+    fn path(&self, connection: &Connection, history_ms: u64, file: &str) -> String {
+        let cluster = connection.clients.topology.current().topology().cluster;
+        match &self.kind {
+            Kind::FullBackup => format!("{cluster}-{history_ms}/{file}"),
+            Kind::MetadataBackup => format!("{cluster}/{history_ms:013}/{file}"),
+            Kind::Tier(name) => format!("{file}-{cluster}-{name}"),
+        }
+    }
+}
+
+#[tonic::async_trait]
+impl BackupStore for Place {
+    fn location(&self) -> String {
+        self.files.location()
+    }
+
+    async fn put(&self, name: &str, content: Bytes) -> io::Result<()> {
+        self.require(Access::Write, name).await?;
+        self.files.put(name, content).await
+    }
+
+    async fn get(&self, name: &str) -> io::Result<Option<Bytes>> {
+        self.files.get(name).await
+    }
+
+    async fn list(&self, folder: &str) -> io::Result<Vec<String>> {
+        self.files.list(folder).await
+    }
+
+    async fn delete(&self, name: &str) -> io::Result<()> {
+        self.require(Access::Delete, name).await?;
+        self.files.delete(name).await
+    }
+
+    fn is_paused(&self) -> bool {
+        let connection = self.connection.get();
+        connection.is_some_and(|own| own.clients.topology.current().controls().is_quiet)
+    }
+
+    async fn confirm(&self) -> io::Result<()> {
+        self.require(Access::Write, "").await
+    }
+}
