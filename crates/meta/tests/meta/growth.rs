@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use cairn_meta::{Restore, RestoreTarget, Salvage};
+use cairn_rpc::identity::Role;
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::NodeId;
 use cairn_types::namespace::root::ClusterInfo;
@@ -30,11 +31,11 @@ pub(crate) fn row(id: u64, name: u64) -> MetaNode {
     }
 }
 
+/// Reads the cluster's record as a metadata node. A gateway that calls without reporting would count as one of an
+/// older release, and hold back the format that the tests wait for.
 pub(crate) async fn info(net: &Net, ids: &[u64]) -> ClusterInfo {
-    let (mut client, wanted) = (
-        RetryingClient::new(net, ids),
-        Query::Root(RootQuery::Cluster),
-    );
+    let mut client = RetryingClient::with_role(Role::Meta, net, ids);
+    let wanted = Query::Root(RootQuery::Cluster);
     match client
         .retry(async |client| query(client, 0, &wanted).await)
         .await

@@ -377,7 +377,15 @@ pub(crate) struct RetryingClient {
 
 impl RetryingClient {
     pub(crate) fn new(net: &Net, nodes: &[u64]) -> Self {
-        let client = |node: &u64| (*node, introduced(net.channel(*node)));
+        Self::with_role(Role::Gateway, net, nodes)
+    }
+
+    pub(crate) fn with_role(role: Role, net: &Net, nodes: &[u64]) -> Self {
+        let caller = || CallerIdentity::new(CLUSTER, NodeId::new(1_000), role);
+        let client = |node: &u64| {
+            let client = MetaClient::with_interceptor(net.channel(*node), caller());
+            (*node, client)
+        };
         Self {
             clients: nodes.iter().map(client).collect(),
         }
