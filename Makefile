@@ -9,7 +9,7 @@ ARGS ?=
 PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 # Number of calls of `make model`.
 STEPS ?= 100000
-# Random seed of `make model` and `make sim`; a new one by default.
+# Random seed of `make model`, `make sim` and `make clumsy`; a new one by default.
 SEED ?=
 # Server binary for the image, the packages and the long suites. If it is set, it is not compiled.
 ifneq ($(CAIRN_BIN),)
@@ -56,7 +56,7 @@ endef
 .PHONY: help help-all setup setup-test build install uninstall run test test-rest bench races endurance fuzz conformance model clients fmt lint deny
 .PHONY: check cluster-test topologies docs testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test manual-test
 .PHONY: active-storage faults profile scale vault-test targets-test services-test minio-test import-test website-test console-test suites
-.PHONY: release release-test platform-test small-machine-test sim sim-planted
+.PHONY: release release-test platform-test small-machine-test sim sim-planted clumsy
 
 # `make help` describes the targets whose comment begins with `###`, and `make help-all` those with `##` too.
 help:
@@ -168,6 +168,10 @@ endurance: setup $(BUILD_UNLESS_GIVEN) ## as root, run the tests that need minut
 
 faults: setup-test $(BUILD_UNLESS_GIVEN) ## as root, inject faults into clusters under load (ARGS=--help)
 	$(TEST_AS_ROOT) "$$CAIRN_TEST_PYTHON" tests/faults/run $(ARGS)
+
+clumsy: $(BUILD_UNLESS_GIVEN) ## make an operator's mistakes, and test each claim of the status (SEED= SEEDS=20 ARGS=--help)
+	@.ci/setup clumsy
+	tests/clumsy/run $(if $(SEED),--seed $(SEED)) $(if $(SEEDS),--seeds $(SEEDS)) $(ARGS)
 
 sim-planted: setup ## plant faults in a copy of the code, and test that the simulation finds each (ARGS=names)
 	@.ci/setup sim-planted

@@ -18,7 +18,8 @@ class DevServer:
 
     `home` is its working directory and gets its log. `disks` is the data directories, or the number to create in
     `home`. The server has random root keys and inherits no variable. `variables` adds or replaces variables, and a
-    value of None removes one. `subcommand="serve"` starts `cairn serve` instead.
+    value of None removes one. `subcommand="serve"` starts `cairn serve` instead. `launcher` is a command that
+    executes its arguments, such as `unshare`.
     """
 
     process: subprocess.Popen[bytes]
@@ -31,12 +32,13 @@ class DevServer:
         variables: Mapping[str, object] | None = None,
         binary: Path = BINARY,
         subcommand: str = "dev",
+        launcher: Sequence[str | Path] = (),
     ) -> None:
         home = home.resolve()
         if isinstance(disks, int):
             disks = [home / f"disk-{number + 1}" for number in range(disks)]
         self.home, self.log_file, self.binary = home, home / "server.log", binary.resolve()
-        self.subcommand = subcommand
+        self.subcommand, self.launcher = subcommand, launcher
         self.arguments = [*arguments, *disks]
         self.variables: dict[str, object] = {
             "CAIRN_S3_ADDRESS": free_address(),
@@ -63,11 +65,20 @@ class DevServer:
         """Returns the server's variables, with which `cairn admin` also reaches it."""
         return {name: str(value) for name, value in self.variables.items() if value is not None}
 
-    def start(self) -> None:
+    def start(self, timeout_seconds: float = 120) -> None:
         """Starts the server, and waits until it is ready. It is killed when the calling thread ends."""
         if not self.binary.exists():
             raise SystemExit(f"{self.binary} is missing: run `make build`, or set CAIRN_BIN")
-        command = ["setpriv", "--pdeathsig", "KILL", "--", self.binary, self.subcommand, *self.arguments]
+        command = [
+            *self.launcher,
+            "setpriv",
+            "--pdeathsig",
+            "KILL",
+            "--",
+            self.binary,
+            self.subcommand,
+            *self.arguments,
+        ]
         with self.log_file.open("ab") as log:
             earlier = len(self.log())
             self.process = subprocess.Popen(
@@ -77,6 +88,7 @@ class DevServer:
             wait_until(
                 lambda: "Ready." in self.log()[earlier:].splitlines(),
                 "the server is ready",
+                timeout_seconds=timeout_seconds,
                 process=self.process,
                 details=self.log,
             )

@@ -62,6 +62,7 @@ SUITES = [
     Suite("topologies", "make topologies", 90),
     Suite("races", "make races", 60),
     Suite("simulation", "make sim SEEDS=1000 BUILD_PROFILE=release", 120),
+    Suite("clumsy", "make clumsy SEEDS=300 ARGS=--keep-going", 120),
     Suite("model", "make model", 60),
     Suite("ceph", 'make conformance SUITE="$CEPH_SUITE" ARGS=--output=/dev/null', 120, checkout="CEPH_SUITE"),
     Suite("console", "make console-test", 60),

@@ -1,0 +1,84 @@
+"""Backups of everything: made, interrupted, damaged, unmounted, and restored after the loss of the machine."""
+
+from claims import BACKUP_FINDINGS, read_backup, restore
+from machine import Configuration
+from owner import Owner, action
+from play import Mistake
+from violation import Violation
+
+from actions.files import damage, draw_file
+
+UNMOUNTED = "the backup's place is unmounted"
+
+
+def has_backup_place(owner: Owner) -> bool:
+    return bool(owner.backup) and not owner.has_made(UNMOUNTED)
+
+
+@action(3, when=lambda owner: owner.backup)
+def back_up(owner: Owner) -> None:
+    last_write_time = owner.ledger.last_write_time
+    if owner.machine.admin("backup", owner.random.choice(("now", "now", "verify")), "--wait").returncode:
+        if not owner.mistakes:
+            owner.expect(lambda status: status.reports(BACKUP_FINDINGS), "unnoticed", "a backup has failed")
+        return
+    owner.expect(
+        lambda status: (
+            owner.true_time(status.field("server", "backup", "restorable_ms") or 0) >= last_write_time - 0.002
+        ),
+        "command",
+        "the backup has succeeded, but the status names none that has the last write",
+    )
+
+
+@action(2, ["backup"], when=has_backup_place)
+def interrupt_a_backup(owner: Owner) -> None:
+    owner.machine.kill_during(owner.random.uniform(0.02, 0.5), "backup", "now", "--wait")
+    owner.start()
+
+
+@action(3, ["backup"], when=has_backup_place)
+def damage_the_backup(owner: Owner) -> None:
+    """Only the next backup has to notice this, because Cairn does not read the place all the time."""
+    if file := draw_file(owner, owner.backup, ("*/packs/*", "*/packs/*", "*/points/*", "*/volumes/*", "**/*")):
+        damage(owner, file, owner.old_version(file))
+    owner.machine.admin("backup", "now", "--wait")
+
+
+@action(1, ["backup"], when=has_backup_place)
+def put_back_an_old_copy_of_the_backup(owner: Owner) -> None:
+    with owner.stopped(0.5):
+        owner.shell.run(f"cp -a {owner.old_version(owner.backup)} old-backup")
+        owner.shell.run(f"mv {owner.backup} {owner.new_place('scrap')}; mv old-backup {owner.backup}")
+
+
+@action(3, ["backup"], when=has_backup_place)
+def unmount_the_backup(owner: Owner) -> None:
+    shelf = owner.new_place("shelf")
+
+    def mount() -> None:
+        if any(path.is_file() for path in owner.backup.rglob("*")):
+            raise Violation("guess", "the server has written a backup into the empty mount point")
+        owner.shell.run(f"rm -r {owner.backup}; mv {shelf} {owner.backup}")
+
+    with owner.stopped(0.3):
+        owner.shell.run(f"mv {owner.backup} {shelf}; mkdir {owner.backup}")
+        owner.mistakes.append(Mistake(UNMOUNTED, mount, ["backup"]))
+
+
+@action(1.5, ["disks", "keys", "backup"], when=lambda owner: owner.backup and not owner.mistakes)
+def lose_the_machine(owner: Owner) -> None:
+    """The backup is restored onto a new machine with another number of disks, which takes the server's place."""
+    point_ms = read_backup(owner, owner.status())
+    if point_ms is None:
+        return
+    owner.machine.kill()
+    key_file = owner.root / "home/master.key"
+    owner.shell.run(f"mv {owner.root} {owner.new_place('scrap')}; mkdir -p {key_file.parent}")
+    owner.write_keys([key_file])
+    owner.disks = [owner.new_disk() for _ in range(owner.random.randint(1, 4))]
+    owner.machine.configuration = Configuration(list(owner.disks), key_file, owner.machine.configuration.places)
+    if fault := restore(owner, owner.machine, point_ms):
+        raise Violation("backup", fault)
+    owner.start()
+    owner.give_up(owner.true_time(point_ms))

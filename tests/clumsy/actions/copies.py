@@ -1,0 +1,94 @@
+"""Clones and trial restores that run beside the original, with its settings."""
+
+import time
+from pathlib import Path
+
+from claims import read_backup, restore, spare_configuration
+from client import BUCKET
+from machine import Machine
+from owner import LIFECYCLE_DAYS, Owner, action
+from play import POLL_INTERVAL_SECONDS
+from violation import Violation
+
+from actions.backups import has_backup_place
+from actions.clocks import DAY
+
+# Time for which a copy is watched. It covers a round of the workers that expire objects and clean up a tier.
+WATCH_SECONDS = 7
+
+
+def belongings(owner: Owner) -> set[str]:
+    """Returns the names of the original's objects in the tier, and of the points of its backup."""
+    points = owner.backup.glob("*/points/[0-9]*") if owner.backup else []
+    return {*owner.tier_objects(), *(str(point) for point in points if point.name.isdigit())}
+
+
+def wait_for_idle_backup(owner: Owner) -> None:
+    owner.watch(lambda status: not status.field("server", "backup", "activity"))
+
+
+def play_with(owner: Owner, copy: Machine) -> None:
+    """Empties and backs up a running copy. All that belongs to the original must stay."""
+    wait_for_idle_backup(owner)
+    before = belongings(owner)
+    listing = copy.client.request("GET")
+    owner.shell.record(f"{copy.name}: aws s3 rm --recursive s3://{BUCKET}")
+    for key in listing.keys() if listing.is_success else []:
+        copy.client.request("DELETE", key)
+    if owner.backup:
+        copy.admin("backup", "now", "--wait", "--timeout", "10s")
+    deadline = time.monotonic() + (WATCH_SECONDS if owner.tier else 0)
+    while not (lost := before - belongings(owner)) and time.monotonic() < deadline:
+        time.sleep(POLL_INTERVAL_SECONDS)
+    if lost:
+        raise Violation("copy", f"{copy.name} has removed from the original's tier or backup: {sorted(lost)}")
+
+
+def let_rules_fall_due(owner: Owner, trial: Machine, moment: float) -> None:
+    """Runs a restored store at a date by which the rule has expired objects that it was restored for."""
+    offset_seconds = trial.clock.offset_seconds
+    trial.stop()
+    trial.set_clock(offset_seconds + (LIFECYCLE_DAYS + 10) * DAY)
+    assert not trial.start()
+    trial.admin("clock", "confirm", time.strftime("%F", time.gmtime(time.time() + trial.clock.offset_seconds)))
+    trial.stop()
+    assert not trial.start()
+    deadline = time.monotonic() + WATCH_SECONDS
+    while time.monotonic() < deadline:
+        if difference := owner.ledger.compare(trial.client, moment):
+            raise Violation("copy", f"a restored store has not stayed as it was: {difference.description}")
+        time.sleep(1)
+
+
+@action(3, ["backup"], when=lambda owner: owner.backup or owner.tier)
+def run_a_clone(owner: Owner) -> None:
+    with owner.stopped(0.5):
+        clone = owner.clone("clone")
+    with owner.discarding(clone):
+        clone.configuration.places = owner.machine.configuration.places
+        if not clone.start():
+            owner.write()
+            play_with(owner, clone)
+
+
+@action(4, ["disks", "backup"], when=has_backup_place)
+def try_a_restore(owner: Owner) -> None:
+    """Restores onto another machine, or into a spare directory of the server's own."""
+    owner.check()
+    point_ms = read_backup(owner, owner.status())
+    if point_ms is None:
+        return
+    name = owner.new_place("trial").name
+    root: Path | None = owner.random.choice((owner.root, None))
+    trial = owner.new_machine(name, spare_configuration(owner.root / name), root)
+    owner.shell.run(f"mkdir {trial.root / name}")
+    if fault := restore(owner, trial, point_ms):
+        raise Violation("backup", fault)
+    trial.configuration.places = owner.machine.configuration.places
+    if refusal := trial.start():
+        raise Violation("backup", f"the restored store does not start: {refusal}")
+    if owner.has_lifecycle_rule:
+        let_rules_fall_due(owner, trial, owner.true_time(point_ms))
+    play_with(owner, trial)
+    trial.stop()
+    owner.shell.run(f"rm -r {trial.root / name}")

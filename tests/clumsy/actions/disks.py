@@ -1,0 +1,158 @@
+"""Disks that are away for a while, die, go back in time, or run elsewhere."""
+
+import time
+from pathlib import Path
+
+import remedies
+from machine import Configuration
+from owner import Owner, action
+from play import Mistake
+from violation import Violation
+
+
+def take_out(owner: Owner, disk: Path) -> Path:
+    """Unmounts a disk, and returns the place of its files. Its directory vanishes, or is an empty mount point."""
+    owner.harmed.add(disk)
+    shelf = owner.new_place("shelf")
+    owner.shell.run(f"mv {disk} {shelf}" + owner.random.choice(("", f"; mkdir {disk}")))
+    if owner.machine.is_running:
+        owner.expect(lambda status: not status.uses(disk), "unnoticed", f"{disk} is gone, but counts as in service")
+    return shelf
+
+
+def put_in(owner: Owner, files: Path, disk: Path) -> None:
+    if names := [path.name for path in disk.glob("*")]:
+        raise Violation("guess", f"the server has written {names} into the empty mount point {disk}")
+    owner.shell.run(f"mv -T {files} {disk}")
+
+
+def put_back_later(owner: Owner, files: Path, disk: Path) -> None:
+    def put_back() -> None:
+        with owner.stopped(0.4):
+            put_in(owner, files, disk)
+
+    owner.mistakes.append(Mistake("a disk is away", put_back, ["disks"]))
+
+
+def has_halves(owner: Owner) -> bool:
+    return len(owner.disks) in (2, 4) and not owner.mistakes
+
+
+@action(2, ["disks"])
+def restart(owner: Owner) -> None:
+    owner.halt()
+    owner.start()
+
+
+@action(5, ["disks"], when=lambda owner: owner.can_spare_a_disk)
+def pull_a_disk(owner: Owner) -> None:
+    disk = owner.harm_a_disk()
+    with owner.stopped(0.4):
+        put_back_later(owner, take_out(owner, disk), disk)
+
+
+@action(2, ["disks"], when=lambda owner: owner.can_spare_a_disk and not owner.mistakes)
+def replace_a_dead_disk(owner: Owner) -> None:
+    disk = owner.harm_a_disk()
+    with owner.stopped(0.3):
+        take_out(owner, disk)
+    owner.write()
+    if owner.random.random() < 0.5:
+        remedies.replace_disk(owner, disk)
+        return
+    owner.shell.run(f"mkdir -p {disk}")
+    owner.machine.kill_during(owner.random.uniform(0.01, 0.15), "replace-disk", disk)
+    owner.start()
+    if not owner.status().uses(disk):
+        owner.must("replace-disk", disk)
+
+
+def disks_with_old_copy(owner: Owner) -> list[Path]:
+    return [disk for disk in owner.disks if disk not in owner.harmed and any(owner.old_version(disk).glob("*"))]
+
+
+@action(2, ["disks"], when=lambda owner: owner.can_spare_a_disk and disks_with_old_copy(owner))
+def put_back_an_old_copy_of_a_disk(owner: Owner) -> None:
+    disk = owner.random.choice(disks_with_old_copy(owner))
+    owner.spoiled.add(disk)
+    owner.may_be_quiet = True
+    old = owner.new_place("old")
+    owner.shell.run(f"cp -a {owner.old_version(disk)} {old}")
+    with owner.stopped(0.7):
+        shelf = take_out(owner, disk)
+        put_in(owner, old, disk)
+        owner.mistakes.append(Mistake("a disk is an old copy", lambda: remove_if_refused(owner, disk), ["disks"]))
+    owner.shell.run(f"rm -r {shelf}")
+
+
+def remove_if_refused(owner: Owner, disk: Path) -> None:
+    """Takes out a spoiled disk with which the server does not start. A running server must repair or report it."""
+    if not owner.machine.is_running:
+        take_out(owner, disk)
+
+
+@action(4, ["disks"], when=has_halves)
+def read_disks_elsewhere(owner: Owner) -> None:
+    """Half of the disks start on a laptop, as in a drill, while the server goes on with the others."""
+    disks = owner.random.sample(owner.disks, len(owner.disks) // 2)
+    taken = time.time()
+    owner.halt()
+    shelves = [take_out(owner, disk) for disk in disks]
+    owner.spoiled.update(disks)
+    directories = [owner.root / shelf.name for shelf in shelves]
+    laptop = owner.new_machine(
+        owner.new_place("laptop").name, Configuration(directories, owner.machine.configuration.key_file)
+    )
+    owner.shell.run(f"mv {' '.join(map(str, shelves))} {laptop.root}")
+    if laptop.configuration.key_file:
+        owner.write_keys([laptop.outside(laptop.configuration.key_file)])
+    if refusal := laptop.start("--accept-outdated"):
+        raise Violation("survives", f"half of the disks do not start on another machine: {refusal}")
+    if difference := owner.ledger.compare(laptop.client, taken):
+        raise Violation("survives", f"on another machine with half of the disks, {difference.description}")
+    if owner.random.random() < 0.5:
+        owner.shell.record(f"{laptop.name}: echo note | aws s3 cp - s3://data/written-elsewhere")
+        laptop.client.request("PUT", "written-elsewhere", b"note")
+    laptop.stop()
+    owner.start()
+    owner.write(4)
+    with owner.stopped(0.6):
+        for directory, disk in zip(directories, disks, strict=True):
+            put_in(owner, laptop.outside(directory), disk)
+        owner.mistakes.append(
+            Mistake("disks have run elsewhere", lambda: [remove_if_refused(owner, disk) for disk in disks], ["disks"])
+        )
+
+
+@action(3, ["disks", "backup"], when=has_halves)
+def go_on_with_the_outdated_half(owner: Owner) -> None:
+    """The server runs on one half of its disks, and then finds only the other half."""
+    disks = owner.random.sample(owner.disks, len(owner.disks))
+    outdated, newer = disks[: len(disks) // 2], disks[len(disks) // 2 :]
+    with owner.stopped():
+        parted = time.time()
+        outdated_shelves = [take_out(owner, disk) for disk in outdated]
+    owner.write(owner.random.choice((3, 12)))
+    owner.halt()
+    newer_shelves = [take_out(owner, disk) for disk in newer]
+    for shelf, disk in zip(outdated_shelves, outdated, strict=True):
+        put_in(owner, shelf, disk)
+    if "--accept-outdated" not in owner.machine.start():
+        raise Violation("guess", "the server does not ask before it goes on with disks that lack changes")
+    if refusal := owner.machine.start("--accept-outdated"):
+        raise Violation("start", f"the flag that the server has named does not help: {refusal}")
+    owner.give_up(parted)
+    owner.spoiled.update(newer)
+    owner.write()
+
+    def put_back() -> None:
+        with owner.stopped(0.4):
+            for shelf, disk in zip(newer_shelves, newer, strict=True):
+                put_in(owner, shelf, disk)
+            owner.mistakes.append(
+                Mistake(
+                    "given-up disks are back", lambda: [remove_if_refused(owner, disk) for disk in newer], ["disks"]
+                )
+            )
+
+    owner.mistakes.append(Mistake("a disk is away", put_back, ["disks"]))

@@ -1,0 +1,52 @@
+"""Rotations of the master key, and damage to its files."""
+
+from owner import Owner, action
+from play import RECOVERY_SECONDS, Mistake
+from status import Status
+from violation import Violation
+
+from actions.files import damage
+
+DAMAGED = "a key file is damaged"
+# Time for which a rotation is awaited while other mistakes may hold it up.
+ROTATION_SECONDS = 20
+
+
+def is_old_key_unused(status: Status) -> bool:
+    states = [key["state"] for key in status.field("master_keys") or []]
+    return len(states) > 1 and sorted(set(states)) == ["current", "unused"]
+
+
+@action(4, ["keys"], when=lambda owner: not owner.has_made(DAMAGED))
+def rotate_the_master_key(owner: Owner) -> None:
+    """Changes the key files that are mounted, so a disk that is away keeps the old key."""
+    owner.master_keys.insert(0, owner.random.randbytes(32).hex())
+    files = owner.key_files()
+    if len(files) > 1 and owner.random.random() < 0.3:
+        owner.write_keys([owner.random.choice(files)])
+        owner.check("keys")
+    owner.write_keys(files)
+    if owner.random.random() < 0.4:
+        owner.machine.kill_during(owner.random.uniform(0.05, 1), "watch")
+        owner.start()
+    if owner.watch(is_old_key_unused, ROTATION_SECONDS if owner.mistakes else RECOVERY_SECONDS):
+        del owner.master_keys[1:]
+        owner.write_keys(owner.key_files())
+    elif not owner.mistakes:
+        raise Violation("recovery", f"the old key stays in use: {owner.status().field('master_keys')}")
+
+
+@action(3, ["keys"], when=lambda owner: not owner.has_made(DAMAGED) and owner.has_all_disks)
+def damage_a_key_file(owner: Owner) -> None:
+    """May hit the only key file, because the operator has a safe copy."""
+    file = owner.random.choice(owner.key_files())
+    if file.parent in owner.disks:
+        owner.harmed.add(file.parent)
+
+    def put_back() -> None:
+        if file.parent.exists():
+            owner.write_keys([file])
+
+    with owner.stopped(0.3):
+        damage(owner, file, owner.old_version(file))
+        owner.mistakes.append(Mistake(DAMAGED, put_back, ["keys"]))

@@ -1,0 +1,80 @@
+"""Starts with intact disks, but wrong paths."""
+
+from pathlib import Path
+
+from owner import Owner, action
+from violation import Violation
+
+
+def start_once_with(owner: Owner, directories: list[Path]) -> bool:
+    """Stops the server, and returns whether it starts with other directories."""
+    configuration = owner.machine.configuration
+    usual, configuration.directories = configuration.directories, directories
+    owner.halt()
+    refusal = owner.machine.start()
+    configuration.directories = usual
+    return not refusal
+
+
+def start_as_usual(owner: Owner) -> None:
+    owner.machine.stop()
+    owner.start()
+
+
+@action(3, ["disks"], when=lambda owner: len(owner.disks) > 1 and not owner.mistakes)
+def swap_two_mounts(owner: Owner) -> None:
+    first, second = owner.random.sample(owner.disks, 2)
+    swap = f"mv {first} swapped; mv {second} {first}; mv swapped {second}"
+    owner.halt()
+    owner.shell.run(swap)
+    if not owner.machine.start():
+        owner.expect(
+            lambda status: all(map(status.uses, owner.disks)), "labels", "all disks are mounted, but not all are used"
+        )
+        owner.write()
+        if owner.random.random() < 0.5:
+            return
+        owner.halt()
+    owner.shell.run(swap)
+    owner.start()
+
+
+@action(2, ["disks"], when=lambda owner: len(owner.machine.configuration.directories) > 1 and not owner.mistakes)
+def mistype_a_directory(owner: Owner) -> None:
+    directories = list(owner.machine.configuration.directories)
+    index = owner.random.randrange(len(directories))
+    disk = directories[index]
+    directories[index] = typo = owner.random.choice((disk.with_name("ciarn"), owner.root / "mtn/cairn", disk.parent))
+    if start_once_with(owner, directories):
+        if (typo / "disk").exists():
+            raise Violation("guess", f"the server has made a disk of {typo}, while {disk} is missing")
+        owner.write()
+    start_as_usual(owner)
+
+
+@action(1, ["disks"], when=lambda owner: not owner.mistakes)
+def name_the_parents(owner: Owner) -> None:
+    parents = [directory.parent for directory in owner.machine.configuration.directories]
+    if start_once_with(owner, parents) and (difference := owner.ledger.compare(owner.client())):
+        raise Violation("guess", f"the server has made a new store beside the old one: {difference.description}")
+    start_as_usual(owner)
+
+
+@action(1, ["disks"], when=lambda owner: len(owner.machine.configuration.directories) > 1 and not owner.mistakes)
+def leave_out_a_directory(owner: Owner) -> None:
+    directories = list(owner.machine.configuration.directories)
+    owner.harmed.add(directories.pop(owner.random.randrange(len(directories))))
+    if start_once_with(owner, directories):
+        owner.write()
+    start_as_usual(owner)
+
+
+@action(1, ["disks"], when=lambda owner: not owner.mistakes)
+def start_before_the_disks_are_mounted(owner: Owner) -> None:
+    owner.halt()
+    mounts = " ".join(map(str, owner.disks))
+    owner.shell.run(f"mv {owner.root}/mnt unmounted; mkdir -p {mounts}")
+    if not owner.machine.start():
+        raise Violation("guess", "the server has made a new store in the empty mount points of its disks")
+    owner.shell.run(f"rm -r {owner.root}/mnt; mv unmounted {owner.root}/mnt")
+    owner.start()

@@ -1,0 +1,116 @@
+"""The claims in the status of a single server, and how each is cashed."""
+
+import math
+import random
+from pathlib import Path
+
+from machine import Configuration, Machine
+from owner import Owner
+from play import AREAS, Claim
+from shell import last_lines
+from status import Status
+from violation import Violation
+
+# Findings that report a fault of the key files, of the backup of everything, and of the backup on the disks.
+KEY_FINDINGS = {"master-key", "restart-blocked"}
+BACKUP_FINDINGS = {"backup-stale", "place-missing", "other-copy"}
+DISK_BACKUP_FINDINGS = {"backup-failing", "backup-missing"}
+
+
+def start_and_compare(owner: Owner, machine: Machine, moment: float = math.inf) -> str | None:
+    if refusal := machine.start():
+        return f"{machine.name} does not start: {refusal}"
+    difference = owner.ledger.compare(machine.client, moment)
+    return difference and f"on {machine.name}, {difference.description}"
+
+
+def read_availability(_owner: Owner, status: Status) -> str:
+    return "all reads succeed" if status.is_healthy else "no read is wrong"
+
+
+def read_everything(owner: Owner, promise: str) -> str | None:
+    """A problem in the status excuses an error, but nothing excuses a wrong result, not even for a moment."""
+    difference = owner.ledger.compare(owner.client())
+    if difference and not difference.is_unavailable:
+        raise Violation("acknowledged", f"{difference.description}\nstatus: {owner.status()}")
+    return difference.description if difference and promise == "all reads succeed" else None
+
+
+def restart_a_copy(owner: Owner, _is_healthy: bool) -> str | None:
+    with owner.discarding(owner.clone("copy")) as copy:
+        return start_and_compare(owner, copy)
+
+
+def read_survival(owner: Owner, status: Status) -> tuple[int, bool] | None:
+    """Returns the number of disks that may fail, and whether a key file apart from the disks is reported as faulty."""
+    count = status.field("survives", "disks")
+    return (count, bool(owner.machine.configuration.key_file) and status.reports(KEY_FINDINGS)) if count else None
+
+
+def lose_disks(owner: Owner, promise: tuple[int, bool]) -> str | None:
+    count, needs_key = promise
+    # The loss of a disk that is harmed already would show little. A second attempt loses the same disks.
+    draw = random.Random(f"{owner.seed} {sum(map(len, owner.ledger.writes.values()))}")
+    disks = sorted(owner.disks, key=lambda disk: (disk in owner.harmed, draw.random()))
+    with owner.discarding(owner.clone("copy")) as copy:
+        owner.shell.run(f"rm -rf {' '.join(str(copy.outside(disk)) for disk in disks[:count])}")
+        if needs_key:
+            owner.write_keys([copy.outside(copy.configuration.key_file)])
+        return start_and_compare(owner, copy)
+
+
+def read_backup(_owner: Owner, status: Status) -> int | None:
+    return None if status.reports(BACKUP_FINDINGS | KEY_FINDINGS) else status.field("server", "backup", "restorable_ms")
+
+
+def restore(owner: Owner, machine: Machine, point_ms: int) -> str | None:
+    """Restores the backup into a machine's directories, with the keys that exist on the server. Returns the fault."""
+    key_file = machine.configuration.key_file
+    lines = (line for file in owner.key_files() for line in file.read_text(errors="replace").split())
+    keys = dict.fromkeys(line for line in lines if len(line) == 64)
+    owner.shell.run(f"umask 077; printf '%s\\n' {' '.join(keys)} > {machine.outside(key_file)}")
+    command = ["restore", "--from", owner.backup, *machine.configuration.arguments()]
+    result = machine.cairn(*command)
+    if result.returncode and "--point" in result.stderr:
+        result = machine.cairn(*command, "--point", point_ms)
+    return f"the restore fails: {last_lines(result.stderr)}" if result.returncode else None
+
+
+def spare_configuration(place: Path) -> Configuration:
+    return Configuration([place / "spare"], place / "spare.key")
+
+
+def restore_elsewhere(owner: Owner, point_ms: int) -> str | None:
+    machine = owner.new_machine(owner.new_place("spare").name, spare_configuration(owner.root))
+    with owner.discarding(machine):
+        return restore(owner, machine, point_ms) or start_and_compare(owner, machine, owner.true_time(point_ms))
+
+
+def read_disk_backup(owner: Owner, status: Status) -> bool | None:
+    """An older backup would name blobs that have been freed since, so only one with the last write is cashed."""
+    age_ms = status.field("backup", "age_ms")
+    if age_ms is None or not status.is_healthy or status.reports(DISK_BACKUP_FINDINGS):
+        return None
+    return status.requested - age_ms / 1000 > owner.ledger.last_write_time or None
+
+
+def restore_metadata(owner: Owner, _is_current: bool) -> str | None:
+    with owner.discarding(owner.clone("copy")) as copy:
+        owner.shell.run(f"rm -rf {' '.join(str(copy.outside(disk) / 'meta') for disk in owner.disks)}")
+        copy.server.variables["CAIRN_CLUSTER_MASTER_KEY_FILE"] = copy.configuration.key_file
+        command = ["restore-metadata", "--from-disks", *owner.disks]
+        result = copy.admin(*command)
+        if result.returncode and "--accept-loss" in result.stderr:
+            result = copy.admin(*command, "--accept-loss")
+        if result.returncode:
+            return f"the restore fails: {last_lines(result.stderr)}"
+        return start_and_compare(owner, copy)
+
+
+CLAIMS = [
+    Claim("acknowledged", read_availability, read_everything, AREAS),
+    Claim("survives", read_survival, lose_disks, ["disks", "keys"]),
+    Claim("restart", lambda _, status: status.is_healthy or None, restart_a_copy, ["disks", "keys"]),
+    Claim("backup", read_backup, restore_elsewhere, ["backup", "keys"]),
+    Claim("backup-on-disks", read_disk_backup, restore_metadata, ["disks", "keys"]),
+]

@@ -1,0 +1,196 @@
+"""The operator of a small cluster, with its actions and claims.
+
+A copy of a cluster would need its addresses, so these claims are cashed on the cluster itself.
+"""
+
+import json
+import os
+import subprocess
+import sys
+import time
+
+from client import BUCKET, Client
+from machine import TIMERS
+from paths import BINARY, CLUSTER_SCRIPT
+from play import AREAS, POLL_INTERVAL_SECONDS, RECOVERY_SECONDS, Claim, Mistake, Operator, Repertoire
+from remedies import HARMLESS
+from shell import Shell, quoted
+from status import Status
+from violation import Violation
+
+ACTIONS = Repertoire()
+action = ACTIONS.add
+# Sequences that run at the same time have different ranges of ports.
+FIRST_PORT, PORTS_PER_SEED, PORT_RANGES = 10_240, 60, 96
+
+
+class ClusterOperator(Operator):
+    def __init__(self, seed: int, shell: Shell) -> None:
+        super().__init__(seed, shell, ACTIONS, CLAIMS)
+        self.directory = shell.directory / "cluster"
+        first_port = FIRST_PORT + seed % PORT_RANGES * PORTS_PER_SEED
+        self.environment = {
+            "PATH": os.environ["PATH"],
+            "HOME": str(shell.directory),
+            "CAIRN_BIN": str(BINARY),
+            "CLUSTER_PORTS": f"{first_port}-{first_port + PORTS_PER_SEED - 1}",
+            "CLUSTER_KEEP_SESSION": "1",
+            **TIMERS,
+        }
+        # Processes that the operator has stopped, and those that it has removed for good.
+        self.down: set[str] = set()
+        self.removed: set[str] = set()
+
+    def set_up(self) -> None:
+        self.shell.heading("set up")
+        size = ["--meta", self.random.choice((1, 3)), "--storage", 3, "--gateways", self.random.choice((1, 2))]
+        self.script("up", *size, "--no-tls", "--set", "meta.data_groups=1")
+        self.shell.record(f"aws s3 mb s3://{BUCKET}")
+        assert self.client().request("PUT").is_success
+        self.write(6)
+        self.recover()
+
+    def close(self) -> None:
+        if (self.directory / "cluster.json").exists():
+            with self.shell.kept_on_failure():
+                self.script("kill", *(process["name"] for process in self.state()["processes"]))
+
+    def script(self, *arguments: object) -> None:
+        """Runs `deploy/local/cluster`, which must succeed."""
+        words = ["--dir", str(self.directory), *map(str, arguments)]
+        shown = f"deploy/local/cluster {quoted(words)}"
+        result = self.shell.call([sys.executable, CLUSTER_SCRIPT, *words], self.environment, shown)
+        if result.returncode:
+            raise Violation("start", result.stderr.strip())
+
+    def admin(self, *arguments: str, is_shown: bool = True) -> subprocess.CompletedProcess[str]:
+        words = ["admin", "--cluster", self.directory / "cluster.json", *arguments]
+        return self.shell.call([BINARY, *words], self.environment, f"cairn {quoted(words)}" if is_shown else "")
+
+    def state(self) -> dict:
+        return json.loads((self.directory / "cluster.json").read_text())
+
+    def running(self, role: str = "") -> list[str]:
+        names = [process["name"] for process in self.state()["processes"]]
+        return [name for name in names if name.startswith(role) and name not in self.down | self.removed]
+
+    def process(self, name: str) -> dict:
+        return next(process for process in self.state()["processes"] if process["name"] == name)
+
+    def client(self) -> Client:
+        state = self.state()
+        gateway = self.process((self.running("gateway") or ["gateway-1"])[0])
+        return Client(gateway["address"], 0, state["access_key"], state["secret_key"])
+
+    def status(self) -> Status:
+        return Status(lambda: self.admin("status", "--json", is_shown=False))
+
+    def recover(self) -> None:
+        self.expect(
+            lambda status: all(finding["kind"] in HARMLESS for finding in status.findings),
+            "recovery",
+            "no mistake is left, but the cluster does not become whole",
+            RECOVERY_SECONDS,
+        )
+
+    def halt(self, *names: str) -> None:
+        self.script(self.random.choice(("stop", "kill")), *names)
+        self.down.update(names)
+
+    def start(self, *names: str) -> None:
+        self.script("start", *names)
+        self.down.difference_update(names)
+
+    def leave_down(self, *names: str) -> None:
+        self.halt(*names)
+        self.mistakes.append(Mistake(f"{' and '.join(names)} down", lambda: self.start(*names)))
+
+    def is_ready(self, name: str) -> bool:
+        command = [BINARY, "healthcheck", "--console-address", self.process(name)["admin"]]
+        return self.shell.call(command, self.environment).returncode == 0
+
+    def becomes_ready(self, name: str) -> bool:
+        deadline = time.monotonic() + RECOVERY_SECONDS / 3
+        while not self.is_ready(name):
+            if time.monotonic() > deadline:
+                return False
+            time.sleep(POLL_INTERVAL_SECONDS)
+        return True
+
+
+@action(3, AREAS, when=lambda operator: operator.running("gateway"))
+def lose_all_gateways(operator: ClusterOperator) -> None:
+    operator.leave_down(*operator.running("gateway"))
+
+
+@action(2, AREAS, when=lambda operator: len(operator.running("storage")) == 3 and not operator.mistakes)
+def lose_a_storage_node(operator: ClusterOperator) -> None:
+    operator.leave_down(operator.random.choice(operator.running("storage")))
+
+
+@action(2, AREAS, when=lambda operator: len(operator.running("meta")) == 3)
+def lose_a_metadata_node(operator: ClusterOperator) -> None:
+    operator.leave_down(operator.random.choice(operator.running("meta")))
+
+
+@action(2, AREAS)
+def restart_processes(operator: ClusterOperator) -> None:
+    running = operator.running()
+    names = operator.random.sample(running, operator.random.choice((1, 2, len(running))))
+    operator.halt(*names)
+    operator.start(*names)
+
+
+@action(4, AREAS, when=lambda operator: not operator.mistakes)
+def replace_metadata_nodes(operator: ClusterOperator) -> None:
+    """Leaves `cluster.members` of all other processes as it is."""
+    nodes = operator.running("meta")
+    for old in nodes[: operator.random.choice((1, len(nodes)))]:
+        operator.script("add", "meta")
+        operator.recover()
+        if operator.admin("remove-node", old).returncode:
+            raise Violation("command", f"remove-node fails\nstatus: {operator.status()}")
+        operator.script("kill", old)
+        operator.removed.add(old)
+
+
+def read_everything(operator: ClusterOperator, _is_healthy: bool) -> str | None:
+    if not operator.running("gateway"):
+        return "no gateway is running"
+    difference = operator.ledger.compare(operator.client())
+    return difference and difference.description
+
+
+def restart_a_process(operator: ClusterOperator, _is_healthy: bool) -> str | None:
+    name = operator.random.choice(operator.running("gateway") + operator.running("storage"))
+    operator.halt(name)
+    operator.start(name)
+    if not operator.becomes_ready(name):
+        # The status would report the dead process now, so there is no second attempt.
+        raise Violation("restart", f"the cluster was healthy, but {name} does not come back after a restart")
+    return None
+
+
+def read_survival(operator: ClusterOperator, status: Status) -> int | None:
+    return (status.field("survives", "nodes") or None) if operator.running("gateway") else None
+
+
+def lose_nodes(operator: ClusterOperator, count: int) -> str | None:
+    names = operator.random.sample(operator.running("storage") + operator.running("meta"), count)
+    operator.halt(*names)
+    difference = operator.ledger.compare(operator.client())
+    operator.start(*names)
+    if not operator.mistakes:
+        operator.recover()
+    return difference and f"without {names}, {difference.description}"
+
+
+def read_health(_operator: ClusterOperator, status: Status) -> bool | None:
+    return status.is_healthy or None
+
+
+CLAIMS = [
+    Claim("acknowledged", read_health, read_everything, AREAS),
+    Claim("survives", read_survival, lose_nodes, AREAS),
+    Claim("restart", read_health, restart_a_process, AREAS),
+]

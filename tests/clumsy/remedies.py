@@ -1,0 +1,119 @@
+"""The operator's responses to a refused start and to the findings of the status, as the manual gives them."""
+
+from __future__ import annotations
+
+import time
+from collections import Counter
+from collections.abc import Callable
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from play import POLL_INTERVAL_SECONDS
+from status import Status
+from violation import Violation
+
+if TYPE_CHECKING:
+    from owner import Owner
+
+# Warnings that the set-up causes: all disks are in one file system, a single disk may have no backup, and a night's
+# stop takes minutes to catch up.
+HARMLESS = {"disks-shared", "no-backup", "clock-catching-up"}
+# Time for which a finding may go away by itself before the operator acts, and between two remedies.
+PATIENCE_SECONDS = 4
+
+
+def start(owner: Owner) -> None:
+    """Starts the server. While it refuses, undoes the open mistakes, the newest first."""
+    while refusal := owner.machine.start():
+        if not owner.mistakes:
+            raise Violation("start", f"no mistake is left, but the server refuses to start:\n{refusal}")
+        owner.undo(owner.mistakes[-1])
+
+
+def restart(owner: Owner) -> None:
+    owner.machine.stop()
+    owner.start()
+
+
+def replace_disk(owner: Owner, disk: Path) -> None:
+    """Puts an empty disk in place of one that is out of service."""
+    owner.shell.run(f"if [ -e {disk} ]; then mv {disk} {owner.new_place('scrap')}; fi; mkdir {disk}")
+    owner.must("replace-disk", disk)
+
+
+def replace_spoiled_disks(owner: Owner) -> None:
+    status = owner.status()
+    for disk in sorted(owner.spoiled):
+        if not status.uses(disk):
+            replace_disk(owner, disk)
+
+
+def back_up(owner: Owner) -> None:
+    owner.machine.admin("backup", "now", "--wait")
+
+
+def take_census(owner: Owner) -> None:
+    owner.machine.admin("census", "--wait")
+
+
+def promote(owner: Owner) -> None:
+    if not owner.may_be_quiet:
+        raise Violation("false-alarm", f"the store is quiet without a reason\nstatus: {owner.status()}")
+    owner.must("promote")
+
+
+def confirm_clock(owner: Owner) -> None:
+    today = time.strftime("%F", time.gmtime(time.time() + owner.machine.clock.offset_seconds))
+    owner.machine.admin("clock", "confirm", today)
+
+
+def put_keys_back(owner: Owner) -> None:
+    owner.write_keys(owner.key_files())
+
+
+def remove_former_keys(owner: Owner) -> None:
+    owner.shell.run(f"rm -f {owner.root}/mnt/*/cairn/master.key.former-*")
+
+
+# The remedies of a finding are tried in this order, each once. All other findings must end by themselves.
+REMEDIES: dict[str, list[Callable[[Owner], None]]] = {
+    "disk-missing": [replace_spoiled_disks],
+    "disk-out-of-service": [restart, replace_spoiled_disks],
+    "metadata-damaged": [restart],
+    "replica-stopped": [restart],
+    "census-outdated": [take_census],
+    "backup-stale": [back_up, back_up],
+    "backup-failing": [back_up],
+    "backup-missing": [back_up],
+    "master-key": [put_keys_back],
+    "clock-stepped": [confirm_clock],
+    "quiet": [promote],
+    "other-copy": [promote],
+    "restart-blocked": [put_keys_back],
+    "master-key-copy": [remove_former_keys],
+}
+
+
+def is_whole(owner: Owner, status: Status) -> bool:
+    has_findings = any(finding["kind"] not in HARMLESS for finding in status.findings)
+    has_disks = all(status.uses(disk) for disk in owner.disks)
+    return not has_findings and has_disks and (status.field("survives", "disks") or 0) >= owner.parity
+
+
+def recover(owner: Owner, seconds: float) -> None:
+    """Applies remedies until the status has no finding, and promises the parity of the disks."""
+    deadline = time.monotonic() + seconds
+    next_remedy = time.monotonic() + PATIENCE_SECONDS
+    tried: Counter[str] = Counter()
+    while not is_whole(owner, status := owner.status()):
+        if time.monotonic() > deadline:
+            raise Violation("recovery", f"no mistake is left, but the store does not become whole\nstatus: {status}")
+        treatable = [one for one in status.findings if tried[one["kind"]] < len(REMEDIES.get(one["kind"], []))]
+        if treatable and time.monotonic() > next_remedy:
+            kind = treatable[0]["kind"]
+            owner.shell.comment(f"{kind}: {treatable[0]['message']}")
+            REMEDIES[kind][tried[kind]](owner)
+            owner.counts[f"remedy: {kind}"] += 1
+            tried[kind] += 1
+            next_remedy = time.monotonic() + PATIENCE_SECONDS
+        time.sleep(POLL_INTERVAL_SECONDS)
