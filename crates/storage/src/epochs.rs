@@ -1,9 +1,12 @@
 //! Minimum epoch that writers must use for each placement group. New writes with an older one are rejected.
 
 use std::collections::BTreeMap;
+use std::io;
 
 use bytes::{Buf, BufMut};
 use cairn_types::id::{Epoch, PlacementGroupId};
+
+use crate::disk::Disk;
 
 /// Name of the file in the directory of the disk.
 pub const FILE_NAME: &str = "epochs";
@@ -75,6 +78,17 @@ impl EpochTable {
         }
         Ok(Self(table))
     }
+}
+
+/// Empties the table of a disk if its file is damaged. That is safe only on a single server: its writers end with the
+/// process, or fail as soon as the disk is closed. Blocks.
+pub(crate) fn discard_if_damaged(disk: &dyn Disk) -> io::Result<()> {
+    let content = disk.read_file(FILE_NAME)?;
+    if content.is_some_and(|content| EpochTable::decode(&content).is_err()) {
+        disk.replace_file(FILE_NAME, &EpochTable::default().encode())?;
+        tracing::warn!("replaced the damaged file `epochs` of a disk");
+    }
+    Ok(())
 }
 
 #[cfg(test)]

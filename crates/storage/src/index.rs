@@ -131,12 +131,30 @@ impl Index {
     }
 
     pub(crate) fn open_with(dir: &Path, resources: &DiskResources) -> Result<Self, IndexError> {
+        Self::open_by(dir, resources, &|options| DB::open(options, dir))
+    }
+
+    /// Opens an existing index without writing anything. It accepts changes only after `reopen`.
+    pub(crate) fn open_for_reading(
+        dir: &Path,
+        resources: &DiskResources,
+    ) -> Result<Self, IndexError> {
+        Self::open_by(dir, resources, &|options| {
+            DB::open_for_read_only(options, dir, false)
+        })
+    }
+
+    fn open_by(
+        dir: &Path,
+        resources: &DiskResources,
+        open: &dyn Fn(&Options) -> Result<DB, rocksdb::Error>,
+    ) -> Result<Self, IndexError> {
         if dir.join(DAMAGE_FILE).exists() {
             return Err(IndexError::Damaged);
         }
         let threads = PoolClaim::new()?;
         Ok(Self {
-            db: RwLock::new(Some(DB::open(&options(resources)?, dir)?)),
+            db: RwLock::new(Some(open(&options(resources)?)?)),
             is_durable: true,
             digests: digests::Digests::default(),
             resources: resources.clone(),

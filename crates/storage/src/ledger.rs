@@ -522,6 +522,28 @@ impl Ledger {
         self.write(&mut backlog, change.into_batch())
     }
 
+    /// Records that a sealed segment has lost its bytes from `len` on, and that no live cell is among them.
+    pub(crate) fn shorten_segment(&self, segment: u32, len: u64) -> Result<(), IndexError> {
+        let mut backlog = self.begin_change()?;
+        let mut change = Change::default();
+        {
+            let mut state = self.lock_state();
+            state.usage.shorten(segment, len);
+            change.set_synced(&mut state, segment, 0);
+            change.finish(&mut state);
+        }
+        self.write(&mut backlog, change.into_batch())
+    }
+
+    /// See [`SpaceUsage::needed_len`].
+    pub(crate) fn needed_len(&self, segment: u32) -> Option<u64> {
+        self.lock_state().usage.needed_len(segment)
+    }
+
+    pub(crate) fn segment_count(&self) -> usize {
+        self.lock_state().usage.segment_count()
+    }
+
     /// Returns the sealed segments that can be deleted, because none of their cells or tombstones is needed
     /// any more.
     pub fn empty_segments(&self) -> Vec<u32> {
@@ -656,6 +678,12 @@ impl Ledger {
     /// Rejects changes until `resume` succeeds.
     pub fn stall(&self) {
         self.is_stalled.store(true, Ordering::SeqCst);
+    }
+
+    /// Like `stall`, with a batch that `resume` writes first. The state must contain its changes.
+    pub(crate) fn stall_with(&self, unwritten: Batch) {
+        self.changes.lock().unwritten = Some(unwritten);
+        self.stall();
     }
 
     /// Ends a stall: opens the index again and writes the changes that have waited.

@@ -14,6 +14,11 @@
 //! because one of its cells is damaged. Such an attempt becomes a shard with a missing cell if two conditions
 //! hold: its last cell lies in a part of the segment that was certainly synced, and no other attempt has
 //! produced the shard. Otherwise its cells are neither used nor freed.
+//!
+//! A segment whose file is missing or too short stays in the ledger with its old length, and is never written again.
+//! `shards::losses` then finds its lost cells.
+//!
+//! If the index has no room, it is only read. All changes then wait in one batch, with which the ledger is stalled.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
@@ -21,7 +26,7 @@ use std::io;
 use cairn_erasure::ShardRoot;
 use cairn_types::id::{BlobId, Epoch};
 
-use crate::disk::Disk;
+use crate::disk::{Disk, is_full};
 use crate::epochs::{self, EpochTable, EpochTableError};
 use crate::index::rows::{CellLocation, CounterRow, GarbageRow, SegmentRow, ShardRow};
 use crate::index::{Batch, Index, IndexError, LiveBytes};
@@ -104,28 +109,38 @@ pub(crate) fn recover(
         None => EpochTable::default(),
         Some(content) => EpochTable::decode(&content)?,
     };
-    let catch_up = |index: Index, indexed: IndexedState| {
+    let catch_up = |(index, indexed): (Index, IndexedState)| {
         let mut recovery = Recovery::new(disk, seed, index, indexed)?;
+        if recovery.indexed.is_read_only {
+            // The rows will not show the results of the scan.
+            recovery.check_live_bytes()?;
+        }
         recovery.scan_all()?;
         recovery.resolve()?;
         recovery.finish(advanced.clone(), segment_len_bytes, writers)
     };
-    let damage = match open_complete(disk, resources) {
-        Ok(None) => None,
-        Ok(Some((index, indexed))) => match catch_up(index, indexed) {
-            Err(RecoveryError::Index(error)) if error.is_damage() => Some(error),
-            result => return result,
-        },
-        Err(error) if error.is_damage() => Some(error),
+    let use_existing = |is_read_only| -> Result<Option<RecoveredDisk>, RecoveryError> {
+        let opened = open_complete(disk, resources, is_read_only)?;
+        opened.map(catch_up).transpose()
+    };
+    let mut recovered = use_existing(false);
+    if let Err(RecoveryError::Index(error)) = &recovered
+        && error.is_full()
+    {
+        tracing::warn!(%error, "disk rejects writes until its index has space");
+        recovered = use_existing(true);
+    }
+    match recovered {
+        Ok(Some(recovered)) => return Ok(recovered),
+        Ok(None) => {}
+        Err(RecoveryError::Index(error)) if error.is_damage() => {
+            tracing::warn!(%error, "rebuilding the damaged index of a disk");
+        }
         // Do not rebuild the index after other errors. It may be intact, and scanning all segments may take
         // hours.
-        Err(error) => return Err(error.into()),
-    };
-    if let Some(error) = damage {
-        tracing::warn!(%error, "rebuilding the damaged index of a disk");
+        Err(error) => return Err(error),
     }
-    let (index, indexed) = create_index(disk, resources)?;
-    catch_up(index, indexed)
+    catch_up(create_index(disk, resources)?)
 }
 
 /// Everything that was read from the index except the shard rows. It is empty if the index is being rebuilt.
@@ -139,23 +154,31 @@ struct IndexedState {
     live_bytes: LiveBytes,
     /// Whether `live_bytes` is valid.
     is_stamped: bool,
+    /// Whether the index was opened only for reading, because it has no room.
+    is_read_only: bool,
 }
 
 /// Opens the index; returns `None` if it does not exist or was never completed.
 fn open_complete(
     disk: &dyn Disk,
     resources: &DiskResources,
+    is_read_only: bool,
 ) -> Result<Option<(Index, IndexedState)>, IndexError> {
     // Opening a missing index would create an empty one, which takes several syncs and is then replaced.
     if disk.is_in_memory() || matches!(disk.index_dir().try_exists(), Ok(false)) {
         return Ok(None);
     }
-    let index = Index::open_with(disk.index_dir(), resources)?;
+    let index = if is_read_only {
+        Index::open_for_reading(disk.index_dir(), resources)?
+    } else {
+        Index::open_with(disk.index_dir(), resources)?
+    };
     if !index.is_complete()? {
         return Ok(None);
     }
     let indexed = IndexedState {
         complete: true,
+        is_read_only,
         live_bytes: LiveBytes::load(&index)?,
         is_stamped: index.is_stamped()?,
         segments: index.segments()?,
@@ -194,7 +217,10 @@ struct Recovery<'a> {
     /// Sequence numbers of the write attempts whose cells are already marked as garbage.
     garbage: BTreeSet<u64>,
     batch: Batch,
+    /// Shards that `batch` adds.
     pending: BTreeMap<(BlobId, u8), ShardRow>,
+    /// Garbage rows that `batch` adds.
+    pending_garbage: Vec<GarbageRow>,
     report: RecoveryReport,
 }
 
@@ -291,6 +317,7 @@ impl<'a> Recovery<'a> {
             garbage,
             batch: Batch::default(),
             pending: BTreeMap::new(),
+            pending_garbage: Vec::new(),
             report: RecoveryReport::default(),
         })
     }
@@ -444,21 +471,24 @@ impl<'a> Recovery<'a> {
         tombstone_segment: Option<u32>,
     ) {
         if self.garbage.insert(row.sequence) {
-            self.batch.put_garbage(&GarbageRow {
+            let garbage = GarbageRow {
                 since,
                 sequence: row.sequence,
                 blob,
                 shard,
                 tombstone_segment,
                 cells: row.cells.clone(),
-            });
+            };
+            self.batch.put_garbage(&garbage);
+            self.pending_garbage.push(garbage);
         }
     }
 
     fn flush_batch(&mut self, limit: usize) -> Result<(), RecoveryError> {
-        if self.batch.len() >= limit {
+        if self.batch.len() >= limit && !self.indexed.is_read_only {
             self.index.write(std::mem::take(&mut self.batch))?;
             self.pending.clear();
+            self.pending_garbage.clear();
         }
         Ok(())
     }
@@ -476,7 +506,10 @@ impl<'a> Recovery<'a> {
         let mut tombstones: Vec<_> = std::mem::take(&mut self.tombstones).into_iter().collect();
         tombstones.sort_by_key(|(_, (sequence, _, _))| *sequence);
         for (blob, (sequence, removed_at, segment)) in tombstones {
-            for (shard, mut row) in self.index.shards_of(blob)? {
+            let mut shards = BTreeMap::from_iter(self.index.shards_of(blob)?);
+            let pending = self.pending.range((blob, 0)..=(blob, u8::MAX));
+            shards.extend(pending.map(|((_, shard), row)| (*shard, row.clone())));
+            for (shard, mut row) in shards {
                 if row.removed_at.is_none() && row.sequence < sequence {
                     self.mark_garbage(blob, shard, &row, removed_at, Some(segment));
                     self.indexed.live_bytes.replace(Some(&row), None);
@@ -523,7 +556,11 @@ impl<'a> Recovery<'a> {
         segment_len_bytes: u64,
         writers: usize,
     ) -> Result<RecoveredDisk, RecoveryError> {
-        self.check_live_bytes()?;
+        let is_read_only = self.indexed.is_read_only;
+        if !is_read_only {
+            self.check_live_bytes()?;
+        }
+        self.seal_lost_segments();
         let mut open = Vec::new();
         let mut usage = SpaceUsage::default();
         let numbers: Vec<u32> = self.segments.keys().rev().copied().collect();
@@ -539,11 +576,7 @@ impl<'a> Recovery<'a> {
             if !tail.sealed && has_room && open.len() < writers {
                 open.push((number, tail.end));
             } else if !tail.sealed {
-                // Sync first: a seal states that everything before it is durable.
-                self.disk.sync(number)?;
-                let seal = Header::seal(number).encode(self.seed, &[]);
-                self.disk.write(number, tail.end, &[&seal])?;
-                self.disk.sync(number)?;
+                write_seal(self.disk, self.seed, number, tail.end)?;
                 tail.sealed = true;
             }
             usage.add_segment(number);
@@ -563,23 +596,54 @@ impl<'a> Recovery<'a> {
             self.batch.delete_segment(*number);
         }
         self.indexed.live_bytes.store(&mut self.batch);
-        // An unchanged index is not written, because each restart would add a table, and cause compactions.
-        if !self.batch.is_empty() || self.report.records > 0 || !self.index.is_stamped()? {
-            self.batch.put_counters(self.indexed.counters);
-            self.batch.mark_complete();
-            self.index.write_stamped(self.batch)?;
-        }
-        for row in self.index.garbage(0..=u64::MAX, usize::MAX)? {
+        let is_changed =
+            !self.batch.is_empty() || self.report.records > 0 || !self.index.is_stamped()?;
+        self.batch.put_counters(self.indexed.counters);
+        self.batch.mark_complete();
+        let mut garbage = self.index.garbage(0..=u64::MAX, usize::MAX)?;
+        garbage.append(&mut self.pending_garbage);
+        for row in garbage {
             usage.add_live(&row.cells);
             usage.move_to_garbage(&row);
         }
         let mut state = LedgerState::new(usage, advanced, self.indexed.counters);
         state.live_bytes = self.indexed.live_bytes;
+        let ledger = Ledger::new(self.index, state);
+        if is_read_only {
+            ledger.stall_with(self.batch);
+        } else if is_changed {
+            // An unchanged index is not written, because each restart would add a table, and cause compactions.
+            ledger.index().write_stamped(self.batch)?;
+        }
         Ok(RecoveredDisk {
-            ledger: Ledger::new(self.index, state),
+            ledger,
             open,
             report: self.report,
         })
+    }
+
+    /// Gives the segments that have lost durable bytes their old lengths, and closes them for writing. A missing file
+    /// without live cells is no loss, because the collector deletes a file before its row.
+    fn seal_lost_segments(&mut self) {
+        let indexed = &self.indexed;
+        for number in indexed.live_bytes.segments() {
+            // Earlier releases have deleted the rows of missing files.
+            let live_bytes = indexed.live_bytes.get(number);
+            self.segments.entry(number).or_insert(SegmentTail {
+                from: 0,
+                len: 0,
+                end: live_bytes,
+                sealed: true,
+            });
+        }
+        for (number, row) in &indexed.segments {
+            let synced_len = u64::from(row.synced_len);
+            if let Some(tail) = self.segments.get_mut(number)
+                && tail.len < synced_len
+            {
+                (tail.end, tail.sealed) = (synced_len, true);
+            }
+        }
     }
 
     /// Counts the live bytes anew if the stored sums are not valid, or the index is small.
@@ -597,5 +661,16 @@ impl<'a> Recovery<'a> {
             tracing::error!("corrected the live bytes in the index of a disk");
         }
         Ok(())
+    }
+}
+
+/// Ends a segment with a seal, if the disk has room for it. A missing seal only makes a rebuild of the index slower.
+fn write_seal(disk: &dyn Disk, seed: Seed, segment: u32, end: u64) -> io::Result<()> {
+    // Sync first: a seal states that everything before it is durable.
+    disk.sync(segment)?;
+    let seal = Header::seal(segment).encode(seed, &[]);
+    match disk.write(segment, end, &[&seal]) {
+        Err(error) if is_full(&error) => Ok(()),
+        written => written.and_then(|()| disk.sync(segment)),
     }
 }

@@ -28,6 +28,7 @@ mod exhaustion;
 mod grace;
 mod health;
 mod listing;
+mod losses;
 mod metrics;
 mod moves;
 mod pacing;
@@ -54,6 +55,7 @@ use compaction::Compaction;
 use damage::DamagedCells;
 use grace::WriteSamples;
 use health::Faults;
+use losses::Losses;
 use metrics::DiskMetrics;
 use pacing::Pacing;
 use probe::Probes;
@@ -121,7 +123,7 @@ pub struct DiskStatus {
     pub space: Space,
     /// Bytes of live shards and of garbage.
     pub totals: SpaceTotals,
-    /// Number of stored cells that reads or the scrub have found damaged.
+    /// Number of stored cells that are known to be damaged or lost.
     pub damaged_cells: u64,
 }
 
@@ -150,6 +152,7 @@ pub(crate) struct Core {
     write_samples: WriteSamples,
     metrics: DiskMetrics,
     damaged: DamagedCells,
+    losses: Losses,
     faults: Faults,
     probes: Probes,
     probe_shards: ProbeShards,
@@ -170,7 +173,7 @@ pub(crate) struct Core {
 }
 
 impl Shards {
-    /// Opens a labelled disk: brings its index up to date and starts its threads. Blocks.
+    /// Opens a labelled disk: brings its index up to date, looks for lost segments, and starts its threads. Blocks.
     ///
     /// # Errors
     /// See [`RecoveryError`].
@@ -204,9 +207,13 @@ impl Shards {
         let space = disk.space()?;
         let opened_at = millis(clock.monotonic());
         let disk_metrics = DiskMetrics::new(metrics, &label);
+        let scrub = Scrub::load(&*disk, opened_at, resources.scrub_bytes);
+        let (damaged, is_list_lost) =
+            DamagedCells::load(&*disk, label.disk, scrub.has_found_damage(), metrics);
         let core = Arc::new(Core {
-            damaged: DamagedCells::load(&*disk, label.disk, metrics),
-            scrub: Scrub::load(&*disk, opened_at, resources.scrub_bytes),
+            damaged,
+            losses: Losses::default(),
+            scrub,
             pacing: Pacing::default(),
             garbage: Mutex::default(),
             disk,
@@ -228,6 +235,11 @@ impl Shards {
             lacks_holes: OnceLock::new(),
         });
         core.update_gauges(space);
+        if is_list_lost {
+            scrub::record_unlisted_damage(&core);
+        }
+        // An error has taken the disk out of service, or has stalled its index.
+        let _ = losses::check_all(&core);
         let mut open = recovered.open.into_iter();
         let writers = (0..WRITERS)
             .map(|_| SegmentWriter::start(Arc::clone(&core), open.next()))
@@ -493,7 +505,7 @@ impl Shards {
         self.threads.close();
         damage::save(&self.core);
         scrub::save_progress(&self.core);
-        if self.core.check_not_read_only().is_ok()
+        if self.core.check_writable().is_ok()
             && let Err(error) = self.core.ledger.index().flush()
         {
             tracing::warn!(%error, "failed to flush the index of a disk");

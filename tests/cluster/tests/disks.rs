@@ -106,6 +106,34 @@ fn added_disk_outlasts_a_restart_and_removed_disk_stays_out() {
 }
 
 #[test]
+fn segments_that_vanish_under_a_node_are_rebuilt_on_the_same_disk() {
+    let cluster = start("lost-segments");
+    let (runtime, client) = (runtime(), first_client(&cluster));
+    let bucket = &create_buckets(&runtime, &cluster, "segments", 1)[0];
+    let put = runtime.block_on(client.put(bucket, "key", vec![7; 50_000].into()));
+    assert_eq!(put.unwrap().status, 200);
+    let segments = cluster.description().process("storage-1").data[0].join("segments");
+    let files = || {
+        fs::read_dir(&segments)
+            .unwrap()
+            .map(|entry| entry.unwrap().path())
+    };
+    assert!(until(
+        TIMEOUT,
+        || disks_of(&cluster, "storage-1")[0]["live_bytes"] != 0
+    ));
+
+    files().for_each(|path| fs::remove_file(path).unwrap());
+
+    assert!(until(TIMEOUT, || files().count() > 0));
+    cluster.wait_for_status("it is healthy", |status| status.problems.is_empty());
+    cluster.control("kill", &["storage-2"]);
+    let get = runtime.block_on(client.get(bucket, "key"));
+    assert_eq!(get.unwrap().body, vec![7; 50_000]);
+    cluster.finish(&[]);
+}
+
+#[test]
 fn disk_that_vanishes_is_noticed_replaced_and_rebuilt_without_a_restart() {
     let cluster = start("replace-disk");
     let (runtime, client) = (runtime(), first_client(&cluster));

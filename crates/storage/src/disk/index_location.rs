@@ -16,8 +16,8 @@ use std::path::{Path, PathBuf};
 
 use cairn_types::id::DiskId;
 
-use super::Disk;
 use super::posix::sync_dir;
+use super::{Disk, is_full};
 
 /// Name of the file on the disk that has the path of the folder.
 pub(crate) const FILE_NAME: &str = "index-location";
@@ -129,13 +129,18 @@ impl IndexLocation<'_> {
         Ok(folder)
     }
 
-    /// Gives the current folder a new name.
+    /// Gives the current folder a new name, unless the disk has no room to record that.
     fn renew(&self, old: Folder) -> io::Result<Folder> {
         let path = old.path.with_file_name(self.new_name());
-        self.record(&[&old.path, &path])?;
+        match self.record(&[&old.path, &path]) {
+            Err(error) if is_full(&error) => return Ok(old),
+            recorded => recorded?,
+        }
         rename(&old.path, &path)?;
-        self.record(&[&path])?;
-        Ok(Folder::new(path, old.lock))
+        match self.record(&[&path]) {
+            Err(error) if !is_full(&error) => Err(error),
+            _ => Ok(Folder::new(path, old.lock)),
+        }
     }
 
     fn record(&self, folders: &[&Path]) -> io::Result<()> {

@@ -307,7 +307,8 @@ impl Disk for PosixDisk {
     }
 
     fn segment_len(&self, segment: u32) -> io::Result<u64> {
-        Ok(self.file(segment)?.metadata()?.len())
+        // An open file may have been deleted or replaced.
+        Ok(fs::metadata(self.path(segment))?.len())
     }
 
     fn allocated_bytes(&self, segment: u32) -> io::Result<u64> {

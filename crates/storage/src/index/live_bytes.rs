@@ -48,6 +48,11 @@ impl LiveBytes {
         Ok(was_wrong)
     }
 
+    /// Returns the segments that have live bytes.
+    pub(crate) fn segments(&self) -> impl Iterator<Item = u32> {
+        self.sums.keys().copied()
+    }
+
     pub(crate) fn get(&self, segment: u32) -> u64 {
         self.sums.get(&segment).copied().unwrap_or(0)
     }

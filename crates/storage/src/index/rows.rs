@@ -87,8 +87,11 @@ pub struct SegmentRow {
     /// Whether the segment is closed for writing.
     pub sealed: bool,
     /// Whether the segment is sealed and all its records are indexed, so that recovery need not look at it. Earlier
-    /// releases ignore this last byte of the row, and do not write it.
+    /// releases ignore this byte of the row, and do not write it.
     pub is_final: bool,
+    /// Length of the durable part. Cells before it may be in use, so a shorter file has lost data. It is stored only
+    /// if it exceeds `indexed_up_to`, which that of a final row never does.
+    pub synced_len: u32,
 }
 
 /// Sequence number and segment number that were assigned last on the disk.
@@ -247,6 +250,9 @@ impl SegmentRow {
         let mut value = vec![VERSION, u8::from(self.sealed)];
         value.put_u32_le(self.indexed_up_to);
         value.put_u8(u8::from(self.is_final));
+        if self.synced_len > self.indexed_up_to {
+            value.put_u32_le(self.synced_len);
+        }
         value
     }
 
@@ -255,10 +261,13 @@ impl SegmentRow {
         if value.try_get_u8().ok()? != VERSION {
             return None;
         }
+        let sealed = value.try_get_u8().ok()? == 1;
+        let indexed_up_to = value.try_get_u32_le().ok()?;
         Some(Self {
-            sealed: value.try_get_u8().ok()? == 1,
-            indexed_up_to: value.try_get_u32_le().ok()?,
-            is_final: value == [1],
+            sealed,
+            indexed_up_to,
+            is_final: value.try_get_u8().is_ok_and(|byte| byte == 1),
+            synced_len: value.try_get_u32_le().unwrap_or(indexed_up_to),
         })
     }
 }
@@ -348,12 +357,16 @@ mod tests {
             };
             assert_eq!(GarbageRow::decode(&row.encode()), Some(row));
         }
-        let segment = SegmentRow {
-            indexed_up_to: 77,
-            sealed: true,
-            is_final: true,
-        };
-        assert_eq!(SegmentRow::decode(&segment.encode()), Some(segment));
+        for (is_final, synced_len, encoded_len) in [(true, 77, 7), (false, 99, 11)] {
+            let segment = SegmentRow {
+                indexed_up_to: 77,
+                sealed: true,
+                is_final,
+                synced_len,
+            };
+            assert_eq!(segment.encode().len(), encoded_len);
+            assert_eq!(SegmentRow::decode(&segment.encode()), Some(segment));
+        }
         let counters = CounterRow {
             sequence: 8,
             segment: 9,

@@ -87,6 +87,25 @@ impl SpaceUsage {
         }
     }
 
+    /// Records that a sealed segment has lost its bytes from `len` on.
+    pub fn shorten(&mut self, segment: u32, len: u64) {
+        if let Some(segment) = self.change(segment) {
+            segment.synced = segment.synced.min(len);
+        }
+    }
+
+    /// Returns the durable length of a segment; `None` if it is sealed, and has no cell that is or may become live.
+    pub fn needed_len(&self, segment: u32) -> Option<u64> {
+        let usage = self.segments.get(&segment)?;
+        let is_needed = usage.live_bytes > 0 || usage.as_sealed(segment).is_none();
+        is_needed.then_some(usage.synced)
+    }
+
+    /// Returns the number of segments.
+    pub fn segment_count(&self) -> usize {
+        self.segments.len()
+    }
+
     /// Marks a segment as closed for writing.
     pub fn seal(&mut self, segment: u32) {
         self.open.remove(&segment);
@@ -221,6 +240,7 @@ impl SpaceUsage {
             indexed_up_to: pending.min(synced),
             sealed: segment.sealed,
             is_final: segment.sealed && segment.pending.is_empty(),
+            synced_len: synced,
         })
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::ops::Bound;
 use std::sync::MutexGuard;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::{Buf, BufMut};
 use cairn_runtime::metrics::{Gauge, gauge_value};
@@ -45,6 +45,8 @@ pub(super) struct CellId {
 /// ```
 pub(super) struct DamagedCells {
     cells: Mutex<BTreeSet<CellId>>,
+    /// Number of the further cells that were lost with their files; see `losses`.
+    lost_count: AtomicU64,
     /// Whether the list may differ from the file, or contain cells that no longer exist.
     is_changed: AtomicBool,
     /// Locked while the file is replaced.
@@ -53,27 +55,43 @@ pub(super) struct DamagedCells {
 }
 
 impl DamagedCells {
-    /// Reads the list of a disk. An unreadable list counts as empty, because no data depends on it. Blocks.
-    pub(super) fn load(disk: &dyn Disk, id: DiskId, metrics: &Metrics) -> Self {
-        let cells = read(disk).unwrap_or_else(|error| {
-            tracing::warn!(disk = %id, %error, "failed to read the list of damaged cells");
-            BTreeSet::new()
+    /// Reads the list of a disk. Also returns whether the list is lost: unreadable, or missing although it
+    /// `is_expected`. It then counts as empty. Blocks.
+    pub(super) fn load(
+        disk: &dyn Disk,
+        id: DiskId,
+        is_expected: bool,
+        metrics: &Metrics,
+    ) -> (Self, bool) {
+        let read = read(disk, is_expected).inspect_err(|error| {
+            tracing::warn!(disk = %id, %error, "failed to read the list of damaged cells, so the scrub looks for them again");
         });
+        let is_lost = read.is_err();
+        let cells = read.unwrap_or_default();
         let gauge = metrics.gauge(
             "cairn_disk_known_damaged_cells",
             &[("disk", &id.to_string())],
         );
         gauge.set(gauge_value(cells.len()));
-        Self {
-            is_changed: AtomicBool::new(!cells.is_empty()),
+        let list = Self {
+            is_changed: AtomicBool::new(is_lost || !cells.is_empty()),
             cells: Mutex::new(cells),
+            lost_count: AtomicU64::new(0),
             file: Mutex::new(()),
             gauge,
-        }
+        };
+        (list, is_lost)
     }
 
+    /// Returns the number of listed and of lost cells.
     pub(super) fn count(&self) -> u64 {
-        self.cells().len() as u64
+        self.cells().len() as u64 + self.lost_count.load(Ordering::SeqCst)
+    }
+
+    pub(super) fn set_lost_count(&self, count: u64) {
+        let cells = self.cells();
+        self.lost_count.store(count, Ordering::SeqCst);
+        self.update_gauge(&cells);
     }
 
     pub(super) fn contains(&self, cell: CellId) -> bool {
@@ -133,9 +151,14 @@ impl DamagedCells {
         let result = edit(&mut cells);
         if cells.len() != len_before {
             self.is_changed.store(true, Ordering::SeqCst);
-            self.gauge.set(gauge_value(cells.len()));
+            self.update_gauge(&cells);
         }
         result
+    }
+
+    fn update_gauge(&self, cells: &BTreeSet<CellId>) {
+        let count = cells.len() as u64 + self.lost_count.load(Ordering::SeqCst);
+        self.gauge.set(gauge_value(count));
     }
 
     fn cells(&self) -> MutexGuard<'_, BTreeSet<CellId>> {
@@ -166,6 +189,11 @@ pub(super) fn forget_superseded(core: &Core) -> Vec<(BlobId, u8)> {
     live
 }
 
+/// Makes the next `save` write the list, so that its file exists even if it is empty.
+pub(super) fn keep_file(core: &Core) {
+    core.damaged.is_changed.store(true, Ordering::SeqCst);
+}
+
 /// Writes the list if it has changed. After a failure, the next call tries again. Blocks.
 pub(super) fn save(core: &Core) {
     let damaged = &core.damaged;
@@ -181,8 +209,9 @@ pub(super) fn save(core: &Core) {
     }
 }
 
-fn read(disk: &dyn Disk) -> io::Result<BTreeSet<CellId>> {
+fn read(disk: &dyn Disk, is_expected: bool) -> io::Result<BTreeSet<CellId>> {
     match disk.read_file(FILE_NAME)? {
+        None if is_expected => Err(io::ErrorKind::NotFound.into()),
         None => Ok(BTreeSet::new()),
         Some(content) => decode(&content).ok_or_else(|| io::ErrorKind::InvalidData.into()),
     }

@@ -1,6 +1,6 @@
 //! Health of a disk: the handling of its errors, and the check for changes made behind the process's back.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -10,7 +10,7 @@ use std::time::Duration;
 use cairn_runtime::Mutex;
 use cairn_types::cluster::DiskHealth;
 
-use super::{Core, OutOfService, Shards, WriteError, damage};
+use super::{Core, OutOfService, Shards, WriteError, damage, losses};
 use crate::disk::{is_full, is_resource_exhaustion};
 use crate::label::{self, Label};
 
@@ -36,10 +36,6 @@ const AREA_LEN: u64 = 1 << 20;
 /// It stays full until twice as much is free.
 const FULL_BELOW_BYTES: u64 = 16 << 20;
 
-/// Number of segments whose files a check looks for, beside the open ones. The segments of a full disk of 20 TB all
-/// have their turn within 15 minutes.
-const CHECKED_SEGMENTS: usize = 64;
-
 /// Text of the error `EROFS`. RocksDB passes on the text, but not the error number.
 const READ_ONLY_TEXT: &str = "Read-only file system";
 
@@ -56,10 +52,6 @@ pub(super) struct Faults {
     /// Time of the last read error in each unreadable area, in milliseconds of the monotonic clock. The key
     /// is the segment and the number of the area in it.
     bad_areas: Mutex<BTreeMap<(u32, u64), u64>>,
-    /// Segments of the index whose files were missing in the last check, with the number of such checks.
-    missing_segments: Mutex<BTreeMap<u32, u32>>,
-    /// First segment that the next check looks for.
-    next_segment: AtomicU32,
 }
 
 impl Shards {
@@ -96,9 +88,8 @@ impl Shards {
         outage.map(|(_, reason)| reason.as_str())
     }
 
-    /// Checks that the label is unchanged, that the file system is writable and that some segment files exist,
-    /// and measures the latency if that is due. Lists the cells of vanished segments as damaged. Returns only
-    /// when the disk has responded.
+    /// Checks that the label is unchanged, that the file system is writable and that some segment files are whole,
+    /// and measures the latency if that is due. Returns only when the disk has responded.
     ///
     /// # Errors
     /// The disk is out of service.
@@ -119,11 +110,7 @@ impl Shards {
             }
         };
         silent_intervals.store(0, Ordering::Relaxed);
-        let vanished = checked??;
-        if !vanished.is_empty() {
-            self.scrub_segments(vanished).await?;
-        }
-        Ok(())
+        checked?
     }
 }
 
@@ -226,78 +213,28 @@ impl Core {
         OutOfService(reason.clone())
     }
 
-    /// Returns the sealed segments that have vanished since the last check. Blocks.
-    fn check(&self) -> Result<BTreeSet<u32>, OutOfService> {
-        self.check_in_service()?;
+    /// Takes the disk out of service unless its label is unchanged. Blocks.
+    pub(super) fn check_label(&self) -> Result<(), OutOfService> {
         let content = self.disk.read_file(label::FILE_NAME);
         match content.map_err(|error| self.handle_io_error("read the label", &error))? {
-            None => return Err(self.mark_gone()),
-            Some(content) if Label::decode(&content) == Ok(self.label) => {}
+            None => Err(self.mark_gone()),
+            Some(content) if Label::decode(&content) == Ok(self.label) => Ok(()),
             Some(_) => {
                 let reason = "the label is damaged, or belongs to another disk";
-                return Err(self.end_service(DiskHealth::Failed, reason.to_owned()));
+                Err(self.end_service(DiskHealth::Failed, reason.to_owned()))
             }
         }
+    }
+
+    fn check(&self) -> Result<(), OutOfService> {
+        self.check_in_service()?;
+        self.check_label()?;
         if self.disk.is_read_only() {
             self.serve_only_reads("the file system is read-only".to_owned());
         }
-        let vanished = if self.may_lack_segments() {
-            self.find_vanished_segments()?
-        } else {
-            BTreeSet::new()
-        };
+        losses::check_next(self)?;
         damage::forget_superseded(self);
         self.probe_if_due();
-        Ok(vanished)
-    }
-
-    /// Looks for the files of a few segments, and returns whether all files must be compared with the index.
-    fn may_lack_segments(&self) -> bool {
-        let next = &self.faults.next_segment;
-        let sample = self
-            .ledger
-            .sample_segments(next.load(Ordering::Relaxed), CHECKED_SEGMENTS);
-        let Some(last) = sample.last() else {
-            // Only a listing shows whether the empty directory exists.
-            return true;
-        };
-        next.store(last.wrapping_add(1), Ordering::Relaxed);
-        let missing = self.faults.missing_segments.lock();
-        let has_changed = |segment: &u32| {
-            self.disk.allocated_bytes(*segment).is_err() != missing.contains_key(segment)
-        };
-        missing.values().any(|checks| *checks == 1) || sample.iter().any(has_changed)
-    }
-
-    /// Compares the files with the index. A segment counts when it is missing for the second time, because
-    /// the collector deletes a file before its row.
-    fn find_vanished_segments(&self) -> Result<BTreeSet<u32>, OutOfService> {
-        let rows = self.ledger.index().segments();
-        let rows = rows.map_err(|error| self.handle_index_error(&error))?;
-        let files = self.disk.segments();
-        let files = files.map_err(|error| self.handle_io_error("list segments", &error))?;
-        let mut missing = self.faults.missing_segments.lock();
-        let earlier = std::mem::take(&mut *missing);
-        let mut vanished = BTreeSet::new();
-        for (segment, row) in rows {
-            if files.binary_search(&segment).is_ok() {
-                continue;
-            }
-            let checks = earlier
-                .get(&segment)
-                .map_or(1, |checks| checks.saturating_add(1));
-            missing.insert(segment, checks);
-            if checks != 2 {
-                continue;
-            }
-            if !row.sealed {
-                // A writer would go on acknowledging shards in a file that no longer has a name.
-                let reason = format!("segment {segment}, which was being written, has vanished");
-                return Err(self.end_service(DiskHealth::Failed, reason));
-            }
-            tracing::warn!(disk = %self.label.disk, segment, "segment has vanished");
-            vanished.insert(segment);
-        }
-        Ok(vanished)
+        Ok(())
     }
 }

@@ -9,7 +9,7 @@ use cairn_runtime::timer_now;
 use cairn_types::digest::{MAX_LISTED_BLOBS, Selection, ShardDigest};
 use cairn_types::id::{BlobId, PlacementGroupId};
 
-use super::{Core, OutOfService, Shards, damage};
+use super::{Core, OutOfService, Shards, damage, losses};
 use crate::index::rows::ShardRow;
 
 /// Time that one request may spend on building digests, and again on looking up ignored blobs.
@@ -91,7 +91,8 @@ impl Shards {
         reading.await?
     }
 
-    /// Lists the live shards in which reads or the scrub have found a damaged cell, ordered by blob.
+    /// Lists the live shards with a cell that is known to be damaged or lost, ordered by blob. If there are very
+    /// many, the others are listed after the repair of these.
     ///
     /// # Errors
     /// The disk is out of service.
@@ -101,7 +102,11 @@ impl Shards {
             return Ok(Vec::new());
         }
         let core = Arc::clone(&self.core);
-        let listing = self.threads.run(move || damage::forget_superseded(&core));
+        let listing = self.threads.run(move || {
+            let mut shards = BTreeSet::from_iter(damage::forget_superseded(&core));
+            shards.extend(losses::listed_shards(&core));
+            Vec::from_iter(shards)
+        });
         Ok(listing.await?)
     }
 }
@@ -127,9 +132,10 @@ impl Core {
         let (mut digests, mut listed) = (Vec::new(), 0);
         for selection in selections {
             let bounds = selection.recent_from.group_bounds();
-            let is_damaged = damaged
-                .iter()
-                .any(|(blob, _)| blob.group_bounds() == bounds);
+            let is_damaged = self.losses.exist()
+                || damaged
+                    .iter()
+                    .any(|(blob, _)| blob.group_bounds() == bounds);
             let mut digest = None;
             if !is_damaged && listed <= 3 * MAX_LISTED_BLOBS {
                 digest = index.digest(shard, selection, &is_late).map_err(failed)?;
@@ -169,7 +175,9 @@ impl Core {
 
     fn summary(&self, blob: BlobId, shard: u8, row: &ShardRow) -> ShardSummary {
         let mut damaged: BTreeSet<u32> = self.damaged.stripes(blob, shard, row.sequence);
-        let missing = (0..).zip(&row.cells).filter(|(_, cell)| cell.data_len == 0);
+        let missing = (0..)
+            .zip(&row.cells)
+            .filter(|(_, cell)| cell.data_len == 0 || self.losses.contain(**cell));
         damaged.extend(missing.map(|(stripe, _): (u32, _)| stripe));
         ShardSummary {
             blob,

@@ -67,10 +67,10 @@ impl DiskMetrics {
         }
     }
 
-    pub(super) fn count_damage(&self, finder: Finder, cause: Cause) {
+    pub(super) fn count_damage(&self, finder: Finder, cause: Cause, cells: u64) {
         let mut counters = self.damage_found.iter();
         if let Some((.., counter)) = counters.find(|one| (one.0, one.1) == (finder, cause)) {
-            counter.inc();
+            counter.inc_by(cells);
         }
     }
 

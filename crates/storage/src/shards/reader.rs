@@ -302,12 +302,15 @@ fn classify_mismatch(
     if finder == Finder::Read {
         core.metrics.damaged_reads.inc();
     }
-    let cell = located.cell(stripe);
+    let (cell, location) = (located.cell(stripe), located.location(stripe).ok());
+    if location.is_some_and(|location| core.losses.contain(location)) {
+        return ReadError::Damaged { stripe };
+    }
     if !core.damaged.contains(cell) {
-        scrub::record_damage(core, cell, located.location(stripe).ok());
+        scrub::record_damage(core, cell, location);
     }
     if core.damaged.insert(cell) {
-        core.metrics.count_damage(finder, cause);
+        core.metrics.count_damage(finder, cause, 1);
         tracing::warn!(
             disk = %core.label.disk,
             blob = %located.blob,

@@ -8,7 +8,6 @@ mod plan;
 mod recheck;
 mod schedule;
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
@@ -105,6 +104,11 @@ impl Scrub {
         }
     }
 
+    /// Returns whether the running or the last pass has found damaged cells.
+    pub(super) fn has_found_damage(&self) -> bool {
+        self.lock().record.damaged_cells > 0
+    }
+
     fn lock(&self) -> MutexGuard<'_, ScrubState> {
         self.state.lock()
     }
@@ -173,24 +177,6 @@ impl Shards {
             served_request: record.served_request_ms.map(Timestamp::from_millis),
         }
     }
-
-    /// Verifies the cells in these segments at once, apart from the passes. Cost: one pass over the index.
-    pub(super) async fn scrub_segments(&self, segments: BTreeSet<u32>) -> Result<(), OutOfService> {
-        let segments = Arc::new(segments);
-        let (mut next, mut plan) = (Some(CellPosition::FIRST), None);
-        while let Some(position) = next
-            && self.core.damaged.has_room(STEP_CELLS)
-        {
-            let (core, segments) = (Arc::clone(&self.core), Arc::clone(&segments));
-            let verifying = self.threads.run(move || {
-                let plan = plan.unwrap_or_else(|| Plan::new(&core, position));
-                plan.step(&core, &|segment| segments.contains(&segment))
-            });
-            let step = verifying.await??;
-            (next, plan) = (step.next, step.plan);
-        }
-        Ok(())
-    }
 }
 
 /// Runs one step of the pass, and returns the pause after it. Blocks.
@@ -206,7 +192,7 @@ fn advance(
         core.scrub.lock().planned_sequence = Some(sequence);
         Plan::new(core, position)
     });
-    let step = plan.step(core, &|_| true)?;
+    let step = plan.step(core)?;
     core.metrics.scrubbed_bytes.inc_by(step.verified_bytes);
     let record = {
         let mut state = core.scrub.lock();
@@ -241,16 +227,22 @@ fn advance(
 /// The call is durable before the cell is listed. Otherwise a crash after the cell's repair would leave no trace
 /// of the damage. So the first read that finds damage waits for a sync.
 pub(super) fn record_damage(core: &Core, cell: CellId, location: Option<CellLocation>) {
+    let planned_sequence = core.scrub.lock().planned_sequence;
+    let is_planned = planned_sequence.is_none_or(|last| cell.sequence <= last);
+    call_for_pass(core, location.filter(|_| is_planned));
+}
+
+/// Calls for a confirming pass because of damage that is not in the list of damaged cells. Blocks.
+pub(super) fn record_unlisted_damage(core: &Core) {
+    call_for_pass(core, None);
+}
+
+fn call_for_pass(core: &Core, planned: Option<CellLocation>) {
     let file = core.scrub.file.lock();
     let has_changed = {
         let mut state = core.scrub.lock();
         let before = state.record;
-        let is_planned = state
-            .planned_sequence
-            .is_none_or(|last| cell.sequence <= last);
-        state
-            .record
-            .record_damage(location.filter(|_| is_planned).map(CellPosition::from));
+        state.record.record_damage(planned.map(CellPosition::from));
         state.record != before
     };
     if has_changed {
@@ -283,6 +275,9 @@ fn write_file(core: &Core, _file: &MutexGuard<'_, ()>) {
     };
     if core.check_not_read_only().is_err() {
         return;
+    }
+    if record.damaged_cells > 0 {
+        super::damage::keep_file(core);
     }
     // The findings go first, because a restart does not look at their cells again.
     super::damage::save(core);

@@ -14,7 +14,7 @@ use cairn_types::id::{BlobId, Epoch};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
-use super::{Core, WriteError};
+use super::{Core, WriteError, losses};
 use crate::disk::{SegmentFile, is_full};
 use crate::index::rows::CellLocation;
 use crate::ledger::BlobRemoval;
@@ -479,6 +479,7 @@ impl WriterThread {
         self.core.check_writable()?;
         let len = header.record_len();
         let usable_bytes = self.check_space(&header)?;
+        self.leave_lost_segment()?;
         let (segment, offset) = self.reserve_space(len, header.kind, usable_bytes)?;
         let header = Header { segment, ..header };
         let head = header.encode(self.core.seed, table);
@@ -502,6 +503,22 @@ impl WriterThread {
             offset: u32::try_from(offset).expect("segments are at most 1 GiB"),
             data_len: header.data_len,
         })
+    }
+
+    /// Stops writing to the open segment if its file was deleted, replaced or shortened. Further records would go to
+    /// a file without a name, or hide the loss behind a hole. Looks only between two batches.
+    fn leave_lost_segment(&mut self) -> Result<(), WriteError> {
+        let core = &self.core;
+        let is_lost = |open: &mut OpenSegment| {
+            self.unsynced_bytes == 0 && losses::len_below(core, open.segment, open.end).is_some()
+        };
+        let Some(open) = self.open.take_if(is_lost) else {
+            return Ok(());
+        };
+        // The whole disk may be gone.
+        core.check_label()?;
+        let sealed = core.ledger.seal_segment(open.segment, open.end);
+        sealed.map_err(|error| core.index_write_error(&error))
     }
 
     /// Makes room for a record of `len` bytes, and returns the segment and offset at which to write it.
@@ -665,6 +682,13 @@ impl WriterThread {
         let has_waiters = !self.finished.is_empty() || !self.removals.is_empty();
         if self.unsynced_bytes > 0 || has_waiters {
             self.commit();
+        }
+        let is_check_due = |open: &OpenSegment| {
+            open.allocated_to > open.end || self.core.losses.affect(open.segment)
+        };
+        if self.open.as_ref().is_some_and(is_check_due) {
+            // An error was logged when it occurred.
+            let _ = self.leave_lost_segment();
         }
         let Some(open) = &mut self.open else {
             return;

@@ -15,6 +15,7 @@ use crate::disk::Disk;
 use crate::disk::index_location::{self, IndexLocation};
 use crate::disk::memory::MemoryDisk;
 use crate::disk::posix::{self, DirectoryError, PosixDisk};
+use crate::epochs;
 use crate::identity::run_on_each;
 use crate::label::{self, Label, LabelError, segment_len_bytes};
 use crate::record::Seed;
@@ -194,6 +195,9 @@ impl DiskOpener {
             .disk
             .place_index(label.disk, self.index_directory.as_deref());
         let opened = placed.map_err(RecoveryError::from).and_then(|()| {
+            if !self.config.subdirectory.is_empty() {
+                epochs::discard_if_damaged(&*disk.disk)?;
+            }
             let (grace, clock) = (self.config.read_grace, Arc::clone(&self.clock));
             Shards::open_with(
                 disk.disk,

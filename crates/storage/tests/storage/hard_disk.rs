@@ -200,7 +200,7 @@ async fn scrub_waits_for_the_time_that_deletion_has_taken_from_clients() {
 }
 
 #[tokio::test]
-async fn restarts_and_checks_do_not_visit_every_segment() {
+async fn restarts_read_no_segment_and_checks_do_not_visit_all() {
     let ((_home, disk), segment_len_bytes) = (new_disk(), 2048);
     let label = Label {
         segment_len_bytes,
@@ -223,8 +223,8 @@ async fn restarts_and_checks_do_not_visit_every_segment() {
     let cost = disk.take_cost();
     assert_eq!(
         (cost.time(), cost.lookups),
-        (Duration::ZERO, 500),
-        "one listing"
+        (Duration::ZERO, 1000),
+        "one listing, and the length of each file"
     );
     assert_eq!(tables(disk.index_dir()), before);
 

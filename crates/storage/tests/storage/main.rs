@@ -13,6 +13,8 @@ mod hard_disk;
 #[cfg(test)]
 mod index_location;
 #[cfg(test)]
+mod lost_files;
+#[cfg(test)]
 mod reopen;
 #[cfg(test)]
 mod repair;

@@ -1,5 +1,6 @@
 //! An index whose file system has no free byte. The segments are elsewhere, so only the index fails.
 
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -76,4 +77,41 @@ async fn index_that_ran_out_of_space_resumes_without_a_restart_and_loses_nothing
         live_blobs(&open(&disk)).await,
         (1..next).collect::<Vec<_>>()
     );
+}
+
+#[tokio::test]
+async fn disk_opens_without_room_for_its_index_and_catches_up_later() {
+    let Some(small) = SmallDisk::mount(16 << 20) else {
+        return;
+    };
+    let (index, older) = (small.path().join("index"), small.path().join("older"));
+    let disk = Arc::new(SimulatedDisk::new(index.clone(), 1 << 30));
+    let shards = open(&disk);
+    for number in 0..2 {
+        write(&shards, number).await.unwrap();
+    }
+    // After a power cut, the index lacks the last changes.
+    let copy = Command::new("cp").arg("-r").args([&index, &older]).status();
+    assert!(copy.unwrap().success());
+    for number in 2..4 {
+        write(&shards, number).await.unwrap();
+    }
+    let removed = [1, 3].map(BlobId::from_bits);
+    shards.remove(removed.to_vec()).await.unwrap();
+    shards.close();
+    small.fill(0);
+
+    let disk = Arc::new(disk.power_cut(older, |_| 0));
+    let shards = open(&disk);
+    assert_eq!(live_blobs(&shards).await, [0, 1]);
+    assert_eq!(write(&shards, 4).await, Err(WriteError::Full));
+
+    small.remove_filler();
+    shards.collect().await.unwrap();
+    write(&shards, 4).await.unwrap();
+    assert_eq!(live_blobs(&shards).await, [0, 2, 4]);
+    let totals = shards.status().await.unwrap().totals;
+    shards.close();
+    drop(shards);
+    assert_eq!(open(&disk).status().await.unwrap().totals, totals);
 }

@@ -70,16 +70,11 @@ impl Plan {
         }
     }
 
-    /// Reads a part of the index, or verifies the cells of one read. Only the segments that `is_wanted` accepts are
-    /// verified. Blocks.
-    pub(super) fn step(
-        mut self,
-        core: &Core,
-        is_wanted: &dyn Fn(u32) -> bool,
-    ) -> Result<Step, OutOfService> {
+    /// Reads a part of the index, or verifies the cells of one read. Blocks.
+    pub(super) fn step(mut self, core: &Core) -> Result<Step, OutOfService> {
         core.check_in_service()?;
         if let Some(first) = self.next_row.take() {
-            self.search(core, first, is_wanted)?;
+            self.search(core, first)?;
         }
         let mut step = Step::default();
         let cells = self.take_neighbors();
@@ -113,12 +108,7 @@ impl Plan {
     }
 
     /// Reads the next rows of the index, and sorts the cells after the last.
-    fn search(
-        &mut self,
-        core: &Core,
-        first: (BlobId, u8),
-        is_wanted: &dyn Fn(u32) -> bool,
-    ) -> Result<(), OutOfService> {
+    fn search(&mut self, core: &Core, first: (BlobId, u8)) -> Result<(), OutOfService> {
         let mut count = 0;
         let scanned = core
             .ledger
@@ -130,18 +120,13 @@ impl Plan {
                 }
                 count += row.cells.len();
                 for (stripe, location) in (0..).zip(row.live_cells()) {
-                    if is_wanted(location.segment) {
-                        let sequence = row.sequence;
-                        self.offer(
-                            *location,
-                            CellId {
-                                blob,
-                                shard,
-                                sequence,
-                                stripe,
-                            },
-                        );
-                    }
+                    let cell = CellId {
+                        blob,
+                        shard,
+                        sequence: row.sequence,
+                        stripe,
+                    };
+                    self.offer(*location, cell);
                 }
                 true
             });
