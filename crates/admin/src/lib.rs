@@ -5,7 +5,7 @@
 //!
 //! Imports have no cycle, not even between a module and its children. No module imports one that is listed after it:
 //!
-//! 1. `model`: errors, the status and units.
+//! 1. `model`: errors, the status, the disks below a directory, and units.
 //! 2. `peer`, `master_key`, `principals`: signed requests, master keys, and the identities of a provisioning file.
 //! 3. `inspect`: queries the state of all nodes, and derives the findings.
 //! 4. `buckets`, `users`, `manage`, `monitor`: changes of buckets, users and nodes, and the periodic check.
@@ -32,6 +32,7 @@ pub use commands::{
     storage_classes, usage,
 };
 pub use model::error::{ChangeError, Conflict, NEEDS_GATEWAY};
+pub use model::medium::Medium;
 pub use model::status::{self, ClusterStatus};
 pub use model::{ChangeResult, units};
 pub use monitor::Monitor;

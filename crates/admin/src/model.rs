@@ -1,6 +1,7 @@
 //! Errors, the status of a cluster, and units. Depends on no other module.
 
 pub(crate) mod error;
+pub(crate) mod medium;
 pub mod status;
 pub mod units;
 

@@ -6,6 +6,7 @@ mod rounded;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use cairn_client::topology::Layout;
 use serde::{Deserialize, Serialize};
 
 pub use rounded::RoundedGroups;
@@ -128,6 +129,9 @@ pub struct RepairReport {
     pub open_moves: u64,
     /// Reasons why some work cannot be done without an operator.
     pub stuck: Vec<Obstacle>,
+    /// [`disks_hash`] of the topology for which `stuck` was found; `None` without obstacles, and from earlier releases.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stuck_disks_hash: Option<u64>,
     /// For the id of each gone disk that may still return, the time at which other disks take its place, in
     /// milliseconds since 1970.
     pub grace_ends_ms: BTreeMap<String, u64>,
@@ -143,6 +147,13 @@ pub struct Obstacle {
     pub reason: String,
     /// Action that an operator has to take.
     pub advice: String,
+}
+
+/// Returns a number that changes when a disk joins or leaves the topology.
+pub fn disks_hash(layout: &Layout) -> u64 {
+    let disks = layout.topology().disks.iter();
+    // The ids are random.
+    disks.fold(0, |hash, disk| hash ^ (disk.id.get() >> 64) as u64)
 }
 
 impl Counts {
@@ -243,6 +254,16 @@ impl RepairReport {
     /// Decodes a work record; `None` if it is not valid.
     pub fn from_record(record: &[u8]) -> Option<Self> {
         serde_json::from_slice(record).ok()
+    }
+
+    /// Drops the obstacles if a disk has joined or left since they were found. The next report has those that remain.
+    #[must_use]
+    pub fn as_of(mut self, layout: &Layout) -> Self {
+        let hash = self.stuck_disks_hash.take();
+        if hash.is_some_and(|hash| hash != disks_hash(layout)) {
+            self.stuck.clear();
+        }
+        self
     }
 
     /// Returns the seconds that `bytes` take at the last measured rate; `None` if no rate is known.

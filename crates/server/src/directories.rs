@@ -9,10 +9,10 @@ mod roster;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
+use cairn_admin::Medium;
 use cairn_config::Config;
 use cairn_meta::{LabelError, identify};
 use cairn_storage::memory::Memory;
@@ -199,16 +199,17 @@ impl Directories {
         (!names.is_empty()).then(|| names.join(", "))
     }
 
-    /// Returns the number of metadata replicas that may be on the same file system as `part`, which is the path
+    /// Returns the number of metadata replicas that may share their free space with `part`, which is the path
     /// of a replica or a disk.
     pub(crate) fn replicas_beside(&self, part: &Path) -> u64 {
-        let own = device(part);
+        let own = Medium::of(part).unwrap_or_default();
         let places = self.for_metadata().filter(|one| one.is_present());
-        let beside = places.filter(|one| device(&one.path) == own).count();
+        let media = places.filter_map(|one| Medium::of(&one.path));
+        let beside = media.filter(|one| one.shares_space_with(&own)).count();
         beside.min(replica_count(self.for_metadata().count())) as u64
     }
 
-    /// For each disk that shares a file system with a metadata replica, returns the number of bytes that the
+    /// For each disk that shares its free space with a metadata replica, returns the number of bytes that the
     /// disk must leave free for the metadata.
     pub(crate) fn space_for_metadata(&self) -> BTreeMap<PathBuf, u64> {
         let shared = self
@@ -272,12 +273,6 @@ pub(crate) fn canonical(path: &Path) -> PathBuf {
         Some(resolved)
     });
     resolved.unwrap_or(path)
-}
-
-/// Returns the device of a path, or of its parent if the path does not exist yet.
-pub(crate) fn device(path: &Path) -> Option<u64> {
-    let existing = path.ancestors().find_map(|path| fs::metadata(path).ok());
-    existing.map(|metadata| metadata.dev())
 }
 
 /// Returns the names of the empty directories in a data directory, except for those that Cairn created. Blocks.

@@ -6,10 +6,12 @@
 pub(crate) mod pool;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use cairn_admin::Medium;
 use cairn_admin::status::{DirectoryStatus, ServerStatus};
 use cairn_client::{MetaClient, TopologyCache};
 use cairn_runtime::threads;
@@ -17,7 +19,7 @@ use cairn_storage::Storage;
 use cairn_types::id::NodeId;
 use tokio::sync::watch;
 
-use crate::directories::{Directories, Directory, Presence, device, replica_count};
+use crate::directories::{Directories, Directory, Presence, replica_count};
 use crate::master_key::Secrets;
 use crate::replicas::{Replicas, VoterChange};
 
@@ -323,9 +325,14 @@ impl Machine {
 
     /// Publishes the state for `cairn admin` and for `pool`.
     pub(crate) async fn publish(&mut self, secrets: &Secrets) {
+        let published = self.status.borrow().directories.clone();
         let keys = secrets.clone();
-        let read =
-            move |one: &Directory| Some((device(&one.path)?, keys.has_master_key_in(&one.path)));
+        let read = move |one: &Directory| {
+            Some((
+                medium_of(&one.path, &published)?,
+                keys.has_master_key_in(&one.path),
+            ))
+        };
         let facts = self.directories.in_each(Directory::is_present, read).await;
         let (voters, holders) = (self.replicas.voters(), &self.directories.roster.holders);
         let is_current = |node: NodeId| {
@@ -342,7 +349,9 @@ impl Machine {
                     .node_in(&one.meta_path())
                     .is_some_and(is_current),
             has_master_key: facts.get(&one.path).is_some_and(|facts| facts.1),
-            file_system: facts.get(&one.path).map(|facts| facts.0),
+            ..facts
+                .get(&one.path)
+                .map_or_else(DirectoryStatus::default, |facts| facts.0.clone().into())
         });
         let directories: Vec<_> = directories.collect();
         self.status.send_modify(|status| {
@@ -353,4 +362,15 @@ impl Machine {
             status.master_key_source = secrets.master_key_source();
         });
     }
+}
+
+/// Returns the medium of a directory. Looks up its disks again only if its device has changed. Blocks.
+fn medium_of(path: &Path, published: &[DirectoryStatus]) -> Option<Medium> {
+    let device = std::fs::metadata(path).ok()?.dev();
+    let known = published
+        .iter()
+        .find(|one| one.file_system == Some(device) && Path::new(&one.path) == path);
+    known
+        .map(DirectoryStatus::medium)
+        .or_else(|| Medium::of(path))
 }

@@ -50,7 +50,8 @@ pub(crate) async fn run(term: &Term<'_>) {
                 leftovers_due = term.now() + LEFTOVER_INTERVAL;
             }
             if term.is_paused() {
-                term.progress.set_obstacles(Vec::new());
+                term.progress
+                    .set_obstacles(&term.topology.current(), Vec::new());
                 return Ok(());
             }
             let (started, epoch) = (term.now(), term.topology.current().topology().epoch);
@@ -79,10 +80,21 @@ fn is_given_up(term: &Term<'_>, layout: &Layout, disk: DiskId) -> bool {
     (condition.health == DiskHealth::Failed || is_removed) && !term.disks.is_readable(disk)
 }
 
+/// Returns whether a disk without members has joined, and is not known to serve yet. It may be the place that is
+/// missing. If it does not come into service, its health changes.
+fn has_unreported_disk(term: &Term<'_>, layout: &Layout) -> bool {
+    layout.topology().disks.iter().any(|disk| {
+        layout.condition(disk.id).health == DiskHealth::In
+            && !term.disks.is_readable(disk.id)
+            && layout.groups_on(disk.id).next().is_none()
+    })
+}
+
 /// Opens the moves of all members that have to leave their groups, and publishes what prevents others.
 async fn replace_leaving_members(term: &Term<'_>, losses: &mut Losses) -> Result<(), StepError> {
     loop {
         let layout = term.topology.current();
+        let awaits_disk = has_unreported_disk(term, &layout);
         let situation = term.situation(&layout);
         let (mut groups, mut blocked) = (Vec::new(), Vec::new());
         let leaving = situation.groups_with_leaving_members();
@@ -100,13 +112,13 @@ async fn replace_leaving_members(term: &Term<'_>, losses: &mut Losses) -> Result
         let (openings, placeless) = situation.replacements(&groups, term.census.last().as_deref());
         if placeless.is_empty() && blocked.is_empty() {
             // Opening all moves takes seconds, in which the status must not demand another disk.
-            term.progress.set_obstacles(Vec::new());
+            term.progress.set_obstacles(&layout, Vec::new());
         }
         let mut result = open(term, &layout, &openings).await;
         if !openings.is_empty() && result.is_ok() {
             continue;
         }
-        for (group, no_place) in placeless {
+        for (group, no_place) in placeless.into_iter().filter(|_| !awaits_disk) {
             let reason = format!("a disk cannot be replaced: {}", no_place.reason());
             let advice = no_place.advice();
             blocked.push((group, Obstacle { reason, advice }));
@@ -121,7 +133,7 @@ async fn replace_leaving_members(term: &Term<'_>, losses: &mut Losses) -> Result
                 Err(error) => result = Err(error),
             }
         }
-        term.progress.set_obstacles(obstacles);
+        term.progress.set_obstacles(&layout, obstacles);
         return result;
     }
 }

@@ -147,7 +147,8 @@ fn damaged_data_header_and_hashes_each_cost_one_shard() {
     }
     let is_reported = || {
         let status = server.admin(&["status"]);
-        status.status.code() == Some(2) && status.stdout.matches("reads found").count() == 2
+        status.status.code() == Some(2)
+            && status.stdout.matches("damaged or lost cell").count() == 2
     };
     assert!(
         until(EXIT_TIMEOUT, is_reported),

@@ -7,6 +7,7 @@ mod guards;
 mod hand_over;
 mod hangs;
 mod losses;
+mod media;
 
 use std::fs;
 use std::path::Path;

@@ -1,6 +1,5 @@
 //! `add-disk` and `replace-disk`: bring a directory of a running storage node into service.
 
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Duration;
 
@@ -16,6 +15,7 @@ use super::Admin;
 use crate::manage::ClusterManager;
 use crate::manage::find::find_storage;
 use crate::model::error::ChangeError;
+use crate::model::medium::Medium;
 
 /// Path of the endpoint that takes an [`AddDisk`].
 pub const ADD_PATH: &str = "/admin/v1/add-disk";
@@ -83,6 +83,9 @@ pub struct DiskCheck {
     pub disk: Option<String>,
     /// Id of the disk that would be replaced.
     pub replaced: Option<String>,
+    /// Reason to doubt that the directory is on a disk of its own.
+    #[serde(default)]
+    pub warning: Option<String>,
     /// One line that describes the effect for humans.
     pub done: String,
 }
@@ -116,9 +119,17 @@ async fn check(
     })?;
     let role = held.map_or_else(|| "a new disk".to_owned(), |disk| format!("disk {disk}"));
     let instead = replaces.map_or_else(String::new, |old| format!(" in place of disk {old}"));
-    let warning = mount_warning(manager, &path).await.unwrap_or_default();
+    let warning = shared_disk(manager, &path).await.map(|sharing| {
+        format!(
+            "{sharing}, so both would fail together; if its own disk is not mounted, mount it first"
+        )
+    });
+    let remark = warning
+        .as_ref()
+        .map_or_else(String::new, |text| format!(". Warning: {text}"));
     Ok(DiskCheck {
-        done: format!("{name} would use {path} as {role}{instead}; nothing was changed{warning}"),
+        done: format!("{name} would use {path} as {role}{instead}; nothing was changed{remark}"),
+        warning,
         node: node.name.clone(),
         path,
         disk: held.map(|disk| disk.to_string()),
@@ -126,24 +137,33 @@ async fn check(
     })
 }
 
-/// Returns the end of a result, if a directory of a single server does not seem to be on a disk of its own.
+/// Returns the end of a result, if a directory that is now in service does not seem to be on a disk of its own.
 async fn mount_warning(manager: &ClusterManager, path: &str) -> Option<String> {
+    let sharing = shared_disk(manager, path).await?;
+    Some(format!(
+        ". Warning: {sharing}; if that is a mistake, run `cairn admin remove-disk {path}`"
+    ))
+}
+
+/// Describes what a directory of `cairn serve` shares with another of its directories, or with the system.
+async fn shared_disk(manager: &ClusterManager, path: &str) -> Option<String> {
     let server = manager.server().filter(|server| server.is_for_real_data)?;
     let paths = [path.to_owned(), "/".to_owned()];
-    let read = move || paths.map(|path| Some(std::fs::metadata(path).ok()?.dev()));
+    let read = move || paths.map(|path| Medium::of(Path::new(&path)));
     let [own, system] = threads::spawn_blocking(read).await.ok()?;
-    let mut others = server
-        .directories
-        .iter()
-        .filter(|one| Path::new(&one.path) != Path::new(path));
-    let other = others.find(|one| own.is_some() && one.file_system == own);
-    let other = other
-        .map(|one| one.path.as_str())
-        .or((own == system).then_some("/"))?;
-    Some(format!(
-        ". Warning: it is on the same file system as {other}; if its disk is not mounted, do not use it, or run \
-         `cairn admin remove-disk {path}`"
-    ))
+    let own = own?;
+    let others = server.directories.iter();
+    let others = others.filter(|one| Path::new(&one.path) != Path::new(path));
+    let mut media = others.map(|one| (one.path.as_str(), one.medium()));
+    let shared = media.find(|(_, medium)| medium.fails_with(&own));
+    let system = system.filter(|system| system.shares_space_with(&own));
+    let (other, medium) = shared.or(system.map(|system| ("/", system)))?;
+    let place = if medium.shares_space_with(&own) {
+        "file system"
+    } else {
+        "physical disk"
+    };
+    Some(format!("{path} is on the same {place} as {other}"))
 }
 
 /// Returns the node of a request, provided that it is reachable.

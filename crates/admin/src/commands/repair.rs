@@ -58,7 +58,7 @@ pub(crate) async fn run(
         share_percent: layout.controls().repair_share_percent,
         report: RepairReport {
             open_moves: layout.topology().maintenance.moves.len() as u64,
-            ..report.unwrap_or_default()
+            ..report.unwrap_or_default().as_of(&layout)
         },
     })
 }

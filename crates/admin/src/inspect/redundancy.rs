@@ -51,7 +51,7 @@ pub(super) fn add(status: &mut ClusterStatus, layout: &Layout, records: Records,
         finished_ms: census.finished_ms,
         counts: census.counts,
     });
-    let repair = repair_status(layout, records.repair.unwrap_or_default());
+    let repair = repair_status(layout, records.repair.unwrap_or_default().as_of(layout));
     let short = census.as_ref().filter(|census| !census.counts.is_whole());
     if let Some(census) = short {
         status.findings.extend(check_census(census, &repair));

@@ -41,16 +41,23 @@ pub(super) fn check(
         );
         findings.push(FindingKind::NotVoter.about("", message));
     }
-    let shared = directories().filter(|one| server.sharing(one) > 1);
-    let shared: Vec<_> = shared.map(|one| one.path.as_str()).collect();
-    if server.is_for_real_data && !shared.is_empty() {
-        let message = format!(
-            "{} are not all on separate file systems, so one failing disk counts as several: mount a disk for each",
-            shared.join(", ")
-        );
-        findings.push(FindingKind::DisksShared.about("", message));
-    }
+    findings.extend(check_shared_disks(server));
     findings
+}
+
+fn check_shared_disks(server: &ServerStatus) -> Option<Finding> {
+    let shared = server.on_shared_disks();
+    let describe = |one: &&DirectoryStatus| match (one.physical_disks.as_slice(), &one.volume) {
+        ([], None) => one.path.clone(),
+        ([], Some(volume)) => format!("{} (on {volume})", one.path),
+        (disks, _) => format!("{} (on {})", one.path, disks.join(" and ")),
+    };
+    let names: Vec<_> = shared.iter().map(describe).collect();
+    let message = format!(
+        "{} are not all on separate physical disks, so one failing disk counts as several: mount a disk for each",
+        names.join(", ")
+    );
+    (!names.is_empty()).then(|| FindingKind::DisksShared.about("", message))
 }
 
 /// Returns the findings about the backup of everything.
@@ -82,9 +89,12 @@ pub(crate) fn check_backup(backup: &FullBackup, now_ms: u64) -> Vec<Finding> {
 pub(super) fn advice(directory: &DirectoryStatus) -> String {
     let path = &directory.path;
     let first = if directory.is_present {
-        format!("repair it and run `cairn admin add-disk {path}`")
+        format!("if you can repair it, run `cairn admin add-disk {path}` afterwards")
     } else {
-        "mount it again and check its owner".to_owned()
+        "if its disk still works, mount it again and check its owner".to_owned()
     };
-    format!("{first}, or mount an empty disk there and run `cairn admin replace-disk {path}`")
+    format!(
+        "{first}; otherwise mount an empty disk there, run `mkdir -p {path}` as the server's user, and then \
+         `cairn admin replace-disk {path}`"
+    )
 }

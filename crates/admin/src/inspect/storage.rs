@@ -269,7 +269,12 @@ impl<'a> StorageReport<'a> {
             let advice = self
                 .directory_of(id)
                 .map_or_else(in_cluster, server::advice);
-            let message = format!("{name} is out of service ({reason}); {loss}: {advice}");
+            let is_missing = self.server.is_some() && summary.health == DiskHealth::Gone;
+            let message = if is_missing {
+                format!("{name} is missing; {loss}: {advice}")
+            } else {
+                format!("{name} is out of service ({reason}); {loss}: {advice}")
+            };
             self.findings
                 .push(FindingKind::DiskOutOfService.about(id, message));
             return;
@@ -278,9 +283,9 @@ impl<'a> StorageReport<'a> {
         self.findings.extend(check_health(&name, condition));
         if summary.damaged_cells > 0 {
             let message = format!(
-                "{name}: reads found {}, so redundancy is not confirmed: repair rewrites them if parity is \
-                 left; check the disk for hardware errors",
-                counted(summary.damaged_cells, "damaged cell")
+                "{name} has {}, so objects survive fewer losses: repair rewrites them if parity is left; check the \
+                 disk for hardware errors, and the log for lost files",
+                counted(summary.damaged_cells, "damaged or lost cell")
             );
             self.findings
                 .push(FindingKind::DamagedCells.about(id, message));

@@ -23,6 +23,8 @@ pub(super) type MarginMemo = Memo<MarginInputs, GroupMargins>;
 #[derive(PartialEq, Eq)]
 pub(super) struct MarginInputs {
     serving: BTreeSet<DiskId>,
+    /// Disks with damaged or lost cells, which the last census may not show.
+    damaged: BTreeSet<DiskId>,
     /// Largest number of shards that a blob lacks, by the ids of the groups in which the census found losses.
     most_lost: BTreeMap<u32, usize>,
     has_uncounted_loss: bool,
@@ -52,8 +54,12 @@ pub(super) async fn count(
         .collect();
     let counted = census.iter().flat_map(|census| &census.placement_groups);
     let short = counted.filter(|one| one.most_lost > 0);
+    let damaged = status.disks.iter().filter(|disk| disk.damaged_cells > 0);
     let inputs = MarginInputs {
         serving,
+        damaged: damaged
+            .filter_map(|disk| DiskId::parse(&disk.disk).ok())
+            .collect(),
         most_lost: short.map(|one| (one.group, one.most_lost)).collect(),
         has_uncounted_loss: has_uncounted_loss(status),
     };
@@ -83,6 +89,7 @@ pub(super) async fn count(
         disks,
         nodes: status.server.is_none().then_some(nodes),
         zones: (names.len() > 1).then(|| zones.min(names.len() - 1)),
+        has_shared_disk: (status.server.iter()).any(|server| !server.on_shared_disks().is_empty()),
         is_exceeded: margin.is_none(),
         storable_bytes: room_bytes(status, profile),
     })
@@ -174,7 +181,7 @@ fn group_margins(layout: &Layout, inputs: &MarginInputs) -> GroupMargins {
             let parity = layout.pool(group.pool).map_or(0, |pool| pool.profile.m());
             lost = lost.max(parity.saturating_sub(1));
         }
-        match data_margin(layout, group, &inputs.serving, lost) {
+        match data_margin(layout, group, inputs, lost) {
             Some(own) if pools.contains(&group.pool) && !layout.is_crowded(group.id) => {
                 written = weaker(written, Some(own));
             }
@@ -203,17 +210,19 @@ fn has_uncounted_loss(status: &ClusterStatus) -> bool {
 fn data_margin(
     layout: &Layout,
     group: &PlacementGroup,
-    serving: &BTreeSet<DiskId>,
+    inputs: &MarginInputs,
     counted_loss: usize,
 ) -> Margin {
     let (mut nodes, mut zones, mut lost) = (BTreeMap::new(), BTreeMap::new(), 0);
+    let mut damaged = 0;
     for (member, shard) in group.members.iter().zip(0..=u8::MAX) {
         // Until a move has ended, old blobs may be only on its source, and new ones are only on the member.
         let holders = || layout.sources(group.id, shard).iter().chain([member]);
-        if !holders().all(|disk| serving.contains(disk)) {
+        if !holders().all(|disk| inputs.serving.contains(disk)) {
             lost += 1;
             continue;
         }
+        damaged += usize::from(holders().any(|disk| inputs.damaged.contains(disk)));
         let owners: BTreeMap<_, _> = holders()
             .filter_map(|disk| layout.node_of(*disk))
             .map(|node| (node.id, &node.location.zone))
@@ -225,11 +234,10 @@ fn data_margin(
             *nodes.entry(node).or_default() += 1;
         }
     }
-    let spare = layout
-        .pool(group.pool)?
-        .profile
-        .m()
-        .checked_sub(counted_loss.max(lost))?;
+    let parity = layout.pool(group.pool)?.profile.m();
+    let spare = parity.checked_sub(counted_loss.max(lost))?;
+    // The damage on several disks may be in one blob. Only a census shows whether that is unreadable.
+    let spare = spare.min(parity.saturating_sub(lost + damaged));
     Some([
         spare,
         domains_within(nodes.into_values(), spare),

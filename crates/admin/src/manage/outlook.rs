@@ -80,11 +80,12 @@ impl ClusterManager {
                 .collect(),
         };
         let report = report?.and_then(|record| RepairReport::from_record(&record));
+        let report = report.unwrap_or_default().as_of(&layout);
         Ok(Outlook {
             layout,
             usage,
             census,
-            report: report.unwrap_or_default(),
+            report,
             read_rates,
         })
     }

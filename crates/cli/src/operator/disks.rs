@@ -1,13 +1,15 @@
 //! `cairn admin add-disk` and `cairn admin replace-disk`.
 
-use anyhow::Result;
+use std::io::{self, IsTerminal};
+
+use anyhow::{Result, ensure};
 use cairn_admin::disks::{
     ADD_PATH, AddDisk, CHECK_ADD_PATH, CHECK_REPLACE_PATH, DiskChange, DiskCheck, REPLACE_PATH,
     ReplaceDisk,
 };
 use clap::Args;
 
-use super::{Cli, request};
+use super::{Cli, report_line, request};
 
 /// Arguments of `cairn admin add-disk`.
 #[derive(Debug, Args)]
@@ -45,10 +47,12 @@ pub(super) fn add(cli: &Cli, arguments: &AddDiskArguments) -> Result<()> {
         node: node.to_owned(),
         path: path.to_owned(),
     };
+    let check: Result<DiskCheck> = request(cli.api.post(CHECK_ADD_PATH, &body));
     if arguments.dry_run {
-        let check: DiskCheck = request(cli.api.post(CHECK_ADD_PATH, &body))?;
+        let check = check?;
         return cli.print(&check, || check.done.clone());
     }
+    confirm(check)?;
     let change: DiskChange = request(cli.api.post(ADD_PATH, &body))?;
     cli.print(&change, || change.done.clone())
 }
@@ -58,10 +62,29 @@ pub(super) fn replace(cli: &Cli, arguments: &ReplaceDiskArguments) -> Result<()>
         disk: arguments.disk.clone(),
         path: arguments.path.clone(),
     };
+    let check: Result<DiskCheck> = request(cli.api.post(CHECK_REPLACE_PATH, &body));
     if arguments.dry_run {
-        let check: DiskCheck = request(cli.api.post(CHECK_REPLACE_PATH, &body))?;
+        let check = check?;
         return cli.print(&check, || check.done.clone());
     }
+    confirm(check)?;
     let change: DiskChange = request(cli.api.post(REPLACE_PATH, &body))?;
     cli.print(&change, || change.done.clone())
+}
+
+/// Shows the warning of a check before anything is changed. In a terminal, goes on only if the operator agrees. A
+/// failed check is ignored, because the change makes the same checks, and earlier releases have none.
+fn confirm(check: Result<DiskCheck>) -> Result<()> {
+    let Some(warning) = check.ok().and_then(|check| check.warning) else {
+        return Ok(());
+    };
+    report_line(&format!("warning: {warning}"));
+    if io::stdin().is_terminal() && io::stderr().is_terminal() {
+        report_line("Use it anyway? Type yes or no.");
+        let mut answer = String::new();
+        io::stdin().read_line(&mut answer)?;
+        let is_agreed = matches!(answer.trim().to_lowercase().as_str(), "y" | "yes");
+        ensure!(is_agreed, "nothing was changed");
+    }
+    Ok(())
 }

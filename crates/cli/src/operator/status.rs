@@ -40,7 +40,7 @@ impl fmt::Display for FullStatus<'_> {
             write!(f, "\n{}", master_keys_table(&status.master_keys))?;
         }
         write!(f, "\n{}", groups_table(&status.groups))?;
-        write_findings(status, f, usize::MAX)
+        write_findings(status, f, status.findings.iter(), usize::MAX)
     }
 }
 
@@ -126,7 +126,7 @@ impl Text for ClusterStatus {
         if keys.any(|key| key.state != MasterKeyState::Current) {
             write!(f, "\n{}", master_keys_table(&self.master_keys))?;
         }
-        write_findings(self, f, SHORT_LEN)
+        write_findings(self, f, safety::main_findings(self), SHORT_LEN)
     }
 }
 
@@ -353,10 +353,12 @@ fn disks_line(status: &ClusterStatus) -> String {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for disk in &status.disks {
         // Servers of earlier releases send no condition.
-        let state = if disk.condition.is_empty() {
-            &disk.state
-        } else {
-            &disk.condition
+        let state = match (disk.condition.as_str(), &status.server) {
+            ("", _) => disk.state.as_str(),
+            // These are the words in the table of directories, and in the problems.
+            ("gone", Some(_)) => "missing",
+            ("failed", Some(_)) => "out of service",
+            (condition, _) => condition,
         };
         *counts.entry(state).or_default() += 1;
     }
@@ -370,10 +372,14 @@ fn disks_line(status: &ClusterStatus) -> String {
 }
 
 /// Writes warnings and problems, at most `limit` of each kind, or `healthy`.
-fn write_findings(status: &ClusterStatus, f: &mut fmt::Formatter<'_>, limit: usize) -> fmt::Result {
+fn write_findings<'a>(
+    status: &ClusterStatus,
+    f: &mut fmt::Formatter<'_>,
+    findings: impl Iterator<Item = &'a Finding>,
+    limit: usize,
+) -> fmt::Result {
     writeln!(f)?;
-    let (warnings, problems): (Vec<_>, Vec<_>) =
-        status.findings.iter().partition(|finding| finding.warning);
+    let (warnings, problems): (Vec<_>, Vec<_>) = findings.partition(|finding| finding.warning);
     for line in lines_of(&warnings, limit) {
         writeln!(f, "warning: {line}")?;
     }

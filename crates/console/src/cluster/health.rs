@@ -79,6 +79,12 @@ impl HealthPage<'_> {
     fn survival(&self) -> Option<(String, &'static str)> {
         let survives = self.status.survives?;
         let mut sentences = vec![text::health::survives_disks(survives.disks)];
+        let is_doubtful = survives.has_shared_disk && survives.disks > 0;
+        sentences.extend(
+            is_doubtful
+                .then(text::health::shared_disk)
+                .map(String::from),
+        );
         sentences.extend(survives.nodes.map(text::health::survives_nodes));
         sentences.extend(survives.zones.map(text::health::survives_zones));
         sentences.push(text::health::storable(format::size(
@@ -86,7 +92,11 @@ impl HealthPage<'_> {
         )));
         Some((
             sentences.join(" "),
-            if survives.disks == 0 { "warn" } else { "info" },
+            if survives.disks == 0 || is_doubtful {
+                "warn"
+            } else {
+                "info"
+            },
         ))
     }
 

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use cairn_census::RepairReport;
-use cairn_census::reports::{Obstacle, REPAIR_RECORD};
+use cairn_census::reports::{Obstacle, REPAIR_RECORD, disks_hash};
+use cairn_client::topology::Layout;
 use cairn_runtime::{Mutex, millis};
 
 use crate::coordinator::Term;
@@ -25,8 +26,8 @@ pub(crate) struct Progress {
     written: Mutex<(u64, u64)>,
     /// Highest parallelism of the running rebuilds; 0 if none has run.
     parallelism: Mutex<u64>,
-    /// One obstacle for each blocked placement group.
-    obstacles: Mutex<Vec<Obstacle>>,
+    /// Hash of the disks at the last search, and one obstacle for each placement group that was blocked then.
+    obstacles: Mutex<(u64, Vec<Obstacle>)>,
 }
 
 /// Bytes and duration of the last intervals with work.
@@ -45,8 +46,8 @@ impl Progress {
         *highest = parallelism.max(*highest);
     }
 
-    pub(crate) fn set_obstacles(&self, obstacles: Vec<Obstacle>) {
-        *self.obstacles.lock() = obstacles;
+    pub(crate) fn set_obstacles(&self, layout: &Layout, obstacles: Vec<Obstacle>) {
+        *self.obstacles.lock() = (disks_hash(layout), obstacles);
     }
 }
 
@@ -128,7 +129,12 @@ fn update(
     (report.pending_shards, report.pending_bytes) = (backlog.shards, backlog.bytes);
     report.open_moves = open_moves;
     let mut obstacles = term.queue.obstacles();
-    obstacles.extend(term.progress.obstacles.lock().iter().cloned());
+    let hash = disks_hash(&term.topology.current());
+    let (searched_hash, blocked) = term.progress.obstacles.lock().clone();
+    if searched_hash == hash {
+        obstacles.extend(blocked);
+    }
+    report.stuck_disks_hash = (!obstacles.is_empty()).then_some(hash);
     report.stuck = summarize(obstacles);
     report.grace_ends_ms = grace_ends(term, &report.grace_ends_ms);
 }

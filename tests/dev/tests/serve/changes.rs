@@ -53,11 +53,25 @@ fn advice_for_a_missing_disk_replaces_it() {
                 .contains(&format!("`cairn admin {command}`"))
         });
         write(&server, "meanwhile");
+        let text = server.admin(&["status"]).stdout;
+        let (_, problems) = text.split_once("\nproblems:\n").unwrap();
+        let about_disks = problems.lines().filter(|line| line.contains("disk"));
+        let about_disks: Vec<_> = about_disks.collect();
+        assert!(
+            matches!(about_disks[..], [only] if only.contains(" is missing;") && only.contains("`mkdir -p ")),
+            "{text}"
+        );
+        let check = run(&server, &format!("{command} --dry-run"), 0);
+        assert!(check["warning"].to_string().contains("mount it first"));
         assert!(
             run(&server, &command, 0)["done"]
                 .to_string()
                 .contains("same file system")
         );
+        wait_for_status(&server, |status| {
+            assert!(status["repair"]["stuck"][0].is_null(), "{status}");
+            status["problems"][0].is_null()
+        });
         run(&server, "repair --wait", 0);
         wait_until_safe(&server, 1);
     }

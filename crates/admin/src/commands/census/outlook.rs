@@ -32,6 +32,9 @@ pub struct Outlook {
     /// Directories of a single server that are assumed to be lost.
     #[serde(default)]
     pub lost_directories: Vec<String>,
+    /// Other directories of `cairn serve` on the physical disks of those. They are not assumed to be lost.
+    #[serde(default)]
+    pub sharing_directories: Vec<String>,
     /// Ids of the disks that are assumed to be lost.
     pub lost_disks: Vec<String>,
     /// Names of the metadata nodes that are assumed to be lost.
@@ -136,6 +139,7 @@ pub(crate) async fn outlook(admin: &Admin, names: Vec<String>) -> Result<Outlook
         survives: status.survives,
         leaves_no_redundancy: groups_without_majority.is_empty()
             && after.is_some_and(|after| after.disks == 0 && !after.is_exceeded),
+        sharing_directories: sharing_directories(&status, &lost_directories),
         lost_directories: lost_directories.into_iter().map(str::to_owned).collect(),
         lost_disks: lost.disks.iter().map(DiskId::to_string).collect(),
         lost_meta_nodes,
@@ -150,6 +154,21 @@ pub(crate) async fn outlook(admin: &Admin, names: Vec<String>) -> Result<Outlook
         no_place: plan.err().map(|no_place| no_place.to_string()),
         repair_bytes_per_second: Some(present.report.bytes_per_second).filter(|rate| *rate > 0),
     })
+}
+
+/// Returns the further directories that the failure of the physical disks below the `lost` ones would affect.
+fn sharing_directories(status: &ClusterStatus, lost: &BTreeSet<&str>) -> Vec<String> {
+    let Some(server) = status.server.as_ref().filter(|one| one.is_for_real_data) else {
+        return Vec::new();
+    };
+    let all = server.directories.iter();
+    let named = all.filter(|one| lost.contains(one.path.as_str()));
+    let affected = named.flat_map(|one| server.failing_with(one));
+    let affected: BTreeSet<&str> = affected.map(|one| one.path.as_str()).collect();
+    affected
+        .difference(lost)
+        .map(|&path| path.to_owned())
+        .collect()
 }
 
 /// Removes the lost disks, metadata nodes and directories from a status.

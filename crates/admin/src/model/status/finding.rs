@@ -124,7 +124,7 @@ kinds! {
     ClockStepped = "clock-stepped", PROBLEM;
     /// The system clock has made a step that a downtime explains, and that is not accepted yet.
     ClockCatchingUp = "clock-catching-up", WARNING;
-    /// Directories of a single server are on one file system.
+    /// Directories of a single server are on one physical disk.
     DisksShared = "disks-shared", WARNING;
     /// A disk is much slower than its peers.
     DiskSlow = "disk-slow", WARNING;

@@ -7,6 +7,7 @@ use cairn_types::id::DiskId;
 use serde::{Deserialize, Serialize};
 
 use super::{ClusterStatus, DiskStatus};
+use crate::model::medium::Medium;
 
 /// Further losses after which every object is still readable, whichever disks, nodes or zones they hit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,6 +18,9 @@ pub struct Survival {
     pub nodes: Option<usize>,
     /// Number of zones of the storage nodes; `None` if there is only one.
     pub zones: Option<usize>,
+    /// Whether directories of `cairn serve` share a physical disk. `disks` counts each directory nevertheless.
+    #[serde(default)]
+    pub has_shared_disk: bool,
     /// Whether some objects are unreadable already.
     pub is_exceeded: bool,
     /// Estimate of the bytes of further large objects that fit, after parity. Narrow blobs take more space.
@@ -100,6 +104,10 @@ pub struct DirectoryStatus {
     pub has_master_key: bool,
     /// Device number of the directory's file system.
     pub file_system: Option<u64>,
+    /// Name of the btrfs file system or ZFS pool that the directory is on.
+    pub volume: Option<String>,
+    /// Kernel names of the disks below the directory; empty if they are unknown.
+    pub physical_disks: Vec<String>,
 }
 
 impl ClusterStatus {
@@ -177,18 +185,57 @@ impl ServerStatus {
         )
     }
 
-    /// Returns the number of directories of the same kind on the file system of this one, including itself.
+    /// Returns the number of directories of the same kind that share the free space of this one, including itself.
     pub(crate) fn sharing(&self, directory: &DirectoryStatus) -> usize {
+        let own = directory.medium();
         let same = |one: &&DirectoryStatus| {
-            one.is_for_metadata == directory.is_for_metadata
-                && one.file_system.is_some()
-                && one.file_system == directory.file_system
+            one.is_for_metadata == directory.is_for_metadata && one.medium().shares_space_with(&own)
         };
         self.directories.iter().filter(same).count().max(1)
+    }
+
+    /// Returns the other directories that would fail together with this one.
+    pub(crate) fn failing_with(
+        &self,
+        directory: &DirectoryStatus,
+    ) -> impl Iterator<Item = &DirectoryStatus> {
+        let (path, own) = (&directory.path, directory.medium());
+        let others = self.directories.iter().filter(move |one| one.path != *path);
+        others.filter(move |one| one.medium().fails_with(&own))
+    }
+
+    /// Returns the directories of `cairn serve` that share a physical disk with another one of the same kind.
+    pub(crate) fn on_shared_disks(&self) -> Vec<&DirectoryStatus> {
+        let is_shared = |one: &&DirectoryStatus| {
+            let mut others = self.failing_with(one);
+            self.is_for_real_data
+                && others.any(|other| other.is_for_metadata == one.is_for_metadata)
+        };
+        self.directories.iter().filter(is_shared).collect()
+    }
+}
+
+impl From<Medium> for DirectoryStatus {
+    fn from(medium: Medium) -> Self {
+        Self {
+            file_system: medium.file_system,
+            volume: medium.volume,
+            physical_disks: medium.disks,
+            ..Self::default()
+        }
     }
 }
 
 impl DirectoryStatus {
+    /// Returns the storage below the directory. It is empty if the directory is missing.
+    pub fn medium(&self) -> Medium {
+        Medium {
+            file_system: self.file_system,
+            volume: self.volume.clone(),
+            disks: self.physical_disks.clone(),
+        }
+    }
+
     /// Returns the id of the directory's disk.
     pub fn disk_id(&self) -> Option<DiskId> {
         DiskId::parse(self.disk.as_ref()?).ok()

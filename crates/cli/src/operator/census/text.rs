@@ -256,6 +256,13 @@ impl fmt::Display for LossReport {
         if let Some(reason) = &outlook.no_place {
             writeln!(f, "no place to repair to: {reason}")?;
         }
+        if !outlook.sharing_directories.is_empty() {
+            writeln!(
+                f,
+                "physical disk: its failure would also affect {}, which the lines above do not count: name those too",
+                outlook.sharing_directories.join(", ")
+            )?;
+        }
         writeln!(f, "repair: {}", self.repair_text())
     }
 }

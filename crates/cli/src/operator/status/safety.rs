@@ -1,6 +1,8 @@
 //! First lines of the status: the losses that are survived, the space that is left, and the directories of a server.
 
-use cairn_admin::status::{ClusterStatus, DirectoryStatus, FindingKind, ServerStatus, Survival};
+use cairn_admin::status::{
+    ClusterStatus, DirectoryStatus, Finding, FindingKind, ServerStatus, Survival,
+};
 use cairn_admin::units::{Size, Time, counted};
 
 use super::tables::disk_state;
@@ -8,14 +10,7 @@ use crate::text::Table;
 
 /// Returns the lines on the losses that all objects survive, and on the space for more.
 pub fn safety_lines(status: &ClusterStatus) -> Vec<String> {
-    let mut lines: Vec<_> = status.survives.iter().flat_map(survival_lines).collect();
-    let mut kinds = status.findings.iter().filter_map(FindingKind::of);
-    if let Some(first) = lines.first_mut()
-        && kinds.any(|kind| matches!(kind, FindingKind::DisksShared))
-    {
-        first.push_str(" (counting each directory, although some share a disk)");
-    }
-    lines
+    status.survives.iter().flat_map(survival_lines).collect()
 }
 
 pub(crate) fn survival_lines(survives: &Survival) -> [String; 2] {
@@ -30,6 +25,8 @@ pub(crate) fn survival_lines(survives: &Survival) -> [String; 2] {
     let losses = counts.collect::<Vec<_>>().join(", or ");
     let remark = if survives.is_exceeded {
         "; some objects are unreadable now"
+    } else if survives.has_shared_disk && survives.disks > 0 {
+        ", but this does not hold for physical disks: some directories share one"
     } else {
         ""
     };
@@ -40,6 +37,24 @@ pub(crate) fn survival_lines(survives: &Survival) -> [String; 2] {
             Size(survives.storable_bytes)
         ),
     ]
+}
+
+/// Returns the findings of the short status. For a single server with a dead disk, it leaves out those that
+/// follow from that, and end with the same cure.
+pub(super) fn main_findings(status: &ClusterStatus) -> impl Iterator<Item = &Finding> {
+    use FindingKind::{
+        DegradedBlobs, DiskMissing, DiskOutOfService, PoolDegraded, RepairStuck, UnderReplicated,
+    };
+    let mut kinds = status.findings.iter().filter_map(FindingKind::of);
+    let has_dead_disk =
+        status.server.is_some() && kinds.any(|kind| matches!(kind, DiskMissing | DiskOutOfService));
+    status.findings.iter().filter(move |finding| {
+        let is_effect = matches!(
+            FindingKind::of(finding),
+            Some(DegradedBlobs | PoolDegraded | RepairStuck | UnderReplicated)
+        );
+        !(has_dead_disk && is_effect)
+    })
 }
 
 pub(super) fn master_key_line(server: &ServerStatus) -> String {
