@@ -8,7 +8,8 @@
 //! |---|---|
 //! | dates of new objects, uploads and events | the later one |
 //! | end of locks, deletion by age | the earlier one |
-//! | request ids, schedules, leases, orders of versions | the group's clock |
+//! | orders of versions | the later one if a stop explains the step, otherwise the group's clock |
+//! | request ids, schedules, leases | the group's clock |
 //!
 //! A step ends when the system clock returns, when an operator confirms it, or after [`ClockWatch::wait_ms`].
 
@@ -38,6 +39,9 @@ const SMALL_STEP_MS: u64 = HOUR_MS;
 
 /// Longest downtime that needs no operator.
 const DOWNTIME_MAX_MS: u64 = 100 * 24 * HOUR_MS;
+
+/// Longest downtime that the orders of versions follow. A clock that is set to the wrong year is further ahead.
+const ORDERED_DOWNTIME_MAX_MS: u64 = 360 * 24 * HOUR_MS;
 
 /// Ratio of a forward step to the time for which it is held: a day for a month.
 const CATCH_UP_FACTOR: u64 = 30;
@@ -111,6 +115,13 @@ impl GroupRow {
         })
     }
 
+    /// Whether a downtime explains why the clock is behind the system time, so that orders may follow the latter.
+    pub(crate) fn is_behind_by_downtime(&self) -> bool {
+        let is_explained =
+            |watch: &ClockWatch| watch.is_explained(self.clock, ORDERED_DOWNTIME_MAX_MS);
+        self.watch.as_ref().is_some_and(is_explained)
+    }
+
     pub(crate) fn corrections(&self) -> &[Correction] {
         self.watch.as_ref().map_or(&[], |watch| &watch.corrections)
     }
@@ -152,11 +163,16 @@ impl ClockWatch {
             || clock.millis_since(self.system_time) > SMALL_STEP_MS
     }
 
+    /// Whether the system time is ahead of `clock` by a downtime and a small step at most, up to `max_ms` in all.
+    fn is_explained(&self, clock: Timestamp, max_ms: u64) -> bool {
+        self.system_time.millis_since(clock) <= max_ms.min(self.downtime_ms + SMALL_STEP_MS)
+    }
+
     /// Returns the uptime that remains until the step is accepted; `None` without a step, or if it needs an
     /// operator.
     fn wait_ms(&self, clock: Timestamp) -> Option<u64> {
         let ahead_ms = self.system_time.millis_since(clock);
-        let is_explained = ahead_ms <= DOWNTIME_MAX_MS.min(self.downtime_ms + SMALL_STEP_MS);
+        let is_explained = self.is_explained(clock, DOWNTIME_MAX_MS);
         let remaining_ms = (ahead_ms / CATCH_UP_FACTOR).saturating_sub(self.waited_ms);
         (ahead_ms > TOLERANCE_MS && is_explained).then_some(remaining_ms)
     }

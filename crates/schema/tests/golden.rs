@@ -69,6 +69,7 @@ const RECORDED: &str = concat!(
     include_str!("golden/commands-v7.txt"),
     include_str!("golden/commands-v8.txt"),
     include_str!("golden/commands-v9.txt"),
+    include_str!("golden/commands-v10.txt"),
 );
 
 const BUCKET: BucketId = BucketId::new(0x0102_0304_0506);

@@ -93,6 +93,15 @@ impl<'a, S: Store> CommandContext<'a, S> {
         self.clock().max(self.system_time)
     }
 
+    /// Returns the time in the order of a new version: its date, unless no stop explains a step of the clock.
+    pub(super) fn order_time(&self) -> Timestamp {
+        if self.cached.group.is_behind_by_downtime() {
+            self.date()
+        } else {
+            self.clock()
+        }
+    }
+
     /// Returns the time by which locks end. If it is wrong, it is too early.
     pub(super) fn earliest(&self) -> Timestamp {
         self.clock().min(self.system_time)

@@ -2,11 +2,13 @@
 
 use cairn_types::id::{BucketId, VersionId};
 use cairn_types::import::ImportMutation;
+use cairn_types::lock::{LegalHold, ObjectLock, Retention, RetentionMode};
 use cairn_types::name::ObjectKey;
-use cairn_types::namespace::data::DeleteTarget;
+use cairn_types::namespace::data::{DeleteTarget, Deleted};
 use cairn_types::namespace::feed::{ConsumerKind, FeedId, Stream};
-use cairn_types::namespace::{DataReply, Refusal};
+use cairn_types::namespace::{DataReply, IMPORT_LOCK_VERSION, Refusal};
 use cairn_types::replication::{Replica, ReplicatedChange, ReplicationState};
+use cairn_types::time::Timestamp;
 use cairn_types::version::NamedVersion;
 
 use super::context::CommandContext;
@@ -19,7 +21,7 @@ use crate::record::bucket::{BucketRow, Scheduling};
 use crate::record::import::AdoptionRow;
 use crate::record::object::VersionRow;
 use crate::store::{Store, StoreError};
-use crate::{key, record};
+use crate::{clock, key, record};
 
 /// Maximum number of adoptions that one command removes.
 const MAX_REMOVALS: usize = 1_000;
@@ -187,13 +189,11 @@ fn mirror<S: Store>(
         ReplicatedChange::Delete { .. } => {
             // A newer copy may have the same foreign id.
             let exact = NamedVersion::Id(version.with_foreign(None));
-            object::delete(
-                context,
-                bucket,
-                &[DeleteTarget::version(key.clone(), exact)],
-                Cause::Import,
-            )
-            .map(drop)
+            let target = DeleteTarget::version(key.clone(), exact);
+            match object::delete(context, bucket, &[target], Cause::Import)?.as_slice() {
+                [Deleted::Refused(_)] => Err(Refusal::ObjectLocked.into()),
+                _ => Ok(()),
+            }
         }
         ReplicatedChange::Settings {
             changed,
@@ -208,6 +208,13 @@ fn mirror<S: Store>(
                 .version(bucket, key, version)?
                 .and_then(VersionRow::into_object);
             let mut object = found.ok_or(Refusal::NoSuchVersion)?;
+            if context.apply_version() >= IMPORT_LOCK_VERSION {
+                let stored =
+                    clock::true_lock(context.rows(), object.last_modified, object.settings.lock)?;
+                if is_weaker(lock, stored, context.earliest()) {
+                    return Err(Refusal::ObjectLocked.into());
+                }
+            }
             let state = object.settings.replication.get_or_insert_default();
             if changed < state.settings_changed {
                 return Err(Refusal::ReplicaConflict.into());
@@ -221,4 +228,17 @@ fn mirror<S: Store>(
             Ok(())
         }
     }
+}
+
+/// Whether `new` lacks some of the protection that `old` gives at `now`.
+fn is_weaker(new: ObjectLock, old: ObjectLock, now: Timestamp) -> bool {
+    let is_held = |lock: ObjectLock| lock.legal_hold == Some(LegalHold::On);
+    let is_covered = |old: Retention| {
+        new.retention.is_some_and(|new| {
+            new.until >= old.until
+                && (new.mode == old.mode || new.mode == RetentionMode::Compliance)
+        })
+    };
+    let retention = old.retention.filter(|old| old.is_in_force(now, false));
+    (is_held(old) && !is_held(new)) || !retention.is_none_or(is_covered)
 }

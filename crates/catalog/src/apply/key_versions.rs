@@ -260,10 +260,12 @@ impl<'a> KeyVersions<'a> {
         let (bucket, key) = (self.bucket, self.key);
         let mut range = context.range(bucket)?;
         let order = match version.replication().and_then(ReplicationState::identity) {
-            Some(replica) => replica.version.order(),
-            None => order::next(context, &mut range),
+            Some(replica) => {
+                range.order = range.order.max(replica.version.order());
+                replica.version.order()
+            }
+            None => order::next(context, &mut range, self.newest_order()),
         };
-        range.order = range.order.max(order);
         let counters = &mut range.counters;
         let mut null = self.row.as_ref().and_then(|row| row.null);
         if version.is_null() {

@@ -3,7 +3,7 @@
 use cairn_types::id::BucketId;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{DeleteTarget, Deleted, WriteCondition, extents};
-use cairn_types::namespace::{DataReply, Refusal};
+use cairn_types::namespace::{DataReply, IMPORT_LOCK_VERSION, Refusal};
 use cairn_types::object::NewObject;
 use cairn_types::settings::ObjectSettings;
 
@@ -88,11 +88,12 @@ pub(super) fn delete<S: Store>(
     }
     let quota = QuotaCheck::begin(context, bucket, row.quota)?;
     let recorder = Recorder::new(bucket, &row, cause);
+    let obeys_locks = row.lock.is_some()
+        && (cause != Cause::Import || context.apply_version() >= IMPORT_LOCK_VERSION);
     let mut deleted = Vec::with_capacity(targets.len());
     for (index, target) in (0..).zip(targets) {
         import::check_writer(context, bucket, &row, &target.key, cause)?;
         let versions = KeyVersions::read(context, recorder, row.versioning, &target.key)?;
-        let obeys_locks = row.lock.is_some() && cause != Cause::Import;
         let result = versions.check_deletion(context, target, obeys_locks)?;
         let by_marker = versions.change_by_new_version();
         let result = match (result, target.version) {

@@ -8,29 +8,47 @@
 //! | 43 | milliseconds since 1970 |
 //! | 7 | counter, which carries into the milliseconds |
 //! | 14 | tag, which a key range draws once; it separates the orders of different buckets |
+//!
+//! From version 10 on, the time is the version's date also while the group's clock catches up after a stop. That
+//! date may be wrong, so a range returns from the future when its clock does. Only the keys that were written
+//! meanwhile stay there, because a new version must be above the earlier ones of its key.
 
 use cairn_types::id::Order;
-use cairn_types::namespace::FEED_VERSION;
+use cairn_types::namespace::{DATED_ORDER_VERSION, FEED_VERSION};
 
 use super::context::CommandContext;
+use super::replication::replica;
 use crate::record::bucket::RangeRow;
 use crate::store::Store;
 
 const TAG_BITS: u32 = 14;
 
-/// Returns an order above all that the range has ever had, and records it in the range.
-pub(super) fn next<S: Store>(context: &CommandContext<'_, S>, range: &mut RangeRow) -> Order {
+/// Advances the range, and returns an order above `newest`, which is the highest one of the key.
+pub(super) fn next<S: Store>(
+    context: &CommandContext<'_, S>,
+    range: &mut RangeRow,
+    newest: Order,
+) -> Order {
     if range.order_tag.is_none() && context.apply_version() >= FEED_VERSION {
         let tag = u16::try_from(context.random() % (1 << TAG_BITS));
         range.order_tag = Some(tag.expect("a tag has 14 bits"));
     }
-    let last = range.order.get();
-    range.order = Order::new(match range.order_tag {
-        None => last + 1,
-        Some(tag) => {
-            let by_counter = ((last >> TAG_BITS) + 1) << TAG_BITS;
-            by_counter.max(Order::first_at(context.clock()).get()) | u64::from(tag)
-        }
-    });
-    range.order
+    let Some(tag) = range.order_tag.map(u64::from) else {
+        range.order = Order::new(range.order.get() + 1);
+        return range.order;
+    };
+    let after = |last: Order| Order::new((((last.get() >> TAG_BITS) + 1) << TAG_BITS) | tag);
+    let is_dated = context.apply_version() >= DATED_ORDER_VERSION;
+    let time = if is_dated {
+        context.order_time()
+    } else {
+        context.clock()
+    };
+    let by_time = Order::new(Order::first_at(time).get() | tag);
+    range.order = if is_dated && replica::is_from_future(range.order, context.date()) {
+        by_time
+    } else {
+        by_time.max(after(range.order))
+    };
+    range.order.max(after(newest))
 }

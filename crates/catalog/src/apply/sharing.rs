@@ -176,7 +176,7 @@ impl<'a> Link<'a> {
         object.is_null = self.versions.creates_null_version();
         // References come before the version, which may replace the source and would then free the blobs.
         let mut range = context.range(bucket)?;
-        let order = order::next(context, &mut range);
+        let order = order::next(context, &mut range, self.versions.newest_order());
         if let Content::Parts { upload, parts } = &mut object.content {
             let old = upload_key(bucket, self.from, *upload);
             *upload = UploadId::new(context.random());

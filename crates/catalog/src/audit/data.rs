@@ -281,7 +281,7 @@ fn check_version<S: Store>(
     counters.versions += 1;
     counters.version_bytes += version.len();
     let range = row.get(&key::data::range(bucket, ""))?;
-    let is_counted = range.is_some_and(|range| order <= range.order);
+    let is_counted = range.is_some_and(|range| order <= range.order || range.order_tag.is_some());
     row.require(
         is_counted,
         "a version's key range is missing, or its commit counter is behind the version",

@@ -138,7 +138,8 @@ impl Record for BucketHorizonRow {
 /// Counters for one key range of a bucket.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RangeRow {
-    /// Highest order of any version so far, even if that version has been removed.
+    /// Highest order of any version so far, even if that version has been removed. Versions from a clock that
+    /// was ahead stop counting after its correction.
     pub(crate) order: Order,
     /// Lowest bits of the orders of new versions; `None` while the orders count commits.
     pub(crate) order_tag: Option<u16>,

@@ -31,6 +31,7 @@ const GOLDEN_FILE: &str = concat!(
     include_str!("../../tests/golden/rows-v7.txt"),
     include_str!("../../tests/golden/rows-v8.txt"),
     include_str!("../../tests/golden/rows-v9.txt"),
+    include_str!("../../tests/golden/rows-v10.txt"),
 );
 
 const TIME: Timestamp = Timestamp::from_millis(1_700_000_000_123);

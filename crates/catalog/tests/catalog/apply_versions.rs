@@ -254,3 +254,11 @@ fn identity_records_and_roots_of_accounts_are_refused_before_version_7() {
     }
     assert!(adapted(&account(false), 1).is_ok());
 }
+
+#[test]
+fn quiet_store_is_refused_before_version_10() {
+    let quiet = MaintenanceMutation::SetControl(Control::Quiet(true));
+    let mutation = Mutation::Root(RootMutation::Maintenance(quiet));
+    assert_eq!(adapted(&mutation, 9), Err(Refusal::UpgradeIncomplete));
+    assert_eq!(adapted(&mutation, 10), Ok(mutation));
+}

@@ -10,7 +10,9 @@ use cairn_types::namespace::{DataMutation, DataReply, Mutation, Refusal, Uptime}
 use cairn_types::object::Content;
 use cairn_types::time::Timestamp;
 
-use crate::group::{Dice, GROUP, Group, MutationResult, apply_data, extent, malformed, object};
+use crate::group::{
+    Dice, GROUP, Group, MutationResult, apply_data, extent, inline, malformed, object,
+};
 use crate::locks::{LOCKED, REMOVED, delete, put, set_retention, with_lock};
 
 const MINUTE: i64 = 60_000;
@@ -139,6 +141,54 @@ fn only_small_steps_and_downtimes_are_accepted_without_an_operator() {
         let latest = shifted(group.now, millis.max(0));
         group.step(millis);
         assert_eq!((group.status().step, group.status().clock), (None, latest));
+    }
+}
+
+/// Writes a key, and returns the time in the order of the new version.
+fn ordered_at(group: &mut Group, key: &str) -> Timestamp {
+    group.put(key, inline(b"abc")).unwrap();
+    Timestamp::from_millis(group.newest(key).version.order().get() >> 21)
+}
+
+#[test]
+fn order_follows_the_date_only_if_a_stop_explains_the_step() {
+    type Change = fn(&mut Group, i64);
+    let (step, restart): (Change, Change) = (Group::step, Group::restart);
+    for (apply_version, change, millis, follows) in [
+        (10, restart, 12 * HOUR, true),
+        (10, restart, 300 * DAY, true),
+        (10, step, HOUR, true),
+        (10, restart, YEAR, false),
+        (10, step, DAY, false),
+        (9, restart, 12 * HOUR, false),
+    ] {
+        let (mut group, _) = locked_at(START);
+        group.apply_version = apply_version;
+        let before = group.now;
+        change(&mut group, millis);
+        let expected = if follows { group.now } else { before };
+        assert_eq!(ordered_at(&mut group, "b"), expected, "{millis}");
+    }
+}
+
+#[test]
+fn corrected_clock_leaves_only_the_keys_in_the_future_that_were_written_meanwhile() {
+    for is_confirmed in [false, true] {
+        let (mut group, _) = locked_at(START);
+        group.restart(30 * DAY);
+        if is_confirmed {
+            group.confirm(false).unwrap();
+        }
+        let future = ordered_at(&mut group, "b");
+        let earlier = group.newest("b").version;
+        group.step(-30 * DAY);
+        group.confirm(false).unwrap();
+        group.run(MINUTE);
+
+        assert_eq!(ordered_at(&mut group, "b"), future);
+        assert!(group.newest("b").version.order() > earlier.order());
+        assert_eq!(ordered_at(&mut group, "a"), group.now);
+        group.audit();
     }
 }
 

@@ -3,12 +3,14 @@
 use bytes::Bytes;
 use cairn_types::id::{Epoch, Order, VersionId};
 use cairn_types::import::{ForeignId, ImportMutation};
+use cairn_types::lock::{BucketLock, LegalHold, ObjectLock, Retention, RetentionMode};
 use cairn_types::namespace::data::{DeleteTarget, ListUploads};
 use cairn_types::namespace::feed::ConsumerKind;
 use cairn_types::namespace::{DataMutation, DataQuery, DataView, Refusal};
 use cairn_types::object::NewUpload;
 use cairn_types::replication::{Replica, ReplicatedChange, ReplicationState};
 use cairn_types::settings::{Document, DocumentKind, SettingChange};
+use cairn_types::tag::Tags;
 use cairn_types::time::Timestamp;
 use cairn_types::version::{NamedVersion, Versioning};
 
@@ -130,6 +132,69 @@ fn a_key_has_one_writer_at_a_time() {
         group
             .mutate(DataMutation::Import(BUCKET, ImportMutation::End))
             .unwrap();
+    }
+}
+
+#[test]
+fn import_neither_removes_a_locked_version_nor_weakens_its_lock_from_version_10() {
+    use RetentionMode::{Compliance, Governance};
+    let now = Group::new().now;
+    let retained = |mode, millis| ObjectLock {
+        retention: Some(Retention {
+            mode,
+            until: now.plus_millis(millis),
+        }),
+        legal_hold: None,
+    };
+    let held = |hold| ObjectLock {
+        retention: None,
+        legal_hold: Some(hold),
+    };
+    let set = |lock| ReplicatedChange::Settings {
+        changed: now,
+        tags: Tags::default(),
+        lock: Some(lock),
+        bypass_governance: true,
+    };
+    let remove = || ReplicatedChange::Delete {
+        bypass_governance: true,
+    };
+    let cases = [
+        (retained(Compliance, 9), remove(), false),
+        (retained(Governance, 9), remove(), false),
+        (held(LegalHold::On), remove(), false),
+        (retained(Compliance, 0), remove(), true),
+        (held(LegalHold::On), set(held(LegalHold::Off)), false),
+        (retained(Governance, 9), set(ObjectLock::default()), false),
+        (retained(Governance, 9), set(retained(Compliance, 8)), false),
+        (
+            retained(Compliance, 9),
+            set(retained(Governance, 10)),
+            false,
+        ),
+        (retained(Governance, 9), set(retained(Compliance, 9)), true),
+        (retained(Compliance, 0), set(ObjectLock::default()), true),
+    ];
+    for (lock, change, is_allowed) in cases {
+        for apply_version in [9, 10] {
+            let mut group = importing();
+            group.apply_version = apply_version;
+            group.set(SettingChange::Lock(BucketLock::default()));
+            let mut object = inline(b"old");
+            object.settings.replication = Some(imported(id(10, UUID)));
+            object.settings.lock = lock;
+            group.put("key", object).unwrap();
+            let step = ImportMutation::Mirror {
+                key: object_key("key"),
+                version: id(10, UUID),
+                change: change.clone(),
+            };
+            assert_eq!(
+                group.mutate(DataMutation::Import(BUCKET, step)).err(),
+                (!is_allowed && apply_version == 10).then_some(Refusal::ObjectLocked),
+                "{lock:?}, {change:?}"
+            );
+        }
     }
 }
 

@@ -14,6 +14,7 @@ pub(super) fn fixtures() -> impl Iterator<Item = (&'static str, RootMutation)> {
         ("set_scrub_period", Control::ScrubPeriod(Some(86_400_000))),
         ("reset_scrub_period", Control::ScrubPeriod(None)),
         ("request_scrub", Control::RequestScrub),
+        ("make_quiet", Control::Quiet(true)),
     ];
     let controls = controls.map(|(name, control)| (name, Change::SetControl(control)));
     let healths = [

@@ -60,10 +60,15 @@ pub(in crate::apply) fn check<'a>(
         "the id of a replica must not start with 16 zeros",
     )?;
     check_time(replica.last_modified.max(state.settings_changed), now)?;
-    if order > Order::first_at(now.plus_millis(MAX_LEAD_MS)) {
+    if is_from_future(order, now) {
         return Err(Refusal::ReplicaFromFuture);
     }
     Ok(replica)
+}
+
+/// Whether a bucket at `now` refuses a replica with this order.
+pub(in crate::apply) fn is_from_future(order: Order, now: Timestamp) -> bool {
+    order > Order::first_at(now.plus_millis(MAX_LEAD_MS))
 }
 
 pub(super) fn check_time(time: Timestamp, now: Timestamp) -> Result<(), Refusal> {

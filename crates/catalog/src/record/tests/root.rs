@@ -179,6 +179,11 @@ fn maintenance_rows(golden: &mut Golden) {
         scrub_requested: Some(TIME),
     };
     golden.row("controls", &key::root::controls(), &controls);
+    let quiet = Controls {
+        is_quiet: true,
+        ..controls
+    };
+    golden.row("controls-quiet", &key::root::controls(), &quiet);
     let value = WorkRow(Bytes::from_static(b"{}"));
     golden.row("work-record", &key::root::work_record("census"), &value);
 }
