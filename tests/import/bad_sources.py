@@ -292,9 +292,11 @@ def source_emptied(source: Client, proxy: Proxy, cairn: Cairn) -> None:
     cairn.run("start", proxy.s3)
     cairn.run("status --wait")
     proxy.fault = fault
-    await_status(cairn, lambda job: job["error"])
-    proxy.fault = lambda exchange: exchange.fail(0, "")
-    cairn.run("abandon data")
+    await_status(cairn, lambda job: job["held"])
+    cairn.run("switch", codes=(2,))
+    cairn.run("cancel data", codes=(2,))
+    cairn.run("refuse-removal data")
+    assert cairn.finish()[0]["missing"] == 104
     assert_same(source, cairn.s3, ["data"])
 
 

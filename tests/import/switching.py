@@ -190,6 +190,11 @@ def switch_once(options: Namespace, *, is_paused: bool) -> None:
             for _ in range(steps):
                 rng.choice(calls)(rng.choice(buckets), rng.choice(KEYS if server is source else KEYS + NEW_KEYS))
 
+        # Keys that never change, so that the deletions below are not much of a bucket.
+        for bucket in buckets:
+            for key in (f"zz/{number}" for number in range(60)):
+                bucket.keys[key] = []
+                bucket.put(key)
         call(source, AT_SOURCE, 150)
         for bucket in buckets[1:]:
             bucket.set_versioning("Enabled")

@@ -85,6 +85,7 @@ impl ImportPage<'_> {
         match (self.status.phase, report.problem_count, report.changes()) {
             (Phase::Finished, 0, _) => (words::complete(), "ok"),
             (Phase::Finished, ..) => (words::incomplete(), "warn"),
+            _ if self.status.held.is_some() => (words::undecided(), "bad"),
             (_, 0, 0) => (words::no_differences(), "ok"),
             (_, 0, _) => (words::corrected(), "warn"),
             _ => (words::unsolved(), "bad"),
@@ -148,6 +149,8 @@ async fn change(context: &Context) -> Result<Response, PageError> {
             },
             words::finish_done(),
         ),
+        "confirm-removal" => (Action::ConfirmRemoval, words::confirm_removal_done()),
+        "refuse-removal" => (Action::RefuseRemoval, words::refuse_removal_done()),
         "cancel" => (Action::Cancel, words::cancel_done()),
         _ => return Err(PageError::not_found(crate::text::change::unknown())),
     };
@@ -196,7 +199,7 @@ fn amount(tally: &Tally) -> String {
     words::amount(tally.versions, format::size(tally.bytes))
 }
 
-fn report_rows(report: &Pass) -> [(&'static str, String); 8] {
+fn report_rows(report: &Pass) -> [(&'static str, String); 9] {
     let reads_bytes = report.comparison.is_some_and(|request| request.reads_bytes);
     let scope = if reads_bytes {
         words::with_bytes()
@@ -211,8 +214,20 @@ fn report_rows(report: &Pass) -> [(&'static str, String); 8] {
         (words::copied_now(), amount(&report.copied)),
         (words::updated(), format::count(report.updated)),
         (words::removed(), format::count(report.removed)),
+        (
+            words::kept(),
+            format::count(report.missing + report.kept + report.kept_locks),
+        ),
         (words::problems(), format::count(report.problem_count)),
     ]
+}
+
+/// Returns the pass that has kept the most versions for their locks. Only comparisons find weakened locks.
+fn keeping_pass(status: &ImportStatus) -> Option<&Pass> {
+    let passes = status.report.iter().chain(&status.last);
+    passes
+        .filter(|pass| pass.kept + pass.kept_locks > 0)
+        .max_by_key(|pass| pass.kept + pass.kept_locks)
 }
 
 /// Returns the pass with the most problems. Only comparisons find some kinds, so the last report counts too.

@@ -116,6 +116,11 @@ impl Control {
             if matches!(action, Action::Cancel | Action::Abandon) && buckets.is_empty() {
                 return refuse("name each bucket whose import is to be given up");
             }
+            if matches!(action, Action::ConfirmRemoval | Action::RefuseRemoval)
+                && buckets.is_empty()
+            {
+                return refuse("name each bucket that the answer is for");
+            }
             let applies = |phase| match phase {
                 Phase::Copying | Phase::Switched => true,
                 Phase::Detaching | Phase::Finished => {
@@ -289,6 +294,8 @@ impl Control {
                     is_paused: false,
                     throttle: request.throttle,
                     comparison: None,
+                    decision: None,
+                    keeps_copies: false,
                     started_ms: self.now_ms(),
                     switched_ms: None,
                     notes: settings::apply(engine, &*self.local, server, &bucket, Stage::Start)
@@ -316,8 +323,10 @@ impl Control {
         };
         let job = job.ok_or_else(stored::no_import)?;
         let before = stored::status(engine, &bucket).await?;
-        let apply =
-            |job: &mut Job| transition::apply(job, action, before.is_comparing, self.now_ms());
+        let apply = |job: &mut Job| {
+            transition::decide(job, action, &before)?;
+            transition::apply(job, action, before.is_comparing, self.now_ms())
+        };
         // A refusal comes before any effect.
         apply(&mut job.clone())?;
         let notes = self.prepare(&bucket, &job, &before, action).await?;

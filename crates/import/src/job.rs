@@ -5,9 +5,9 @@ use std::num::NonZeroU64;
 use cairn_types::settings::{BucketSettings, DocumentKind};
 use serde::{Deserialize, Serialize};
 
-use crate::{ImportError, Pass};
+use crate::{Decision, ImportError, Pass};
 
-/// Import of the bucket with the same name on another server. Only operators and the end of the import change it.
+/// Import of the bucket with the same name on another server. Operators change it, and passes rarely do.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Job {
     /// Server that has the bucket.
@@ -20,6 +20,11 @@ pub struct Job {
     pub throttle: Throttle,
     /// Latest comparison that an operator has requested.
     pub comparison: Option<Comparison>,
+    /// Latest answer of an operator to a held removal.
+    pub decision: Option<Decision>,
+    /// Whether the passes keep copies that the source lacks. Clients then see these copies.
+    #[serde(default)]
+    pub keeps_copies: bool,
     /// Start, in milliseconds since 1970.
     pub started_ms: u64,
     /// Time of the switch, in milliseconds since 1970.

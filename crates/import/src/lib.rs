@@ -3,6 +3,7 @@
 //! Each key has one owner at a time. At first that is the source: passes make the copy here equal to it, and reads
 //! and listings show its state. Before a client's first change, the key is brought up to date once more and
 //! *adopted*. From then on only this cluster counts, so a deletion stays. The catalog enforces both sides of the rule.
+//! A source is not followed blindly: locked copies stay (`keeping`), and a large removal waits (`removal`).
 //!
 //! The passes run as a consumer of the bucket's feed, like replication. The source gets only GET and HEAD requests.
 
@@ -10,12 +11,14 @@ mod attributes;
 pub mod control;
 mod error;
 mod job;
+mod keeping;
 mod link;
 mod listing;
 mod page;
 pub mod plan;
 mod progress;
 mod reading;
+mod removal;
 mod secret;
 pub mod settings;
 mod source;
@@ -37,6 +40,7 @@ pub use job::{Comparison, Job, Phase, StoredSource, Throttle};
 pub use link::Link;
 pub use progress::{Pass, Problem, Progress, Tally};
 pub use reading::{Lookup, is_at_source};
+pub use removal::{Decision, HeldRemoval};
 pub use source::{INHERITED_HEADER, Server, USER_AGENT};
 pub use survey::Survey;
 pub use worker::Worker;

@@ -44,6 +44,10 @@ pub struct Link {
     pub(crate) source: Source,
     /// Default encryption of the bucket.
     pub(crate) encryption: Option<EncryptionMode>,
+    /// Whether the bucket has Object Lock.
+    pub(crate) has_lock: bool,
+    /// See `Job::keeps_copies`.
+    pub(crate) is_keeping: bool,
     pub(crate) long_bodies: Arc<Semaphore>,
 }
 
@@ -94,6 +98,8 @@ impl Importer {
                 server,
                 source,
                 encryption,
+                has_lock: settings.lock.is_some(),
+                is_keeping: job.keeps_copies,
                 long_bodies: Arc::new(Semaphore::new(LONG_BODIES_MAX)),
             })
         })

@@ -1,4 +1,5 @@
 //! Listings during an import: adopted keys as they are here, and all others as they are at the source.
+//! While copies are kept, a key is listed as it is here unless the source has a newer version.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,6 +9,7 @@ use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{
     ListObjects, ListVersions, ListedContent, ListedObject, ListedVersion,
 };
+use cairn_types::time::Timestamp;
 use cairn_types::version::NamedVersion;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, future, stream};
@@ -28,6 +30,7 @@ trait Row: Sized + Send + Sync + 'static {
     fn here<'a>(link: &'a Link, window: Window<'a>) -> Listed<'a, Page<Self>>;
     /// Returns `None` for a key that cannot exist here.
     fn of(version: &SourceVersion) -> Option<Self>;
+    fn time(&self) -> Timestamp;
 }
 
 impl Link {
@@ -100,16 +103,15 @@ impl Link {
         let Some(marker) = query.after_version.filter(|_| is_listed) else {
             return Ok(Vec::new());
         };
-        let mut rows = match self.adoption(key).await? {
-            Some(_) => self.history(key).await?,
-            None => self
-                .source
-                .history(key)
-                .await?
-                .iter()
-                .filter_map(Row::of)
-                .collect(),
-        };
+        let adoption = self.adoption(key).await?;
+        let mut rows = self.history(key).await?;
+        if adoption.is_none() {
+            let source = self.source.history(key).await?;
+            let may_be_kept = (self.is_keeping || source.is_empty()) && is_as_new(&rows, &source);
+            if !(may_be_kept && self.keeps_copies().await?) {
+                rows = source.iter().filter_map(Row::of).collect();
+            }
+        }
         let text = marker.to_string();
         let start = match (
             rows.iter().position(|row| name_of(row).to_string() == text),
@@ -194,31 +196,35 @@ impl Link {
             .cloned()
             .collect();
         let touched = self.adopted(prefixes, true).await?;
-        found.extend(
-            source
+        let lacks_key = |key: &String| !source.keys.contains_key(key) && !adopted.contains(key);
+        let lacks_prefix =
+            |name: &String| !source.prefixes.contains(name) && !touched.contains(name);
+        let lacks_any = here.keys.keys().any(|key| is_inside(key) && lacks_key(key))
+            || here
                 .prefixes
-                .difference(&touched)
-                .map(|prefix| (prefix.clone(), vec![None])),
-        );
-        found.extend(
-            self.occupied::<R>(touched)
-                .await?
-                .into_iter()
-                .map(|prefix| (prefix, vec![None])),
-        );
+                .iter()
+                .any(|name| is_inside(name) && lacks_prefix(name));
+        let keeps = self.is_keeping || (lacks_any && self.keeps_copies().await?);
+        let mut prefixes = source.prefixes;
+        prefixes.extend(here.prefixes.into_iter().filter(|_| keeps));
+        prefixes.retain(|prefix| !touched.contains(prefix));
+        prefixes.extend(self.occupied::<R>(touched).await?);
+        found.extend(prefixes.into_iter().map(|prefix| (prefix, vec![None])));
         for (key, rows) in source
             .keys
-            .into_iter()
-            .filter(|(key, _)| !adopted.contains(key))
+            .iter()
+            .filter(|(key, _)| !adopted.contains(*key))
         {
-            found.insert(key, rows.iter().filter_map(R::of).map(Some).collect());
+            found.insert(
+                key.clone(),
+                rows.iter().filter_map(R::of).map(Some).collect(),
+            );
         }
-        for (key, rows) in here
-            .keys
-            .into_iter()
-            .filter(|(key, _)| adopted.contains(key))
-        {
-            found.insert(key, rows.into_iter().map(Some).collect());
+        for (key, rows) in here.keys {
+            let at_source = source.keys.get(&key).map_or(&[][..], Vec::as_slice);
+            if adopted.contains(&key) || (keeps && is_as_new(&rows, at_source)) {
+                found.insert(key, rows.into_iter().map(Some).collect());
+            }
         }
         for (name, rows) in found.into_iter().filter(|(name, _)| is_inside(name)) {
             entries.extend(rows.into_iter().map(|row| (name.clone(), row)));
@@ -298,6 +304,10 @@ impl Row for ListedObject {
             storage_class: version.class,
         })
     }
+
+    fn time(&self) -> Timestamp {
+        self.last_modified
+    }
 }
 
 impl Row for ListedVersion {
@@ -326,6 +336,19 @@ impl Row for ListedVersion {
             replication: None,
         })
     }
+
+    fn time(&self) -> Timestamp {
+        self.last_modified
+    }
+}
+
+/// Whether a key has copies, and the source has nothing newer.
+fn is_as_new<R: Row>(here: &[R], source: &[SourceVersion]) -> bool {
+    here.first().is_some_and(|copy| {
+        source
+            .first()
+            .is_none_or(|newest| copy.time() >= newest.time)
+    })
 }
 
 fn name_of(row: &ListedVersion) -> NamedVersion {

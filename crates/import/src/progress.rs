@@ -3,11 +3,15 @@
 use cairn_types::namespace::feed::Consumer;
 use serde::{Deserialize, Serialize};
 
-use crate::Comparison;
+use crate::removal::Removals;
 use crate::walk::Cursor;
+use crate::{Comparison, HeldRemoval};
 
 /// Maximum length in bytes of the problems that a pass lists. Three passes fit into the state of a consumer.
 const PROBLEMS_LEN_MAX: usize = 14 * 1024;
+
+/// The same for the kept versions that a pass lists.
+const KEPT_LEN_MAX: usize = 2 * 1024;
 
 /// State of the passes over one bucket.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +30,7 @@ pub struct Progress {
     /// Versions and bytes that were handled per second in the last steps.
     pub rate: Tally,
     pub(crate) cursor: Cursor,
+    pub(crate) removals: Removals,
     /// Result so far of the count, which runs beside the first pass, and its last key.
     pub(crate) count: (Tally, String),
 }
@@ -65,13 +70,23 @@ pub struct Pass {
     pub updated: u64,
     /// Number of copies that were removed, because the source no longer has them.
     pub removed: u64,
+    /// Number of unlocked copies that the source no longer has, and that were not removed.
+    pub missing: u64,
+    /// Number of copies that the source has overwritten, and that were not replaced.
+    pub outdated: u64,
+    /// Number of copies that the source no longer has, and that stay because they are locked.
+    pub kept: u64,
+    /// Number of copies that keep a stronger lock than the source has now.
+    pub kept_locks: u64,
+    /// First versions of the last two kinds.
+    pub kept_versions: Vec<Problem>,
     /// Number of problems. The log names all of the first pass and of comparisons.
     pub problem_count: u64,
     /// First problems.
     pub problems: Vec<Problem>,
 }
 
-/// Key or version that cannot be carried over.
+/// Key or version that cannot be made equal to the source.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
     /// Key at the source.
@@ -87,6 +102,19 @@ impl Progress {
     #[must_use]
     pub fn of(consumer: &Consumer) -> Self {
         serde_json::from_slice(&consumer.progress.state).unwrap_or_default()
+    }
+
+    /// Returns the removal that waits for an operator, if there is one.
+    #[must_use]
+    pub const fn held(&self) -> Option<HeldRemoval> {
+        self.removals.held()
+    }
+
+    /// Whether copies stay although the source lacks them.
+    pub(crate) fn keeps_copies(&self) -> bool {
+        self.held().is_some()
+            || self.removals.is_refused()
+            || self.last.as_ref().is_some_and(|pass| pass.kept > 0)
     }
 
     /// Estimates the rest of the running pass, in seconds.
@@ -138,12 +166,22 @@ impl Pass {
         self.adopted += part.adopted;
         self.updated += part.updated;
         self.removed += part.removed;
-        for problem in part.problems {
-            self.problem_count += 1;
-            self.problems.push(problem);
-            if serde_json::to_vec(&self.problems).is_ok_and(|text| text.len() > PROBLEMS_LEN_MAX) {
-                self.problems.pop();
-            }
+        self.missing += part.missing;
+        self.outdated += part.outdated;
+        self.kept += part.kept;
+        self.kept_locks += part.kept_locks;
+        self.problem_count += part.problems.len() as u64;
+        extend_within(&mut self.problems, part.problems, PROBLEMS_LEN_MAX);
+        extend_within(&mut self.kept_versions, part.kept_versions, KEPT_LEN_MAX);
+    }
+}
+
+/// Adds those of `more` with which the list has at most `len_max` bytes as JSON.
+fn extend_within(list: &mut Vec<Problem>, more: Vec<Problem>, len_max: usize) {
+    for problem in more {
+        list.push(problem);
+        if serde_json::to_vec(list).is_ok_and(|text| text.len() > len_max) {
+            list.pop();
         }
     }
 }

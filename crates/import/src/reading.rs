@@ -2,12 +2,14 @@
 
 use std::ops::Range;
 
+use cairn_client::QueryError;
 use cairn_remote::ByteStream;
 use cairn_s3::date::parse_http_date;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::Refusal;
 use cairn_types::object::{Content, ObjectVersion};
 use cairn_types::storage_class::StorageClass;
+use cairn_types::time::Timestamp;
 use cairn_types::version::NamedVersion;
 use futures::future::BoxFuture;
 use http::HeaderMap;
@@ -20,8 +22,8 @@ use crate::{ImportError, Link};
 /// State of a version during an import.
 #[derive(Debug)]
 pub enum Lookup {
-    /// The key is adopted, so the catalog has the answer.
-    Adopted,
+    /// The catalog has the answer: the key is adopted, or its copy is kept.
+    Local,
     /// The source has the version. Its bytes are here too, unless [`is_at_source`] holds.
     Present(Box<ObjectVersion>),
     /// The source has no such object.
@@ -47,9 +49,14 @@ impl Link {
     ) -> BoxFuture<'a, Result<Lookup, ImportError>> {
         Box::pin(async move {
             if self.adoption(key.as_str()).await?.is_some() {
-                return Ok(Lookup::Adopted);
+                return Ok(Lookup::Local);
             }
-            let (version, attributes) = match self.find(key, named).await? {
+            let found = self.find(key, named).await?;
+            let time = found.as_ref().map(|(version, _)| version.time);
+            if self.prefers_copy(key, named, time).await? {
+                return Ok(Lookup::Local);
+            }
+            let (version, attributes) = match found {
                 None => {
                     return Ok(Lookup::Absent(
                         named.map_or(Refusal::NoSuchKey, |_| Refusal::NoSuchVersion),
@@ -121,6 +128,29 @@ impl Link {
                 .ok_or(ImportError::Changed)?;
             self.source.read(&version, range).await
         })
+    }
+
+    /// Whether a kept copy is served, because the source has no such version, or an older one of the time `at_source`.
+    async fn prefers_copy(
+        &self,
+        key: &ObjectKey,
+        named: Option<NamedVersion>,
+        at_source: Option<Timestamp>,
+    ) -> Result<bool, ImportError> {
+        if at_source.is_some() && !self.is_keeping {
+            return Ok(false);
+        }
+        let copy = match self.objects().head(&self.bucket, key, named).await {
+            Ok(copy) => copy.value.last_modified,
+            Err(QueryError::Refused(Refusal::DeleteMarker { last_modified, .. })) => last_modified,
+            Err(QueryError::Refused(Refusal::NoSuchKey | Refusal::NoSuchVersion)) => {
+                return Ok(false);
+            }
+            Err(error) => return Err(error.into()),
+        };
+        // Headers have no milliseconds.
+        let is_newer = at_source.is_none_or(|time| copy.as_secs() > time.as_secs());
+        Ok(is_newer && self.keeps_copies().await?)
     }
 
     /// Finds a version or delete marker at the source, with its headers if they were requested on the way.

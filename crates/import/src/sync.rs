@@ -3,18 +3,23 @@
 //! Several processes may do that at once. Each lists the key here *before* it lists it at the source, so a copy that
 //! the source's list lacks is really gone. The catalog refuses a second copy of a version.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
+use cairn_client::MutateError;
 use cairn_runtime::random;
 use cairn_types::id::{Order, VersionId};
-use cairn_types::import::ImportMutation;
+use cairn_types::import::{ForeignId, ImportMutation};
 use cairn_types::name::ObjectKey;
+use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::ListedVersion;
 use cairn_types::replication::ReplicatedChange;
+use cairn_types::settings::ObjectSettings;
 use cairn_types::version::NamedVersion;
 use futures::future::BoxFuture;
 use tokio::sync::watch;
 
+use crate::keeping::stronger_lock;
+use crate::removal::Permit;
 use crate::source::{SourceVersion, fingerprint};
 use crate::{ImportError, Link, Pass, Problem, Tally};
 
@@ -22,6 +27,9 @@ use crate::{ImportError, Link, Pass, Problem, Tally};
 const ATTEMPTS_MAX: usize = 4;
 /// Maximum number of keys that a process copies for waiting requests.
 const DEMANDED_MAX: usize = 1_024;
+
+/// Problem of a version that could be copied only by removing a locked copy.
+const LOCKED_COPY: &str = "differs at the source, but the copy is locked and cannot be replaced";
 
 /// Extent to which existing copies are compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,6 +53,9 @@ pub(crate) struct Histories {
     /// Fingerprint, if the key is adopted.
     pub(crate) adoption: Option<u64>,
 }
+
+/// Copies of a key by their ids at the source.
+type Copies<'a> = HashMap<Option<ForeignId>, &'a ListedVersion>;
 
 impl Link {
     /// Brings a key up to date and hands it over to clients. The work goes on if the future is dropped.
@@ -71,6 +82,7 @@ impl Link {
         key: &str,
         mut known: Option<Histories>,
         depth: Depth,
+        permit: &Permit,
     ) -> Result<Pass, ImportError> {
         let mut result = Pass::default();
         for attempt in 1..=ATTEMPTS_MAX {
@@ -100,7 +112,7 @@ impl Link {
             }
             let key =
                 ObjectKey::parse(key).map_err(|error| ImportError::Refused(error.to_string()))?;
-            match self.sync(&key, &both, depth, &mut result).await {
+            match self.sync(&key, &both, depth, permit, &mut result).await {
                 Err(ImportError::Changed) if attempt < ATTEMPTS_MAX => {}
                 outcome => return outcome.map(|_| result),
             }
@@ -155,8 +167,11 @@ impl Link {
         if both.adoption.is_some() {
             return Ok(());
         }
+        let is_at_source = |copy| both.source.iter().any(|version| version.covers(copy));
+        let keeps = !both.here.iter().all(is_at_source) && self.keeps_copies().await?;
+        let permit = Permit::Remove(if keeps { 0 } else { u64::MAX }.into());
         let newest = self
-            .sync(key, &both, Depth::Attributes, &mut result)
+            .sync(key, &both, Depth::Attributes, &permit, &mut result)
             .await?;
         if let Some(problem) = result.problems.pop() {
             return Err(ImportError::Refused(problem.reason));
@@ -186,18 +201,12 @@ impl Link {
         key: &ObjectKey,
         both: &Histories,
         depth: Depth,
+        permit: &Permit,
         result: &mut Pass,
     ) -> Result<Order, ImportError> {
-        let names: HashSet<_> = both.source.iter().map(SourceVersion::name).collect();
-        let mut copies = HashMap::new();
-        for copy in &both.here {
-            if names.contains(&copy.version.foreign()) {
-                copies.insert(copy.version.foreign(), copy);
-            } else {
-                self.remove(copy).await?;
-                result.removed += 1;
-            }
-        }
+        let (copies, strays) = self.sort_out(both, permit, result).await?;
+        let stray_names: HashSet<_> = strays.iter().map(|id| id.foreign()).collect();
+        let stray_orders: BTreeSet<_> = strays.iter().map(|id| id.order()).collect();
         let mut newest = Order::new(0);
         // Copies by their order, of which a new version may need one.
         let mut places: HashMap<_, _> = copies
@@ -205,7 +214,13 @@ impl Link {
             .map(|copy| (copy.version.order(), *copy))
             .collect();
         for version in both.source.iter().rev() {
-            let order = version.order().max(Order::new(newest.get() + 1));
+            if stray_names.contains(&version.name()) {
+                continue;
+            }
+            let mut order = version.order().max(Order::new(newest.get() + 1));
+            while stray_orders.contains(&order) {
+                order = Order::new(order.get() + 1);
+            }
             let placing = async {
                 if let Some(copy) = copies
                     .get(&version.name())
@@ -217,10 +232,10 @@ impl Link {
                     {
                         return Ok(copy.version.order());
                     }
-                    self.remove(copy).await?;
+                    self.make_room(copy).await?;
                 }
                 if let Some(later) = places.remove(&order) {
-                    self.remove(later).await?;
+                    self.make_room(later).await?;
                 }
                 let id = VersionId::new(order, random::u64()).with_foreign(version.name());
                 match Box::pin(self.copy(key, version, id)).await {
@@ -245,7 +260,47 @@ impl Link {
                 outcome => outcome?,
             };
         }
-        Ok(newest)
+        Ok(stray_orders.last().map_or(newest, |last| newest.max(*last)))
+    }
+
+    /// Removes the copies that differ from the source's list, as far as that is permitted. Returns the equal copies
+    /// by name, and the others that stay.
+    async fn sort_out<'a>(
+        &self,
+        both: &'a Histories,
+        permit: &Permit,
+        result: &mut Pass,
+    ) -> Result<(Copies<'a>, Vec<VersionId>), ImportError> {
+        let originals: HashMap<_, _> = both.source.iter().map(|one| (one.name(), one)).collect();
+        let (mut copies, mut strays) = (HashMap::new(), Vec::new());
+        for copy in &both.here {
+            let original = originals.get(&copy.version.foreign());
+            if original.is_some_and(|original| original.matches(copy)) {
+                copies.insert(copy.version.foreign(), copy);
+                continue;
+            }
+            let is_outdated = original.is_some_and(|original| original.covers(copy));
+            let is_locked = self.is_locked(copy).await?;
+            if !is_locked && !permit.take(is_outdated) {
+                result.missing += u64::from(!is_outdated);
+                result.outdated += u64::from(is_outdated);
+                if is_outdated && matches!(permit, Permit::Refused) {
+                    let reason = "overwritten at the source, but the removal of copies was refused";
+                    result.problems.push(about(copy, reason));
+                }
+            } else if !is_locked && self.remove(copy).await? {
+                result.removed += u64::from(!is_outdated);
+                continue;
+            } else if original.is_some() {
+                result.problems.push(about(copy, LOCKED_COPY));
+            } else {
+                result.kept += 1;
+                let reason = "the source no longer has it, but it is locked";
+                result.kept_versions.push(about(copy, reason));
+            }
+            strays.push(copy.version);
+        }
+        Ok((copies, strays))
     }
 
     async fn has_copy(&self, version: &SourceVersion, order: Order) -> Result<bool, ImportError> {
@@ -281,15 +336,24 @@ impl Link {
             if depth == Depth::Bytes {
                 Box::pin(self.compare_bytes(version, &stored)).await?;
             }
-            let (tags, lock) = (attributes.settings.tags, attributes.settings.lock);
-            if tags != stored.settings.tags || lock != stored.settings.lock {
-                let change = ReplicatedChange::Settings {
-                    changed,
-                    tags,
-                    lock: Some(lock),
-                    bypass_governance: true,
-                };
-                self.mirror(&copy.key, copy.version, change).await?;
+            let ObjectSettings {
+                tags, lock: wanted, ..
+            } = attributes.settings;
+            let lock = stronger_lock(wanted, stored.settings.lock, changed);
+            let is_changed = tags != stored.settings.tags || lock != stored.settings.lock;
+            let change = ReplicatedChange::Settings {
+                changed,
+                tags,
+                lock: Some(lock),
+                bypass_governance: false,
+            };
+            let is_updated = is_changed && self.mirror(&copy.key, copy.version, change).await?;
+            if lock != wanted || is_updated != is_changed {
+                result.kept_locks += 1;
+                let reason = "its lock was shortened or lifted at the source, but not here";
+                result.kept_versions.push(about(copy, reason));
+            }
+            if is_updated {
                 result.updated += 1;
                 return Ok(true);
             }
@@ -298,29 +362,45 @@ impl Link {
         Ok(true)
     }
 
-    async fn remove(&self, copy: &ListedVersion) -> Result<(), ImportError> {
-        self.mirror(
-            &copy.key,
-            copy.version,
-            ReplicatedChange::Delete {
-                bypass_governance: true,
-            },
-        )
-        .await
+    /// Removes a copy that is about to be made again. Refused if it is locked.
+    async fn make_room(&self, copy: &ListedVersion) -> Result<(), ImportError> {
+        if self.is_locked(copy).await? || !self.remove(copy).await? {
+            return Err(ImportError::Refused(LOCKED_COPY.to_owned()));
+        }
+        Ok(())
     }
 
+    async fn remove(&self, copy: &ListedVersion) -> Result<bool, ImportError> {
+        let change = ReplicatedChange::Delete {
+            bypass_governance: false,
+        };
+        self.mirror(&copy.key, copy.version, change).await
+    }
+
+    /// Changes a copy. Returns `false` if its lock forbids that, which ends later here while the clock is held.
     pub(crate) async fn mirror(
         &self,
         key: &ObjectKey,
         version: VersionId,
         change: ReplicatedChange,
-    ) -> Result<(), ImportError> {
+    ) -> Result<bool, ImportError> {
         let step = ImportMutation::Mirror {
             key: key.clone(),
             version,
             change,
         };
-        Box::pin(self.objects().import(&self.bucket, &step)).await?;
-        Ok(())
+        match Box::pin(self.objects().import(&self.bucket, &step)).await {
+            Ok(_) => Ok(true),
+            Err(MutateError::Refused(Refusal::ObjectLocked)) => Ok(false),
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+fn about(copy: &ListedVersion, reason: &str) -> Problem {
+    Problem {
+        key: copy.key.as_str().to_owned(),
+        version: Some(NamedVersion::of(copy.version, copy.is_null).to_string()),
+        reason: reason.to_owned(),
     }
 }

@@ -56,7 +56,8 @@ impl Link {
                         owner: None,
                     },
                 )
-                .await;
+                .await
+                .map(drop);
         };
         let target = Target {
             bucket: self.bucket.clone(),

@@ -13,6 +13,7 @@ use futures::{FutureExt, StreamExt, future, stream};
 use serde::{Deserialize, Serialize};
 
 use crate::page::{PAGE_LEN, Page, Window};
+use crate::removal::Permit;
 use crate::source::{SourceVersion, fingerprint};
 use crate::sync::{Depth, Histories};
 use crate::{ImportError, Link, Pass, Problem, Tally};
@@ -23,9 +24,6 @@ pub(crate) const PARALLEL_KEYS: usize = 48;
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Number of steps that fail at the same key, although both sides can be listed, before the key counts as a problem.
 const FAILURES_MAX: u8 = 3;
-
-/// Number of copied keys from which an empty source counts as an accident.
-const SUSPECT_LOSS: usize = 100;
 
 /// Position of a pass.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,6 +43,8 @@ struct Visit {
     known: Option<Histories>,
     /// Versions on the source's page.
     listed: Tally,
+    /// Whether the key is on the page of this side.
+    is_here: bool,
 }
 
 impl Cursor {
@@ -67,14 +67,13 @@ impl Link {
         &self,
         cursor: &mut Cursor,
         pass: &mut Pass,
+        permit: &Permit,
     ) -> Result<(), ImportError> {
-        let depth = pass.comparison.map_or(Depth::Listing, |one| {
-            if one.reads_bytes {
-                Depth::Bytes
-            } else {
-                Depth::Attributes
-            }
-        });
+        let depth = match pass.comparison {
+            None => Depth::Listing,
+            Some(one) if one.reads_bytes => Depth::Bytes,
+            Some(_) => Depth::Attributes,
+        };
         // Each pass cuts its pages elsewhere, because some servers lose keys at the end of a page.
         let limit = PAGE_LEN - u32::try_from(pass.number % 8 * 41).unwrap_or_default();
         let (visits, next) = self.visits(cursor, limit).await?;
@@ -85,7 +84,10 @@ impl Link {
         );
         let visit = |visit: Visit| {
             async move {
-                let result = self.visit(&visit.key, visit.known, depth).await;
+                let mut result = self.visit(&visit.key, visit.known, depth, permit).await;
+                if let Ok(part) = &mut result {
+                    count_once(part, visit.listed, visit.is_here);
+                }
                 has_failed.fetch_or(
                     matches!(result, Err(ImportError::Unavailable(_))),
                     Ordering::Relaxed,
@@ -107,7 +109,7 @@ impl Link {
         results.sort_by(|left, right| left.0.cmp(&right.0));
         let (is_complete, gives_up) = (results.len() == count, cursor.failures >= FAILURES_MAX);
         for (key, listed, result) in results {
-            let mut part = match result {
+            let part = match result {
                 Ok(part) => part,
                 Err(ImportError::Unavailable(reason)) if !gives_up => {
                     cursor.failures += 1;
@@ -123,10 +125,6 @@ impl Link {
                     ..Pass::default()
                 },
             };
-            // The page of the source that has the key counts its versions.
-            if listed.versions == 0 {
-                (part.listed, part.equal, part.adopted) = Default::default();
-            }
             if pass.number == 1 || pass.comparison.is_some() {
                 self.log_problems(&part);
             }
@@ -206,7 +204,6 @@ impl Link {
             .collect();
         let keys = Vec::from_iter(keys);
         let adoptions = self.objects().adoptions(&self.bucket, &keys, false).await?;
-        check_not_emptied(cursor, &source, &adoptions)?;
         let mut visits = Vec::new();
         for (key, adoption) in keys.into_iter().zip(adoptions) {
             let source = source.keys.remove(&key).unwrap_or_default();
@@ -222,6 +219,7 @@ impl Link {
                 || (is_covered && source.len() >= here.len());
             visits.push(Visit {
                 key,
+                is_here: !here.is_empty(),
                 known: is_known.then_some(Histories {
                     here,
                     source,
@@ -234,17 +232,13 @@ impl Link {
     }
 }
 
-/// Keeps the copies if the source has lost everything, for example because it was started without its disks.
-fn check_not_emptied(
-    cursor: &Cursor,
-    source: &Page<SourceVersion>,
-    adoptions: &[Option<u64>],
-) -> Result<(), ImportError> {
-    let is_empty =
-        cursor.source.as_deref() == Some("") && source.keys.is_empty() && source.next.is_none();
-    if is_empty && adoptions.iter().filter(|one| one.is_none()).count() >= SUSPECT_LOSS {
-        let reason = "the source's bucket has become empty, so the copies are kept; if that is intended, upload any object there";
-        return Err(ImportError::Unavailable(reason.to_owned()));
+/// Clears the counts that belong to another visit of the key, which may be on a page of each side in turn.
+fn count_once(part: &mut Pass, listed: Tally, is_here: bool) {
+    if listed.versions == 0 {
+        (part.listed, part.equal, part.adopted) = Default::default();
     }
-    Ok(())
+    if !is_here {
+        (part.missing, part.outdated, part.kept, part.kept_locks) = Default::default();
+        part.kept_versions.clear();
+    }
 }

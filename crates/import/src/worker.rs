@@ -6,9 +6,11 @@ use std::time::Duration;
 use cairn_feed::{Handler, Step, Work};
 use cairn_runtime::{millis, polling, timer_now};
 use cairn_types::import::ImportMutation;
+use cairn_types::name::BucketName;
 use cairn_types::namespace::DataReply;
 use futures::future::BoxFuture;
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
 use crate::page::Window;
 use crate::settings::{self, LocalS3, Stage};
@@ -62,7 +64,16 @@ impl Worker {
             job.phase == Phase::Detaching
                 || (!job.is_paused && matches!(job.phase, Phase::Copying | Phase::Switched))
         };
-        let Some(job) = Job::of(&current.settings)?.filter(is_active) else {
+        let job = Job::of(&current.settings)?;
+        if let Some(job) = &job {
+            progress.removals.follow(job.decision);
+            if job.keeps_copies != progress.keeps_copies() {
+                // In a step of its own, because a change of the job discards the step's progress.
+                self.announce(&current.bucket.name, progress).await?;
+                return Ok(Duration::ZERO);
+            }
+        }
+        let Some(job) = job.filter(is_active) else {
             progress.rate = Tally::default();
             return Ok(polling::scaled(PASS_INTERVAL));
         };
@@ -75,36 +86,80 @@ impl Worker {
             self.detach(&link, &job).await?;
             return Ok(Duration::ZERO);
         }
+        self.advance(&link, &job, progress, started).await
+    }
+
+    /// Lets the gateways show the copies that the source lacks, or stops that.
+    async fn announce(&self, bucket: &BucketName, progress: &Progress) -> Result<(), ImportError> {
+        let edit = |job: &mut Job| {
+            job.keeps_copies = progress.keeps_copies();
+            Ok(())
+        };
+        control::update(&self.importer.engine, bucket, edit)
+            .await
+            .map(drop)
+    }
+
+    /// Does one step of a pass, and returns the pause after it.
+    async fn advance(
+        &self,
+        link: &Link,
+        job: &Job,
+        progress: &mut Progress,
+        started: Instant,
+    ) -> Result<Duration, ImportError> {
         let was_idle = progress.current.is_none();
-        self.begin_pass(&link, &job, progress).await?;
+        self.begin_pass(link, job, progress).await?;
         let Some(pass) = &mut progress.current else {
             return Ok(polling::scaled(PASS_INTERVAL));
         };
 
         // A throttled step may take long, and the status should show the pass and its size meanwhile.
         if was_idle && job.throttle != Throttle::default() {
-            return count(&link, &mut progress.count, &mut progress.total)
+            return count(link, &mut progress.count, &mut progress.total)
                 .await
                 .map(|()| Duration::ZERO);
         }
         let (listed, copied) = (pass.listed, pass.copied);
+        let removals = &mut progress.removals;
+        let permit = removals.permit();
+        let results = removals
+            .sweep
+            .as_mut()
+            .map_or(&mut *pass, |sweep| &mut sweep.found);
         let (walked, counted) = tokio::join!(
-            Box::pin(link.walk(&mut progress.cursor, pass)),
-            count(&link, &mut progress.count, &mut progress.total)
+            Box::pin(link.walk(&mut progress.cursor, results, &permit)),
+            count(link, &mut progress.count, &mut progress.total)
         );
+        let now_ms = link.now().as_millis();
+        removals.end_step(permit, pass, now_ms);
         progress.copied += Tally {
             versions: pass.copied.versions - copied.versions,
             bytes: pass.copied.bytes - copied.bytes,
         };
         progress.rate = smoothed(progress.rate, (listed, pass.listed), timer_now() - started);
         walked.and(counted)?;
-        if progress.cursor.is_at_end() {
-            let pass = Pass {
-                ended_ms: Some(link.now().as_millis()),
-                ..pass.clone()
-            };
-            self.end_pass(&link, &job, pass, progress).await?;
+        if !progress.cursor.is_at_end() {
+            return Ok(Duration::ZERO);
         }
+        let was_held = removals.held().is_some();
+        if removals.end_walk(pass, now_ms) {
+            progress.cursor = Cursor::start();
+            return Ok(Duration::ZERO);
+        }
+        if let Some(held) = removals.held().filter(|_| !was_held) {
+            let bucket = link.bucket.name.as_str();
+            tracing::warn!(
+                bucket,
+                reason = held.explain(bucket),
+                "held a removal of copies"
+            );
+        }
+        let pass = Pass {
+            ended_ms: Some(now_ms),
+            ..pass.clone()
+        };
+        self.end_pass(link, job, pass, progress).await?;
         Ok(Duration::ZERO)
     }
 
@@ -142,7 +197,7 @@ impl Worker {
             started_ms: now_ms,
             ..Pass::default()
         });
-        progress.cursor = Cursor::start();
+        (progress.cursor, progress.removals.sweep) = (Cursor::start(), None);
         Ok(())
     }
 
@@ -156,6 +211,7 @@ impl Worker {
         if let Some(comparison) = pass.comparison {
             let may_detach = comparison.detaches
                 && job.phase == Phase::Switched
+                && progress.held().is_none()
                 && (pass.problem_count == 0 || comparison.accepts_problems);
             if may_detach && pass.changes() == 0 {
                 let accept = |job: &mut Job| {

@@ -2,9 +2,10 @@
 //! are read by the gateways.
 
 use cairn_import::control::{
-    ChangeRequest, Control, Imports, Plan, PlanRequest, StartRequest, StatusRequest, SurveyRequest,
+    Action, ChangeRequest, Control, Imports, Plan, PlanRequest, StartRequest, StatusRequest,
+    SurveyRequest,
 };
-use cairn_import::{ImportError, Survey};
+use cairn_import::{ImportError, Phase, Survey};
 use cairn_minio::import::{self, Outcome, Step};
 use cairn_minio::mapping::MappingError;
 use cairn_types::namespace::IMPORT_VERSION;
@@ -37,6 +38,9 @@ pub const STATUS_PATH: &str = "/admin/v1/imports";
 /// Path of the endpoint that takes a [`ChangeRequest`] and returns [`Imports`].
 pub const CHANGE_PATH: &str = "/admin/v1/change-import";
 
+/// Reason why the imports of a quiet store stand still.
+const QUIET: &str = "this store is quiet, so its imports make no passes: if it is now the real one, run `cairn admin promote`";
+
 impl From<ImportError> for ChangeError {
     fn from(error: ImportError) -> Self {
         let text = printable(&error.to_string());
@@ -63,10 +67,26 @@ pub(crate) async fn start(admin: &Admin, request: StartRequest) -> Result<Import
 }
 
 pub(crate) async fn status(admin: &Admin, request: StatusRequest) -> Result<Imports, ChangeError> {
-    Ok(admin.outbound()?.imports.status(request).await?)
+    let mut imports = admin.outbound()?.imports.status(request).await?;
+    if admin.manager.topology.current().controls().is_quiet
+        && !imports
+            .buckets
+            .iter()
+            .all(|one| one.phase == Phase::Finished)
+    {
+        imports.warnings.push(QUIET.to_owned());
+    }
+    Ok(imports)
 }
 
 pub(crate) async fn change(admin: &Admin, request: ChangeRequest) -> Result<Imports, ChangeError> {
+    let needs_pass = matches!(
+        request.action,
+        Action::Compare { .. } | Action::Finish { .. } | Action::Abandon
+    );
+    if needs_pass && admin.manager.layout().await?.controls().is_quiet {
+        return Err(ChangeError::Refused(QUIET.to_owned()));
+    }
     Ok(admin.outbound()?.imports.change(request).await?)
 }
 

@@ -1,6 +1,6 @@
 //! Consumers in the status of the cluster.
 //!
-//! All findings are warnings: a receiver that is away, which any user can configure, must not stop scripts that wait
+//! Findings about receivers are warnings: a receiver that is away, which any user can configure, must not stop scripts that wait
 //! for a healthy cluster.
 
 use std::sync::Arc;
@@ -119,6 +119,13 @@ fn delay(consumer: &Consumer, status: &ConsumerStatus) -> Option<(FindingKind, S
 
 fn loss(consumer: &Consumer, status: &ConsumerStatus) -> Option<(FindingKind, String)> {
     let bucket = &status.bucket;
+    if consumer.id.kind == ConsumerKind::Import {
+        let held = cairn_import::Progress::of(consumer).held()?;
+        return Some((
+            FindingKind::ImportHeld,
+            format!("is held: {}", held.explain(bucket)),
+        ));
+    }
     // Replication makes up for missed changes by itself.
     if consumer.id.kind == ConsumerKind::Replication {
         let refused = cairn_replication::failed_versions(consumer);
@@ -132,8 +139,7 @@ fn loss(consumer: &Consumer, status: &ConsumerStatus) -> Option<(FindingKind, St
         "has missed {} that the feed no longer has: inform the receiver, then run `cairn admin events acknowledge {bucket}`",
         counted(status.missed, "change")
     );
-    (status.missed > 0 && consumer.id.kind != ConsumerKind::Import)
-        .then_some((FindingKind::ConsumerMissed, text))
+    (status.missed > 0).then_some((FindingKind::ConsumerMissed, text))
 }
 
 /// Consumer, in the format of `cairn admin events status --json`.
@@ -203,6 +209,9 @@ impl ConsumerStatus {
 
     /// Returns a description for the start of a message.
     pub fn subject(&self) -> String {
+        if self.kind == "import" {
+            return format!("import of bucket {}", self.bucket);
+        }
         format!(
             "{} of bucket {} to {}",
             self.kind,

@@ -94,6 +94,7 @@ guides! {
     PlaceMissing => place_missing, Cause, place_unused, Resumes, "status";
     OtherCopy => other_copy, Cause, two_copies, Operator, "promote --dry-run";
     ClockStepped => clock_stepped, Cause, expiry_held, Operator, "clock status";
+    ImportHeld => import_held, Cause, copies_kept, Operator, "import status";
     StorageNodeUnreachable => storage_node_unreachable, Cause, fewer_shards, Repair, "census";
     StorageNodeCutOff => storage_node_cut_off, Cause, old_topology, Operator, "nodes";
     DiskMissing => disk_missing, Cause, fewer_shards, Repair, "census";

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::secret::Source;
-use crate::{Job, Pass, Phase, Problem, Progress, Tally, Throttle};
+use crate::{HeldRemoval, Job, Pass, Phase, Problem, Progress, Tally, Throttle};
 
 /// Request to check the rights and settings of buckets.
 #[derive(Serialize, Deserialize)]
@@ -79,7 +79,8 @@ pub struct StatusRequest {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ChangeRequest {
-    /// Names of the buckets; empty for all with an import, except for `Cancel` and `Abandon`.
+    /// Names of the buckets; empty for all with an import, except for the actions that cannot be undone or
+    /// answer a held removal.
     pub buckets: Vec<String>,
     /// Change for each bucket.
     pub action: Action,
@@ -110,7 +111,11 @@ pub enum Action {
         /// Whether the import ends despite problems.
         accepts_problems: bool,
     },
-    /// Deletes the bucket here, with its copies. Refused after the switch.
+    /// Lets the passes remove the copies that the last pass has missed at the source, except locked ones.
+    ConfirmRemoval,
+    /// Keeps all copies from now on, whatever the source lacks.
+    RefuseRemoval,
+    /// Deletes the bucket here, with its copies. Refused after the switch, and while copies are kept.
     Cancel,
     /// Detaches from a lost source without a comparison, and keeps the copies. Refused while the source works.
     Abandon,
@@ -150,6 +155,11 @@ pub struct ImportStatus {
     pub is_paused: bool,
     /// Whether a requested comparison, or the detaching after it, is not over yet.
     pub is_comparing: bool,
+    /// Removal that waits for an operator.
+    pub held: Option<HeldRemoval>,
+    /// Whether an operator has refused the removal of copies.
+    #[serde(default)]
+    pub is_removal_refused: bool,
     /// Limits for the passes.
     pub throttle: Throttle,
     /// Start, in milliseconds since 1970.
@@ -177,7 +187,13 @@ pub struct ImportStatus {
 }
 
 impl ImportStatus {
-    pub(super) fn new(bucket: String, job: Job, progress: Progress, error: Option<String>) -> Self {
+    pub(super) fn new(
+        bucket: String,
+        job: Job,
+        mut progress: Progress,
+        error: Option<String>,
+    ) -> Self {
+        progress.removals.follow(job.decision);
         let served = progress.compared.as_ref().and_then(|pass| pass.comparison);
         let is_comparing = match job.phase {
             Phase::Copying | Phase::Switched => {
@@ -193,6 +209,8 @@ impl ImportStatus {
             phase: job.phase,
             is_paused: job.is_paused,
             is_comparing,
+            held: progress.held(),
+            is_removal_refused: progress.removals.is_refused(),
             throttle: job.throttle,
             started_ms: job.started_ms,
             switched_ms: job.switched_ms,

@@ -1,7 +1,7 @@
 //! Rules for the changes of a job. Does no I/O.
 
-use super::messages::{Action, StartRequest};
-use crate::{Comparison, ImportError, Job, Phase, StoredSource};
+use super::messages::{Action, ImportStatus, StartRequest};
+use crate::{Comparison, Decision, ImportError, Job, Phase, StoredSource};
 
 /// Note in the job of an abandoned import.
 const ABANDONED: &str = "the import was abandoned without a comparison: versions may be missing, and lifecycle rules \
@@ -31,6 +31,8 @@ pub(super) fn apply(
         (Action::Switch { .. }, Phase::Switched)
         | (Action::Switch { .. } | Action::Finish { .. }, Phase::Detaching | Phase::Finished) => {}
         (_, Phase::Detaching | Phase::Finished | Phase::Cancelled) => return refuse_ended(job),
+        // See `decide`.
+        (Action::ConfirmRemoval | Action::RefuseRemoval, _) => {}
         (Action::Pause | Action::Resume, _) => job.is_paused = action == Action::Pause,
         (Action::Switch { .. }, _) => {
             (job.phase, job.switched_ms) = (Phase::Switched, Some(now_ms));
@@ -74,6 +76,42 @@ pub(super) fn apply(
     Ok(())
 }
 
+/// Records an answer to a held removal, and refuses the actions that would rely on a source that has lost versions.
+pub(super) fn decide(
+    job: &mut Job,
+    action: Action,
+    status: &ImportStatus,
+) -> Result<(), ImportError> {
+    let last = status.last.as_ref();
+    let confirmed = match (action, status.held) {
+        (Action::RefuseRemoval, _) if !status.is_removal_refused => None,
+        (Action::ConfirmRemoval, Some(held)) => Some(held.versions),
+        (Action::ConfirmRemoval, None) if status.is_removal_refused => {
+            Some(last.map_or(0, |pass| pass.missing))
+        }
+        (Action::ConfirmRemoval, None) if job.decision.is_none() => {
+            return refuse("no removal is held");
+        }
+        (Action::Switch { .. } | Action::Cancel, Some(held)) if job.phase == Phase::Copying => {
+            return refuse(&held.explain(&status.bucket));
+        }
+        (Action::Cancel, None)
+            if job.phase == Phase::Copying
+                && last.is_some_and(|pass| {
+                    pass.kept > 0 || (status.is_removal_refused && pass.missing > 0)
+                }) =>
+        {
+            return refuse(
+                "the bucket has kept versions that the source no longer has: end the import with `cairn admin import switch` and `finish`",
+            );
+        }
+        _ => return Ok(()),
+    };
+    let number = job.decision.map_or(1, |last| last.number + 1);
+    job.decision = Some(Decision { number, confirmed });
+    Ok(())
+}
+
 /// Whether an import ends, or has ended, without a comparison.
 pub(super) const fn is_abandoned(job: &Job) -> bool {
     matches!(job.phase, Phase::Detaching | Phase::Finished) && job.report.is_none()
@@ -89,7 +127,7 @@ pub(super) fn renew(
     if matches!(job.phase, Phase::Finished | Phase::Cancelled) {
         return refuse_ended(job);
     }
-    // Passes remove the copies that their source lacks, so another server would empty the bucket.
+    // Passes remove the copies that their source lacks, and copy whatever another server has.
     if job.source.url != source.url && !request.changes_url {
         return refuse(&format!(
             "the bucket is being imported from {}: if the same server has a new address, add --change-url",

@@ -1,12 +1,13 @@
 //! Import of a bucket from another Cairn. `make import-test` has other sources, kills and faults.
 
 use std::process::Command;
+use std::time::Duration;
 
 use cairn_dev_tests::body::Pattern;
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::server::{ACCESS_KEY, SECRET_KEY};
 use cairn_dev_tests::webhook::{self, Webhook};
-use cairn_dev_tests::xml;
+use cairn_dev_tests::{wait, xml};
 use serde_json::Value;
 
 use super::{
@@ -168,6 +169,58 @@ fn source_decides_about_a_key_until_its_first_change() {
         site.send(subresource("GET", BUCKET, "versions")).status,
         503
     );
+}
+
+#[test]
+fn emptied_source_takes_no_copy_until_an_operator_confirms_and_never_a_locked_one() {
+    let (source, site) = Site::pair("emptied");
+    let keys = ["a/1", "a/2", "b", "c", "d", "locked"];
+    let ids = keys.map(|key| source.put(key, "content"));
+    source.ok(legal_hold("locked", "ON"));
+    site.start_import(&source, [ACCESS_KEY, SECRET_KEY]);
+    site.import("status --wait");
+    let compare = || site.admin("import compare")["buckets"][0].take();
+
+    source.ok(version("DELETE", "d", &ids[4]));
+    source.ok(legal_hold("locked", "OFF"));
+    let status = compare();
+    assert!(status["held"].is_null(), "{status}");
+    assert_eq!(status["report"]["kept_locks"], 1, "{status}");
+
+    // The passes must not see the bucket half emptied, and clients get the copies even without their verdict.
+    site.import("switch");
+    site.import("pause");
+    for (key, id) in keys.iter().zip(&ids).filter(|(key, _)| **key != "d") {
+        source.ok(version("DELETE", key, id));
+    }
+    source.put("new", "");
+    let check_copies = || {
+        assert_eq!(site.ok(object("GET", "a/1")).text(), "content");
+        assert_eq!(
+            site.listed(BUCKET, "Key"),
+            ["a/1", "a/2", "b", "c", "locked", "new"]
+        );
+    };
+    check_copies();
+    site.import("resume");
+    let status = site.admin("import finish")["buckets"][0].take();
+    assert_eq!(status["phase"], "switched");
+    assert_eq!(status["held"]["versions"], 4, "{status}");
+    let is_reported = || {
+        site.admin("status")["findings"]
+            .to_string()
+            .contains("import-held")
+    };
+    assert!(wait::until(Duration::from_secs(30), is_reported));
+    check_copies();
+
+    site.import("refuse-removal");
+    assert_eq!(compare()["report"]["missing"], 4);
+    site.put("b", "mine");
+    site.import("confirm-removal");
+    assert_eq!(site.import("finish")["report"]["kept"], 1);
+    assert_eq!(site.listed(BUCKET, "Key"), ["b", "b", "locked", "new"]);
+    assert_eq!(site.send(version("DELETE", "locked", &ids[5])).status, 403);
 }
 
 #[test]

@@ -124,6 +124,8 @@ kinds! {
     ClockStepped = "clock-stepped", PROBLEM;
     /// The system clock has made a step that a downtime explains, and that is not accepted yet.
     ClockCatchingUp = "clock-catching-up", WARNING;
+    /// An import holds a removal of many copies until an operator decides.
+    ImportHeld = "import-held", PROBLEM;
     /// Directories of a single server are on one physical disk.
     DisksShared = "disks-shared", WARNING;
     /// A disk is much slower than its peers.

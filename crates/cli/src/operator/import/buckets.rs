@@ -55,7 +55,8 @@ pub(crate) enum BucketCommand {
     },
     /// Show the progress and the problems of imports.
     ///
-    /// --wait ends when each bucket has a complete pass. The exit code is 2 if there are problems.
+    /// --wait ends when each bucket has a complete pass. The exit code is 2 if there are problems, or if a removal
+    /// is held.
     Status {
         #[command(flatten)]
         selection: Selection,
@@ -94,9 +95,26 @@ pub(crate) enum BucketCommand {
     },
     /// Print the report of the last comparison again.
     Report(Selection),
+    /// Remove the copies that the source lacks, after the import has held that removal.
+    ///
+    /// This cannot be undone, and the copies may be the only ones. Locked versions stay.
+    ConfirmRemoval {
+        /// Buckets whose versions were deleted at the source on purpose.
+        #[arg(value_name = "BUCKET", required = true)]
+        buckets: Vec<String>,
+    },
+    /// Keep all copies, whatever the source lacks now or later.
+    ///
+    /// The import can then be finished. `confirm-removal` takes this back.
+    RefuseRemoval {
+        /// Buckets whose source has lost versions.
+        #[arg(value_name = "BUCKET", required = true)]
+        buckets: Vec<String>,
+    },
     /// Give up an import before the switch, and delete the bucket in Cairn.
     ///
-    /// All copies are deleted, also locked ones. The source stays as it is.
+    /// All copies are deleted, also locked ones. The source stays as it is. Refused while the bucket keeps versions
+    /// that the source no longer has.
     Cancel {
         /// Buckets to delete in Cairn.
         #[arg(value_name = "BUCKET", required = true)]
@@ -215,6 +233,8 @@ pub(super) fn run(cli: &Cli, command: &BucketCommand) -> Result<ExitCode> {
             return compare(cli, comparison, action);
         }
         BucketCommand::Report(selection) => return report(cli, selection),
+        BucketCommand::ConfirmRemoval { buckets } => change(cli, buckets, Action::ConfirmRemoval)?,
+        BucketCommand::RefuseRemoval { buckets } => change(cli, buckets, Action::RefuseRemoval)?,
         BucketCommand::Cancel { buckets } => return cancel(cli, buckets),
         BucketCommand::Abandon { buckets } => return conclude(cli, buckets, Action::Abandon, None),
     };
@@ -283,7 +303,10 @@ fn status(cli: &Cli, selection: &Selection, wait: WaitArguments) -> Result<ExitC
     cli.print(&imports, || imports.text())?;
     let is_well = |one: &ImportStatus| {
         one.phase == Phase::Finished
-            || !(is_open(one) || one.error.is_some() || one.pass_with_problems().is_some())
+            || !(is_open(one)
+                || one.error.is_some()
+                || one.held.is_some()
+                || one.pass_with_problems().is_some())
     };
     Ok(exit_code(
         imports.refused.is_empty() && imports.buckets.iter().all(is_well),
@@ -326,6 +349,7 @@ fn conclude(
     let is_well = |one: &ImportStatus| match action {
         Action::Finish { .. } => one.phase == Phase::Finished && one.report.is_some(),
         Action::Abandon => one.phase == Phase::Finished,
+        _ if one.held.is_some() => false,
         _ => one
             .report
             .as_ref()

@@ -58,6 +58,9 @@ impl Text for Imports {
                 &format!("{}: problem", one.bucket),
                 one.pass_with_problems().into_iter().flat_map(problems),
             )?;
+            write_lines(f, &format!("{}: held", one.bucket), held(one))?;
+            let lines = one.last.iter().flat_map(|pass| kept(one, pass));
+            write_lines(f, &format!("{}: kept", one.bucket), lines)?;
         }
         f.write_str(&refusals(self))
     }
@@ -126,6 +129,7 @@ pub(super) fn activity(status: &ImportStatus) -> String {
         (_, Phase::Cancelled) => {
             return "run `cairn admin import cancel` again to delete the bucket".to_owned();
         }
+        _ if status.held.is_some() => return "removal held".to_owned(),
         _ if status.is_paused => return "paused; `cairn admin import resume` continues".to_owned(),
         (Some(error), _) => return format!("trying again: {}", printable(error)),
         (None, Phase::Detaching) => return "detaching".to_owned(),
@@ -219,22 +223,50 @@ fn write_report(f: &mut fmt::Formatter<'_>, status: &ImportStatus, pass: &Pass) 
             ),
         ),
         ("Problems", pass.problem_count.to_string()),
-        ("Result", verdict(status.phase, pass).to_owned()),
+        ("Result", verdict(status, pass).to_owned()),
     ] {
         writeln!(f, "  {label:15}{value}")?;
     }
+    write_findings(f, status, pass)
+}
+
+fn write_findings(f: &mut fmt::Formatter<'_>, status: &ImportStatus, pass: &Pass) -> fmt::Result {
     write_lines(f, "  problem", problems(pass))?;
+    write_lines(f, "  held", held(status))?;
+    write_lines(f, "  kept", kept(status, pass))?;
     write_lines(f, "  note", &status.notes)
 }
 
-fn verdict(phase: Phase, pass: &Pass) -> &'static str {
+fn held(status: &ImportStatus) -> Option<String> {
+    status.held.map(|held| held.explain(&status.bucket))
+}
+
+/// Returns lines about the copies that stay unlike the source.
+fn kept(status: &ImportStatus, pass: &Pass) -> Vec<String> {
+    let mut lines: Vec<_> = pass.kept_versions.iter().map(problem).collect();
+    let unlisted = (pass.kept + pass.kept_locks).saturating_sub(lines.len() as u64);
+    if unlisted > 0 {
+        lines.push(format!("{unlisted} more for their locks"));
+    }
+    let is_refused = status.is_removal_refused || status.phase == Phase::Finished;
+    if pass.missing > 0 && is_refused {
+        let versions = counted(pass.missing, "version");
+        lines.push(format!("{versions} that the source no longer has"));
+    }
+    lines
+}
+
+fn verdict(status: &ImportStatus, pass: &Pass) -> &'static str {
     let should_detach = pass.comparison.is_some_and(|request| request.detaches);
-    match (phase, pass.problem_count, pass.changes()) {
+    match (status.phase, pass.problem_count, pass.changes()) {
         (Phase::Finished, 0, _) => "Complete. The bucket is detached from the source.",
         (Phase::Finished, ..) => {
             "INCOMPLETE. The operator has accepted the problems, and the bucket is detached."
         }
         (Phase::Detaching, ..) => "The bucket is being detached, and still needs the source.",
+        _ if status.held.is_some() => {
+            "HELD. The source lacks many versions: confirm or refuse their removal."
+        }
         (_, 0, 0) => {
             "No differences. The bucket needs the source until `cairn admin import finish`."
         }

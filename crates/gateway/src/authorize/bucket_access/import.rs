@@ -149,7 +149,7 @@ impl BucketAccess {
                 let Indexed { value, index } =
                     Self::await_source(link.look_up(key, version)).await?;
                 match value {
-                    Lookup::Adopted => {}
+                    Lookup::Local => {}
                     Lookup::Present(object) => {
                         return Ok(Indexed {
                             value: *object,
