@@ -41,6 +41,7 @@ pub use error::{ReadError, StageError};
 pub use get::Download;
 pub use put::probe::WriteProbe;
 pub use put::recode::{RecodeError, Recoded};
+pub use put::refill::{DataCheck, LostBody, Refill, RefillError};
 pub use put::stragglers::StragglerLimits;
 pub use put::{CommittedPart, ObjectMetadata, StageOptions, StagedBody};
 pub use reduce::{ReduceCost, ReduceError, ReduceLimits, ReduceRequest, Reduced};

@@ -59,7 +59,7 @@ mod upload_body;
 mod website;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
 use crate::rate_limit::RateLimiter;
@@ -185,8 +185,8 @@ pub struct Gateway {
     event_streams: Arc<Semaphore>,
     /// `None` if a setting turns MinIO's APIs off.
     minio: Option<cairn_minio::admin::AdminApi>,
-    /// Whether the metadata format with feeds was found to be active, which is final.
-    has_feeds: AtomicBool,
+    /// Highest metadata format that was found to be active.
+    known_format: AtomicU32,
     logs: Arc<RequestLogs>,
     authenticator: Authenticator,
     query_authenticators: QueryAuthenticators,
@@ -244,7 +244,7 @@ impl Gateway {
             feed_watches: Arc::new(Semaphore::new(ops::change_feed::WATCHES_MAX)),
             event_streams: Arc::new(Semaphore::new(ops::event_stream::STREAMS_MAX)),
             minio: None,
-            has_feeds: AtomicBool::new(false),
+            known_format: AtomicU32::new(0),
             authenticator: authenticator(&config, &addressing),
             query_authenticators: QueryAuthenticators::new(&config.region),
             addressing,

@@ -128,6 +128,9 @@ pub(crate) fn dispatch(
     context: OperationContext<'_>,
     body: RequestBody,
 ) -> BoxFuture<'_, OperationResult> {
+    if cairn_replication::refill::RefillRequest::is_in(&context.parts.headers) {
+        return replica::refill::serve(context, body);
+    }
     if cairn_s3::replication::is_sealed_request(&context.parts.headers) {
         return replica::sealed::serve(context, body);
     }
@@ -474,14 +477,19 @@ impl<'a> OperationContext<'a> {
         RequestedSettings::resolve(self.gateway, input, replica, now).await
     }
 
-    /// Whether the metadata format with feeds and replicas is active. Once it is, this needs no query.
-    pub(crate) async fn has_feeds(&self) -> Result<bool, ApiError> {
-        let known = &self.gateway.has_feeds;
-        if !known.load(Ordering::Relaxed) {
-            let format = self.engine().buckets().meta().apply_version().await?;
-            known.fetch_or(format >= FEED_VERSION, Ordering::Relaxed);
+    /// Whether a metadata format is active. Once it is, this needs no query.
+    pub(crate) async fn has_format(&self, format: u32) -> Result<bool, ApiError> {
+        let known = &self.gateway.known_format;
+        if known.load(Ordering::Relaxed) < format {
+            let active = self.engine().buckets().meta().apply_version().await?;
+            known.fetch_max(active, Ordering::Relaxed);
         }
-        Ok(known.load(Ordering::Relaxed))
+        Ok(known.load(Ordering::Relaxed) >= format)
+    }
+
+    /// Whether the metadata format with feeds and replicas is active.
+    pub(crate) async fn has_feeds(&self) -> Result<bool, ApiError> {
+        self.has_format(FEED_VERSION).await
     }
 
     /// Rejects the request with `NotImplemented` unless `has_feeds` holds.

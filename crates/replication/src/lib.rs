@@ -14,6 +14,7 @@ mod headers;
 mod link;
 mod native;
 mod pass;
+pub mod refill;
 mod remotes;
 mod rules;
 mod sender;

@@ -1,5 +1,7 @@
 //! A source with one of its destinations, and the lookup of a version on the other side.
 
+pub(crate) mod copy_reader;
+
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +22,7 @@ use http::{HeaderMap, Request, Response};
 use crate::error::{CopyError, if_present};
 use crate::rules::RuleSet;
 use crate::source::{Source, Version};
-use crate::{Dependencies, Destination, Sender, Transfer, headers};
+use crate::{Dependencies, Destination, Sender, Transfer, headers, refill};
 
 /// Maximum wait for a setting of the destination. The client's own timeouts suit transfers, and would hide a
 /// silent server for minutes.
@@ -42,9 +44,12 @@ pub(crate) struct Link {
 
 /// Properties of a destination.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "independent properties")]
 pub(crate) struct Capabilities {
     /// Whether it keeps the ids and times of versions.
     pub(crate) is_native: bool,
+    /// Whether it checks its copies on request, and replaces lost data in place.
+    pub(crate) accepts_refills: bool,
     /// Whether both sides have Object Lock.
     pub(crate) has_lock: bool,
     /// Whether it also gives a retention to versions that have none.
@@ -81,6 +86,7 @@ impl Capabilities {
         }
         Ok(Self {
             is_native,
+            accepts_refills: is_native && refill::is_announced(versioning.headers()),
             has_lock,
             has_default_retention,
         })

@@ -8,7 +8,7 @@ use cairn_client::QueryError;
 use cairn_client::settings::BucketWithSettings;
 use cairn_client::versions::VersionPage;
 use cairn_crypto::DataKey;
-use cairn_engine::Download;
+use cairn_engine::{Download, stored_bodies};
 use cairn_policy::ownership::Ownership;
 use cairn_remote::ByteStream;
 use cairn_s3::xml::ownership_controls::parse_ownership_controls;
@@ -19,7 +19,7 @@ use cairn_types::name::ObjectKey;
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::{ListVersions, ListedVersion};
 use cairn_types::namespace::root::BucketEntry;
-use cairn_types::object::{Content, ObjectVersion};
+use cairn_types::object::ObjectVersion;
 use cairn_types::replication::ReplicationState;
 use cairn_types::settings::{DocumentKind, ObjectSettings};
 use cairn_types::time::Timestamp;
@@ -56,7 +56,8 @@ pub(crate) struct Version {
 pub(crate) struct ObjectReader<'a> {
     source: &'a Source,
     pub(crate) object: &'a ObjectVersion,
-    key: Option<DataKey>,
+    /// Data key, unless the version is unencrypted or has SSE-C.
+    pub(crate) key: Option<DataKey>,
 }
 
 impl Source {
@@ -210,14 +211,6 @@ impl ObjectReader<'_> {
         }
     }
 
-    /// Returns the number of bytes that travel for the whole version.
-    pub(crate) fn total_len(&self) -> u64 {
-        match &self.object.content {
-            Content::Parts { parts, .. } => parts.iter().map(|part| self.part_len(part.len)).sum(),
-            _ => self.part_len(self.object.len),
-        }
-    }
-
     /// Starts to read a range. Its memory comes from the engine's budget.
     pub(crate) async fn stream(&self, range: Range<u64>) -> Result<ByteStream, CopyError> {
         let pieces =
@@ -254,6 +247,17 @@ impl ObjectReader<'_> {
         )
         .await?)
     }
+}
+
+/// Returns the number of bytes that travel for a whole version.
+pub(crate) fn travel_len(object: &ObjectVersion) -> u64 {
+    if headers::sealed(object).is_none() {
+        return object.len;
+    }
+    stored_bodies(object)
+        .iter()
+        .map(|body| body.stored_len)
+        .sum()
 }
 
 fn is_readable_by(bucket_owner: &str, settings: &ObjectSettings) -> bool {

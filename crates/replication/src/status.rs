@@ -103,7 +103,8 @@ pub fn status<'a>(
     })
 }
 
-/// Starts a walk that copies all versions that one destination, or each, lacks. Returns the destinations.
+/// Starts a walk that copies all versions that one destination, or each, lacks or cannot read.
+/// Returns the destinations.
 pub fn resync<'a>(
     buckets: &'a Buckets,
     bucket: &'a BucketName,

@@ -338,7 +338,7 @@ async fn assert_exact_or_failed(client: &S3Client, test_objects: &[TestObject]) 
 
 /// Flips one bit in every `stretch` bytes of each segment file under these directories. Returns the number of
 /// flips.
-fn flip_bits(disks: &[PathBuf], stretch: u64, rng: &mut Rng) -> u64 {
+pub(crate) fn flip_bits(disks: &[PathBuf], stretch: u64, rng: &mut Rng) -> u64 {
     let mut flipped = 0;
     for disk in disks {
         for segment in segments(disk, SEGMENT_MIN_BYTES) {

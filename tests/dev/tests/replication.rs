@@ -5,6 +5,7 @@ mod expiration;
 mod foreign;
 mod import;
 mod outages;
+mod refill;
 mod repair;
 mod rights;
 mod rules;

@@ -25,9 +25,10 @@ pub(crate) enum ReplicationCommand {
         #[arg(value_parser = parse_name)]
         bucket: Option<String>,
     },
-    /// Copy the versions of a bucket that its destination lacks.
+    /// Copy the versions of a bucket that its destination lacks or cannot read.
     ///
-    /// With --wait, the exit code is 2 if the destination has refused versions.
+    /// Every copy is read. With --wait, the exit code is 2 if the destination has refused versions, or keeps
+    /// unreadable ones.
     Resync {
         #[command(flatten)]
         scope: Scope,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cairn_engine::Engine;
+use cairn_replication::refill::{self, REFILL_VERSION};
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::output::{bucket_configured, bucket_versioning};
@@ -29,6 +30,9 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
     let mut response = bucket_versioning(versioning.value, names_mfa_delete);
     if context.has_feeds().await? {
         announce_replicas(response.headers_mut());
+    }
+    if context.has_format(REFILL_VERSION).await? {
+        refill::announce(response.headers_mut());
     }
     Ok(with_index(versioning.index, response))
 }

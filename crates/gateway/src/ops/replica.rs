@@ -3,6 +3,7 @@
 //! Such a request needs all permissions of the ordinary request, so that every denial still holds, and one of
 //! `s3:ReplicateObject`, `s3:ReplicateDelete` and `s3:ReplicateTags`, granted by name.
 
+pub(super) mod refill;
 pub(super) mod sealed;
 
 use std::sync::Arc;

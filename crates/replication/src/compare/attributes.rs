@@ -14,10 +14,9 @@ use http::{HeaderMap, HeaderName, Request};
 
 use super::{Comparison, DifferenceKind, Verdict};
 use crate::error::CopyError;
+use crate::link::copy_reader::CopyReader;
+use crate::source::travel_len;
 use crate::{Omission, headers};
-
-/// Number of bytes that one request reads from the destination.
-const RANGE_LEN: u64 = 4 << 20;
 
 impl Comparison<'_> {
     /// Compares a version with the copy that has the id `id` and the headers `found`.
@@ -46,7 +45,7 @@ impl Comparison<'_> {
             );
         }
         if self.request.content
-            && let Some(offset) = self.first_other_byte(object, &target).await?
+            && let Some(offset) = self.first_other_byte(object, id).await?
         {
             return differs(DifferenceKind::Content, format!("byte {offset} differs"));
         }
@@ -105,30 +104,19 @@ impl Comparison<'_> {
     async fn first_other_byte(
         &self,
         object: &ObjectVersion,
-        target: &str,
+        id: &str,
     ) -> Result<Option<u64>, CopyError> {
         let reader = self.link.source.open(object).await?;
-        let total_len = reader.total_len();
-        let mut download = reader.download(0..total_len).await?;
+        let mut download = reader.download(0..travel_len(object)).await?;
+        let mut copy = CopyReader::new(&self.link, object, id);
         let (mut offset, mut theirs) = (0, Bytes::new());
         while let Some(mut ours) = download.next().await? {
             while !ours.is_empty() {
                 if theirs.is_empty() {
-                    let end = total_len.min(offset + RANGE_LEN);
-                    let request =
-                        Request::get(target).header("range", format!("bytes={offset}-{}", end - 1));
-                    let request = headers::with_sealed_key(request, Some(object));
-                    theirs = self
-                        .link
-                        .client
-                        .call(request, Bytes::new())
-                        .await?
-                        .into_body();
-                    if theirs.len() as u64 != end - offset {
-                        return Err(CopyError::Doubtful(
-                            "the destination has returned another range".to_owned(),
-                        ));
-                    }
+                    let Some(next) = copy.next().await? else {
+                        return Ok(Some(offset));
+                    };
+                    theirs = next;
                 }
                 let len = ours.len().min(theirs.len());
                 let (left, right) = (ours.split_to(len), theirs.split_to(len));

@@ -1,6 +1,7 @@
 //! Transfer of a new version or delete marker. Bytes are streamed, and verified by their MD5.
 
 mod multipart;
+mod refill;
 
 use std::ops::Range;
 
@@ -17,7 +18,7 @@ use http::{HeaderMap, Request};
 
 use super::Pass;
 use crate::error::CopyError;
-use crate::source::{ObjectReader, Version};
+use crate::source::{ObjectReader, Version, travel_len};
 use crate::{headers, native};
 
 /// Bytes of a version that one request carries.
@@ -57,18 +58,7 @@ impl Pass {
                 .boxed()
                 .await;
         }
-        // The ETag from the source of an import need not be an MD5.
-        let is_imported = version.state.imported.is_some() || version.id.foreign().is_some();
-        let body = Body {
-            range: 0..reader.total_len(),
-            default_checksum: None,
-            etag: if is_imported {
-                ETag::from_md5(reader.md5(0..reader.total_len()).await?)
-            } else {
-                object.etag.clone()
-            },
-            checksum: object.checksum.clone(),
-        };
+        let body = whole_body(version, &reader).await?;
         self.put(request.method("PUT").uri(path), &reader, &body)
             .await
     }
@@ -146,4 +136,21 @@ impl Pass {
             .inc_by(len);
         Ok(response.into_parts().0.headers)
     }
+}
+
+/// Describes the bytes of a version without parts.
+async fn whole_body(version: &Version, reader: &ObjectReader<'_>) -> Result<Body, CopyError> {
+    let (object, range) = (reader.object, 0..travel_len(reader.object));
+    // The ETag from the source of an import need not be an MD5.
+    let is_imported = version.state.imported.is_some() || version.id.foreign().is_some();
+    Ok(Body {
+        etag: if is_imported {
+            ETag::from_md5(reader.md5(range.clone()).await?)
+        } else {
+            object.etag.clone()
+        },
+        range,
+        checksum: object.checksum.clone(),
+        default_checksum: None,
+    })
 }

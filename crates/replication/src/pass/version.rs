@@ -22,6 +22,8 @@ enum Need {
     Creation,
     /// The destination may have it.
     Check,
+    /// The destination may have it, but may have lost its bytes.
+    Proof,
     /// Only its tags, lock and ACL may be sent.
     Settings,
 }
@@ -147,7 +149,8 @@ impl Pass {
         }
         Some(match state.copy(name) {
             None if walk.is_none() => Need::Creation,
-            Some(copy) if copy.failure.is_none() && !is_resync => Need::Settings,
+            _ if is_resync => Need::Proof,
+            Some(copy) if copy.failure.is_none() => Need::Settings,
             _ => Need::Check,
         })
     }
@@ -164,8 +167,10 @@ impl Pass {
         self.link.authorize(&version.key, object).await?;
         let is_absent = match (need, &*remote_id) {
             (Need::Settings, _) => false,
-            (Need::Check, Some(id)) => self.link.head(&version.key, id, object).await?.is_none(),
-            (Need::Check | Need::Creation, _) => true,
+            (Need::Check | Need::Proof, Some(id)) => {
+                self.link.head(&version.key, id, object).await?.is_none()
+            }
+            (Need::Check | Need::Proof | Need::Creation, _) => true,
         };
         if is_absent && self.link.capabilities.is_native {
             self.create(version, rule).await?;
@@ -175,6 +180,9 @@ impl Pass {
         let (Some(object), Some(id)) = (object, remote_id) else {
             return Ok(());
         };
+        if need == Need::Proof && !is_absent {
+            self.verify(version, object, rule, id).boxed().await?;
+        }
         // Also after a creation: an earlier attempt may have made the copy, with the settings of that time.
         if need == Need::Settings || version.state.settings_changed > Timestamp::default() {
             self.send_settings(version, &object.settings, id).await?;

@@ -45,6 +45,8 @@ pub(crate) enum Fault {
     Down,
     /// Every request gets `RequestTimeTooSkewed`.
     WrongClock,
+    /// Every read of an object's bytes gets `ServiceUnavailable`.
+    LostData,
     /// Every PUT gets `InternalError`.
     FailingPuts,
     /// Every PUT gets `AccessDenied`, as from Backblaze B2 at its storage cap.
@@ -152,6 +154,9 @@ impl Contents {
             }
             Method::GET if query.contains_key("tagging") => {
                 Response::new("<Tagging><TagSet/></Tagging>".into())
+            }
+            Method::GET if matches!(self.fault, Some(Fault::LostData)) => {
+                error(503, "ServiceUnavailable")
             }
             // Bodies are shorter than the ranges of a comparison.
             Method::GET | Method::HEAD => version.read(),

@@ -141,6 +141,37 @@ async fn destination_that_refuses_every_write_fails_no_version_even_as_it_recove
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn unreadable_copies_fail_a_resync_to_a_server_that_cannot_replace_them() {
+    for make in [Make::Foreign, Make::Native] {
+        let (east, west) = Site::with_peer(make).await;
+        east.replicate(&[rule(1, "", "")]).await;
+        east.put("one", "1").await;
+        east.put("two", "2").await;
+        east.assert_in_sync().await;
+
+        west.contents().fault = Some(Fault::LostData);
+        east.resync().await;
+        let status = east.catch_up().await;
+        assert_eq!(status.failed_versions, 2);
+        assert!(
+            status
+                .last_failure
+                .unwrap()
+                .contains("cannot read its copy")
+        );
+        assert_eq!(
+            east.differences().await,
+            ["unreadable one", "unreadable two"]
+        );
+
+        west.contents().fault = None;
+        east.resync().await;
+        east.assert_in_sync().await;
+        assert_eq!(west.listed(|one| one.key), ["one", "two"]);
+    }
+}
+
 /// Returns a rule for the peer, which replicates delete markers unless its filter has a tag.
 fn rule(priority: u32, filter: &str, options: &str) -> String {
     let markers = if filter.contains("<Tag>") {

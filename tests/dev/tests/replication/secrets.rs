@@ -149,7 +149,7 @@ fn acls_follow_their_versions_and_grants_that_cannot_are_counted() {
     assert_eq!(site.differences("--destination near"), ["acl key"]);
 }
 
-fn put_parts(site: &Site, key: &str, len: u64, algorithm: Option<Algorithm>) {
+pub(super) fn put_parts(site: &Site, key: &str, len: u64, algorithm: Option<Algorithm>) {
     let request = |method| with_customer_key(object(method, key));
     let mut create = request("POST").query("uploads", "");
     if let Some(algorithm) = algorithm {

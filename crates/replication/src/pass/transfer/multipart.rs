@@ -133,7 +133,7 @@ impl Pass {
         }))
     }
 
-    async fn source_parts(
+    pub(super) async fn source_parts(
         &self,
         reader: &ObjectReader<'_>,
         (upload, count): (UploadId, usize),

@@ -1,0 +1,121 @@
+//! Part of a resync that makes sure that an existing copy can be read.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use cairn_engine::{DataCheck, LostBody};
+use cairn_s3::replication::Rule;
+use cairn_types::encryption::EncryptionMode;
+use cairn_types::object::{Content, ObjectVersion};
+use http::Request;
+
+use super::{Body, Pass, whole_body};
+use crate::error::CopyError;
+use crate::headers;
+use crate::link::copy_reader::CopyReader;
+use crate::refill::{self, RefillRequest};
+use crate::source::{ObjectReader, Version};
+
+impl Pass {
+    /// Has the copy with the id `id` read, and sends the bodies again that the destination has lost.
+    pub(in crate::pass) async fn verify(
+        &self,
+        version: &Version,
+        object: &ObjectVersion,
+        rule: &Rule,
+        id: &str,
+    ) -> Result<(), CopyError> {
+        if object.len == 0 {
+            return Ok(());
+        }
+        if !self.link.capabilities.accepts_refills {
+            return self.download_copy(object, id).await;
+        }
+        let Some(first) = self.find_loss(object, id, 0).await? else {
+            return Ok(());
+        };
+        let reader = self.link.source.open(object).await?;
+        let mut bodies = self.bodies(version, &reader).await?;
+        let mut next = Some(first);
+        while let Some(lost) = next {
+            let body = bodies.remove(&lost.part).ok_or_else(|| {
+                CopyError::Refused(
+                    "the destination cannot read its copy, even after it was sent again".to_owned(),
+                )
+            })?;
+            // The destination has masked the ETags of parts itself, and an original has its own key.
+            let is_masked_here = matches!(
+                headers::encryption_mode(object),
+                Some(EncryptionMode::Kms(_))
+            ) && lost.part == 0
+                && version.state.replica.is_none();
+            let etag_key = reader.key.clone().filter(|_| is_masked_here);
+            let request = headers::edited(self.described(version, object, rule), |headers| {
+                RefillRequest::Replace { lost, etag_key }.write(headers);
+            });
+            let path = self.link.client.path(version.key.as_str());
+            self.put(request.method("PUT").uri(path), &reader, &body)
+                .await?;
+            next = self.find_loss(object, id, lost.position).await?;
+        }
+        Ok(())
+    }
+
+    /// Lets the destination read its copy from `position` on, and returns the first body that it has lost.
+    async fn find_loss(
+        &self,
+        object: &ObjectVersion,
+        id: &str,
+        mut position: u64,
+    ) -> Result<Option<LostBody>, CopyError> {
+        loop {
+            let request = Request::head(self.link.target(&object.key, id));
+            let request = headers::edited(request, |headers| {
+                RefillRequest::Check(position).write(headers);
+            });
+            let response = self.link.client.call(request, Bytes::new()).await?;
+            match refill::parse_result(response.headers()) {
+                Some(DataCheck::Readable) => return Ok(None),
+                Some(DataCheck::Lost(lost)) => return Ok(Some(lost)),
+                Some(DataCheck::Unfinished(next)) if next > position => position = next,
+                Some(DataCheck::Unfinished(_)) | None => {
+                    return Err(CopyError::Doubtful(
+                        "the destination has not checked its copy".to_owned(),
+                    ));
+                }
+            }
+        }
+    }
+
+    /// Returns the parts by their numbers, or a version without parts under the number 0.
+    async fn bodies(
+        &self,
+        version: &Version,
+        reader: &ObjectReader<'_>,
+    ) -> Result<BTreeMap<u16, Body>, CopyError> {
+        match &reader.object.content {
+            Content::Parts { upload, parts } => {
+                self.source_parts(reader, (*upload, parts.len())).await
+            }
+            _ => Ok(BTreeMap::from([(0, whole_body(version, reader).await?)])),
+        }
+    }
+
+    /// Reads a copy at a destination that can neither check nor replace it.
+    async fn download_copy(&self, object: &ObjectVersion, id: &str) -> Result<(), CopyError> {
+        let mut copy = CopyReader::new(&self.link, object, id);
+        loop {
+            match copy.next().await {
+                Ok(Some(_)) => {}
+                Ok(None) => return Ok(()),
+                Err(CopyError::Refused(_)) if copy.is_archived() => return Ok(()),
+                Err(CopyError::Doubtful(reason)) => {
+                    return Err(CopyError::Refused(format!(
+                        "{reason}; only a Cairn with metadata format 10 replaces lost data, so delete version {id} there"
+                    )));
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+}
