@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use cairn_rpc::identity::CallerIdentity;
 pub use cairn_rpc::identity::Role;
-pub use cairn_rpc::proto::meta::ProcessReport;
 use cairn_rpc::proto::meta::reports_client::ReportsClient;
 use cairn_rpc::proto::meta::{self, ListProcessesRequest, UpgradeWithoutRequest};
+pub use cairn_rpc::proto::meta::{ProcessReport, ReportedCertificate};
 use cairn_types::id::NodeId;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;

@@ -26,7 +26,7 @@ const PAUSE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Maximum number of processes. A list of that many of the longest reports fits into one message, if
 /// at most 100 are from metadata nodes.
-const PROCESSES_MAX: usize = 4_096;
+pub(super) const PROCESSES_MAX: usize = 4_096;
 
 /// Processes that have called lately. All times are on the monotonic clock.
 #[derive(Default)]

@@ -20,8 +20,14 @@ const ADMIN_CALLERS: &[Role] = &[Role::Gateway, Role::Meta];
 /// Timeout for a majority to confirm this node as the leader of the root group.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Maximum length of an encoded report in bytes.
+/// Maximum length of an encoded report in bytes, without its obstacle to a restart.
 const REPORT_LEN_MAX: usize = 960;
+
+/// Maximum length of an obstacle to a restart in bytes.
+const OBSTACLE_LEN_MAX: usize = 400;
+
+/// Maximum number of obstacles in a list. With more, the longest list would not fit into one message.
+const LISTED_OBSTACLES_MAX: usize = 64;
 
 /// Additional bytes in the report of a metadata node, for 16 names of tiers.
 const TIERS_LEN_MAX: usize = 16 * 65;
@@ -61,8 +67,7 @@ impl Reports for ReportService {
             holder.require(role, &request.get_ref().name)?;
         }
         let report = request.into_inner();
-        let tiers_len_max = if role == Role::Meta { TIERS_LEN_MAX } else { 0 };
-        if prost::Message::encoded_len(&report) > REPORT_LEN_MAX + tiers_len_max {
+        if is_too_long(&report, role) {
             return Err(invalid("the report is too long"));
         }
         let now = self.node.clock().monotonic();
@@ -93,7 +98,7 @@ impl Reports for ReportService {
             report: process.report,
         });
         Ok(Response::new(meta::ProcessList {
-            processes: processes.collect(),
+            processes: with_limited_obstacles(processes.collect()),
             is_leader,
             is_complete: is_new_cluster || is_leader && table.is_complete(),
             are_keys_settled: table.are_keys_settled(now),
@@ -112,5 +117,71 @@ impl Reports for ReportService {
             return Err(refused(Status::not_found("no such storage node")));
         }
         Ok(Response::new(meta::UpgradeWithoutResponse {}))
+    }
+}
+
+fn is_too_long(report: &ProcessReport, role: Role) -> bool {
+    let tiers_len_max = if role == Role::Meta { TIERS_LEN_MAX } else { 0 };
+    let obstacle_len = report.restart_obstacle.len();
+    obstacle_len > OBSTACLE_LEN_MAX
+        || prost::Message::encoded_len(report) > REPORT_LEN_MAX + tiers_len_max + obstacle_len
+}
+
+/// Leaves out the obstacles beyond `LISTED_OBSTACLES_MAX`. They appear when the first ones have been removed.
+fn with_limited_obstacles(mut processes: Vec<meta::ListedProcess>) -> Vec<meta::ListedProcess> {
+    let reports = processes.iter_mut().filter_map(|one| one.report.as_mut());
+    let hindered = reports.filter(|report| !report.restart_obstacle.is_empty());
+    for report in hindered.skip(LISTED_OBSTACLES_MAX) {
+        report.restart_obstacle.clear();
+    }
+    processes
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message;
+
+    use super::super::processes::PROCESSES_MAX;
+    use super::*;
+
+    /// Default limit of a gRPC client, which all releases use for the list.
+    const MESSAGE_LEN_MAX: usize = 4 << 20;
+
+    fn longest(role: Role) -> meta::ListedProcess {
+        let mut report = ProcessReport {
+            name: "x".repeat(REPORT_LEN_MAX + TIERS_LEN_MAX),
+            restart_obstacle: "x".repeat(OBSTACLE_LEN_MAX),
+            ..ProcessReport::default()
+        };
+        while is_too_long(&report, role) {
+            report.name.pop();
+        }
+        meta::ListedProcess {
+            node: u64::MAX,
+            role: role.name().to_owned(),
+            report: Some(report),
+            is_caller: true,
+        }
+    }
+
+    #[test]
+    fn long_obstacle_is_refused() {
+        let report = |len| ProcessReport {
+            restart_obstacle: "x".repeat(len),
+            ..ProcessReport::default()
+        };
+        assert!(!is_too_long(&report(OBSTACLE_LEN_MAX), Role::Storage));
+        assert!(is_too_long(&report(OBSTACLE_LEN_MAX + 1), Role::Meta));
+    }
+
+    #[test]
+    fn longest_list_fits_into_one_message() {
+        let mut processes = vec![longest(Role::Meta); 100];
+        processes.resize(PROCESSES_MAX, longest(Role::Gateway));
+        let list = meta::ProcessList {
+            processes: with_limited_obstacles(processes),
+            ..meta::ProcessList::default()
+        };
+        assert!(list.encoded_len() + (16 << 10) < MESSAGE_LEN_MAX);
     }
 }
