@@ -166,7 +166,8 @@ impl Cause {
         }
     }
 
-    fn named(name: &str) -> Option<Self> {
+    /// Returns the cause with this [`Self::name`].
+    pub fn named(name: &str) -> Option<Self> {
         let all = [
             Self::Restored,
             Self::RestoredMetadata,

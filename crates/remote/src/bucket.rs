@@ -7,6 +7,7 @@ mod multipart;
 mod streaming;
 mod versions;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
@@ -143,23 +144,55 @@ impl Bucket {
     /// # Errors
     /// When the server does not reply, rejects a request, or does not return a complete listing.
     pub async fn list(&self, folder: &str) -> io::Result<Vec<String>> {
+        let mut names = Vec::new();
+        let add = |page: &Reply, prefix: &str| {
+            let keys = ["Key", "Prefix"].map(|name| page.document.find_all(&[name]));
+            names.extend(keys.into_iter().flatten().filter_map(|key| {
+                let name = key.text().strip_prefix(prefix)?.trim_end_matches('/');
+                (!name.is_empty()).then(|| name.to_owned())
+            }));
+        };
+        self.for_each_page(folder, add).await?;
+        Ok(names)
+    }
+
+    /// Returns the lengths of the objects directly in `folder`, by their last components.
+    ///
+    /// # Errors
+    /// As for [`Self::list`].
+    pub async fn lengths(&self, folder: &str) -> io::Result<BTreeMap<String, u64>> {
+        let mut lengths = BTreeMap::new();
+        let add = |page: &Reply, prefix: &str| {
+            let objects = page.document.find_all(&["Contents"]).into_iter();
+            lengths.extend(objects.filter_map(|object| {
+                let name = object.find("Key")?.strip_prefix(prefix)?;
+                let len = object.find("Size")?.parse().ok()?;
+                (!name.is_empty()).then(|| (name.to_owned(), len))
+            }));
+        };
+        self.for_each_page(folder, add).await?;
+        Ok(lengths)
+    }
+
+    /// Calls `add` with each page of the listing of a folder, and with the prefix of its keys.
+    async fn for_each_page(
+        &self,
+        folder: &str,
+        mut add: impl FnMut(&Reply, &str),
+    ) -> io::Result<()> {
         let prefix = self.key(folder);
         let first = format!(
             "/{}?list-type=2&delimiter=%2F&prefix={}",
             self.config.bucket,
             encode(&prefix)
         );
-        let (mut names, mut target) = (Vec::new(), first.clone());
+        let mut target = first.clone();
         for _ in 0..PAGES_MAX {
             let page = self.call(Request::get(target), Bytes::new()).await?;
             let page = Reply::parse(page.body());
-            let keys = ["Key", "Prefix"].map(|name| page.document.find_all(&[name]));
-            names.extend(keys.into_iter().flatten().filter_map(|key| {
-                let name = key.text().strip_prefix(&prefix)?.trim_end_matches('/');
-                (!name.is_empty()).then(|| name.to_owned())
-            }));
+            add(&page, &prefix);
             if !is_truncated(&page)? {
-                return Ok(names);
+                return Ok(());
             }
             let token = page.document.find("NextContinuationToken");
             let token = token.ok_or_else(|| io::Error::other("the listing has no continuation"))?;

@@ -260,19 +260,19 @@ pub const TABLE: &[MetricRow] = &[
     ),
     gauge(
         "cairn_backup_restorable_time_seconds",
-        "Time up to which the backup can restore the metadata, in seconds since 1970; 0 on nodes that do not write it",
+        "Time up to which the backup can restore the metadata, or everything on a single server with backup.url, in seconds since 1970; 0 if it cannot, and on nodes that do not write it",
     ),
     gauge(
         "cairn_backup_verified_time_seconds",
-        "Time of the last successful trial restore of the newest snapshot, in seconds since 1970; 0 on nodes that do not write the backup",
+        "Time of the last successful trial restore of the newest snapshot, or since which all files of a backup of everything were read back, in seconds since 1970; 0 before that, and on nodes that do not write the backup",
     ),
     counter(
         "cairn_backup_written_bytes_total",
-        "Bytes written to the backup, by kind: log or snapshot",
+        "Bytes written to the backup, by kind: log, snapshot or everything",
     ),
     counter(
         "cairn_backup_failures_total",
-        "Failed attempts to reach, write or verify the backup, by kind: log or snapshot",
+        "Failed attempts to reach, write or verify the backup, by kind: log, snapshot or everything",
     ),
     counter(
         "cairn_meta_gets_total",
