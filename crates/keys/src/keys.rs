@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use crate::envelope::{Envelope, KeyOrigin};
 use crate::provider::{IssuedKey, KeyProvider, KeyRequest};
 use crate::vault::Vault;
-use crate::{ClusterKeys, DEFAULT_KEY, KeyError, MasterKeys, VaultConfig, key_name};
+use crate::{ClusterKeys, DEFAULT_KEY, KeyError, MasterKeys, TokenTrouble, VaultConfig, key_name};
 
 /// Configuration of key management.
 #[derive(Clone, Default)]
@@ -86,6 +86,16 @@ impl Keys {
             return owner.is_some() || name == DEFAULT_KEY;
         }
         pairs.any(|(_, named)| named == "*" || Some(named.as_str()) == owner)
+    }
+
+    /// Returns a task that renews Vault's token forever, and passes the token's state to `report` every few
+    /// seconds; `None` if Vault is not configured.
+    pub fn keep_vault_token(
+        &self,
+        report: Box<dyn Fn(Option<TokenTrouble>) + Send + Sync>,
+    ) -> Option<BoxFuture<'static, ()>> {
+        let vault = Arc::clone(self.vault.as_ref()?);
+        Some(Box::pin(async move { vault.keep_token(&*report).await }))
     }
 
     /// Returns the cluster's own keys.

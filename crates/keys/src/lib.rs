@@ -18,4 +18,4 @@ pub use error::KeyError;
 pub use keys::{Keys, KeysConfig};
 pub use name::{DEFAULT_KEY, IDENTITY_KEY, is_key_name, key_name};
 pub use reseal::ResealedPage;
-pub use vault::VaultConfig;
+pub use vault::{TokenTrouble, VaultConfig};

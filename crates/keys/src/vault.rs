@@ -4,6 +4,7 @@
 //! The endpoint `encrypt` is not used, because it creates a key that does not exist if the token allows that.
 
 mod reused;
+mod token;
 
 use std::fmt::Display;
 use std::path::PathBuf;
@@ -18,13 +19,14 @@ use cairn_remote::HttpClient;
 use cairn_runtime::metrics::Counter;
 use cairn_runtime::{Metrics, SharedClock, error_chain, text, threads};
 use futures::future::BoxFuture;
-use http::{HeaderValue, Request, Response, StatusCode};
+use http::{HeaderValue, Method, Request, Response, StatusCode};
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
 use crate::provider::{IssuedKey, KeyProvider, KeyRequest, REFERENCE_LEN_MAX};
 use crate::{KeyError, is_key_name};
 use reused::ReusedReplies;
+pub use token::TokenTrouble;
 
 /// Timeout of a call, including the wait for its turn and its retry.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -53,6 +55,7 @@ pub struct VaultConfig {
 
 pub(crate) struct Vault {
     config: VaultConfig,
+    clock: SharedClock,
     turns: Semaphore,
     issued: ReusedReplies<String, IssuedKey>,
     recovered: ReusedReplies<(String, Vec<u8>), WrappingKey>,
@@ -66,7 +69,8 @@ impl Vault {
             config,
             turns: Semaphore::new(CALLS_MAX),
             issued: ReusedReplies::new(Arc::clone(&clock)),
-            recovered: ReusedReplies::new(clock),
+            recovered: ReusedReplies::new(Arc::clone(&clock)),
+            clock,
             calls: metrics.counter("cairn_vault_calls_total", &[]),
             failures: metrics.counter("cairn_vault_failures_total", &[]),
         }
@@ -99,10 +103,11 @@ impl Vault {
         let path = format!("/v1/{}/{endpoint}/{name}", self.config.mount);
         let sending = async {
             let _turn = self.turns.acquire().await;
-            match self.send(&path, &body).await {
+            let (token, body) = (self.token().await?, Some(&body));
+            match self.send(&path, &token, body).await {
                 Ok(response) if !response.status().is_server_error() => Ok(response),
                 // The endpoints change nothing, so a retry is safe.
-                Ok(_) | Err(_) => self.send(&path, &body).await,
+                Ok(_) | Err(_) => self.send(&path, &token, body).await,
             }
         };
         self.calls.inc();
@@ -115,16 +120,24 @@ impl Vault {
         reply
     }
 
-    async fn send(&self, path: &str, body: &Value) -> Result<Response<Bytes>, KeyError> {
-        let mut request = Request::post(path)
+    /// Sends a POST request, or a GET request if there is no body.
+    async fn send(
+        &self,
+        path: &str,
+        token: &HeaderValue,
+        body: Option<&Value>,
+    ) -> Result<Response<Bytes>, KeyError> {
+        let mut request = Request::builder()
+            .method(body.map_or(Method::GET, |_| Method::POST))
+            .uri(path)
             .header("content-type", "application/json")
             .header("x-vault-request", "true")
-            .header("x-vault-token", self.token().await?);
+            .header("x-vault-token", token);
         if !self.config.namespace.is_empty() {
             request = request.header("x-vault-namespace", &self.config.namespace);
         }
         let request = request
-            .body(Bytes::from(body.to_string()))
+            .body(Bytes::from(body.map(Value::to_string).unwrap_or_default()))
             .map_err(unavailable)?;
         let sent = self.config.client.send(request, RESPONSE_LEN_MAX).await;
         sent.map_err(|error| unavailable(error_chain(&error)))
@@ -190,6 +203,10 @@ fn parse(name: &str, status: StatusCode, body: &[u8]) -> Result<Value, KeyError>
     } else if has("authentication failed") || (has("invalid ciphertext") && !has("too new")) {
         // A version is too new for a node that has not yet seen the rotation.
         KeyError::Damaged
+    } else if status == StatusCode::FORBIDDEN {
+        unavailable(format_args!(
+            "{status}: {message:.200}; put a valid token whose policy allows this key into vault.token_file"
+        ))
     } else {
         unavailable(format_args!("{status}: {message:.200}"))
     })
@@ -244,7 +261,8 @@ mod tests {
         );
         assert_eq!(
             error(403, "permission\n\tdenied\n"),
-            unavailable("403 Forbidden: permission denied")
+            unavailable(
+"403 Forbidden: permission denied; put a valid token whose policy allows this key into vault.token_file")
         );
     }
 
