@@ -23,7 +23,7 @@ use crate::scan::{ScanRange, scan};
 use crate::service::{Action, PieceReply, PieceRequest};
 
 /// Subdirectory of a disk that has the pieces.
-pub(crate) const DIRECTORY: &str = "meta-backup";
+pub const DIRECTORY: &str = "meta-backup";
 
 /// Name of the file that is being written. There is only one, so crashes leave no more than that behind.
 const DRAFT: &str = ".draft";

@@ -1,6 +1,8 @@
 //! Configuration of the storage role.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,6 +24,15 @@ pub type Mount = fn(&Path, PosixDisk) -> Arc<dyn Disk>;
 /// Uses the files in the directory.
 pub const MOUNT_FILES: Mount = |_, disk| Arc::new(disk);
 
+/// Check of a directory that an operator adds, for what only its owner can judge.
+pub trait Admission: Debug + Send + Sync {
+    /// Prepares a directory before its disk is opened, or only checks it if `is_dry_run` is set. Blocks.
+    ///
+    /// # Errors
+    /// When the directory must not be used.
+    fn admit(&self, directory: &Path, is_dry_run: bool) -> io::Result<()>;
+}
+
 /// Configuration of the storage role, made from validated settings.
 #[derive(Debug, Clone)]
 pub struct StorageConfig {
@@ -35,10 +46,13 @@ pub struct StorageConfig {
     /// A directory that is not listed here and has no label is not used. It is probably the mount point of a
     /// disk that is not mounted, and labelling it would hide that.
     pub label_new: BTreeSet<PathBuf>,
-    /// Directories in `disks` that hang. The start does not access them, and treats them as not mounted.
+    /// Directories in `disks` that hang or must stay untouched. The start does not access them, and treats them
+    /// as not mounted.
     pub unresponsive: BTreeSet<PathBuf>,
     /// Name of a subdirectory that holds the disk in each directory that is added; empty for none.
     pub subdirectory: &'static str,
+    /// Check of each directory that is added with a `subdirectory`.
+    pub admission: Option<Arc<dyn Admission>>,
     /// Disks that were added or removed while the node ran. `disks` may be empty only if this list is not.
     pub disk_list: DiskList,
     /// Time within which each disk is scrubbed once, unless the cluster's controls set another. Zero means
@@ -81,6 +95,7 @@ impl StorageConfig {
             disks,
             unresponsive: BTreeSet::new(),
             subdirectory: "",
+            admission: None,
             disk_list: DiskList::default(),
             scrub_period: Duration::from_hours(14 * 24),
             opens_in_background: false,

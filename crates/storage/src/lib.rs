@@ -41,7 +41,7 @@ pub mod service;
 pub mod shards;
 pub mod storage;
 
-pub use backup::OfflineDisk;
+pub use backup::{DIRECTORY as BACKUP_DIRECTORY, OfflineDisk};
 pub use compute::Compute;
 pub use config::StorageConfig;
 pub use disk_list::DiskList;

@@ -41,6 +41,8 @@ pub(crate) enum AddError {
     #[error("{0}: {1}")]
     Failed(PathBuf, OutOfService),
     #[error(transparent)]
+    NotAdmitted(std::io::Error),
+    #[error(transparent)]
     Open(#[from] OpenError),
 }
 
@@ -89,6 +91,10 @@ impl Storage {
         let directory = parent.unwrap_or(named).to_owned();
         let find = move || {
             let directory = directory.canonicalize().unwrap_or(directory);
+            if let Some(admission) = &opener.config.admission {
+                let admitted = admission.admit(&directory, !creates);
+                admitted.map_err(AddError::NotAdmitted)?;
+            }
             let place = directory.join(opener.config.subdirectory);
             if !place.exists() {
                 check_place(&directory, true)?;
