@@ -65,6 +65,8 @@ fn lost_majority_is_restored_from_a_directory_and_then_from_one_replica() {
     let missing = runtime.block_on(first_client(&cluster).get(&lost[0], "0"));
     assert_eq!(missing.unwrap().status, 404);
     assert_eq!(json(&cluster, &["collector", "status"], 0)["is_on"], false);
+    assert_refused(&cluster.admin(&["backup", "now"]), "cairn admin promote");
+    json(&cluster, &["promote"], 0);
     let census = json(&cluster, &["census"], 0);
     assert_eq!(census["under_replicated_versions"], 0, "{census}");
     kept.extend(write(&runtime, &cluster, "too-late"));
@@ -194,6 +196,7 @@ fn objects_that_were_converted_or_drained_while_the_backup_was_away_survive_a_re
     cluster.run(&["up"]);
     assert_readable(&runtime, &cluster, &kept);
 
+    assert_eq!(json(&cluster, &["collector", "on"], 0)["is_quiet"], false);
     json(&cluster, &["convert", "--all", "--wait"], 0);
     json(&cluster, &["drain", "storage-1", "--wait"], 0);
     assert_eq!(

@@ -34,6 +34,8 @@ fn each_admin_call_is_recorded_with_its_caller_and_parameters_but_no_secret() {
         &server,
         &["iam", "create-policy", "--policy-name=all", &long],
     );
+    admin_json(&server, &["promote"]);
+    assert_refused(&server, &["accept-place", "backup"], "no such place");
     server.scrape();
     assert!(server.terminate(TIMEOUT).success());
 
@@ -55,6 +57,8 @@ fn each_admin_call_is_recorded_with_its_caller_and_parameters_but_no_secret() {
             ["users", "denied", null],
             ["reset", "success", null],
             ["CreatePolicy", "success", ACCESS_KEY],
+            ["promote", "success", ACCESS_KEY],
+            ["accept-place", "failed", ACCESS_KEY],
         ])
     );
     assert_eq!(records[1]["parameters"]["account"]["id"], "111122223333");

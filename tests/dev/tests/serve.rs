@@ -6,6 +6,7 @@ mod grants;
 mod guards;
 mod hand_over;
 mod hangs;
+mod history;
 mod losses;
 mod media;
 

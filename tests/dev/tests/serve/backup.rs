@@ -256,7 +256,7 @@ fn put(server: &Server, objects: &[TestObject]) {
     }));
 }
 
-fn with_backup(disks: usize) -> (Scratch, Options) {
+pub(super) fn with_backup(disks: usize) -> (Scratch, Options) {
     let (scratch, options) = serve(disks);
     let [place, key] =
         ["backup", "key"].map(|name| scratch.path().join(name).display().to_string());
@@ -270,7 +270,7 @@ fn with_backup(disks: usize) -> (Scratch, Options) {
 }
 
 /// Returns the options of another machine with the same settings.
-fn successor(options: &Options, disks: usize) -> (Scratch, Options) {
+pub(super) fn successor(options: &Options, disks: usize) -> (Scratch, Options) {
     let (scratch, new) = serve(disks);
     (
         scratch,
@@ -282,7 +282,7 @@ fn successor(options: &Options, disks: usize) -> (Scratch, Options) {
 }
 
 #[track_caller]
-fn restore(options: &Options, arguments: &[&str], exit_code: i32) -> String {
+pub(super) fn restore(options: &Options, arguments: &[&str], exit_code: i32) -> String {
     let configure = |command: &mut Command| {
         command
             .arg("restore")

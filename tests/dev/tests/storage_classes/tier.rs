@@ -21,6 +21,9 @@ use crate::fixture::{BUCKET, KIB, MIB};
 /// Days of a restore that outlasts each test.
 const LONG: u32 = 10_000;
 
+/// Start of the key of the store's mark in the tier.
+const MARK: &str = "copies/mark-";
+
 const MAP_GLACIER: &str = "storage-class set GLACIER --tier cold";
 
 /// Server whose class `GLACIER` is mapped to another server, which it reaches through a relay.
@@ -60,7 +63,9 @@ impl Pair {
     }
 
     fn copies(&self) -> Vec<String> {
-        xml::texts(&succeed(&self.tier, bucket("GET")).body, "Key")
+        let mut keys = xml::texts(&succeed(&self.tier, bucket("GET")).body, "Key");
+        keys.retain(|key| !key.starts_with(MARK));
+        keys
     }
 
     fn open_uploads(&self) -> usize {
@@ -289,6 +294,54 @@ fn mapping_archives_existing_versions_and_they_stay_restorable_without_it() {
     admin(server, "storage-class unset GLACIER");
     assert_eq!(restore(server, "key", LONG), 202);
     await_restore(server, "key", &content);
+}
+
+#[test]
+fn store_whose_tier_was_taken_over_only_reads_it_and_expires_nothing_until_it_is_promoted() {
+    let pair = Pair::start("tier-takeover");
+    let server = &pair.server;
+    let [kept, _] = ["kept", "deleted"].map(|key| put_cold(server, key, KIB));
+    eventually(server, || {
+        is_archived(server, "kept") && is_archived(server, "deleted")
+    });
+    let status: serde_json::Value = serde_json::from_str(&server.admin_status()).unwrap();
+    let mark = format!("{MARK}{}-cold", status["cluster"].as_str().unwrap());
+    let foreign = r#"{"history_ms": 7, "count": 50, "token": 1}"#;
+    succeed(&pair.tier, object("PUT", &mark).body(foreign));
+
+    succeed(server, object("DELETE", "deleted"));
+    eventually(server, || {
+        server.admin_status().contains("another copy was promoted")
+    });
+    put_cold(server, "new", KIB);
+    succeed(server, object("PUT", "expiring").body("old"));
+    let rules = "<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter><Prefix>expiring</Prefix></Filter>\
+                 <Expiration><Date>2020-01-01T00:00:00Z</Date></Expiration></Rule></LifecycleConfiguration>";
+    let put = bucket("PUT").query("lifecycle", "");
+    succeed(
+        server,
+        put.header("content-md5", md5(rules.as_bytes())).body(rules),
+    );
+    assert_eq!(restore(server, "kept", LONG), 202);
+    await_restore(server, "kept", &kept);
+    let planned = admin(server, "promote --dry-run");
+    assert!(
+        planned.contains(&format!("rules of bucket {BUCKET}")) && planned.contains("tier cold")
+    );
+    succeed(server, object("GET", "expiring"));
+    assert!(!is_archived(server, "new"));
+    let before = pair.copies();
+    assert_eq!(before.len(), 2);
+
+    admin(server, "promote");
+    eventually(server, || {
+        let copies = pair.copies();
+        is_archived(server, "new")
+            && send(server, object("GET", "expiring")).status == 404
+            && before.iter().any(|copy| !copies.contains(copy))
+    });
+    assert_ne!(succeed(&pair.tier, object("GET", &mark)).text(), foreign);
+    assert!(!server.admin_status().contains("other-copy"));
 }
 
 /// Creates a request for an object, with the customer's key if the object is `sse-c`.

@@ -1,0 +1,144 @@
+//! Quiet stores, their promotion, and the mark at the backup's place.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use cairn_dev_tests::server::Server;
+use cairn_dev_tests::wait;
+use cairn_dev_tests::webhook::{Webhook, put_rules, rule};
+use serde_json::{Value, json};
+
+use super::backup::{restore, successor, with_backup};
+use super::{TIMEOUT, has, mount, start_with_objects, unmount, wait_for_status, write};
+use crate::census::run;
+use crate::fixture::BUCKET;
+
+#[test]
+fn restored_store_sends_nothing_until_it_is_promoted() {
+    let (hook, (scratch, options)) = (Webhook::start(), with_backup(1));
+    let options = options
+        .env("CAIRN_EVENTS_TARGETS_HOOK_TYPE", "webhook")
+        .env("CAIRN_EVENTS_TARGETS_HOOK_URL", &hook.url);
+    let place = scratch.path().join("backup");
+    let original = start_with_objects(&options);
+    let rules = [rule("arn:cairn:sqs::hook:webhook", "ObjectCreated:*", "")];
+    original.root().send(put_rules(BUCKET, &rules)).ok();
+    run(&original, "backup now --wait", 0);
+    let (_new, new) = successor(&options, 1);
+    assert!(restore(&new, &[], 0).contains("cairn admin promote"));
+
+    let trial = Server::start(&new);
+    write(&trial, "trial");
+    write(&original, "original");
+    hook.records(2);
+    let status = wait_for_history_findings(&trial, &["quiet"]);
+    assert!(
+        status.to_string().contains("it was restored at"),
+        "{status}"
+    );
+    assert!(trial.admin(&["backup", "now"]).stderr.contains("promote"));
+    // Only after a restore of the metadata does this switch promote.
+    run(&trial, "collector off", 0);
+    assert_eq!(run(&trial, "collector on", 0)["is_quiet"], true);
+    let planned = run(&trial, "promote --dry-run", 0);
+    assert_eq!(planned["consumers"][0]["pending_changes"], 2, "{planned}");
+    assert_eq!(planned["backup"], place.to_str().unwrap());
+    assert_eq!((hook.records(2).len(), folders(&place).len()), (2, 1));
+
+    for was_quiet in [true, false] {
+        assert_eq!(run(&trial, "promote", 0)["was_quiet"], was_quiet);
+    }
+    hook.records(4);
+    for server in [&trial, &original] {
+        run(server, "backup now --wait", 0);
+        wait_for_history_findings(server, &[]);
+    }
+    assert_eq!(folders(&place).len(), 2);
+}
+
+#[test]
+fn mark_of_a_twin_begins_a_quiet_history_and_its_note_stops_deletions() {
+    let (scratch, options) = with_backup(1);
+    let options = options.env("CAIRN_BACKUP_RETENTION", "1ms");
+    let place = scratch.path().join("backup");
+    let server = start_with_objects(&options);
+    run(&server, "backup now --wait", 0);
+    let first = folders(&place).remove(0);
+    let (mark, note) = (first.join("mark"), first.join("mark-note"));
+    let points = || folders(&first.join("points"));
+
+    fs::write(&note, "").unwrap();
+    let before = points();
+    for _ in 0..3 {
+        server.admin(&["backup", "now", "--wait"]);
+    }
+    wait_for_history_findings(&server, &["other-copy"]);
+    assert!(before.iter().all(|point| point.exists()) && points().len() > before.len());
+    run(&server, "promote", 0);
+    run(&server, "backup now --wait", 0);
+    assert!(!note.exists());
+
+    server.kill();
+    let own: Value = serde_json::from_slice(&fs::read(&mark).unwrap()).unwrap();
+    let twin = json!({"history_ms": 0, "count": own["count"].as_u64().unwrap() + 1, "token": 1});
+    fs::write(&mark, twin.to_string()).unwrap();
+    let before = points();
+    let server = Server::start(&options);
+    wait_for_history_findings(&server, &["other-copy", "quiet"]);
+    assert!(wait::until(TIMEOUT, || note.exists()));
+    write(&server, "later");
+
+    run(&server, "promote", 0);
+    run(&server, "backup now --wait", 0);
+    wait_for_history_findings(&server, &[]);
+    assert_eq!(fs::read_to_string(&mark).unwrap(), twin.to_string());
+    assert_eq!((points(), folders(&place).len()), (before, 2));
+    // The backup of everything builds on that of the metadata, which has begun a new folder too.
+    let point = run(&server, "backup", 0)["restorable_ms"].to_string();
+    let (_new, new) = successor(&options, 1);
+    restore(&new, &["--point", &point], 0);
+    assert!(has(&Server::start(&new), "later"));
+}
+
+#[test]
+fn empty_place_is_used_only_on_request_and_an_earlier_one_without() {
+    let (scratch, options) = with_backup(1);
+    let place = scratch.path().join("backup");
+    let server = start_with_objects(&options);
+    run(&server, "backup now --wait", 0);
+
+    unmount(&place);
+    run(&server, "backup now --wait", 2);
+    wait_for_history_findings(&server, &["place-missing"]);
+    assert_eq!(folders(&place), Vec::<PathBuf>::new());
+    assert!(!server.admin(&["accept-place", "bakup"]).status.success());
+    run(&server, "accept-place backup", 0);
+    run(&server, "backup now --wait", 0);
+    wait_for_history_findings(&server, &[]);
+
+    server.kill();
+    fs::remove_dir_all(&place).unwrap();
+    mount(&place);
+    let server = Server::start(&options);
+    run(&server, "backup now --wait", 0);
+    wait_for_history_findings(&server, &[]);
+}
+
+/// Waits until exactly these of the findings about copies and places are reported.
+#[track_caller]
+fn wait_for_history_findings(server: &Server, expected: &[&str]) -> Value {
+    wait_for_status(server, |status| {
+        let findings = status["findings"].as_array().unwrap().iter();
+        findings
+            .filter_map(|finding| finding["kind"].as_str())
+            .filter(|kind| ["quiet", "other-copy", "place-missing"].contains(kind))
+            .eq(expected.iter().copied())
+    })
+}
+
+fn folders(path: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(path).unwrap();
+    let mut paths: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
+    paths.sort();
+    paths
+}
