@@ -616,6 +616,9 @@ pub struct RestoreArguments {
     /// Cluster to restore, if the backup's location has several.
     #[arg(long, value_name = "ID", value_parser = ClusterId::parse, conflicts_with = "from_replica")]
     pub cluster_id: Option<ClusterId>,
+    /// History to restore, if several copies of the cluster have written backups. The refusal lists the numbers.
+    #[arg(long, value_name = "NUMBER", conflicts_with_all = ["from_replica", "from_disks"])]
+    pub history: Option<u64>,
     /// Continue even if the source is damaged, so that some of its changes cannot be restored.
     #[arg(long)]
     pub accept_loss: bool,

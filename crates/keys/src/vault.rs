@@ -262,7 +262,8 @@ mod tests {
         assert_eq!(
             error(403, "permission\n\tdenied\n"),
             unavailable(
-"403 Forbidden: permission denied; put a valid token whose policy allows this key into vault.token_file")
+                "403 Forbidden: permission denied; put a valid token whose policy allows this key into vault.token_file"
+            )
         );
     }
 

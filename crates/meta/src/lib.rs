@@ -64,7 +64,9 @@ pub use identify::{identify, node_of};
 pub use label::{ClusterIdentity, LabelError};
 pub use meta::{GenesisError, GroupMembers, Meta};
 pub use open::OpenError;
-pub use restore::{Restore, RestoreReport, RestoreTarget, RestoredBlobs, is_superseded};
+pub use restore::{
+    Restore, RestoreReport, RestoreTarget, RestoredBlobs, SavedHistory, is_superseded,
+};
 pub use salvage::{Salvage, SalvageReport};
 pub use service::{
     GroupStatus, MetadataServer, MetadataService, RaftService, RecodeHandler, ReplicationServer,

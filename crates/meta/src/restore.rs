@@ -69,6 +69,15 @@ pub struct RestoreTarget {
     pub now: Timestamp,
 }
 
+/// History of a cluster in a backup. Times are in milliseconds since 1970.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SavedHistory {
+    /// Time at which the history began, which is also its name; 0 for the first one.
+    pub began_ms: u64,
+    /// Time of its newest state in the backup.
+    pub until_ms: u64,
+}
+
 /// Restored node that is not in use yet. Dropping this value before `install` removes the draft.
 #[derive(Debug)]
 pub struct Restore {
@@ -115,8 +124,43 @@ impl Restore {
         cluster: Option<ClusterId>,
         target: &'a RestoreTarget,
     ) -> BoxFuture<'a, Result<Self, BackupError>> {
+        Self::from_history(store, cluster, None, target)
+    }
+
+    /// Returns the histories in `store` that can be restored, oldest first.
+    ///
+    /// # Errors
+    /// When the store has no usable backup, or a file cannot be accessed.
+    pub fn histories(
+        store: &Arc<dyn BackupStore>,
+        cluster: Option<ClusterId>,
+    ) -> BoxFuture<'_, Result<Vec<SavedHistory>, BackupError>> {
         Box::pin(async move {
-            let folder = Folder::find(store, cluster).await?;
+            let newest = Folder::find(store, cluster).await?;
+            let mut histories = Vec::new();
+            for folder in newest.others().await?.into_iter().chain([newest]) {
+                let began_ms = folder.history_ms();
+                if let Some(until_ms) = folder.until_ms().await? {
+                    histories.push(SavedHistory { began_ms, until_ms });
+                }
+            }
+            Ok(histories)
+        })
+    }
+
+    /// Like `from_backup`, which takes the history that began last, for one of `histories`.
+    ///
+    /// # Errors
+    /// Like `from_backup`.
+    pub fn from_history<'a>(
+        store: &'a Arc<dyn BackupStore>,
+        cluster: Option<ClusterId>,
+        began_ms: Option<u64>,
+        target: &'a RestoreTarget,
+    ) -> BoxFuture<'a, Result<Self, BackupError>> {
+        Box::pin(async move {
+            let newest = Folder::find(store, cluster).await?;
+            let folder = newest.of_history(began_ms.unwrap_or(newest.history_ms()));
             let mut snapshots = folder.snapshots().await?;
             let mut warnings = Vec::new();
             while let Some((_, snapshot)) = snapshots.pop() {

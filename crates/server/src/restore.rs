@@ -3,6 +3,7 @@
 mod copies;
 mod disks;
 pub(crate) mod everything;
+mod histories;
 mod report;
 
 use std::path::Path;
@@ -105,7 +106,9 @@ async fn prepare_node(
                 "backup.url is not set: use --from-disks, or give the location after --from-backup",
             )?;
             std::fs::create_dir_all(dir)?;
-            Restore::from_backup(&store, arguments.cluster_id, &target).await?
+            let saved = Restore::histories(&store, arguments.cluster_id).await?;
+            let history = histories::choose(&saved, arguments.history)?;
+            Restore::from_history(&store, arguments.cluster_id, Some(history), &target).await?
         };
         let restored = Restored::new(restore.report(), arguments.dry_run);
         Ok((restore, restored))

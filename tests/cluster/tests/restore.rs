@@ -84,6 +84,9 @@ fn lost_majority_is_restored_from_a_directory_and_then_from_one_replica() {
     for name in ["meta-1", "meta-3"] {
         take_directory(&cluster, name, "refused");
     }
+    let choose = |history| restore(&cluster, "meta-1", &["--from-backup", "--dry-run", history]);
+    assert_refused(&choose("--history=1"), "--history 0 ");
+    assert!(choose("--history=0").status.success());
     let restored = restore(&cluster, "meta-2", &["--from-replica"]);
     assert!(restored.status.success(), "{restored:?}");
     assert!(

@@ -78,7 +78,10 @@ impl Vault {
         }
         let mut left = seconds(&found, "/data/ttl")?;
         let lifetime = seconds(&found, "/data/creation_ttl")?;
-        if found.pointer("/data/expire_time").is_none_or(Value::is_null) {
+        if found
+            .pointer("/data/expire_time")
+            .is_none_or(Value::is_null)
+        {
             return Some(Lease::Endless);
         }
         if found.pointer("/data/renewable") == Some(&Value::Bool(true)) {

@@ -25,7 +25,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::{BackupError, BackupStore};
 use crate::blocking::blocking;
-use crate::service::BackupSnapshot;
+use crate::service::{BackupSegment, BackupSnapshot};
 
 /// Length of a message at which a segment or a part of a snapshot is closed.
 pub(super) const MESSAGE_LEN: usize = 8 * 1024 * 1024;
@@ -92,8 +92,33 @@ impl Folder {
         self.cluster
     }
 
-    pub(super) fn history_ms(&self) -> u64 {
+    pub(crate) fn history_ms(&self) -> u64 {
         self.history_ms
+    }
+
+    /// Returns the folder of another history of the cluster, which need not exist.
+    pub(crate) fn of_history(&self, history_ms: u64) -> Self {
+        Self {
+            history_ms,
+            ..self.clone()
+        }
+    }
+
+    /// Returns the time of the newest state in the files; `None` if there is no snapshot.
+    pub(crate) async fn until_ms(&self) -> Result<Option<u64>, BackupError> {
+        let Some((snapshot_ms, _)) = self.snapshots().await?.pop() else {
+            return Ok(None);
+        };
+        for (_, name) in self.segments().await?.iter().rev() {
+            match self.read::<BackupSegment>(name).await {
+                Ok((segment, _)) if segment.complete_ms > 0 => {
+                    return Ok(Some(segment.complete_ms.max(snapshot_ms)));
+                }
+                Ok(_) | Err(BackupError::Damaged { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(Some(snapshot_ms))
     }
 
     pub(super) fn place(&self) -> String {
@@ -158,16 +183,11 @@ impl Folder {
     }
 
     /// Returns the other histories of the cluster.
-    pub(super) async fn others(&self) -> Result<Vec<Self>, BackupError> {
+    pub(crate) async fn others(&self) -> Result<Vec<Self>, BackupError> {
         let names = list(self.store.as_ref(), &format!("{}/", self.cluster)).await?;
         let times = names.iter().filter_map(|name| name.parse::<u64>().ok());
         let others = times.filter(|history_ms| *history_ms != self.history_ms);
-        Ok(others
-            .map(|history_ms| Self {
-                history_ms,
-                ..self.clone()
-            })
-            .collect())
+        Ok(others.map(|other_ms| self.of_history(other_ms)).collect())
     }
 
     /// Whether a restore would prefer this history to `other`.
