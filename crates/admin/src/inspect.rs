@@ -12,12 +12,16 @@ pub(crate) mod meta_scrub;
 pub(crate) mod metadata;
 mod processes;
 mod redundancy;
+mod reported;
+mod self_checks;
 pub(crate) mod server;
 pub(crate) mod settings;
 mod space;
 mod storage;
 pub(crate) mod survival;
+mod unchecked;
 mod upgrade_without;
+mod uploads;
 mod write_probes;
 pub(crate) mod writes;
 
@@ -56,6 +60,7 @@ pub use keys::KeyChecks;
 pub(crate) use keys::console_of;
 use metadata::{MetaNodeReport, MetadataReport};
 use redundancy::Records;
+pub use self_checks::{AbandonedUploads, SelfChecks};
 use storage::StorageReport;
 
 /// Collects the state of the cluster.
@@ -78,6 +83,8 @@ pub struct Inspector {
     own: ProcessReport,
     /// State of the write probe of this process.
     write_health: watch::Receiver<WriteHealth>,
+    /// Results of the background checks of this process.
+    pub(crate) self_checks: SelfChecks,
     /// Time at which this inspector was created, on the monotonic clock.
     created_at: Duration,
     /// Whether all data ends with the process, so that no backup is expected.
@@ -112,6 +119,7 @@ impl Inspector {
             keys,
             own,
             write_health,
+            self_checks: SelfChecks::default(),
             is_in_memory: false,
             server: None,
         }
@@ -155,14 +163,10 @@ impl Inspector {
             status.findings.extend(findings);
         }
         history::add(&mut status.findings, &history, layout.controls().is_quiet);
-        let uptime = self
-            .meta
-            .clock()
-            .monotonic()
-            .saturating_sub(self.created_at);
+        status.findings.extend(unchecked::check_feeds(&status));
         status
             .findings
-            .extend(redundancy::check_age(&status, uptime));
+            .extend(redundancy::check_age(&status, self.uptime()));
         let problems = status.findings.iter().filter(|finding| !finding.warning);
         status.problems = problems.map(|problem| problem.message.clone()).collect();
         status
@@ -228,11 +232,8 @@ impl Inspector {
         let format = active_format.map(|active| processes::format(active, list.as_ref()));
         findings.extend(format.as_ref().and_then(processes::check_format));
 
-        let mut nodes: Vec<NodeStatus> = metadata.nodes().iter().map(meta_node).collect();
-        nodes.append(&mut storage.nodes);
-        processes::add_releases(&mut nodes, list.as_ref());
+        let nodes = all_nodes(&metadata, std::mem::take(&mut storage.nodes), list.as_ref());
         findings.extend(processes::check_contact(&nodes, list.as_ref()));
-        nodes.sort_by_key(|node| (node.role, name_order(&node.name)));
         let mut disks = std::mem::take(&mut storage.disks);
         disks.sort_by_key(|disk| (name_order(&disk.node), disk.path.clone()));
         let mut status = ClusterStatus {
@@ -262,7 +263,35 @@ impl Inspector {
             server,
         };
         self.add_settings(&mut status, layout, list.as_ref());
+        self.add_processes(&mut status, &own, list.as_ref());
         status
+    }
+
+    /// Adds the findings about gateways, and those of the processes' own checks.
+    fn add_processes(
+        &self,
+        status: &mut ClusterStatus,
+        own: &ProcessReport,
+        list: Option<&ProcessList>,
+    ) {
+        let findings = &mut status.findings;
+        findings.extend(unchecked::check_list(list, findings));
+        let role = if self.keys.serves_s3 {
+            Role::Gateway
+        } else {
+            findings.extend(list.and_then(|list| processes::check_gateways(list, self.uptime())));
+            Role::Meta
+        };
+        findings.extend(reported::check(own, role, list, self.meta.clock().now()));
+        let capacity_bytes = status.disks.iter().map(|disk| disk.capacity_bytes).sum();
+        let abandoned = self.self_checks.abandoned_uploads();
+        let meta_nodes = self.reports_of(list, Role::Meta);
+        findings.extend(uploads::check(&abandoned, &meta_nodes, capacity_bytes));
+    }
+
+    fn uptime(&self) -> Duration {
+        let now = self.meta.clock().monotonic();
+        now.saturating_sub(self.created_at)
     }
 
     fn check_metadata(
@@ -286,7 +315,7 @@ impl Inspector {
         drop(timeout(STATUS_TIMEOUT, ended).await);
         ProcessReport {
             write_failure: health.borrow().failure(),
-            ..self.own.clone()
+            ..self.self_checks.add_to(self.own.clone())
         }
     }
 
@@ -520,6 +549,19 @@ fn group_backlog(pending: &data::GroupStatus) -> GroupBacklog {
         degraded_blobs: pending.degraded_blobs,
         state_hash: format!("{:032x}", pending.state_hash),
     }
+}
+
+/// Returns the metadata nodes and then the storage nodes, with their releases.
+fn all_nodes(
+    metadata: &MetadataReport,
+    storage_nodes: Vec<NodeStatus>,
+    list: Option<&ProcessList>,
+) -> Vec<NodeStatus> {
+    let meta_nodes = metadata.nodes().iter().map(meta_node);
+    let mut nodes: Vec<NodeStatus> = meta_nodes.chain(storage_nodes).collect();
+    processes::add_releases(&mut nodes, list);
+    nodes.sort_by_key(|node| (node.role, name_order(&node.name)));
+    nodes
 }
 
 fn meta_node(report: &MetaNodeReport) -> NodeStatus {

@@ -31,6 +31,7 @@ pub use commands::{
     placement, provision, quotas, rebalance, removal, repair, replication, rewind, scrub,
     storage_classes, usage,
 };
+pub use inspect::SelfChecks;
 pub use model::error::{ChangeError, Conflict, NEEDS_GATEWAY};
 pub use model::medium::Medium;
 pub use model::status::{self, ClusterStatus};

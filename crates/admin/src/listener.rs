@@ -7,18 +7,19 @@ mod connection;
 mod controls;
 mod local;
 mod messages;
+mod metrics_access;
 mod pages;
 pub mod stop;
 pub mod users;
 
+use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use cairn_runtime::{Metrics, Secret};
-use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
+use cairn_runtime::Metrics;
+use http::{Method, Request, Response, StatusCode, header};
 use http_body_util::Full;
 use hyper::body::Incoming;
-use sha2::{Digest, Sha256};
 use tokio::sync::Semaphore;
 
 use crate::commands::{Admin, Authenticate, activity};
@@ -31,6 +32,7 @@ pub use controls::{ControlHandler, FAULTS_PATH, RESET_PATH};
 pub use local::LocalCall;
 use messages::{ErrorResponse, admit, compressed_response, json_of, response, with_type};
 pub use messages::{status_of, text};
+pub use metrics_access::MetricsAccess;
 use pages::{CONTROLS_PREFIX, HEALTH_ALIASES, MountedPages};
 pub use pages::{PageBody, Pages, Peer, Transport, is_reserved_path, page_body};
 use stop::{StopApi, StopControl};
@@ -56,7 +58,7 @@ pub type Probe = Arc<dyn Fn() -> Readiness + Send + Sync + 'static>;
 pub struct AdminListener {
     metrics: Metrics,
     probe: Probe,
-    metrics_token: OnceLock<Option<Secret<String>>>,
+    metrics_access: OnceLock<MetricsAccess>,
     admin: OnceLock<Admin>,
     /// Port of the S3 API if the process is `cairn dev`; `None` in a cluster.
     dev_s3_port: Option<u16>,
@@ -81,7 +83,7 @@ impl AdminListener {
         Self {
             metrics,
             probe,
-            metrics_token: OnceLock::new(),
+            metrics_access: OnceLock::new(),
             admin: OnceLock::new(),
             dev_s3_port,
             controls: OnceLock::new(),
@@ -90,9 +92,9 @@ impl AdminListener {
         }
     }
 
-    /// Makes `/metrics` require a bearer token, if one is given. Later calls have no effect.
-    pub fn protect_metrics(&self, token: Option<Secret<String>>) {
-        self.metrics_token.get_or_init(|| token);
+    /// Restricts `/metrics`, which is public until then. Later calls have no effect.
+    pub fn protect_metrics(&self, access: MetricsAccess) {
+        self.metrics_access.get_or_init(|| access);
     }
 
     /// Enables the test controls of `cairn dev`, which return 503 until then. Later calls have no effect.
@@ -129,7 +131,7 @@ impl AdminListener {
         });
     }
 
-    async fn respond(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
+    async fn respond(&self, request: Request<Incoming>, peer: IpAddr) -> Response<Full<Bytes>> {
         let path = request.uri().path();
         if let Some(route) = Route::of(path) {
             let accepts_gzip = gzip::is_listed(request.headers(), header::ACCEPT_ENCODING);
@@ -161,21 +163,17 @@ impl AdminListener {
             "/-/live" => text(StatusCode::OK, "live\n"),
             "/-/ready" => readiness("ready\n", (self.probe)()),
             "/-/writable" => readiness("writable\n", self.writable().await),
-            "/metrics" if !self.may_scrape(request.headers()) => {
-                let mut refusal = text(
-                    StatusCode::UNAUTHORIZED,
-                    "send the bearer token in console.metrics_token_file\n",
-                );
-                refusal
-                    .headers_mut()
-                    .insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
-                refusal
+            "/metrics" => {
+                let access = self.metrics_access.get();
+                let refusal = access.and_then(|access| access.refusal(request.headers(), peer));
+                refusal.unwrap_or_else(|| {
+                    with_type(
+                        StatusCode::OK,
+                        "application/openmetrics-text; version=1.0.0; charset=utf-8",
+                        self.metrics.render(),
+                    )
+                })
             }
-            "/metrics" => with_type(
-                StatusCode::OK,
-                "application/openmetrics-text; version=1.0.0; charset=utf-8",
-                self.metrics.render(),
-            ),
             _ if is_dev && HEALTH_ALIASES.contains(&path) => readiness("ready\n", (self.probe)()),
             _ => text(
                 StatusCode::NOT_FOUND,
@@ -199,20 +197,6 @@ impl AdminListener {
                     .map(|()| json_of(&activity::own(self.admin.get())))
             }
             Route::Command(endpoint) => endpoint.respond(self.admin.get()?, request).await,
-        })
-    }
-
-    fn may_scrape(&self, headers: &HeaderMap) -> bool {
-        let Some(Some(token)) = self.metrics_token.get() else {
-            return true;
-        };
-        let sent = headers
-            .get(header::AUTHORIZATION)
-            .and_then(|value| value.to_str().ok()?.split_once(' '));
-        // The time of comparing hashes reveals nothing about the token.
-        sent.is_some_and(|(scheme, sent)| {
-            scheme.eq_ignore_ascii_case("bearer")
-                && Sha256::digest(sent) == Sha256::digest(token.expose())
         })
     }
 

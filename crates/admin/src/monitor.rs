@@ -16,7 +16,7 @@ use cairn_types::cluster::DiskHealth;
 use futures::future::BoxFuture;
 use tokio::sync::watch;
 
-use crate::inspect::Inspector;
+use crate::inspect::{Inspector, SelfChecks};
 use crate::model::status::{ClusterStatus, Finding, FindingKind, NodeStatus, ServerStatus};
 
 use traffic::TrafficRecorder;
@@ -69,6 +69,18 @@ impl Monitor {
             latest: Arc::default(),
             instance: random::u64(),
         }
+    }
+
+    /// Makes the status show the results in `checks`.
+    #[must_use]
+    pub fn with_self_checks(mut self, checks: SelfChecks) -> Self {
+        self.inspector.self_checks = checks;
+        self
+    }
+
+    /// Returns the results of the background checks of this process, which the status shows.
+    pub fn self_checks(&self) -> SelfChecks {
+        self.inspector.self_checks.clone()
     }
 
     /// Checks the cluster periodically, until the future is dropped.

@@ -1,5 +1,6 @@
 //! Sections for the processes of a cluster, and the checks of their settings.
 
+use std::fmt;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::num::NonZeroU16;
 use std::path::PathBuf;
@@ -27,6 +28,9 @@ pub struct NodeSection {
     /// Number of threads that serve requests, at most 1,024. 0 means one per CPU. Fewer threads are more
     /// efficient if many processes share a machine.
     pub(crate) worker_threads: u16,
+    /// Directory in which a gateway remembers the metadata nodes. Default: the variable `STATE_DIRECTORY`, which
+    /// systemd sets.
+    state_directory: PathBuf,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -90,7 +94,38 @@ pub struct Member {
     pub address: String,
 }
 
+impl Member {
+    /// Reads `name=host:port`.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (name, address) = text.split_once('=')?;
+        let (name, address) = (name.trim(), address.trim());
+        (is_node_name(name) && is_address(address)).then(|| Self {
+            name: name.to_owned(),
+            address: address.to_owned(),
+        })
+    }
+}
+
+impl fmt::Display for Member {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}={}", self.name, self.address)
+    }
+}
+
 impl NodeSection {
+    /// Returns `node.state_directory` or its default; `None` if the process has no such directory.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "this crate reads the environment"
+    )]
+    pub fn state_directory(&self) -> Option<PathBuf> {
+        if !self.state_directory.as_os_str().is_empty() {
+            return Some(self.state_directory.clone());
+        }
+        let listed = std::env::var_os("STATE_DIRECTORY")?;
+        std::env::split_paths(&listed).find(|path| path.is_absolute())
+    }
+
     /// Creates the runtime that serves requests. Blocks while threads start.
     ///
     /// # Errors
@@ -122,21 +157,16 @@ impl Config {
         let invalid = |reason: String| ConfigError::value("cluster.members", reason);
         let mut members: Vec<Member> = Vec::new();
         for text in &self.cluster.members {
-            let (name, address) = text
-                .split_once('=')
-                .map(|(name, address)| (name.trim(), address.trim()))
-                .filter(|(name, address)| is_node_name(name) && is_address(address))
+            let member = Member::parse(text)
                 .ok_or_else(|| invalid(format!("has {text:?}, which is not name=host:port")))?;
-            let twice = |known: &Member| known.name == name || known.address == address;
+            let twice =
+                |known: &Member| known.name == member.name || known.address == member.address;
             if members.iter().any(twice) {
                 return Err(invalid(format!(
                     "has {text:?}, which repeats the name or address of another member"
                 )));
             }
-            members.push(Member {
-                name: name.to_owned(),
-                address: address.to_owned(),
-            });
+            members.push(member);
         }
         if members.is_empty() {
             return Err(invalid(

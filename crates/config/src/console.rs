@@ -3,11 +3,11 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use cairn_admin::listener::{BaseUrl, UrlError, is_reserved_path};
+use cairn_admin::listener::{BaseUrl, MetricsAccess, UrlError, is_reserved_path};
 use cairn_runtime::Secret;
 use serde::{Deserialize, Serialize};
 
-use crate::ConfigError;
+use crate::{Config, ConfigError};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -25,6 +25,8 @@ pub struct ConsoleSection {
     s3_url: String,
     /// File with the bearer token that `/metrics` requires; empty for none.
     metrics_token_file: PathBuf,
+    /// Whether other machines may read `/metrics` if no token is set.
+    public_metrics: bool,
 }
 
 impl ConsoleSection {
@@ -38,14 +40,18 @@ impl ConsoleSection {
         BaseUrl::parse_origin(&self.s3_url).ok()
     }
 
-    /// Reads the token in `console.metrics_token_file`, if that is set.
+    /// Returns the clients that may read `/metrics`. Reads the token in `console.metrics_token_file`, if that is set.
     ///
     /// # Errors
     /// The file is unreadable, or has no usable token.
-    pub fn metrics_token(&self) -> Result<Option<Secret<String>>, ConfigError> {
+    pub fn metrics_access(&self) -> Result<MetricsAccess, ConfigError> {
         let path = &self.metrics_token_file;
         if path.as_os_str().is_empty() {
-            return Ok(None);
+            return Ok(if self.public_metrics {
+                MetricsAccess::Public
+            } else {
+                MetricsAccess::Local
+            });
         }
         let invalid = |reason: &str| {
             ConfigError::value(
@@ -58,7 +64,7 @@ impl ConsoleSection {
         if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(invalid("expected one word of ASCII characters"));
         }
-        Ok(Some(Secret::new(token.to_owned())))
+        Ok(MetricsAccess::Token(Secret::new(token.to_owned())))
     }
 
     pub(super) fn check(&self) -> Result<(), ConfigError> {
@@ -83,6 +89,16 @@ impl ConsoleSection {
     }
 }
 
+impl Config {
+    /// Whether other machines can read `/metrics` without a token, and the operator has not chosen that.
+    pub fn has_unintended_public_metrics(&self) -> bool {
+        let console = &self.console;
+        !console.address.ip().to_canonical().is_loopback()
+            && console.metrics_token_file.as_os_str().is_empty()
+            && !self.is_set("console.public_metrics")
+    }
+}
+
 impl Default for ConsoleSection {
     fn default() -> Self {
         Self {
@@ -92,6 +108,7 @@ impl Default for ConsoleSection {
             public_url: String::new(),
             s3_url: String::new(),
             metrics_token_file: PathBuf::new(),
+            public_metrics: true,
         }
     }
 }
@@ -108,6 +125,24 @@ fn read(
 #[cfg(test)]
 mod tests {
     use crate::tests::load;
+
+    #[test]
+    fn open_console_needs_a_decision_about_its_metrics() {
+        for (settings, expected) in [
+            ("", false),
+            ("address = '0.0.0.0:9001'", true),
+            ("address = '0.0.0.0:9001'\npublic_metrics = true", false),
+            ("address = '0.0.0.0:9001'\npublic_metrics = false", false),
+            ("address = '0.0.0.0:9001'\nmetrics_token_file = 'a'", false),
+        ] {
+            let config = load(&format!("[console]\n{settings}"), &[]).unwrap();
+            assert_eq!(
+                config.has_unintended_public_metrics(),
+                expected,
+                "{settings}"
+            );
+        }
+    }
 
     #[test]
     fn urls_that_are_unsafe_or_cannot_work_are_refused() {

@@ -278,6 +278,8 @@ fn was_accepted(short: &str, setting: &Setting) -> bool {
                 | "engine.small_limit_bytes"
                 | "storage.disk_class"
                 | "storage.disk_classes"
+                | "storage.replace_lost_if_new"
+                | "node.state_directory"
                 | "cluster.away_grace"
                 | "cluster.abort_uploads_after"
                 | "cluster.provision_file"

@@ -43,6 +43,9 @@ pub struct StorageSection {
     /// Whether an empty directory becomes a new disk even if a disk of this node is missing. Set it to
     /// replace a lost disk.
     pub replace_lost: bool,
+    /// Like `storage.replace_lost`, but only for new volumes of `cairn storage`: directories that are a whole file
+    /// system, or were created after the node's last start.
+    pub replace_lost_if_new: bool,
     /// Time in milliseconds for which removed data stays readable, so that reads in progress can finish.
     pub read_grace_ms: u64,
     /// Time within which all data on a disk is read and verified once. 0 means only on request.
@@ -108,6 +111,7 @@ impl Default for StorageSection {
             disk_class: String::new(),
             disk_classes: Vec::new(),
             replace_lost: false,
+            replace_lost_if_new: false,
             read_grace_ms: 30_000,
             index_directory: PathBuf::new(),
             index_cache_bytes: 0,

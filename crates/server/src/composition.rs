@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use cairn_admin::Admin;
 use cairn_admin::status::ServerStatus;
+use cairn_admin::{Admin, SelfChecks};
 use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
 use cairn_client::{MetaClient, Peers, TopologyCache};
 use cairn_config::Config;
@@ -111,6 +111,7 @@ impl Roles {
         secrets: &Secrets,
         remotes: &Remotes,
         federation: &Federation,
+        checks: SelfChecks,
     ) -> Result<(Services, Admin)> {
         let clients = &self.clients;
         let federation = Some(federation);
@@ -152,7 +153,7 @@ impl Roles {
         if replaces_lost {
             clients.renew_lost_keys(&services.keys, secrets).await;
         }
-        let admin = services.admin(config, monitor);
+        let admin = services.admin(config, monitor.with_self_checks(checks));
         Ok((services, admin))
     }
 

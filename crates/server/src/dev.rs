@@ -13,6 +13,7 @@ mod small_machine;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
+use cairn_admin::SelfChecks;
 use cairn_cli::arguments::{DevArguments, ServerArguments};
 use cairn_cli::configure;
 use cairn_config::{Aliases, Config, Environment, RootKeys};
@@ -32,6 +33,7 @@ struct Plan {
     secrets: Secrets,
     remotes: Remotes,
     setup: Setup,
+    checks: SelfChecks,
     /// Memory that holds the object data, if the server runs with `--in-memory`.
     memory: Option<Memory>,
     /// Whether the banner needs the line that callers of `RustFS` wait for.
@@ -124,6 +126,7 @@ fn run_with(
         secrets,
         remotes,
         setup,
+        checks: SelfChecks::default(),
         memory,
         expects_rustfs: aliases.expects_rustfs,
         kms_key,

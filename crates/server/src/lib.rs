@@ -3,6 +3,7 @@
 //! This is a library, because Cargo compiles a library at the same time as its dependencies, but a binary only
 //! after them.
 
+mod abandoned_uploads;
 mod backup;
 mod certificate;
 mod clients;

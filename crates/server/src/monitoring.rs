@@ -9,8 +9,10 @@ use cairn_client::{Buckets, IdentityCache};
 use cairn_config::{Config, Role};
 use cairn_request_log::{AuditConfig, AuditLog};
 use cairn_runtime::{Metrics, Tasks};
+use cairn_types::namespace::APPLY_VERSION;
 use tokio::sync::watch;
 
+use crate::abandoned_uploads;
 use crate::clients::{Clients, ProcessContext};
 use crate::master_key::Secrets;
 use crate::remotes::Remotes;
@@ -82,7 +84,9 @@ impl<'a> MonitoredProcess<'a> {
         ProcessReport {
             name: self.name.to_owned(),
             tiers: config.tiers.keys().cloned().collect(),
+            apply_version: APPLY_VERSION,
             is_encryption_enabled: config.encryption.enabled,
+            aborts_uploads: !config.cluster.abort_uploads_after.get().is_zero(),
             ..ProcessReport::default()
         }
     }
@@ -117,8 +121,11 @@ impl<'a> MonitoredProcess<'a> {
         Monitor::new(inspector, clients.context.metrics.clone())
     }
 
-    /// Starts the periodic check of the cluster. A process that serves S3 also exports metrics of buckets.
+    /// Starts the periodic checks of the cluster. A process that serves S3 also exports metrics of buckets.
     pub(crate) fn start_monitor(self, monitor: Monitor, clients: &Clients, tasks: &Tasks) {
+        let (meta, topology) = (clients.meta.clone(), clients.topology.clone());
+        let searching = abandoned_uploads::keep_searching(meta, topology, monitor.self_checks());
+        tasks.spawn_essential("search abandoned uploads", searching);
         tasks.spawn_essential("monitor", monitor.run());
         if self.serves_s3 {
             let buckets = Buckets::new(clients.meta.clone());

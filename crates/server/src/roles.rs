@@ -6,6 +6,7 @@
 
 mod discovery;
 mod gateway;
+mod members;
 mod meta;
 mod registration;
 mod reporting;
@@ -20,12 +21,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use cairn_admin::Admin;
 use cairn_admin::listener::{AdminListener, Probe};
 use cairn_admin::status::Readiness;
+use cairn_admin::{Admin, SelfChecks};
 use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
 use cairn_client::reports::WriteHealth;
-use cairn_client::{MetaClient, Peers};
+use cairn_client::{MetaClient, Peers, TopologyCache};
 use cairn_config::{Config, Environment, Role, RootKeys};
 use cairn_federation::Federation;
 use cairn_request_log::AuditLog;
@@ -46,6 +47,7 @@ use crate::signals::{Signals, StopSignals};
 use crate::web_pages::WebPages;
 
 use discovery::DiscoveredCluster;
+use members::{KnownMembers, MemberFiles, MemberKeeper};
 pub(crate) use registration::wait_for_class_support;
 pub(crate) use restore::{check_nobody_runs, offered_disks};
 use stopping::Stop;
@@ -76,6 +78,8 @@ struct Process {
     readiness: SharedProbe,
     transport: Transport,
     stop: Stop,
+    members: KnownMembers,
+    checks: SelfChecks,
     /// State of the write probe, which only a gateway runs.
     write_health: watch::Sender<WriteHealth>,
     /// Number that distinguishes this run of the node from earlier ones. It is the start time of the process
@@ -141,12 +145,14 @@ async fn serve(setup: RoleSetup, signals: StopSignals) -> Result<()> {
         tasks: Tasks::new(),
     };
     let mut signals = Signals::new(signals, &context.tasks);
-    let transport = Transport::load(&config, role, &context.metrics, &context.tasks).await?;
+    let checks = SelfChecks::default();
+    let transport =
+        Transport::load(&config, role, &context.metrics, &checks, &context.tasks).await?;
     let console_listener = clients::bind(config.console.address, "console.address").await?;
     let readiness = SharedProbe::starting();
     let stop = Stop::new(Arc::clone(&context.clock));
     let console = AdminListener::new(context.metrics.clone(), readiness.probe(stop.clone()));
-    console.protect_metrics(config.console.metrics_token()?);
+    console.protect_metrics(config.console.metrics_access()?);
     let clock = Arc::clone(&context.clock);
     let authenticate = stopping::stop_check(&secrets.root.primary, &config.s3.region, clock);
     console.open_stop(authenticate, Arc::new(stop.clone()));
@@ -162,6 +168,8 @@ async fn serve(setup: RoleSetup, signals: StopSignals) -> Result<()> {
     console_tasks.spawn_essential("console listener", serving);
     let process = Process {
         incarnation: context.clock.now().as_millis(),
+        members: KnownMembers::new(config.members()?),
+        checks,
         config,
         secrets,
         remotes,
@@ -203,7 +211,7 @@ impl Process {
     }
 
     /// Starts a task that finds the metadata nodes again after they have moved. When they have not responded
-    /// to `client` for a while, the task tries the addresses in `cluster.members`. It passes those at which a
+    /// to `client` for a while, the task tries the configured and remembered addresses. It passes those at which a
     /// node responds to `client` and to `on_found`.
     fn start_rediscovery(
         &self,
@@ -212,15 +220,26 @@ impl Process {
         dialer: &Dialer,
         tasks: &Tasks,
         on_found: impl Fn(&[(NodeId, String)]) + Send + 'static,
-    ) -> Result<()> {
+    ) {
         let rediscovery = discovery::Rediscovery {
             cluster,
-            members: self.config.members()?,
+            members: self.members.clone(),
             dialer: dialer.clone(),
             client: client.clone(),
         };
         tasks.spawn_essential("seek metadata nodes", rediscovery.run(on_found));
-        Ok(())
+    }
+
+    /// Starts a task that keeps the present metadata nodes in `files`, for the next start.
+    fn remember_members(&self, files: MemberFiles, topology: &TopologyCache, tasks: &Tasks) {
+        let keeper = MemberKeeper {
+            members: self.members.clone(),
+            files,
+            topology: topology.clone(),
+            dialer: self.transport.dialer(),
+            checks: self.checks.clone(),
+        };
+        tasks.spawn_essential("remember metadata nodes", Box::pin(keeper.run()));
     }
 
     /// Creates clients for all other roles. Waits indefinitely for the topology.
@@ -258,6 +277,7 @@ impl Process {
             self.write_health.subscribe(),
             None,
         );
+        let monitor = monitor.with_self_checks(self.checks.clone());
         process.start_monitor(monitor.clone(), clients, tasks);
         services.admin(config, monitor)
     }

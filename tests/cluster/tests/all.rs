@@ -35,6 +35,7 @@ mod keys;
 mod lifecycle;
 mod master_key_objects;
 mod master_key_rotation;
+mod members;
 mod metadata_disk;
 mod metadata_nodes;
 mod moved;

@@ -60,20 +60,10 @@ fn removed_leader_hands_over_its_groups_while_it_keeps_running() {
     for voters in [2, 1] {
         let leader = root_leader(&cluster);
         cluster.admin_stdout(&["transfer-leader", "1", &leader]);
-        let dry_run = cluster.admin(&["remove-node", &leader, "--dry-run"]);
-        let removal = cluster.admin(&["remove-node", &leader]);
+        cluster.admin_stdout(&["remove-node", &leader, "--dry-run"]);
+        cluster.admin_stdout(&["remove-node", &leader]);
 
         let status = cluster.status();
-        let nodes = status.nodes.iter();
-        let remaining: Vec<String> = nodes
-            .filter(|node| node.name.starts_with("meta-") && node.name != leader)
-            .map(|node| format!("{}={}", node.name, node.address))
-            .collect();
-        let warning = format!("remaining metadata nodes ({})", remaining.join(", "));
-        for output in [dry_run, removal] {
-            let text = String::from_utf8_lossy(&output.stderr);
-            assert!(output.status.success() && text.contains(&warning), "{text}");
-        }
         assert!(
             status
                 .groups

@@ -2,6 +2,7 @@
 //! replaced, and leaves the status once its data is rebuilt.
 
 use std::fs;
+use std::time::SystemTime;
 
 use cairn_cluster_tests::cluster::Cluster;
 
@@ -42,6 +43,36 @@ fn missing_disk_is_replaced_by_the_command_or_at_a_start() {
     fs::remove_dir_all(&directories[1]).unwrap();
     start_with_replace_lost(&cluster);
     wait_until_rebuilt(&cluster);
+    cluster.finish(&["failed to open a disk"]);
+}
+
+#[test]
+fn new_volume_replaces_a_lost_disk_but_an_empty_mount_point_does_not() {
+    let size = ["--meta=1", "--gateways=1", "--storage=1", "--disks=2"];
+    let guard = "--set=storage.replace_lost_if_new=true";
+    let cluster = start_cluster("new-volume", &[&size[..], &[guard]].concat());
+    let disk = cluster.description().process("storage-1").data[0].clone();
+    cluster.control("stop", &["storage-1"]);
+    // The emptied directory is older than the last start, like the path below a mounted disk.
+    for entry in fs::read_dir(&disk).unwrap() {
+        let entry = entry.unwrap();
+        fs::rename(entry.path(), cluster.directory().join(entry.file_name())).unwrap();
+    }
+    let directory = fs::File::open(&disk).unwrap();
+    directory.set_modified(SystemTime::UNIX_EPOCH).unwrap();
+    cluster.control("start", &["storage-1"]);
+    cluster.wait_for_status("the disk is missing", |status| status.reports("is missing"));
+    assert!(cluster.log_of("storage-1").contains("replaces no disk"));
+    assert_eq!(fs::read_dir(&disk).unwrap().count(), 0);
+
+    cluster.control("stop", &["storage-1"]);
+    fs::remove_dir(&disk).unwrap();
+    fs::create_dir(&disk).unwrap();
+    cluster.control("start", &["storage-1"]);
+    cluster.wait_for_status("the volume is in service", |status| {
+        let disks = status.disks.iter();
+        disks.filter(|disk| disk.state == "in service").count() == 2
+    });
     cluster.finish(&["failed to open a disk"]);
 }
 

@@ -9,6 +9,7 @@ mod hangs;
 mod history;
 mod losses;
 mod media;
+mod upkeep;
 
 use std::fs;
 use std::path::Path;

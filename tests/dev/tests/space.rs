@@ -11,6 +11,7 @@ use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{Options, Server};
 use cairn_dev_tests::small_disk::SmallDisk;
 use cairn_dev_tests::wait::until;
+use cairn_dev_tests::{fake_time, lifecycle};
 use tokio::runtime::Runtime;
 
 use crate::fixture::{BUCKET, KIB, MIB, runtime};
@@ -174,4 +175,36 @@ fn upload_is_aborted_some_time_after_its_last_part_unless_the_collector_is_off()
     assert!(collector(&["on"]).contains("is on"));
     assert!(until(TIMEOUT, || !is_open("active", &active)));
     assert_eq!(server.error_lines(), Vec::<String>::new());
+}
+
+#[test]
+fn old_uploads_that_nothing_aborts_are_a_warning() {
+    let runtime = runtime();
+    let Some((_disk, _scratch, server)) = start("space-abandoned", &runtime) else {
+        return;
+    };
+    let parts = [Pattern::of("part", 0, 3 * MIB).bytes()];
+    for key in ["forgotten", "ruled"] {
+        let client = server.client();
+        let uploading = client.upload_parts(BUCKET, key, &parts);
+        runtime.block_on(uploading).unwrap();
+    }
+    let abort = "<AbortIncompleteMultipartUpload><DaysAfterInitiation>30</DaysAfterInitiation>\
+                 </AbortIncompleteMultipartUpload>";
+    let rules = lifecycle::put_rules(BUCKET, &[lifecycle::prefix_rule("ruled", abort)]);
+    server.root().send(rules).ok();
+    let mut options = server.options().clone();
+    server.kill();
+
+    let later = fake_time::environment("+8d");
+    options.environment.extend(later.clone());
+    let server = Server::start(&options);
+    let variables = later.each_ref().map(|(name, value)| (&**name, &**value));
+    let status = || server.admin_with(&["status"], &variables).stdout;
+    let expected = format!("({BUCKET}: 3.0 MiB), and nothing removes them");
+    assert!(
+        until(TIMEOUT, || status().contains(&expected)),
+        "{}",
+        status()
+    );
 }

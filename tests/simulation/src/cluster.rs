@@ -214,11 +214,13 @@ impl Node {
             .iter()
             .map(|drive| drive.dir.display().to_string())
             .collect();
+        let state = databases::path(&format!("{}-state", self.name));
         let own = [
             ("NODE_NAME", self.name.clone()),
             ("NODE_ADDRESS", self.machine.node_address()),
             ("CONSOLE_ADDRESS", self.machine.address(CONSOLE_PORT)),
             ("CLUSTER_MEMBERS", members.join(",")),
+            ("NODE_STATE_DIRECTORY", state.display().to_string()),
             match self.role {
                 Role::Gateway => ("S3_ADDRESS", self.machine.address(S3_PORT)),
                 Role::Storage => ("STORAGE_DIRECTORIES", drives.join(",")),

@@ -11,7 +11,7 @@ use crate::inspect::query_meta_nodes;
 use crate::manage::find::disks_of;
 use crate::manage::nodes::check_majority_without;
 pub use crate::manage::removal::Removal;
-use crate::manage::removal::{NodesToRemove, check_unused, nodes_to_remove};
+use crate::manage::removal::{NodesToRemove, check_unused};
 use crate::model::error::ChangeError;
 use crate::model::units::counted;
 
@@ -92,7 +92,7 @@ pub(crate) async fn check_node(
 ) -> Result<Removal, ChangeError> {
     let (manager, name) = (&admin.manager, &request.node);
     let layout = manager.layout().await?;
-    let nodes = match nodes_to_remove(&layout, name)? {
+    let nodes = match manager.nodes_to_remove(&layout, name).await? {
         NodesToRemove::Storage(nodes) => nodes,
         NodesToRemove::Meta(node) => {
             let mut all = layout.topology().meta_nodes.iter();

@@ -1,10 +1,15 @@
 //! Gateways, releases and the metadata format, from the reports of the running processes. Does no I/O.
 
+use std::time::Duration;
+
 use cairn_client::reports::{ListedProcess, ProcessList, Role};
 use cairn_types::namespace::APPLY_VERSION;
 
 use crate::model::status::{Finding, FindingKind, FormatStatus, NodeRole, NodeState, NodeStatus};
 use crate::model::units::name_order;
+
+/// Time after the start of a metadata node within which waiting gateways find the cluster.
+const GATEWAY_GRACE: Duration = Duration::from_secs(5);
 
 /// Adds their releases to the nodes that are up. `list` is `None` if this process runs all roles.
 pub(super) fn add_releases(nodes: &mut [NodeStatus], list: Option<&ProcessList>) {
@@ -44,6 +49,23 @@ pub(super) fn check_contact(nodes: &[NodeStatus], list: Option<&ProcessList>) ->
         FindingKind::StorageNodeCutOff.about(name, message)
     });
     findings.collect()
+}
+
+/// Reports a cluster without a gateway. `uptime` is that of this process. A gateway stays listed for ten seconds
+/// after its last call, which covers a restart.
+pub(super) fn check_gateways(list: &ProcessList, uptime: Duration) -> Option<Finding> {
+    let mut roles = list.processes.iter().map(|process| process.role);
+    if list.processes.is_empty() || roles.any(|role| role == Role::Gateway) {
+        return None;
+    }
+    Some(if list.is_complete && uptime >= GATEWAY_GRACE {
+        let message = "no gateway runs, so no client is served: start the gateways, or check their logs and their network";
+        FindingKind::NoGateway.about("", message)
+    } else {
+        let message = "no gateway has reported since the last start or election of the metadata nodes: repeat the command \
+                       in 10 seconds";
+        FindingKind::CheckPending.about("gateways", message)
+    })
 }
 
 /// Returns the gateways, ordered by name.
@@ -102,6 +124,30 @@ mod tests {
     use cairn_types::id::NodeId;
 
     use super::*;
+
+    #[test]
+    fn missing_gateway_is_a_problem_only_when_every_process_could_have_called() {
+        for (role, is_complete, uptime_seconds, expected) in [
+            (Role::Gateway, true, 60, None),
+            (Role::Gateway, false, 0, None),
+            (Role::Meta, true, 60, Some(FindingKind::NoGateway)),
+            (Role::Meta, false, 60, Some(FindingKind::CheckPending)),
+            (Role::Meta, true, 1, Some(FindingKind::CheckPending)),
+        ] {
+            let list = ProcessList {
+                processes: vec![ListedProcess {
+                    node: NodeId::new(1),
+                    role,
+                    report: None,
+                    is_caller: false,
+                }],
+                is_complete,
+                ..ProcessList::default()
+            };
+            let finding = check_gateways(&list, Duration::from_secs(uptime_seconds));
+            assert_eq!(finding.as_ref().and_then(FindingKind::of), expected);
+        }
+    }
 
     #[test]
     fn storage_node_is_cut_off_if_it_is_up_and_a_complete_list_lacks_it() {

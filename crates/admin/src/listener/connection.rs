@@ -158,7 +158,7 @@ impl Connection {
             return self.respond_with_page(mounted, request, peer).await;
         }
         let call = AuditedCall::of_request(&self.audit, &mut request, peer.address.ip());
-        let mut response = self.console.respond(request).await;
+        let mut response = self.console.respond(request, peer.address.ip()).await;
         if let Some(call) = call {
             call.end(response.status(), response.body().size_hint().lower());
         }

@@ -232,7 +232,7 @@ fn disk_by_prefix(topology: &Topology, text: &str) -> Result<DiskId, ChangeError
 fn unknown_node(text: &str, names: impl Iterator<Item = String>) -> ChangeError {
     let names: Vec<String> = names.collect();
     ChangeError::NoSuch(format!(
-        "unknown node {text}; known nodes: {}; nodes register when they start",
+        "unknown node {text}; known nodes: {}; nodes register when they start, but gateways never do",
         names.join(", ")
     ))
 }

@@ -15,7 +15,7 @@ use cairn_types::namespace::RootMutation;
 use tokio::time::sleep;
 
 use super::find::{NodeRecord, find, find_group, find_meta};
-use super::removal::{NodesToRemove, nodes_to_remove};
+use super::removal::NodesToRemove;
 use super::{ClusterManager, POLL_INTERVAL, timed_out};
 use crate::inspect::metadata::{GroupView, MetadataReport};
 use crate::inspect::{all_groups, chosen_voters, query_meta_nodes};
@@ -85,7 +85,7 @@ impl ClusterManager {
     /// All kinds of `ChangeError`.
     pub(crate) async fn remove_node(&self, name: &str) -> Result<ChangeResult, ChangeError> {
         let layout = self.layout().await?;
-        match nodes_to_remove(&layout, name)? {
+        match self.nodes_to_remove(&layout, name).await? {
             NodesToRemove::Meta(node) => self.remove_meta(&layout, node).await,
             NodesToRemove::Storage(nodes) => {
                 let name = nodes.first().map_or(name, |node| &node.name);

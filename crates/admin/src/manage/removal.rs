@@ -1,5 +1,7 @@
 //! Removal of storage nodes, and the mark that keeps data off a disk.
 
+use cairn_client::Reports;
+use cairn_client::reports::Role;
 use cairn_client::topology::Layout;
 use cairn_types::cluster::{MetaNode, StorageNode};
 use cairn_types::id::DiskId;
@@ -31,10 +33,7 @@ pub(crate) enum NodesToRemove<'a> {
 
 /// Finds the node to remove. A name may stand for a storage node together with those that it has replaced, but
 /// only if none of them is in use: otherwise the operator may mean the old one alone.
-pub(crate) fn nodes_to_remove<'a>(
-    layout: &'a Layout,
-    text: &str,
-) -> Result<NodesToRemove<'a>, ChangeError> {
+fn nodes_to_remove<'a>(layout: &'a Layout, text: &str) -> Result<NodesToRemove<'a>, ChangeError> {
     let topology = layout.topology();
     match find(topology, text) {
         Ok(NodeRecord::Meta(node)) => Ok(NodesToRemove::Meta(node)),
@@ -52,6 +51,30 @@ pub(crate) fn nodes_to_remove<'a>(
 }
 
 impl ClusterManager {
+    /// Finds the nodes to remove. The error explains that a running gateway with this name needs no removal.
+    pub(crate) async fn nodes_to_remove<'a>(
+        &self,
+        layout: &'a Layout,
+        text: &str,
+    ) -> Result<NodesToRemove<'a>, ChangeError> {
+        let found = nodes_to_remove(layout, text);
+        let topology = layout.topology();
+        let mut meta_names = topology.meta_nodes.iter().map(|node| &node.name);
+        let is_node =
+            meta_names.any(|name| name == text) || !storage_nodes(topology, text).is_empty();
+        if found.is_ok() || is_node || self.server.is_some() {
+            return found;
+        }
+        let list = Reports::new(self.meta.clone()).list().await;
+        let mut processes = list.iter().flat_map(|list| &list.processes);
+        if processes.any(|process| process.role == Role::Gateway && process.name() == text) {
+            return Err(ChangeError::NoSuch(format!(
+                "{text} is a gateway, which needs no removal: take it out of the load balancer, and stop it"
+            )));
+        }
+        found
+    }
+
     /// Starts or stops draining disks, without any check.
     pub(crate) async fn set_draining(
         &self,

@@ -6,12 +6,11 @@ use anyhow::Result;
 use cairn_admin::drain::{self, DrainAction, DrainRequest, DrainStatus};
 use cairn_admin::listener::api::{self, NodeReference};
 use cairn_admin::removal::{self, DiskRemoval, NodeRemovalCheck, Removal};
-use cairn_admin::status::NodeRole;
 use clap::Args;
 
 use super::progress::{Progress, Unit, WaitArguments, Waited, delay_note, request};
 use super::rebalance::moves_table;
-use super::{Cli, change, fetch, report_line};
+use super::{Cli, change, report_line};
 
 /// Arguments of `cairn admin drain`.
 #[derive(Debug, Args)]
@@ -93,16 +92,6 @@ pub(super) fn remove_disk(cli: &Cli, arguments: &RemoveDiskArguments) -> Result<
 }
 
 pub(super) fn remove_node(cli: &Cli, arguments: &RemoveNodeArguments) -> Result<ExitCode> {
-    let warning = members_warning(cli, &arguments.name);
-    let code = check_and_remove_node(cli, arguments)?;
-    // Not before a failure, because with `--json` standard error must then contain only the error.
-    if let Some(warning) = warning {
-        report_line(&warning);
-    }
-    Ok(code)
-}
-
-fn check_and_remove_node(cli: &Cli, arguments: &RemoveNodeArguments) -> Result<ExitCode> {
     let node = arguments.name.clone();
     // Without these options, the command also works with servers of earlier releases.
     if arguments.dry_run || arguments.wait.wait {
@@ -117,29 +106,6 @@ fn check_and_remove_node(cli: &Cli, arguments: &RemoveNodeArguments) -> Result<E
     }
     change(cli, api::REMOVE_NODE, &NodeReference { node })?;
     Ok(ExitCode::SUCCESS)
-}
-
-/// Returns a warning if `name` is a metadata node, because a process that has only the addresses of removed nodes
-/// cannot find the cluster. The cluster cannot check that: such a process may be stopped or cut off.
-fn members_warning(cli: &Cli, name: &str) -> Option<String> {
-    // The removal must also work without the right to read the status, and reports other errors itself.
-    let status = fetch(cli).ok()?;
-    let nodes = status.nodes.iter();
-    let (leaving, remaining): (Vec<_>, Vec<_>) = nodes
-        .filter(|node| node.role == NodeRole::Meta)
-        .partition(|node| node.name == name || node.id.to_string() == name);
-    if leaving.is_empty() {
-        return None;
-    }
-    let members: Vec<String> = remaining
-        .iter()
-        .map(|node| format!("{}={}", node.name, node.address))
-        .collect();
-    Some(format!(
-        "cairn: warning: a process can lose the cluster if its cluster.members lists none of the remaining \
-         metadata nodes ({}): correct and restart such processes",
-        members.join(", ")
-    ))
 }
 
 /// Drains the disks of a removal if they are in use. Returns an exit code if the removal must not follow.

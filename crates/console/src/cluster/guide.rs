@@ -78,6 +78,7 @@ macro_rules! guides {
 
 guides! {
     NoLeader => no_leader, Outage, requests_fail, Resumes, "groups";
+    NoGateway => no_gateway, Outage, no_clients, Operator, "nodes";
     UnreadableBlobs => unreadable_blobs, Outage, reads_fail, Resumes, "fsck";
     UnreadableVersions => unreadable_versions, Outage, reads_fail, Operator, "fsck";
     NoWriteQuorum => no_write_quorum, Outage, uploads_fail, Resumes, "disks";
@@ -96,6 +97,9 @@ guides! {
     ClockStepped => clock_stepped, Cause, expiry_held, Operator, "clock status";
     ImportHeld => import_held, Cause, copies_kept, Operator, "import status";
     StorageNodeUnreachable => storage_node_unreachable, Cause, fewer_shards, Repair, "census";
+    RestartBlocked => restart_blocked, Cause, stays_down, Operator, "status";
+    CertificateExpiring => certificate_expiring, Cause, connections_refused, Operator, "status";
+    NotChecked => not_checked, Effect, unknown_state, Resumes, "status";
     StorageNodeCutOff => storage_node_cut_off, Cause, old_topology, Operator, "nodes";
     DiskMissing => disk_missing, Cause, fewer_shards, Repair, "census";
     DiskOutOfService => disk_out_of_service, Cause, fewer_shards, Repair, "disks";
@@ -120,6 +124,9 @@ guides! {
     BackupFailing => backup_failing, Warning, old_backup, Resumes, "backup";
     BackupMissing => backup_missing, Warning, old_backup, Resumes, "backup";
     BackupHolding => backup_holding, Warning, old_copies, Resumes, "backup";
+    CertificateRenewalDue => certificate_renewal_due, Warning, connections_refused, Operator, "status";
+    UploadsAbandoned => uploads_abandoned, Warning, uploads_stay, Operator, "bucket list";
+    CheckPending => check_pending, Warning, unknown_state, Resumes, "status";
     RootKeysDiffer => root_keys_differ, Warning, root_refused, Operator, "nodes";
     UpgradeWaiting => upgrade_waiting, Warning, old_format, Resumes, "nodes";
     MasterKeyLost => master_key_lost, Warning, keys_fail, Operator, "status --all";

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
+use cairn_admin::SelfChecks;
 use cairn_runtime::{Tasks, text, threads};
 
 /// Interval at which the files are checked. The check compares their contents, because modification times may
@@ -43,13 +44,16 @@ impl<const N: usize> PemFiles<N> {
     ///
     /// Files are not written in an instant, nor all at the same moment, and the beginning of a file can be
     /// valid by itself. So contents are loaded only after two checks have read the same. If `load` fails, it
-    /// is tried again at each check, because a certificate may become valid with time; one warning is logged.
+    /// is tried again at each check, because a certificate may become valid with time; one warning is logged,
+    /// and `results` has an obstacle to a restart until the files are usable again.
     pub(crate) fn watch(
         mut self,
         settings: &'static str,
+        results: &SelfChecks,
         tasks: &Tasks,
         mut load: impl FnMut(&[Vec<u8>; N]) -> Result<()> + Send + 'static,
     ) {
+        let results = results.clone();
         tasks.spawn("watch certificate", async move {
             let (mut previous, mut checks) = (Ok(self.loaded.clone()), 0_u32);
             loop {
@@ -62,17 +66,27 @@ impl<const N: usize> PemFiles<N> {
                 }
                 checks = checks.saturating_add(1);
                 let loaded = match found {
-                    Ok(bytes) if bytes == self.loaded => continue,
-                    Ok(bytes) => load(&bytes.clone().map(decode)).map(|()| self.loaded = bytes),
+                    Ok(bytes) if bytes == self.loaded => Ok(()),
+                    Ok(bytes) => load(&bytes.clone().map(decode)).map(|()| {
+                        self.loaded = bytes;
+                        tracing::info!(settings, "reloaded TLS certificate");
+                    }),
                     Err(unreadable) => Err(anyhow!(unreadable)),
                 };
                 match loaded {
-                    Ok(()) => tracing::info!(settings, "reloaded TLS certificate"),
-                    Err(error) if checks == CHECKS_BEFORE_WARNING => tracing::warn!(
-                        settings,
-                        error = format!("{error:#}"),
-                        "failed to reload the TLS certificate; the previous one stays in use"
-                    ),
+                    Ok(()) => results.set_obstacle(settings, None),
+                    Err(error) if checks == CHECKS_BEFORE_WARNING => {
+                        tracing::warn!(
+                            settings,
+                            error = format!("{error:#}"),
+                            "failed to reload the TLS certificate; the previous one stays in use"
+                        );
+                        let obstacle = format!(
+                            "the certificate's files in the settings {settings} are unusable ({error:#}): put them back, or \
+                             install a new certificate with its key"
+                        );
+                        results.set_obstacle(settings, Some(obstacle));
+                    }
                     Err(_) => {}
                 }
             }

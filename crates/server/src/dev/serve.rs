@@ -83,7 +83,7 @@ async fn serve_until_stopped(
     let main_port = ReservedPort::main(&plan.config)?;
     let extra_ports = ReservedPort::extra(&plan.config)?;
     let frontend = Frontend::open_console(&plan.config, main_port.address, audit, context).await?;
-    let tls = certificate::load(&plan.config.s3, &context.metrics, &frontend.s3_tasks).await?;
+    let tls = certificate::load(&plan.config.s3, context, &plan.checks, &frontend.s3_tasks).await?;
     if let (Some(pages), Some(tls)) = (&frontend.pages, &tls) {
         pages.use_certificate(tls);
     }
@@ -159,7 +159,14 @@ impl Frontend {
             Arc::clone(&probe),
             s3_address.port(),
         );
-        console.protect_metrics(config.console.metrics_token()?);
+        console.protect_metrics(config.console.metrics_access()?);
+        if config.is_for_real_data && config.has_unintended_public_metrics() {
+            tracing::warn!(
+                address = %console_address,
+                "whoever reaches the console can read /metrics, with the names of all buckets: set console.public_metrics \
+                 to false, or set console.metrics_token_file; to keep the metrics public, set console.public_metrics to true"
+            );
+        }
         let pages = WebPages::mount(config, &console);
         let serving = Arc::clone(&console).serve(listener, audit.clone(), console_tasks.clone());
         console_tasks.spawn_essential("console listener", serving);
@@ -387,8 +394,15 @@ async fn start(
     }
     plan.config.s3.region = roles.machine.replicas.region(&plan.config);
     let opening = async {
+        let checks = plan.checks.clone();
         let (services, admin) = roles
-            .open_admin(&plan.config, &plan.secrets, &plan.remotes, federation)
+            .open_admin(
+                &plan.config,
+                &plan.secrets,
+                &plan.remotes,
+                federation,
+                checks,
+            )
             .await?;
         if let Some(name) = &plan.kms_key {
             create_missing_key(&services.keys, name).await;

@@ -1,4 +1,4 @@
-//! Cluster discovery. A starting process has only the addresses in `cluster.members`, and queries them for
+//! Cluster discovery. A starting process has only the addresses of its known members, and queries them for
 //! the cluster's identity and its current metadata nodes.
 
 use std::error::Error;
@@ -16,6 +16,11 @@ use cairn_rpc::tls::NodeName;
 use cairn_runtime::Backoff;
 use cairn_types::id::{ClusterId, GroupId, NodeId};
 use futures::future::join_all;
+
+use super::members::KnownMembers;
+
+/// Reason to disregard a member that has missed a restore.
+pub(super) const BEFORE_RESTORE: &str = "its metadata is from before the last restore";
 
 /// Timeout for a metadata node to identify itself.
 const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -51,7 +56,7 @@ pub(super) struct MemberResponse {
     /// `None` if the member did not respond.
     pub(super) identity: Option<Identity>,
     /// Reason why the member did not respond.
-    failure: Option<String>,
+    pub(super) failure: Option<String>,
 }
 
 /// Task that finds the metadata nodes again when they stop responding. It tries the host names in
@@ -62,7 +67,7 @@ pub(super) struct MemberResponse {
 /// but only that leader serves the topology.
 pub(super) struct Rediscovery {
     pub(super) cluster: ClusterId,
-    pub(super) members: Vec<Member>,
+    pub(super) members: KnownMembers,
     pub(super) dialer: Dialer,
     pub(super) client: MetaClient,
 }
@@ -74,10 +79,13 @@ pub(super) struct Attempts {
 }
 
 /// Queries all members until one of them belongs to an existing cluster.
-pub(super) async fn find_cluster(members: &[Member], dialer: &Dialer) -> Result<DiscoveredCluster> {
+pub(super) async fn find_cluster(
+    members: &KnownMembers,
+    dialer: &Dialer,
+) -> Result<DiscoveredCluster> {
     let mut attempts = Attempts::new();
     loop {
-        let responses = identify_members(members.iter().cloned(), dialer).await?;
+        let responses = members.identify(dialer, None).await?;
         if let Some(cluster) = existing_cluster(&responses)? {
             return Ok(cluster);
         }
@@ -88,9 +96,9 @@ pub(super) async fn find_cluster(members: &[Member], dialer: &Dialer) -> Result<
                 .count();
             tracing::warn!(
                 answering,
-                members = members.len(),
+                members = responses.len(),
                 causes = failures(&responses),
-                "waiting for the metadata nodes to create or open the cluster"
+                "waiting for the metadata nodes in cluster.members: start them, or correct that setting if they were replaced"
             );
         }
         attempts.wait().await;
@@ -154,13 +162,13 @@ pub(super) fn disregard_before_restore(
     cluster: ClusterId,
     restored_ms: u64,
 ) {
-    let is_outdated = |identity: &mut Identity| {
+    let is_outdated = |identity: &Identity| {
         let is_member = identity.cluster.is_some_and(|own| own.id == cluster);
         is_member && identity.is_initialized && identity.restored_ms < restored_ms
     };
     for response in responses {
-        if response.identity.take_if(is_outdated).is_some() {
-            response.failure = Some("its metadata is from before the last restore".to_owned());
+        if response.identity.as_ref().is_some_and(is_outdated) {
+            response.disregard(BEFORE_RESTORE);
         }
     }
 }
@@ -224,11 +232,19 @@ pub(super) fn existing_cluster(responses: &[MemberResponse]) -> Result<Option<Di
     Ok(discovered)
 }
 
+impl MemberResponse {
+    /// Treats the member as if it had not responded.
+    pub(super) fn disregard(&mut self, reason: &str) {
+        self.identity = None;
+        self.failure = Some(reason.to_owned());
+    }
+}
+
 impl Rediscovery {
     /// Runs forever. Passes new addresses to the client and to `on_found`.
     pub(super) async fn run(self, on_found: impl Fn(&[(NodeId, String)])) {
         // Nodes from before a restore must not be taken for the cluster while the restored ones are silent.
-        let first = identify_members(self.members.iter().cloned(), &self.dialer).await;
+        let first = self.members.identify(&self.dialer, None).await;
         let mut restored_ms = first.map_or(0, |first| last_restore_ms(&first, self.cluster));
         let mut rounds: u64 = 0;
         loop {
@@ -238,7 +254,7 @@ impl Rediscovery {
                 continue;
             }
             rounds += 1;
-            match identify_members(self.members.iter().cloned(), &self.dialer).await {
+            match self.members.identify(&self.dialer, None).await {
                 Ok(mut responses) => {
                     restored_ms = restored_ms.max(last_restore_ms(&responses, self.cluster));
                     disregard_before_restore(&mut responses, self.cluster, restored_ms);

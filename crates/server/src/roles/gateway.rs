@@ -13,6 +13,7 @@ use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_runtime::{Tasks, random};
 use cairn_types::id::NodeId;
 
+use super::members::MemberFiles;
 use super::stopping::Work;
 use super::{Process, discovery, registration, reporting, unless_stopped};
 use crate::clients::{self, Clients};
@@ -65,7 +66,7 @@ pub(super) async fn serve(
         tracing::info!(%address, "the active storage API is listening");
         sockets.push((socket, ListenerKind::ActiveStorage));
     }
-    let tls = certificate::load(&config.s3, &context.metrics, &frontend).await?;
+    let tls = certificate::load(&config.s3, context, &process.checks, &frontend).await?;
     if let (Some(pages), Some(tls)) = (pages, &tls) {
         pages.use_certificate(tls);
     }
@@ -122,17 +123,20 @@ async fn open(
         .federation(Arc::clone(&context.clock), tasks.clone())?;
     let dialer = process.transport.dialer();
     process.readiness.set(|| Readiness::NotReady("no-cluster"));
-    let discovered = discovery::find_cluster(&process.config.members()?, &dialer).await?;
+    let files = MemberFiles::in_directory(process.config.node.state_directory());
+    process.members.recall(&files, None).await;
+    let discovered = discovery::find_cluster(&process.members, &dialer).await?;
     let cluster = discovered.identity.id;
-    // A gateway stores nothing, so each start gets a new node id.
+    // A gateway stores no data, so each start gets a new node id.
     let caller = CallerIdentity::new(cluster, NodeId::new(random::u64()), Role::Gateway);
     let client = process.meta_client(caller.clone(), &dialer, &discovered)?;
-    process.start_rediscovery(&client, cluster, &dialer, tasks, |_| {})?;
+    process.start_rediscovery(&client, cluster, &dialer, tasks, |_| {});
     reporting::start(process, super::Role::Gateway, &client, tasks).await?;
     process
         .readiness
         .set(|| Readiness::NotReady("no-metadata-leader"));
     let clients = process.clients(client, caller, &dialer, tasks).await;
+    process.remember_members(files, &clients.topology, tasks);
     limit.client_connections(clients.connection_count())?;
     let adjusting = limit.clone().follow(clients.clone());
     tasks.spawn_essential("share out connections", adjusting);

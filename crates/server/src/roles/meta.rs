@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use cairn_admin::status::Readiness;
 use cairn_client::{MetaClient, MutateError, TopologyCache};
-use cairn_config::{Config, Member};
+use cairn_config::Config;
 use cairn_meta::{ClusterIdentity, Dial, GenesisError, Meta, MetaConfig, bootstrap};
 use cairn_rpc::identity::{CallerCheck, CallerIdentity, ClusterCell, RAFT_CALLERS, Role};
 use cairn_rpc::socket::{Dialer, Incoming};
@@ -25,6 +25,7 @@ use tonic::Code;
 use tonic::service::interceptor::InterceptedService;
 
 use super::discovery::{self, Attempts, DiscoveredCluster, MemberResponse};
+use super::members::MemberFiles;
 use super::stopping::{Neighborhood, Neighbors, TurnsService, Work};
 use super::{Process, registration, reporting, unless_stopped};
 use crate::backup::Backup;
@@ -45,8 +46,6 @@ struct JoiningNode<'a> {
     dialer: &'a Dialer,
     meta: &'a Meta,
     addresses: &'a Addresses,
-    /// Configured members other than this node.
-    others: Vec<Member>,
 }
 
 /// Runs the metadata node until a stop signal or a fatal failure.
@@ -109,7 +108,11 @@ async fn join(
     tasks: &Tasks,
 ) -> Result<Clients> {
     process.readiness.set(|| Readiness::NotReady("no-cluster"));
-    let joining = JoiningNode::new(process, dialer, meta, addresses)?;
+    let files = MemberFiles::in_database(&process.config.meta.directory);
+    if let Some(joined) = meta.cluster_identity() {
+        process.members.recall(&files, Some(joined.id)).await;
+    }
+    let joining = JoiningNode::new(process, dialer, meta, addresses);
     let discovered = joining.join_cluster().await?;
     let cluster = *served_cluster.get_or_init(|| discovered.identity.id);
     process
@@ -120,7 +123,7 @@ async fn join(
     let rediscovered = addresses.clone();
     process.start_rediscovery(&client, cluster, dialer, tasks, move |nodes| {
         rediscovered.write().extend(nodes.iter().cloned());
-    })?;
+    });
     reporting::start(process, super::Role::Meta, &client, tasks).await?;
     let members = process.config.members()?;
     let registering = async {
@@ -140,6 +143,7 @@ async fn join(
     }
     let clients = registered?;
     follow_topology(addresses, &clients.topology, tasks);
+    process.remember_members(files, &clients.topology, tasks);
     meta.keep_members();
     let responsible = Arc::downgrade(meta);
     let is_responsible: IsResponsible = Arc::new(move |group| {
@@ -164,13 +168,18 @@ async fn join(
         .stop
         .run(Work::Meta(Arc::clone(meta)), Some(neighbors));
     tasks.spawn_essential("prepare stop", preparing);
-    let ready = Arc::downgrade(meta);
-    process.readiness.set(move || match ready.upgrade() {
+    process.readiness.set(readiness(meta));
+    Ok(clients)
+}
+
+/// Creates the readiness probe of a node that has joined its cluster.
+fn readiness(meta: &Arc<Meta>) -> impl Fn() -> Readiness + use<> {
+    let meta = Arc::downgrade(meta);
+    move || match meta.upgrade() {
         Some(meta) if meta.is_ready() => Readiness::Ready,
         Some(_) => Readiness::NotReady("no-metadata-leader"),
         None => Readiness::NotReady("stopping"),
-    });
-    Ok(clients)
+    }
 }
 
 /// Starts all background work that follows the leaderships of this node.
@@ -244,19 +253,13 @@ impl<'a> JoiningNode<'a> {
         dialer: &'a Dialer,
         meta: &'a Meta,
         addresses: &'a Addresses,
-    ) -> Result<Self> {
-        let me = &process.config.node.name;
-        let members = process.config.members()?;
-        Ok(Self {
+    ) -> Self {
+        Self {
             process,
             dialer,
             meta,
             addresses,
-            others: members
-                .into_iter()
-                .filter(|member| member.name != *me)
-                .collect(),
-        })
+        }
     }
 
     /// Joins or creates a cluster:
@@ -267,8 +270,8 @@ impl<'a> JoiningNode<'a> {
     async fn join_cluster(&self) -> Result<DiscoveredCluster> {
         let mut attempts = Attempts::new();
         loop {
-            let others = self.others.iter().cloned();
-            let mut responses = discovery::identify_members(others, self.dialer).await?;
+            let me = Some(self.process.config.node.name.as_str());
+            let mut responses = self.process.members.identify(self.dialer, me).await?;
             if let Some(joined) = self.meta.cluster_identity() {
                 self.compare_restores(joined.id, &mut responses).await?;
                 // If nodes have moved, their registered addresses are outdated until the root group has a
@@ -609,7 +612,7 @@ mod tests {
     use cairn_runtime::{Metrics, SystemClock};
     use futures::future::{join_all, try_join_all};
 
-    use super::super::{SharedProbe, Stop, Transport};
+    use super::super::{KnownMembers, SharedProbe, Stop, Transport};
     use super::*;
     use crate::clients::ProcessContext;
     use crate::master_key::Secrets;
@@ -632,9 +635,11 @@ mod tests {
                 tasks: Tasks::new(),
             };
             let role = cairn_config::Role::Meta;
-            let transport = Transport::load(&config, role, &context.metrics, &context.tasks)
-                .await
-                .unwrap();
+            let checks = cairn_admin::SelfChecks::default();
+            let transport =
+                Transport::load(&config, role, &context.metrics, &checks, &context.tasks)
+                    .await
+                    .unwrap();
             let dialer = transport.dialer();
             let addresses = Addresses::default();
             let meta_config = meta_config(&config, dial(&addresses, &dialer));
@@ -648,6 +653,8 @@ mod tests {
             let process = Process {
                 secrets: Secrets::configured(root.unwrap(), &config, &Environment::default())
                     .unwrap(),
+                members: KnownMembers::new(config.members().unwrap()),
+                checks,
                 config,
                 remotes: crate::remotes::Remotes::default(),
                 audit: cairn_request_log::AuditLog::default(),
@@ -670,7 +677,7 @@ mod tests {
         }
 
         fn joining(&self) -> JoiningNode<'_> {
-            JoiningNode::new(&self.process, &self.dialer, &self.meta, &self.addresses).unwrap()
+            JoiningNode::new(&self.process, &self.dialer, &self.meta, &self.addresses)
         }
     }
 

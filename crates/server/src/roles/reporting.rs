@@ -5,6 +5,7 @@ mod own_address;
 use std::time::Duration;
 
 use anyhow::Result;
+use cairn_admin::SelfChecks;
 use cairn_admin::master_key::MasterKeys;
 use cairn_admin::status::Readiness;
 use cairn_client::reports::{ProcessReport, WriteHealth};
@@ -35,6 +36,7 @@ struct Reporter {
     report: ProcessReport,
     ring: Option<KeyRing>,
     write_health: watch::Receiver<WriteHealth>,
+    checks: SelfChecks,
 }
 
 /// Sends the first report, and starts the tasks that repeat it, reload the master keys and seal secrets
@@ -58,6 +60,7 @@ pub(super) async fn start(
         report: describe(process, role).await?,
         ring: keys.map(|keys| keys.ring.clone()),
         write_health: process.write_health.subscribe(),
+        checks: process.checks.clone(),
     };
     reporter.start(process.readiness.clone(), tasks).await?;
     let Some(keys) = keys else {
@@ -100,7 +103,7 @@ impl Reporter {
         let report = ProcessReport {
             master_keys: ids.map(KeyId::to_u64).collect(),
             write_failure: self.write_health.borrow().failure(),
-            ..self.report.clone()
+            ..self.checks.add_to(self.report.clone())
         };
         match self.reports.send(&report).await {
             Some(active) if active > APPLY_VERSION => Err(ReleaseTooOld(active)),
@@ -115,7 +118,6 @@ async fn describe(process: &Process, role: Role) -> Result<ProcessReport> {
     let config = &process.config;
     let mut report = ProcessReport {
         release: env!("CARGO_PKG_VERSION").to_owned(),
-        apply_version: APPLY_VERSION,
         ..MonitoredProcess::new(role, config).report(config)
     };
     if role == Role::Gateway {
@@ -194,6 +196,7 @@ mod tests {
             report: ProcessReport::default(),
             ring: None,
             write_health: watch::Sender::default().subscribe(),
+            checks: SelfChecks::default(),
         }
     }
 

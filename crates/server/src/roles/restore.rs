@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use cairn_admin::SelfChecks;
 use cairn_client::TopologyCache;
 use cairn_config::{Config, Member, Role};
 use cairn_crypto::KeyRing;
@@ -25,7 +26,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// does not identify itself counts too: it may be paused, or have another certificate authority.
 pub(crate) async fn check_nobody_runs(config: &Config, members: Vec<Member>) -> Result<()> {
     let tasks = Tasks::new();
-    let transport = Transport::load(config, Role::Meta, &Metrics::new(), &tasks).await;
+    let transport = load_transport(config, &tasks).await;
     tasks.stop();
     for response in discovery::identify_members(members.into_iter(), &transport?.dialer()).await? {
         let Member { name, address } = &response.member;
@@ -49,9 +50,15 @@ pub(crate) async fn offered_disks(
     keys: KeyRing,
     tasks: &Tasks,
 ) -> Result<FoundDisks> {
-    let transport = Transport::load(config, Role::Meta, &Metrics::new(), tasks).await?;
+    let transport = load_transport(config, tasks).await?;
     let (_, incoming) = transport.listen(config).await?;
     Ok(cairn_disk_backup::collect_offers(incoming, keys, tasks).await)
+}
+
+/// Loads the certificate of the stopped metadata node.
+async fn load_transport(config: &Config, tasks: &Tasks) -> Result<Transport> {
+    let (metrics, checks) = (Metrics::new(), SelfChecks::default());
+    Transport::load(config, Role::Meta, &metrics, &checks, tasks).await
 }
 
 /// Extends the check of a storage node's callers: in a restored cluster, metadata nodes must be registered.

@@ -3,6 +3,7 @@
 mod directories;
 mod registered;
 mod shared_disks;
+mod volumes;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,6 +25,7 @@ use cairn_types::id::{ClusterId, NodeId};
 use tonic::service::interceptor::InterceptedService;
 
 use super::discovery::DiscoveredCluster;
+use super::members::MemberFiles;
 use super::stopping::{Neighborhood, Neighbors, TurnsService, Work};
 use super::{Process, discovery, registration, reporting, unless_stopped};
 use crate::clients;
@@ -106,21 +108,14 @@ async fn start(
     let paths = process.config.storage.directories.clone();
     let labelled = blocking(move || identify_all(&paths, LABEL_TIMEOUT)).await??;
     process.readiness.set(|| Readiness::NotReady("no-cluster"));
-    let discovered = find_cluster(process, &dialer).await?;
+    let files = MemberFiles::on_disks(process.config.storage.directories.clone());
+    let own_cluster = labelled.map(|(cluster, _)| cluster);
+    let discovered = find_own_cluster(process, &files, own_cluster, &dialer).await?;
     let cluster = discovered.identity.id;
-    if let Some((labelled_cluster, _)) = labelled
-        && labelled_cluster != cluster
-    {
-        bail!(
-            "the disks belong to cluster {labelled_cluster}, but the nodes in cluster.members belong to cluster \
-             {cluster}: correct storage.directories or cluster.members. If the metadata was lost, keep the disks, stop \
-             the metadata nodes, start this node again, and run `cairn admin restore-metadata --from-disks`"
-        );
-    }
     let node = labelled.map_or_else(|| NodeId::new(random::u64()), |(_, node)| node);
     let caller = CallerIdentity::new(cluster, node, Role::Storage);
     let client = process.meta_client(caller.clone(), &dialer, &discovered)?;
-    process.start_rediscovery(&client, cluster, &dialer, services, |_| {})?;
+    process.start_rediscovery(&client, cluster, &dialer, services, |_| {});
     reporting::start(process, super::Role::Storage, &client, services).await?;
     let mut row = own_row(process, node);
     let topology = registration::topology(&client).await;
@@ -130,15 +125,15 @@ async fn start(
     let incarnations = known.map(|known| known.incarnation);
     row.incarnation = registration::next_incarnation(incarnations, row.incarnation);
     registration::check_storage(&topology, cluster, &dialer, &row).await?;
-    let is_new = labelled.is_none() && !process.config.storage.replace_lost;
-    if is_new && has_disks(layout.topology(), &row.name) {
+    let replaces_lost = replaces_lost(process, layout.topology(), node).await;
+    if labelled.is_none() && !replaces_lost && has_disks(layout.topology(), &row.name) {
         bail!(
             "the cluster has disks of node {}, but none of them is in storage.directories: mount them, or set \
              storage.replace_lost if they are lost",
             row.name
         );
     }
-    let storage = open(process, mount, &topology, cluster, node, services).await?;
+    let storage = open(process, mount, &topology, node, replaces_lost, services).await?;
     storage.watch(&topology);
     let peers = Peers::new(caller.clone(), dialer.clone(), []);
     serve_grpc(
@@ -163,14 +158,38 @@ async fn start(
     };
     running.register_at_start().await?;
     topology.watch(services);
+    process.remember_members(files, &topology, services);
     let neighborhood = Neighborhood::PlacementGroups;
     let neighbors = Neighbors::new(node, neighborhood, topology, dialer, caller, turns.clone());
     Ok((running, neighbors))
 }
 
+/// Finds the cluster, which must be `labelled` if the disks have labels.
+async fn find_own_cluster(
+    process: &Process,
+    files: &MemberFiles,
+    labelled: Option<ClusterId>,
+    dialer: &Dialer,
+) -> Result<DiscoveredCluster> {
+    let Some(labelled) = labelled else {
+        return find_cluster(process, dialer).await;
+    };
+    process.members.recall(files, Some(labelled)).await;
+    let discovered = find_cluster(process, dialer).await?;
+    let cluster = discovered.identity.id;
+    if labelled != cluster {
+        bail!(
+            "the disks belong to cluster {labelled}, but the nodes in cluster.members belong to cluster \
+             {cluster}: correct storage.directories or cluster.members. If the metadata was lost, keep the disks, stop \
+             the metadata nodes, start this node again, and run `cairn admin restore-metadata --from-disks`"
+        );
+    }
+    Ok(discovered)
+}
+
 /// Waits for the metadata nodes. If that takes a while, offers the disks to a restore at their addresses.
 async fn find_cluster(process: &Process, dialer: &Dialer) -> Result<DiscoveredCluster> {
-    let members = process.config.members()?;
+    let members = process.members.all();
     let offering = async {
         tokio::time::sleep(OFFER_DELAY).await;
         let contents =
@@ -186,7 +205,7 @@ async fn find_cluster(process: &Process, dialer: &Dialer) -> Result<DiscoveredCl
         anyhow::Ok(())
     };
     tokio::select! {
-        found = discovery::find_cluster(&members, dialer) => found,
+        found = discovery::find_cluster(&process.members, dialer) => found,
         Err(error) = offering => Err(error),
     }
 }
@@ -205,14 +224,15 @@ async fn open(
     process: &Process,
     mount: Mount,
     topology: &TopologyCache,
-    cluster: ClusterId,
     node: NodeId,
+    replaces_lost: bool,
     tasks: &Tasks,
 ) -> Result<Storage> {
+    let cluster = topology.current().topology().cluster;
     let section = &process.config.storage;
     let contents = DirectoryContents::read(&section.directories, LABEL_TIMEOUT).await;
     let registered = RegisteredDisks::of(&topology.current(), node);
-    let mut config = contents.select(&section.directories, &registered, section.replace_lost);
+    let mut config = contents.select(&section.directories, &registered, replaces_lost);
     crate::composition::apply_storage_settings(&process.config, &mut config);
     config.node_name.clone_from(&process.config.node.name);
     config.mount = mount;
@@ -223,6 +243,22 @@ async fn open(
     let opening =
         blocking(move || Storage::open(&config, node, cluster, clock, &tasks, &metrics)).await;
     Ok(opening??)
+}
+
+/// Whether empty directories take the place of missing disks.
+async fn replaces_lost(process: &Process, topology: &Topology, node: NodeId) -> bool {
+    let (section, name) = (&process.config.storage, &process.config.node.name);
+    if section.replace_lost || !section.replace_lost_if_new {
+        return section.replace_lost;
+    }
+    let runs = topology.nodes.iter();
+    let runs = runs.filter(|known| known.id == node || known.name == *name);
+    match runs.map(|known| known.incarnation).max() {
+        Some(started_ms) => {
+            volumes::are_labelled_or_new(&section.directories, started_ms, LABEL_TIMEOUT).await
+        }
+        None => false,
+    }
 }
 
 /// Whether disks of a node with this name are registered.

@@ -4,14 +4,15 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
+use cairn_admin::SelfChecks;
 use cairn_config::{Config, Role};
 use cairn_rpc::identity;
 use cairn_rpc::socket::{self, Dialer, Incoming};
-use cairn_rpc::tls::{Credentials, Tls};
+use cairn_rpc::tls::{Credentials, Tls, Validity};
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, SystemClock, Tasks, polling};
 
-use crate::certificate::PemFiles;
+use crate::certificate::{self, PemFiles};
 use crate::clients::cannot_listen;
 
 /// Interval at which the remaining lifetime of the certificate is checked.
@@ -19,6 +20,8 @@ const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Interval at which a warning about the expiry of the same certificate is repeated.
 const EXPIRY_WARNING_INTERVAL: Duration = Duration::from_hours(1);
+
+const SETTING: &str = "tls.certificate_file";
 
 /// Factory of the dialer and the listener of a process.
 pub(super) struct Transport {
@@ -37,6 +40,7 @@ impl Transport {
         config: &Config,
         role: Role,
         metrics: &Metrics,
+        checks: &SelfChecks,
         tasks: &Tasks,
     ) -> Result<Self> {
         let role = match role {
@@ -45,7 +49,7 @@ impl Transport {
             Role::Storage => identity::Role::Storage,
         };
         let tls = if config.tls.is_enabled() {
-            Some(load_tls(config, role, metrics, tasks).await?)
+            Some(load_tls(config, role, metrics, checks, tasks).await?)
         } else {
             tracing::info!(
                 "connections between roles are not encrypted, so nodes listen on loopback only; set \
@@ -78,6 +82,7 @@ async fn load_tls(
     config: &Config,
     role: identity::Role,
     metrics: &Metrics,
+    checks: &SelfChecks,
     tasks: &Tasks,
 ) -> Result<Tls> {
     let (section, name) = (&config.tls, config.node.name.clone());
@@ -102,20 +107,25 @@ async fn load_tls(
     let first = credentials(files.contents(), role, &name).map_err(with_advice)?;
     tracing::info!(certificate = %first.holder(), "connections between roles use mutual TLS");
     let expiry = metrics.gauge("cairn_rpc_certificate_expiry_time_seconds", &[]);
-    expiry.set(gauge_value(first.validity().not_after.as_secs()));
+    let results = checks.clone();
+    let publish = move |validity: Validity| {
+        expiry.set(gauge_value(validity.not_after.as_secs()));
+        results.set_certificate(certificate::reported(SETTING, validity));
+    };
+    publish(first.validity());
     let cluster = first.holder().cluster().to_owned();
     let tls = Tls::new(first);
     let in_use = tls.clone();
-    files.watch("tls.*", tasks, move |contents| {
+    files.watch("tls.*", checks, tasks, move |contents| {
         let renewed = credentials(contents, role, &name)?;
         let holder = renewed.holder();
         ensure!(
             holder.cluster() == cluster,
             "the certificate is for {holder}, but this process belongs to cluster {cluster}"
         );
-        let not_after = renewed.validity().not_after;
+        let validity = renewed.validity();
         in_use.replace(renewed);
-        expiry.set(gauge_value(not_after.as_secs()));
+        publish(validity);
         Ok(())
     });
     tasks.spawn("warn of expiry", warn_of_expiry(tls.clone()));

@@ -52,6 +52,18 @@ macro_rules! kinds {
 kinds! {
     /// A Raft group has no reachable leader.
     NoLeader = "no-leader", PROBLEM;
+    /// No gateway has called the leader of the root group lately.
+    NoGateway = "no-gateway", PROBLEM;
+    /// A part of the status that may hide problems could not be collected.
+    NotChecked = "not-checked", PROBLEM;
+    /// A part of the status could not be collected yet.
+    CheckPending = "check-pending", WARNING;
+    /// A running process could not start again.
+    RestartBlocked = "restart-blocked", PROBLEM;
+    /// A certificate is about to expire, or has expired.
+    CertificateExpiring = "certificate-expiring", PROBLEM;
+    /// A certificate should have been renewed by now.
+    CertificateRenewalDue = "certificate-renewal-due", WARNING;
     /// A metadata node does not respond.
     MetaNodeUnreachable = "meta-node-unreachable", PROBLEM;
     /// A metadata node is still catching up.
@@ -108,6 +120,8 @@ kinds! {
     MasterKey = "master-key", PROBLEM;
     /// A disk for shards or metadata will be full soon.
     DiskNearlyFull = "disk-nearly-full", WARNING;
+    /// Old unfinished uploads take space, and nothing aborts them.
+    UploadsAbandoned = "uploads-abandoned", WARNING;
     /// The root keys of a metadata node differ from those of this process.
     RootKeysDiffer = "root-keys-differ", WARNING;
     /// The next metadata format is not active yet.

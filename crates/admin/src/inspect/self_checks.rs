@@ -1,0 +1,84 @@
+//! Results of the checks that a process makes in the background, for its reports and its status.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use cairn_client::reports::{ProcessReport, ReportedCertificate};
+use cairn_runtime::Mutex;
+
+/// Maximum length of `ProcessReport::restart_obstacle` in bytes.
+const OBSTACLE_LEN_MAX: usize = 400;
+
+/// Latest results of the background checks of this process. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub struct SelfChecks(Arc<Mutex<CheckResults>>);
+
+/// Bytes in the parts of abandoned multipart uploads, by the name of their bucket.
+pub type AbandonedUploads = BTreeMap<String, u64>;
+
+#[derive(Debug, Default)]
+struct CheckResults {
+    obstacles: BTreeMap<&'static str, String>,
+    certificates: BTreeMap<String, ReportedCertificate>,
+    abandoned_uploads: AbandonedUploads,
+}
+
+impl SelfChecks {
+    /// Records why this process could not start again, or clears the obstacle that `source` has recorded before.
+    /// `obstacle` is one line with the cause and the remedy, and is cut after 400 bytes. Of several obstacles, the
+    /// status shows one at a time.
+    pub fn set_obstacle(&self, source: &'static str, obstacle: Option<String>) {
+        let obstacles = &mut self.0.lock().obstacles;
+        if let Some(mut obstacle) = obstacle {
+            obstacle.truncate(obstacle.floor_char_boundary(OBSTACLE_LEN_MAX));
+            obstacles.insert(source, obstacle);
+        } else {
+            obstacles.remove(source);
+        }
+    }
+
+    /// Records a certificate in use, in place of the previous one of its setting.
+    pub fn set_certificate(&self, certificate: ReportedCertificate) {
+        let setting = certificate.setting.clone();
+        self.0.lock().certificates.insert(setting, certificate);
+    }
+
+    /// Records the result of a search for abandoned uploads.
+    pub fn set_abandoned_uploads(&self, uploads: AbandonedUploads) {
+        self.0.lock().abandoned_uploads = uploads;
+    }
+
+    /// Returns `report` with the obstacle to a restart and the certificates.
+    #[must_use]
+    pub fn add_to(&self, report: ProcessReport) -> ProcessReport {
+        let results = self.0.lock();
+        let obstacle = results.obstacles.values().next();
+        ProcessReport {
+            restart_obstacle: obstacle.cloned().unwrap_or_default(),
+            certificates: results.certificates.values().cloned().collect(),
+            ..report
+        }
+    }
+
+    pub(super) fn abandoned_uploads(&self) -> AbandonedUploads {
+        self.0.lock().abandoned_uploads.clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn obstacles_are_cut_to_fit_and_cleared_by_their_sources() {
+        let checks = SelfChecks::default();
+        let reported = || checks.add_to(ProcessReport::default()).restart_obstacle;
+        checks.set_obstacle("a", Some("€".repeat(200)));
+        checks.set_obstacle("b", Some("second".to_owned()));
+        assert_eq!(reported(), "€".repeat(133));
+        checks.set_obstacle("a", None);
+        assert_eq!(reported(), "second");
+        checks.set_obstacle("b", None);
+        assert_eq!(reported(), "");
+    }
+}

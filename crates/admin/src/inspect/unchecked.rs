@@ -1,0 +1,40 @@
+//! Findings for the parts of a status that could not be collected. Does no I/O.
+
+use cairn_client::reports::ProcessList;
+
+use crate::model::status::{ClusterStatus, Finding, FindingKind};
+
+/// Reports a list that no metadata node has returned. `list` is `None` if this process runs all roles.
+pub(super) fn check_list(list: Option<&ProcessList>, known: &[Finding]) -> Option<Finding> {
+    let is_missing = list.is_some_and(|list| list.processes.is_empty());
+    let message = "gateways, certificates and the ability to restart were not checked, because no metadata node listed the \
+                   processes in time: repeat the command, and check the load of the metadata nodes";
+    (is_missing && !has_problem(known)).then(|| FindingKind::NotChecked.about("", message))
+}
+
+/// Reports that the feeds were not read. This is only a warning, like all findings about feeds.
+pub(super) fn check_feeds(status: &ClusterStatus) -> Option<Finding> {
+    let message = "events and replication were not checked, because the metadata did not respond in time: run \
+                   `cairn admin events status`";
+    (status.feeds.is_none() && !has_problem(&status.findings))
+        .then(|| FindingKind::CheckPending.about("feeds", message))
+}
+
+/// Whether a problem is known. It explains missing responses, and keeps the status from being healthy.
+fn has_problem(findings: &[Finding]) -> bool {
+    findings.iter().any(|finding| !finding.warning)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_list_is_a_problem_unless_another_one_explains_it() {
+        let missing = ProcessList::default();
+        assert!(check_list(Some(&missing), &[]).is_some_and(|finding| !finding.warning));
+        let outage = [FindingKind::NoLeader.about(0, "")];
+        assert_eq!(check_list(Some(&missing), &outage), None);
+        assert_eq!(check_list(None, &[]), None);
+    }
+}
