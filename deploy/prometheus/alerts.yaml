@@ -22,8 +22,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Requests fail or data is at risk: {{ $labels.kind }}. Run `cairn admin status`."
+      - alert: CairnNoGateway
+        expr: max by (namespace, job) (cairn_cluster_problems{job="cairn",kind="no-gateway"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: No gateway runs, so no client is served. Start the gateways, or read their logs.
       - alert: CairnProblem
-        expr: max by (namespace, job, kind) (cairn_cluster_problems{job="cairn",kind!~"no-leader|no-write-quorum|writes-refused|unreadable-blobs|meta-disk-full|replicas-differ|master-key"}) > 0
+        expr: max by (namespace, job, kind) (cairn_cluster_problems{job="cairn",kind!~"no-gateway|no-leader|no-write-quorum|writes-refused|unreadable-blobs|meta-disk-full|replicas-differ|master-key"}) > 0
         for: 2m
         labels: {severity: warning}
         annotations:

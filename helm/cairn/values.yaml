@@ -179,9 +179,10 @@ storage:
       zone: ""
       # Class of the group's disks, such as hdd. They then hold only the S3 storage classes that are mapped to it.
       diskClass: ""
-  # Lets a pod take an empty volume in place of a lost one, which repair then fills. Set it to false if a volume
-  # can look empty without being lost, such as a local path whose disk is not mounted. This restarts nothing.
-  replaceLost: true
+  # Whether a pod takes an empty volume in place of a lost one, which repair then fills. ifNew takes a whole file
+  # system or a newly created directory, but not the path of a disk that is not mounted. true takes any empty
+  # volume, and false none. A change restarts nothing.
+  replaceLost: ifNew
   # Time for which an upgrade waits for the data of the pods that it removes. After it, the upgrade fails and
   # the drain goes on. Keep it below Helm's --timeout.
   drainTimeoutSeconds: 240

@@ -17,6 +17,7 @@ x-meta-environment: &meta-environment
   CAIRN_NODE_ADDRESS: 0.0.0.0:9101
   CAIRN_META_DIRECTORY: /data/meta
   CAIRN_POOL_PROFILE: 2+2
+  CAIRN_CLUSTER_ABORT_UPLOADS_AFTER: 7d
 
 x-storage-environment: &storage-environment
   <<: *environment
@@ -26,6 +27,7 @@ x-storage-environment: &storage-environment
 x-gateway-environment: &gateway-environment
   <<: *environment
   CAIRN_ENGINE_SPOOL_DIRECTORY: /data
+  CAIRN_NODE_STATE_DIRECTORY: /data
   CAIRN_S3_TRUSTED_PROXIES: ${NETWORK_PREFIX:-172.29.90}.254
   # HAProxy needs two health checks to notice that a gateway is stopping.
   CAIRN_S3_DRAIN_DELAY_MS: 3s

@@ -130,6 +130,9 @@ tls:
   key_file: /etc/cairn/tls/{{ $file }}.key
 node:
   name: $(POD_NAME)
+  {{- if eq $role "gateway" }}
+  state_directory: /var/spool/cairn
+  {{- end }}
   {{- with get (dict "meta" "9101" "storage" "9201") $role }}
   address: "{{ $any }}:{{ . }}"
   advertise: $(POD_NAME).{{ $name }}-{{ $role }}.{{ $domain }}:{{ . }}
@@ -186,6 +189,10 @@ arguments in them. Arguments: the root context and the workload.
 - name: CAIRN_STORAGE_REPLACE_LOST
   valueFrom:
     configMapKeyRef: {name: {{ include "cairn.name" $root }}-cluster, key: replace-lost}
+- name: CAIRN_STORAGE_REPLACE_LOST_IF_NEW
+  valueFrom:
+    {{- /* Optional, because a rollback to an earlier chart removes the key before it replaces the pods. */}}
+    configMapKeyRef: {name: {{ include "cairn.name" $root }}-cluster, key: replace-lost-if-new, optional: true}
 {{- end }}
 {{- range $settings := list (include "cairn.settings" . | fromYaml) $workload.settings }}
 {{- range $section, $keys := $settings }}

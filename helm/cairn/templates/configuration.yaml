@@ -18,7 +18,8 @@ metadata:
   {{- include "cairn.metadata" (list . "cluster") | nindent 2 }}
 data:
   members: {{ join "," $members | quote }}
-  replace-lost: {{ quote .Values.storage.replaceLost }}
+  replace-lost: {{ eq (toString .Values.storage.replaceLost) "true" | quote }}
+  replace-lost-if-new: {{ eq (toString .Values.storage.replaceLost) "ifNew" | quote }}
 {{- end }}
 {{- if not .Values.provisioning.existingSecret }}
 ---

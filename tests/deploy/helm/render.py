@@ -140,6 +140,15 @@ class Objects(Case):
         for before in matrix()["defaults"].of_kind("StatefulSet", "Deployment"):
             self.assertEqual(pod_of(grown.get(before["kind"], before["metadata"]["name"])), pod_of(before))
 
+    def test_by_default_only_a_new_volume_replaces_a_lost_one(self) -> None:
+        for release, expected in (
+            (matrix()["defaults"], ["false", "true"]),
+            (render({"storage": {"replaceLost": True}}), ["true", "false"]),
+            (render({"storage": {"replaceLost": False}}), ["false", "false"]),
+        ):
+            data = release.get("ConfigMap", "cairn-cluster")["data"]
+            self.assertEqual([data["replace-lost"], data["replace-lost-if-new"]], expected)
+
     def test_options_of_a_group_are_merged_over_those_of_its_role(self) -> None:
         release = matrix()["production"]
         self.assertEqual(
@@ -385,6 +394,13 @@ class Monitoring(Case):
         file.write_text(yaml.safe_dump({"groups": [*self.rules()["groups"], {"name": "dashboard", "rules": queries}]}))
         self.succeeds(tools.promtool(), "check", "rules", "--lint=none", file)
 
+    def test_a_cluster_without_a_gateway_raises_one_critical_alert(self) -> None:
+        labels = f'job="cairn",namespace="{NAMESPACE}",kind="no-gateway"'
+        series = [{"series": f"cairn_cluster_problems{{{labels}}}", "values": "1x3"}]
+        alerts = 'count by (severity) (ALERTS{alertstate="firing"})'
+        check = {"expr": alerts, "eval_time": "3m", "exp_samples": [{"labels": '{severity="critical"}', "value": 1}]}
+        self.check_alerts(series, check)
+
     def test_an_expiring_certificate_raises_an_alert_only_for_this_release(self) -> None:
         series = [
             {
@@ -399,6 +415,9 @@ class Monitoring(Case):
             "eval_time": "1m",
             "exp_samples": [{"labels": f'{{namespace="{NAMESPACE}"}}', "value": 1}],
         }
+        self.check_alerts(series, check)
+
+    def check_alerts(self, series: list[Object], check: Object) -> None:
         test = {"interval": "1m", "input_series": series, "promql_expr_test": [check]}
         directory = self.directory()
         (directory / "rules.yaml").write_text(yaml.safe_dump(self.rules()))
