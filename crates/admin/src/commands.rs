@@ -70,6 +70,8 @@ pub struct Admin {
     pub keys: Keys,
     /// Master keys of this process, if it has any.
     pub master_keys: Option<MasterKeys>,
+    /// Writes those keys to a file.
+    pub master_key_saver: Option<keys::MasterKeySaver>,
     /// `None` in a process without a gateway.
     pub outbound: Option<Arc<Outbound>>,
 }

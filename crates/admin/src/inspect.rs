@@ -215,7 +215,7 @@ impl Inspector {
                 .count(data_groups, &summary.affected, STATUS_TIMEOUT),
             self.keys
                 .check_root_keys(&metadata, self.meta.clock().now()),
-            self.keys.check_master_keys(list.as_ref()),
+            self.check_keys(list.as_ref(), &metadata),
         );
         let server = self.server.as_ref().map(|server| server.borrow().clone());
         let mut storage = StorageReport::new(&inventory, &summary, &counts, server.as_ref());

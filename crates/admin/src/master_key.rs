@@ -8,8 +8,10 @@
 //! - A new secret is sealed with the first key that all processes have, so all of them can open it.
 //! - Stored secrets are sealed again once all processes have the same key first. While their files differ,
 //!   nothing is sealed again.
-//! - A key is unused once it seals no secret, and no process has had it first for a while.
+//! - A key is unused once it seals no secret, no process has had it first for a while, and the newest backups
+//!   work without it.
 
+mod backups;
 mod holders;
 mod reseal;
 mod secrets;
@@ -25,6 +27,8 @@ use futures::future::BoxFuture;
 
 use crate::model::error::ChangeError;
 
+pub(crate) use backups::Backups;
+pub use backups::UnusedKeys;
 pub(crate) use holders::KeyHolders;
 use secrets::access_keys;
 pub(crate) use secrets::master_keys_of;

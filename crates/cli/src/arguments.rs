@@ -619,6 +619,10 @@ pub struct RestoreArguments {
     /// History to restore, if several copies of the cluster have written backups. The refusal lists the numbers.
     #[arg(long, value_name = "NUMBER", conflicts_with_all = ["from_replica", "from_disks"])]
     pub history: Option<u64>,
+    /// File with the master key, which --from-disks needs [default: `cluster.master_key_file`, or master.key in the
+    /// directories].
+    #[arg(long, value_name = "FILE")]
+    pub master_key_file: Option<PathBuf>,
     /// Continue even if the source is damaged, so that some of its changes cannot be restored.
     #[arg(long)]
     pub accept_loss: bool,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use cairn_admin::master_key::secret_counts;
 use cairn_admin::status::ServerStatus;
 use cairn_admin::{Admin, SelfChecks};
 use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
@@ -26,7 +27,7 @@ use crate::clients::{self, Clients, ProcessContext};
 use crate::directories::{DISK, Directories, Directory, canonical};
 use crate::machine::pool::PoolKeeper;
 use crate::machine::{Machine, Progress};
-use crate::master_key::Secrets;
+use crate::master_key::{Secrets, remedy_for_key_file};
 use crate::monitoring::DEV;
 use crate::remotes::Remotes;
 use crate::replicas::Replicas;
@@ -137,6 +138,7 @@ impl Roles {
         // The order matters. The key is checked before it is stored, so that a missing key file is never
         // replaced by a wrong key. It is stored before the admin API exists, so that it is durable before it
         // encrypts anything.
+        secrets.choose_master_key(&secret_counts(directory.accounts(), &cluster_keys))?;
         secrets.check_master_key(directory.accounts(), &cluster_keys, replaces_lost)?;
         secrets.store_master_key()?;
         let write_health = watch::Sender::default();
@@ -170,8 +172,10 @@ impl Roles {
         identities.latest().await.context("read the access keys")?;
         identities.watch(tasks);
         if let Some(loaded) = &secrets.master_key {
-            loaded.watch(clients.meta.clone(), tasks);
+            let (meta, checks) = (clients.meta.clone(), admin.monitor.self_checks());
+            loaded.watch(Some(meta), checks, remedy_for_key_file(""), tasks);
         }
+        services.keep_vault_token(&admin.monitor, tasks);
         if let Some(keys) = services.master_keys.clone() {
             tasks.spawn_essential("reseal secrets", keys.keep_resealing());
         }

@@ -326,14 +326,16 @@ impl Machine {
     /// Publishes the state for `cairn admin` and for `pool`.
     pub(crate) async fn publish(&mut self, secrets: &Secrets) {
         let published = self.status.borrow().directories.clone();
-        let keys = secrets.clone();
+        // The rounds begin only after the master key has been checked against the metadata.
+        let (keys, may_write) = (secrets.clone(), self.progress.rounds > 0);
         let read = move |one: &Directory| {
             Some((
                 medium_of(&one.path, &published)?,
-                keys.has_master_key_in(&one.path),
+                keys.tend_master_key_in(one, may_write),
             ))
         };
         let facts = self.directories.in_each(Directory::is_present, read).await;
+        secrets.forget_absent_copies(|path| facts.contains_key(path));
         let (voters, holders) = (self.replicas.voters(), &self.directories.roster.holders);
         let is_current = |node: NodeId| {
             voters.contains(&node) && (holders.is_empty() || holders.contains(&node.get()))
@@ -349,6 +351,7 @@ impl Machine {
                     .node_in(&one.meta_path())
                     .is_some_and(is_current),
             has_master_key: facts.get(&one.path).is_some_and(|facts| facts.1),
+            master_key_warning: secrets.master_key_warning(&one.path),
             ..facts
                 .get(&one.path)
                 .map_or_else(DirectoryStatus::default, |facts| facts.0.clone().into())
@@ -360,6 +363,7 @@ impl Machine {
             status.metadata_copies_wanted = replica_count(self.places().len());
             status.has_witness = self.directories.has_witness();
             status.master_key_source = secrets.master_key_source();
+            status.master_key_error = secrets.master_key_error();
         });
     }
 }

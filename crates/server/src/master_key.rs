@@ -4,30 +4,36 @@
 //! a single server generates a key. It stores the key as `D/master.key` beside each metadata replica (`D/meta`),
 //! so that the key survives as long as the metadata does. `cairn serve` also creates a configured file.
 
+mod copies;
+mod file;
 mod reload;
+mod save;
+mod stored;
 
-use std::io;
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
-use cairn_admin::master_key::UnreadableKeys;
+use anyhow::{Context, Result, anyhow, bail};
+use cairn_admin::master_key::{SecretCounts, UnreadableKeys};
 use cairn_client::Identities;
-use cairn_config::{Config, Environment, RootKeys, atomic_file};
+use cairn_config::{Config, Environment, RootKeys};
 use cairn_crypto::{KeyRing, MasterKey, parse_keys};
-use cairn_runtime::{Mutex, text};
+use cairn_runtime::Mutex;
 use cairn_types::encryption::ClusterKey;
 
-use crate::directories::{Directories, canonical};
+use crate::directories::{Directories, Directory, canonical};
 
-/// File name of the key in a directory of `cairn dev`.
+use copies::Copies;
+use file::Content;
+use stored::StoredCopies;
+
+/// File name of the key in a directory of a single server.
 const FILE: &str = "master.key";
 
 /// Environment variable with the key, without the prefix `CAIRN_`.
 const VARIABLE: &str = "MASTER_KEY";
-
-/// Maximum length of a key file in bytes.
-const LEN_MAX: u64 = 4096;
 
 /// Secret keys of a process.
 #[derive(Debug, Clone)]
@@ -40,15 +46,30 @@ pub(crate) struct Secrets {
     missing_key_files: Vec<PathBuf>,
     /// Configured file or variable that has the master key, or is to get it.
     source: Option<PathBuf>,
+    /// Copies that the start has found in the directories.
+    stored: StoredCopies,
+    /// Whether the loaded keys were configured, and not taken from those copies or generated.
+    is_configured: bool,
 }
 
 /// Master keys of a process, with their source.
 #[derive(Debug, Clone)]
 pub(crate) struct LoadedKeys {
     pub(crate) ring: KeyRing,
-    /// Files with equal contents that the keys are reloaded from; empty if the keys come from the
-    /// environment.
-    files: Arc<Mutex<Vec<PathBuf>>>,
+    place: Place,
+    /// Reason why a restart would not find these keys.
+    error: Arc<Mutex<Option<String>>>,
+}
+
+/// Place from which the master keys are reloaded.
+#[derive(Debug, Clone)]
+enum Place {
+    /// The environment or a pipe, which cannot be read again.
+    Fixed,
+    /// The configured file. Its links are not resolved, because Kubernetes replaces them.
+    File(PathBuf),
+    /// The directories of a single server.
+    Directories(Arc<Copies>),
 }
 
 impl Secrets {
@@ -76,51 +97,68 @@ impl Secrets {
         };
         Ok(Self {
             root,
+            is_configured: master_key.is_some(),
             master_key,
+            stored: StoredCopies::default(),
             missing_key_files: Vec::new(),
             source: file.or(variable),
         })
     }
 
-    /// Ensures that there is a master key. Uses the configured key or the one stored in the directories, or
-    /// else generates one. Blocks, but writes nothing: see `store_master_key`.
+    /// Ensures that there is a master key. Uses the configured keys or all that are stored in the directories, or
+    /// else generates one. Blocks, but writes nothing: see `choose_master_key` and `store_master_key`.
     ///
     /// # Errors
-    /// When there are different keys, or a file cannot be read.
+    /// When the key is in the directories, and none of its copies can be read.
     pub(crate) fn with_stored_key(mut self, directories: &Directories) -> Result<Self> {
-        let mut files: Vec<PathBuf> = directories
-            .responsive()
-            .map(|one| one.path.join(FILE))
-            .collect();
-        let configured = self.ring().map(KeyRing::keys);
-        let keys = match (configured, read_copies(&files)?) {
-            (Some(configured), Some((path, stored))) => {
-                // A rotation from the stored keys to configured ones begins with both in the configuration.
-                ensure!(
-                    stored.iter().all(|key| configured.contains(key)),
-                    "the configured master key differs from {}, which may have encrypted objects and users' secret keys: \
-                     configure the key from that file, or no key at all; after a completed rotation, delete that file",
-                    path.display()
-                );
-                return Ok(self);
-            }
-            // A configured key is not written to the directories: the operator keeps it.
-            (Some(_), None) => return Ok(self),
-            (None, Some((_, keys))) => keys,
-            (None, None) => vec![MasterKey::generate()],
-        };
-        if let Some(file) = &self.source {
-            self.missing_key_files = vec![file.clone()];
-            self.master_key = Some(LoadedKeys::new(keys, vec![file.clone()]));
+        let files = directories.responsive();
+        self.stored = StoredCopies::read(files.map(|one| (one.path.join(FILE), one.is_present())));
+        // A configured key is not written to the directories: the operator keeps it.
+        if self.is_configured {
             return Ok(self);
         }
-        let known = directories.replicas.iter().map(|(_, replica)| replica);
-        let replicas = known.chain(&directories.damaged).chain(&directories.vacant);
-        let paths = replicas.map(|replica| key_path(replica));
-        self.missing_key_files = paths.filter(|path| !path.exists()).collect();
-        files.extend(self.missing_key_files.iter().cloned());
-        self.master_key = Some(LoadedKeys::new(keys, files));
+        let mut keys = self.stored.all_keys()?;
+        let is_new = keys.is_empty();
+        if is_new {
+            keys.push(MasterKey::generate());
+        }
+        if let Some(file) = &self.source {
+            let mut away = directories.expected().filter(|one| !one.is_present());
+            if is_new || away.all(|one| !file.starts_with(&one.path)) {
+                self.missing_key_files = vec![file.clone()];
+            }
+            self.master_key = Some(LoadedKeys::new(keys, Place::File(file.clone())));
+            return Ok(self);
+        }
+        if is_new {
+            let known = directories.replicas.iter().map(|(_, replica)| replica);
+            let replicas = known.chain(&directories.damaged).chain(&directories.vacant);
+            self.missing_key_files = replicas.map(|replica| key_path(replica)).collect();
+        }
+        self.master_key = Some(LoadedKeys::new(keys, Place::Directories(Arc::default())));
         Ok(self)
+    }
+
+    /// Narrows the keys from the directories down to those of the copy that fits the stored `secrets`.
+    ///
+    /// # Errors
+    /// When the keys are configured, and lack a needed one that a directory has.
+    pub(crate) fn choose_master_key(&self, secrets: &SecretCounts) -> Result<()> {
+        let Some(ring) = self.ring() else {
+            return Ok(());
+        };
+        if !self.is_configured {
+            if let Some(keys) = self.stored.choose(secrets) {
+                ring.replace(keys);
+            }
+        } else if let Some(path) = self.stored.needed_besides(&ring.keys(), secrets) {
+            bail!(
+                "the configured master key differs from {}, which may have encrypted objects and users' secret keys: \
+                 add the lines of that file to the configured key, or configure no key at all",
+                path.display()
+            );
+        }
+        Ok(())
     }
 
     /// Returns the master keys, if there are any.
@@ -159,7 +197,8 @@ impl Secrets {
         }
     }
 
-    /// Writes the master key to the files that should have it. Blocks, with a sync for each file.
+    /// Writes a generated master key to its files, and creates a configured file that is missing. Blocks, with a
+    /// sync for each file.
     ///
     /// # Errors
     /// When a file cannot be written.
@@ -169,7 +208,10 @@ impl Secrets {
             return Ok(());
         };
         for path in &self.missing_key_files {
-            write(path, &keys).with_context(|| unusable(path))?;
+            if let Some(directory) = path.parent().filter(|_| self.source.is_some()) {
+                create_private(directory)?;
+            }
+            file::replace(path, &keys)?;
             tracing::info!(path = %path.display(), key = %key.id(), "stored the master key");
         }
         Ok(())
@@ -177,27 +219,57 @@ impl Secrets {
 
     /// Stores the master key in a directory that gets a replica, unless the key is kept apart. Blocks.
     pub(crate) fn copy_master_key_to(&self, directory: &Path) -> Result<()> {
-        let (Some(loaded), None) = (&self.master_key, &self.source) else {
-            return Ok(());
-        };
-        let path = directory.join(FILE);
-        if !path.exists() {
-            write(&path, &loaded.ring.keys()).with_context(|| unusable(&path))?;
+        match (self.copies(), self.ring()) {
+            (Some(copies), Some(ring)) => copies.provide(directory, ring),
+            _ => Ok(()),
         }
-        let mut files = loaded.files.lock();
-        if !files.contains(&path) {
-            files.push(path);
-        }
-        Ok(())
     }
 
-    /// Whether a directory has a file with the master key. Blocks.
-    pub(crate) fn has_master_key_in(&self, directory: &Path) -> bool {
-        directory.join(FILE).exists()
-            || self
+    /// Reads the key file in a present directory, and returns whether it has the keys in use. Unless the key is
+    /// kept apart, also repairs the file if `may_write`. Blocks.
+    pub(crate) fn tend_master_key_in(&self, directory: &Directory, may_write: bool) -> bool {
+        let Some(loaded) = &self.master_key else {
+            return false;
+        };
+        let (path, keys) = (&directory.path, loaded.ring.keys());
+        let Some(copies) = self.copies().filter(|_| may_write && !directory.is_removed) else {
+            let is_source = self
                 .source
                 .as_ref()
-                .is_some_and(|file| file.starts_with(directory))
+                .is_some_and(|file| file.starts_with(path));
+            let first = keys.get(..1).unwrap_or_default();
+            return (is_source && self.master_key_error().is_none())
+                || Content::read(&path.join(FILE)).has_all(first);
+        };
+        let is_mounted = || {
+            let found = directory.read_again();
+            found.is_some_and(|found| found.is_same_as(directory))
+        };
+        copies.tend(path, &loaded.ring, directory.replica.is_some(), is_mounted)
+    }
+
+    /// Forgets the key files in the directories that are away.
+    pub(crate) fn forget_absent_copies(&self, is_present: impl Fn(&Path) -> bool) {
+        if let Some(copies) = self.copies() {
+            copies.retain(is_present);
+        }
+    }
+
+    /// Returns the message for an operator about the key file in a directory.
+    pub(crate) fn master_key_warning(&self, directory: &Path) -> Option<String> {
+        self.copies()?.warning(directory)
+    }
+
+    /// Returns the reason why a restart would not find the master keys in use.
+    pub(crate) fn master_key_error(&self) -> Option<String> {
+        self.master_key.as_ref()?.error.lock().clone()
+    }
+
+    fn copies(&self) -> Option<&Copies> {
+        match &self.master_key.as_ref()?.place {
+            Place::Directories(copies) => Some(copies),
+            Place::Fixed | Place::File(_) => None,
+        }
     }
 
     /// Returns the configured file or variable with the master key.
@@ -209,23 +281,34 @@ impl Secrets {
 }
 
 impl LoadedKeys {
-    fn new(keys: Vec<MasterKey>, files: Vec<PathBuf>) -> Self {
-        let ring = KeyRing::new(keys);
-        let files = Arc::new(Mutex::new(files));
-        Self { ring, files }
+    fn new(keys: Vec<MasterKey>, place: Place) -> Self {
+        Self {
+            ring: KeyRing::new(keys),
+            place,
+            error: Arc::default(),
+        }
     }
 }
 
-/// Returns the configured keys together with those beside `disks`; `None` if there are none. Blocks.
+/// Returns the advice for a process whose key file is unusable. `options` select that process in `cairn admin`.
+pub(crate) fn remedy_for_key_file(options: &str) -> String {
+    format!(
+        "do not stop it, because it has the key in memory: put the right file back, or run `cairn admin key \
+         save-master{options}`"
+    )
+}
+
+/// Returns the configured keys together with all those beside `disks`; `None` if there are none. Blocks.
 pub(crate) fn existing_keys(
     config: &Config,
     environment: &Environment,
     disks: &[PathBuf],
 ) -> Result<Option<KeyRing>> {
-    let files: Vec<_> = disks.iter().map(|disk| key_path(disk)).collect();
-    let configured = configured_keys(config, environment)?.map(|loaded| loaded.ring.keys());
-    let stored = read_copies(&files)?.map(|(_, keys)| keys);
-    let keys: Vec<_> = configured.into_iter().chain(stored).flatten().collect();
+    let stored = StoredCopies::read(disks.iter().map(|disk| (key_path(disk), true))).all_keys();
+    let keys = match configured_keys(config, environment)? {
+        Some(loaded) => [loaded.ring.keys(), stored.unwrap_or_default()].concat(),
+        None => stored?,
+    };
     Ok((!keys.is_empty()).then(|| KeyRing::new(keys)))
 }
 
@@ -240,9 +323,19 @@ fn configured_keys(config: &Config, environment: &Environment) -> Result<Option<
                 let invalid =
                     |error| anyhow!("invalid environment variable CAIRN_MASTER_KEY: {error}");
                 let keys = parse_keys(value).map_err(invalid)?;
-                Some(LoadedKeys::new(keys, Vec::new()))
+                Some(LoadedKeys::new(keys, Place::Fixed))
             }
-            (None, false) => Some(LoadedKeys::new(read(file)?, vec![file.clone()])),
+            (None, false) => {
+                let keys = Content::read(file)
+                    .into_keys(file)
+                    .map_err(|reason| anyhow!(reason))?;
+                let place = if file.is_file() {
+                    Place::File(std::path::absolute(file)?)
+                } else {
+                    Place::Fixed
+                };
+                Some(LoadedKeys::new(keys, place))
+            }
             (None, true) => None,
         },
     )
@@ -253,44 +346,13 @@ fn key_path(part: &Path) -> PathBuf {
     part.with_file_name(FILE)
 }
 
-/// Reads those of `files` that exist, and checks that they are equal. Returns the first one with its keys;
-/// `None` if none exists. Blocks.
-fn read_copies(files: &[PathBuf]) -> Result<Option<(PathBuf, Vec<MasterKey>)>> {
-    let mut existing = files.iter().filter(|path| path.exists());
-    let Some(first) = existing.next() else {
-        return Ok(None);
-    };
-    let keys = read(first)?;
-    for second in existing {
-        ensure!(
-            read(second)? == keys,
-            "{} and {} contain different master keys: leave out a directory that belongs to another server; otherwise \
-             keep a copy of both files, and give both the same, right lines",
-            first.display(),
-            second.display()
-        );
-    }
-    Ok(Some((first.clone(), keys)))
-}
-
-fn read(path: &Path) -> Result<Vec<MasterKey>> {
-    let content = text::read_file(path, LEN_MAX).with_context(|| unusable(path))?;
-    let invalid = |reason| anyhow!("invalid master key file {}: {reason}", path.display());
-    parse_keys(&content).map_err(invalid)
-}
-
-fn unusable(path: &Path) -> String {
-    format!("cannot use the master key file {}", path.display())
-}
-
-/// Writes keys atomically and durably, readable by its owner only.
-fn write(path: &Path, keys: &[MasterKey]) -> io::Result<()> {
-    let mut lines = String::new();
-    for key in keys {
-        lines.push_str(key.to_text().expose());
-        lines.push('\n');
-    }
-    atomic_file::write(path, 0o600, &lines)
+/// Creates a directory and its missing parents, accessible by their owner only. Blocks.
+fn create_private(directory: &Path) -> Result<()> {
+    let created = DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(directory);
+    created.with_context(|| format!("cannot create {} for the master key", directory.display()))
 }
 
 #[cfg(test)]
@@ -311,6 +373,7 @@ mod tests {
         let directories = Directories::at(paths).unwrap();
         let secrets = secrets(&Config::default(), variables)?;
         let secrets = secrets.with_stored_key(&directories)?;
+        secrets.choose_master_key(&SecretCounts::new())?;
         secrets.store_master_key()?;
         Ok(secrets.ring().unwrap().keys())
     }
@@ -352,7 +415,6 @@ mod tests {
         assert_eq!(mode & 0o777, 0o600);
         fs::remove_dir_all(first).unwrap();
         assert_eq!(master_key(&paths, &[]).unwrap(), key);
-        assert!(has_key(first));
     }
 
     #[test]
@@ -367,15 +429,17 @@ mod tests {
     }
 
     #[test]
-    fn different_keys_are_refused() {
+    fn start_needs_one_usable_copy_and_refuses_another_configured_key() {
         let root = tempfile::tempdir().unwrap();
         let paths = vec![root.path().join("a"), root.path().join("b")];
-        master_key(&paths, &[]).unwrap();
+        let key = master_key(&paths, &[]).unwrap();
         let other = [("CAIRN_MASTER_KEY", &*"0f".repeat(32))];
         let error = master_key(&paths, &other).unwrap_err().to_string();
         assert!(error.contains("configured master key differs"), "{error}");
-        fs::write(paths[1].join(FILE), "0f".repeat(32)).unwrap();
+        fs::write(paths[0].join(FILE), "0f").unwrap();
+        assert_eq!(master_key(&paths, &[]).unwrap(), key);
+        fs::write(paths[1].join(FILE), "").unwrap();
         let error = master_key(&paths, &[]).unwrap_err().to_string();
-        assert!(error.contains("contain different master keys"), "{error}");
+        assert!(error.contains("invalid master key file"), "{error}");
     }
 }

@@ -1,7 +1,10 @@
 //! Metrics that describe a process, its audit log, and its background checks of the cluster.
 
+use std::sync::Arc;
+
 use anyhow::{Context, Result};
 use cairn_admin::inspect::{Inspector, KeyChecks};
+use cairn_admin::master_key::UnusedKeys;
 use cairn_admin::status::ServerStatus;
 use cairn_admin::{Monitor, gauges};
 use cairn_client::reports::{ProcessReport, WriteHealth};
@@ -107,6 +110,8 @@ impl<'a> MonitoredProcess<'a> {
             identities: IdentityCache::new(clients.meta.clone()),
             cluster_keys: clients.cluster_keys.clone(),
             root: secrets.root.primary.signer(config),
+            unused_keys: UnusedKeys::default(),
+            vault_token: Arc::default(),
         };
         let mut inspector = Inspector::new(
             clients.meta.clone(),

@@ -55,6 +55,9 @@ pub(super) fn run(
     if let Some(url) = arguments.from_backup.as_ref().filter(|url| !url.is_empty()) {
         config.backup.url.clone_from(url);
     }
+    if let Some(file) = &arguments.master_key_file {
+        config.cluster.master_key_file.clone_from(file);
+    }
     let server = StoppedServer::named_by(arguments, &config, target.config.is_some())?;
     let (restore, mut restored) = match &server {
         Some(server) => block_on(Box::pin(server.prepare(&config, &environment, arguments)))??,

@@ -279,6 +279,7 @@ impl Process {
         );
         let monitor = monitor.with_self_checks(self.checks.clone());
         process.start_monitor(monitor.clone(), clients, tasks);
+        services.keep_vault_token(&monitor, tasks);
         services.admin(config, monitor)
     }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cairn_admin::buckets::{BucketAdmin, BucketOptions};
+use cairn_admin::keys::MasterKeySaver;
 use cairn_admin::manage::ClusterManager;
 use cairn_admin::master_key::MasterKeys;
 use cairn_admin::users::Users;
@@ -13,6 +14,7 @@ use cairn_federation::Federation;
 use cairn_identity::{IdentityConfig, IdentityService};
 use cairn_keys::{Keys, KeysConfig};
 use cairn_policy::{Credential, Identity};
+use cairn_runtime::Tasks;
 use cairn_s3::dialect::Dialect;
 use cairn_types::id::ClusterId;
 
@@ -29,6 +31,7 @@ pub(crate) struct Services {
     pub(crate) keys: Keys,
     /// `None` if the process has no master key.
     pub(crate) master_keys: Option<MasterKeys>,
+    master_key_saver: Option<MasterKeySaver>,
 }
 
 impl Services {
@@ -71,11 +74,28 @@ impl Services {
                 .map(Federation::provider_names)
                 .unwrap_or_default(),
         };
+        let own_directory = if clients.is_cluster() {
+            let of_node = Some(config.meta.directory.clone()).filter(|path| path.is_dir());
+            of_node.or_else(|| config.node.state_directory())
+        } else {
+            config.state_directory()
+        };
         Self {
+            master_key_saver: secrets
+                .master_key
+                .as_ref()
+                .map(|keys| keys.saver(own_directory)),
             clients: clients.clone(),
             identities: IdentityService::new(meta.clone(), keys.clone(), identity_config),
             keys,
             master_keys,
+        }
+    }
+
+    /// Starts the task that renews Vault's token, if there is one.
+    pub(crate) fn keep_vault_token(&self, monitor: &Monitor, tasks: &Tasks) {
+        if let Some(renewing) = monitor.keep_vault_token(&self.keys) {
+            tasks.spawn_essential("renew the token for Vault", renewing);
         }
     }
 
@@ -118,6 +138,7 @@ impl Services {
             buckets: BucketAdmin::new(Buckets::new(clients.meta.clone()), bucket_options),
             keys: self.keys.clone(),
             master_keys: self.master_keys.clone(),
+            master_key_saver: self.master_key_saver.clone(),
             outbound: None,
         }
     }

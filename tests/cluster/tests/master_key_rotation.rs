@@ -20,7 +20,13 @@ use tokio::runtime::Runtime;
 use crate::feature_gate::wait_for_json;
 use crate::fixture::{TIMEOUT, runtime, start_cluster};
 
-const SMALL: [&str; 4] = ["--meta=1", "--storage=1", "--gateways=2", "--profile=1+0"];
+const SMALL: [&str; 5] = [
+    "--meta=1",
+    "--storage=1",
+    "--gateways=2",
+    "--profile=1+0",
+    "--set=backup.interval=200ms",
+];
 const NEW_KEY: &str = "0f1e2d3c4b5a69780f1e2d3c4b5a69780f1e2d3c4b5a69780f1e2d3c4b5a6978";
 
 /// Pause between two rounds of requests.
@@ -88,6 +94,12 @@ fn rotate(users: &Users<'_>, old_key: &str, common: &Path, late: &Path) {
     fs::write(late, &both[..both.len() - 10]).unwrap();
     wait_for_log(cluster, "gateway-1", "which still seals secrets");
     wait_for_log(cluster, "gateway-2", "key 2 of 2");
+    wait_for_json(cluster, "the unusable files are problems", |status| {
+        let problems = status["problems"].to_string();
+        ["meta-1", "gateway-1", "gateway-2"]
+            .iter()
+            .all(|name| problems.contains(&format!("{name} could not start again")))
+    });
     wait_for_keys(cluster, &json!([[0, "needed"], [2, "needed"]]));
 
     for file in [common, late] {

@@ -26,6 +26,7 @@ fn each_admin_call_is_recorded_with_its_caller_and_parameters_but_no_secret() {
 
     admin_json(&server, &["provision", &path("accounts.toml")]);
     assert_refused(&server, &["user", "remove", "nobody"], "nobody");
+    assert_refused(&server, &["key", "save-master"], "by itself");
     fetch(server.options().console, "/admin/v1/users?hush", TIMEOUT).unwrap();
     admin_json(&server, &["reset"]);
     let policy = r#"{"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "*", "Resource": "*"}}"#;
@@ -54,6 +55,7 @@ fn each_admin_call_is_recorded_with_its_caller_and_parameters_but_no_secret() {
             ["provision", "success", ACCESS_KEY],
             ["identity-barrier", "success", ACCESS_KEY],
             ["remove-user", "failed", ACCESS_KEY],
+            ["save-master-key", "failed", ACCESS_KEY],
             ["users", "denied", null],
             ["reset", "success", null],
             ["CreatePolicy", "success", ACCESS_KEY],
@@ -63,7 +65,7 @@ fn each_admin_call_is_recorded_with_its_caller_and_parameters_but_no_secret() {
     );
     assert_eq!(records[1]["parameters"]["account"]["id"], "111122223333");
     assert_eq!(records[3]["parameters"], json!({"id": "nobody"}));
-    assert_eq!(records[6]["parameters"], json!({"PolicyName": "all"}));
-    assert_eq!(records[4]["client"], "127.0.0.1");
-    assert!(records[4]["principal"].is_null() && records[5]["principal"].is_string());
+    assert_eq!(records[7]["parameters"], json!({"PolicyName": "all"}));
+    assert_eq!(records[5]["client"], "127.0.0.1");
+    assert!(records[5]["principal"].is_null() && records[6]["principal"].is_string());
 }

@@ -166,8 +166,11 @@ fn one_directory_survives_a_damaged_table_and_then_the_loss_of_its_metadata() {
     restore(&options.disks, 1, "no master key");
     fs::write(&key, "0f".repeat(32)).unwrap();
     restore(&options.disks, 1, "need master key");
+    let copy = options.home.join("copy.key");
+    fs::write(&copy, &right).unwrap();
+    let option = ["--master-key-file".into(), copy];
+    restore(&[&options.disks[..], &option].concat(), 0, "Restored");
     fs::write(&key, right).unwrap();
-    restore(&options.disks, 0, "Restored");
     let server = Server::start(&options);
     InlineObjects::new(server.client()).check(0..6);
 }

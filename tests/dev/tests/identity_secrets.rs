@@ -17,7 +17,7 @@ const IDENTITY_KEY: &str = "cairn/identity";
 
 /// Starts a server with one object. Returns an IAM user and a standalone user who may read it.
 fn start(scratch: &Scratch) -> (Server, [Caller; 2]) {
-    let options = Options::new(scratch, scratch.disks(1));
+    let options = Options::new(scratch, scratch.disks(1)).env("CAIRN_BACKUP_INTERVAL", "200ms");
     let server = start_with_bucket(&options.env("CAIRN_LOG_FILTER", "trace,openraft=info"));
     succeed(&server, put("object"));
     let users = [

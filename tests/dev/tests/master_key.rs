@@ -62,9 +62,9 @@ fn lost_master_key_is_a_problem_until_the_access_keys_are_replaced() {
 }
 
 #[test]
-fn master_key_is_rotated_once_all_its_copies_have_the_new_key() {
+fn master_key_is_rotated_by_an_edit_of_one_copy() {
     let scratch = Scratch::new("master-key-rotated");
-    let options = Options::new(&scratch, scratch.disks(3));
+    let options = Options::new(&scratch, scratch.disks(3)).env("CAIRN_BACKUP_INTERVAL", "200ms");
     let server = Server::start(&options);
     provision(&scratch, &server);
     let files = options.disks.iter().map(|disk| disk.join("master.key"));
@@ -73,11 +73,6 @@ fn master_key_is_rotated_once_all_its_copies_have_the_new_key() {
     let both = format!("{new_key}\n{}", fs::read_to_string(&files[0]).unwrap());
 
     fs::write(&files[0], &both).unwrap();
-    let is_refused = || server.log().contains("contain different master keys");
-    assert!(wait::until(TIMEOUT, is_refused));
-    for file in &files {
-        fs::write(file, &both).unwrap();
-    }
     let is_unused = || {
         server
             .admin(&["status"])
@@ -86,6 +81,12 @@ fn master_key_is_rotated_once_all_its_copies_have_the_new_key() {
     };
     assert!(wait::until(TIMEOUT, is_unused));
     assert_eq!(status_for_user(&server), 200);
+    let is_everywhere = |keys: &str| {
+        files
+            .iter()
+            .all(|file| fs::read_to_string(file).unwrap().trim() == keys.trim())
+    };
+    assert!(wait::until(TIMEOUT, || is_everywhere(&both)));
 
     server.kill();
     for file in &files {

@@ -28,7 +28,8 @@ struct Store {
 impl Store {
     fn start(label: &str) -> (Self, Server) {
         let scratch = Scratch::new(label);
-        let options = Options::new(&scratch, scratch.disks(1));
+        let options =
+            Options::new(&scratch, scratch.disks(1)).env("CAIRN_BACKUP_INTERVAL", "200ms");
         let server = start_with_bucket(&options);
         admin_json(&server, &["key", "create", "pay"]);
         succeed(&server, put("s3"));
@@ -70,6 +71,8 @@ fn old_master_key_is_unused_only_when_all_versions_of_all_cluster_keys_have_left
     fs::write(&store.key_file, NEW_KEY).unwrap();
     wait_for_log(&server, "which still seals secrets");
     assert_readable(&server, "s3");
+    let is_reported = || server.admin_status().contains("master-key-copy");
+    assert!(wait::until(TIMEOUT, is_reported));
 
     let old_id = admin_json(&server, &["status"])["master_keys"][0]["id"].clone();
     fs::write(&store.key_file, format!("{NEW_KEY}\n{}", store.first_key)).unwrap();

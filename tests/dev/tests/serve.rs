@@ -8,6 +8,7 @@ mod hand_over;
 mod hangs;
 mod history;
 mod losses;
+mod master_keys;
 mod media;
 mod upkeep;
 

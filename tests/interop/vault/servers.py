@@ -1,6 +1,7 @@
 """A Vault server with TLS, and a cluster with two gateways that uses it."""
 
 import contextlib
+import json
 import os
 import re
 import subprocess
@@ -74,6 +75,14 @@ class Cluster(LocalCluster):
     def admin(self, *arguments: str) -> None:
         command = [BINARY, "admin", "--cluster", self.directory / "cluster.json", *arguments]
         subprocess.run(command, stdout=subprocess.DEVNULL, check=True)
+
+    def finding_kinds(self) -> list[str]:
+        """Returns the kinds of the problems and warnings that the first gateway reports."""
+        description = self.description()
+        keys = {f"CAIRN_ROOT_{name.upper()}": description[name] for name in ("access_key", "secret_key")}
+        command = [BINARY, "admin", "--console-address", self.processes("gateway")[0]["admin"], "status", "--json"]
+        output = subprocess.run(command, env=keys, stdout=subprocess.PIPE, check=False).stdout
+        return [finding["kind"] for finding in json.loads(output)["findings"]]
 
 
 @contextlib.contextmanager

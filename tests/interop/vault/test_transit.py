@@ -3,6 +3,7 @@
 import os
 import signal
 import tempfile
+import time
 import unittest
 from collections.abc import Callable
 from pathlib import Path
@@ -78,6 +79,27 @@ class Transit(unittest.TestCase):
         logs = "".join(log.read_text() for log in (self.cluster.directory / "logs").iterdir())
         self.assertIn("permission denied", logs)
         self.assertNotIn(token, logs)
+
+    def use_token(self, options: str) -> None:
+        self.vault.shell(f"vault token create -policy=cairn {options} -field=token > next; mv next vault.token")
+
+    def is_token(self, state: str) -> bool:
+        return f"vault-token-{state}" in self.cluster.finding_kinds()
+
+    def test_renewable_token_outlives_its_period(self) -> None:
+        self.addCleanup(self.use_token, "")
+        self.use_token("-period=8s")
+        end = time.monotonic() + 12
+        wait_until(lambda: self.put("renewed") or time.monotonic() > end, "the period has passed", timeout_seconds=30)
+        self.assertEqual(self.get("renewed"), BODY)
+
+    def test_token_that_cannot_be_renewed_is_reported_until_it_is_replaced(self) -> None:
+        self.addCleanup(self.use_token, "")
+        self.use_token("-ttl=40s -renewable=false")
+        wait_until(lambda: self.is_token("expiring"), "the end is announced", timeout_seconds=60)
+        wait_until(lambda: self.is_token("rejected"), "the end is a problem", timeout_seconds=30)
+        self.use_token("")
+        wait_until(lambda: not self.is_token("rejected"), "the new token is noticed")
 
     def test_objects_and_open_uploads_need_no_old_version_after_a_reseal(self) -> None:
         self.vault.shell("vault write -f transit/keys/rotated")

@@ -1,8 +1,12 @@
-//! `cairn admin key`: lists and changes the cluster keys. No request or response contains key material.
+//! `cairn admin key`: lists and changes the cluster keys, and saves the master key. No request or response contains key material.
 
 pub mod reseal;
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use cairn_keys::{DEFAULT_KEY, IDENTITY_KEY, KeyError, key_name};
+use cairn_runtime::threads;
 use cairn_types::encryption::{ClusterKey, KeyVersion};
 use cairn_types::namespace::ENCRYPTION_VERSION;
 use serde::{Deserialize, Serialize};
@@ -15,6 +19,35 @@ pub const LIST_PATH: &str = "/admin/v1/cluster-keys";
 
 /// Path of the endpoint that takes a [`KeyChange`] and returns the [`Key`].
 pub const CHANGE_PATH: &str = "/admin/v1/change-cluster-key";
+
+/// Path of the endpoint that takes a [`SaveMasterKeys`] and returns [`SavedMasterKeys`].
+pub const SAVE_MASTER_PATH: &str = "/admin/v1/save-master-key";
+
+/// Timeout for the medium of a key file.
+const SAVE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Function that writes the master keys of this process to a file, or returns a message for the operator. Its
+/// argument is [`SaveMasterKeys::is_spare`]. Blocks.
+pub type MasterKeySaver = Arc<dyn Fn(bool) -> Result<SavedMasterKeys, String> + Send + Sync>;
+
+/// Request to write the master keys from memory to a file. The caller cannot choose its path.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SaveMasterKeys {
+    /// Whether to write a file in the process's own directory, and not the configured one.
+    pub is_spare: bool,
+}
+
+/// File with the master keys, in the format of `cairn admin key save-master --json`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SavedMasterKeys {
+    /// Path on the machine of the process.
+    pub path: String,
+    /// Ids of the keys, in the order of the file.
+    pub master_keys: Vec<String>,
+    /// New path of the file that was there, if it may have other keys.
+    pub former_file: Option<String>,
+}
 
 /// Request to create or change a cluster key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,6 +117,23 @@ pub(crate) async fn change(admin: &Admin, request: KeyChange) -> Result<Key, Cha
     };
     tracing::info!(key = name, ?action, "changed a cluster key");
     Ok(Key::from(&key))
+}
+
+pub(crate) async fn save_master(
+    admin: &Admin,
+    request: SaveMasterKeys,
+) -> Result<SavedMasterKeys, ChangeError> {
+    let saver = admin
+        .master_key_saver
+        .clone()
+        .ok_or(KeyError::NoMasterKey)?;
+    let saving = threads::spawn_blocking(move || saver(request.is_spare));
+    match tokio::time::timeout(SAVE_TIMEOUT, saving).await {
+        Ok(Ok(result)) => result.map_err(ChangeError::Refused),
+        Ok(Err(_)) | Err(_) => Err(ChangeError::Incomplete(
+            "the medium of the key file does not respond: repair it, or add --spare".to_owned(),
+        )),
+    }
 }
 
 /// Refuses a rotation that could not be completed.

@@ -1,22 +1,28 @@
-//! Checks that this process has the same master key and root keys as the rest of its cluster.
+//! Checks that this process has the same master key and root keys as the rest of its cluster, and that its
+//! other keys stay usable.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use cairn_client::reports::ProcessList;
 use cairn_client::{Identities, IdentityCache};
 use cairn_crypto::{KeyId, KeyRing};
+use cairn_keys::{Keys, TokenTrouble};
+use cairn_runtime::{Mutex, millis};
 use cairn_s3::code::Code;
 use cairn_types::encryption::ClusterKey;
 use cairn_types::time::Timestamp;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 
-use crate::model::units::name_order;
+use crate::model::units::{name_order, span};
 
 use super::metadata::MetadataReport;
+use super::{Inspector, backup};
+use crate::Monitor;
 use crate::master_key::{
-    ClusterKeyList, KeyHolders, UnreadableKeys, master_keys_of, secret_counts,
+    Backups, ClusterKeyList, KeyHolders, UnreadableKeys, UnusedKeys, master_keys_of, secret_counts,
 };
 use crate::model::status::{Finding, FindingKind, MasterKeyStatus, NodeRole, STATUS_TIMEOUT};
 use crate::peer::{self, CommandError, PING, RESPONSE_TIMEOUT, Signer};
@@ -36,6 +42,64 @@ pub struct KeyChecks {
     pub cluster_keys: ClusterKeyList,
     /// Keys of the root user.
     pub root: Signer,
+    /// Master keys that wait for the backups.
+    pub unused_keys: UnusedKeys,
+    /// State of this process's token for Vault.
+    pub vault_token: Arc<Mutex<Option<TokenTrouble>>>,
+}
+
+impl Monitor {
+    /// Returns a task that renews Vault's token forever, and enters its state in the status; `None` if Vault is not
+    /// configured.
+    pub fn keep_vault_token(&self, keys: &Keys) -> Option<BoxFuture<'static, ()>> {
+        let state = Arc::clone(&self.inspector.keys.vault_token);
+        keys.keep_vault_token(Box::new(move |trouble| {
+            if std::mem::replace(&mut *state.lock(), trouble).is_none()
+                && let Some(trouble) = trouble
+            {
+                tracing::warn!(
+                    reason = describe(trouble),
+                    "the token for Vault must be replaced"
+                );
+            }
+        }))
+    }
+}
+
+impl Inspector {
+    /// Returns the state of the master keys, and the findings about them and about Vault's token. `list` is `None`
+    /// if this process runs all roles.
+    pub(super) async fn check_keys(
+        &self,
+        list: Option<&ProcessList>,
+        metadata: &MetadataReport,
+    ) -> (Vec<MasterKeyStatus>, Vec<Finding>) {
+        let (mut statuses, mut findings) = self.keys.check_master_keys(list).await;
+        let server = self.server.as_ref().map(|server| server.borrow().clone());
+        let mut views = metadata
+            .nodes()
+            .iter()
+            .filter_map(|node| node.backup.as_ref());
+        let writer = backup::writer(metadata).map(|(_, view)| view);
+        let backups = Backups {
+            metadata: writer.or_else(|| views.next()),
+            full: server.as_ref().and_then(|server| server.backup.as_ref()),
+        };
+        let now_ms = self.meta.clock().now().as_millis();
+        backups.hold_keys(&mut statuses, &self.keys.unused_keys, now_ms);
+        findings.extend(backups.check_keys(&self.keys.own_ids()));
+        for directory in server.iter().flat_map(|server| &server.directories) {
+            let warning = directory.master_key_warning.as_ref();
+            findings.extend(
+                warning.map(|text| FindingKind::MasterKeyCopy.about(&directory.path, text)),
+            );
+        }
+        let name = server
+            .as_ref()
+            .map_or(self.keys.process.as_str(), |_| "the server");
+        findings.extend(self.keys.check_vault_token(name));
+        (statuses, findings)
+    }
 }
 
 impl KeyChecks {
@@ -50,7 +114,7 @@ impl KeyChecks {
 
     /// Returns the state of the cluster's master keys, and reports stored keys that this process cannot
     /// decrypt. `list` is `None` if this process runs all roles.
-    pub(super) async fn check_master_keys(
+    async fn check_master_keys(
         &self,
         list: Option<&ProcessList>,
     ) -> (Vec<MasterKeyStatus>, Vec<Finding>) {
@@ -77,6 +141,20 @@ impl KeyChecks {
             );
         }
         (holders.statuses(&counts, is_current), findings)
+    }
+
+    fn check_vault_token(&self, name: &str) -> Option<Finding> {
+        let trouble = (*self.vault_token.lock())?;
+        let kind = match trouble {
+            TokenTrouble::Expiring(_) => FindingKind::VaultTokenExpiring,
+            TokenTrouble::Rejected | TokenTrouble::Unreadable => FindingKind::VaultTokenRejected,
+        };
+        let message = format!(
+            "{name} needs a new token for the objects with keys in Vault, because {}: put one into vault.token_file, \
+             which needs no restart",
+            describe(trouble)
+        );
+        Some(kind.about(&self.process, message))
     }
 
     /// Returns the ids of this process's master keys, newest first.
@@ -149,6 +227,19 @@ impl KeyChecks {
             others.join(", ")
         );
         Some(FindingKind::RootKeysDiffer.about(&self.process, message))
+    }
+}
+
+fn describe(trouble: TokenTrouble) -> String {
+    match trouble {
+        TokenTrouble::Expiring(left) => {
+            format!(
+                "its token ends in {} and cannot be renewed",
+                span(millis(left))
+            )
+        }
+        TokenTrouble::Rejected => "its token has expired or was revoked".to_owned(),
+        TokenTrouble::Unreadable => "it cannot read a token from its file".to_owned(),
     }
 }
 

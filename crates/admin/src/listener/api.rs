@@ -224,6 +224,7 @@ endpoints! {
         Imports = import::STATUS_PATH => import::status(admin, read(body)?),
         ChangeImport = import::CHANGE_PATH => import::change(admin, read(body)?),
         ChangeClusterKey = keys::CHANGE_PATH => keys::change(admin, read(body)?),
+        SaveMasterKey = keys::SAVE_MASTER_PATH => keys::save_master(admin, read(body)?),
         ResealStep = reseal::STEP_PATH => reseal::step(admin, read(body)?),
         AddGroups = add_groups::PATH => add_groups::run(admin, read(body)?),
         MoveGroup = move_group::PATH => move_group::run(admin, read(body)?),

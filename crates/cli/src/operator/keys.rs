@@ -4,7 +4,10 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use cairn_admin::keys::reseal::{Resealing, STEP_PATH, Tally};
-use cairn_admin::keys::{CHANGE_PATH, Key, KeyAction, KeyChange, LIST_PATH};
+use cairn_admin::keys::{
+    CHANGE_PATH, Key, KeyAction, KeyChange, LIST_PATH, SAVE_MASTER_PATH, SaveMasterKeys,
+    SavedMasterKeys,
+};
 use cairn_admin::units::{Time, counted};
 use cairn_keys::IDENTITY_KEY;
 use clap::{Args, Subcommand};
@@ -42,6 +45,17 @@ pub(crate) enum KeyCommand {
     Disable(KeyName),
     /// Make a disabled key usable again.
     Enable(KeyName),
+    /// Write the master key from the server's memory back to its file.
+    ///
+    /// Use it when the status reports that the configured key file is missing or wrong. Mount the file's medium
+    /// first. A file with other keys is kept under a new name. The key is never sent over the network. In a
+    /// cluster, name the process with --console-address.
+    SaveMaster {
+        /// Write master.key.spare in the state directory, or in a metadata node's directory, because the
+        /// configured file cannot be written.
+        #[arg(long)]
+        spare: bool,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -84,8 +98,29 @@ pub(super) fn run(cli: &Cli, command: &KeyCommand) -> Result<ExitCode> {
             });
         }
         KeyCommand::Reseal(key) => return reseal(cli, &key.name, None),
+        KeyCommand::SaveMaster { spare } => return save_master(cli, *spare),
     };
     cli.print(&key, || format!("{verb} key {}", key.name))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn save_master(cli: &Cli, is_spare: bool) -> Result<ExitCode> {
+    let body = SaveMasterKeys { is_spare };
+    let saved: SavedMasterKeys = request(cli.api.post(SAVE_MASTER_PATH, &body))?;
+    cli.print(&saved, || {
+        let next = if is_spare {
+            "move it to the configured path, and copy it to a safe place"
+        } else {
+            "copy it to a safe place"
+        };
+        let former = saved.former_file.as_ref();
+        let former = former.map(|path| format!("\nthe file that was there is now {path}"));
+        format!(
+            "the master key is in {}: {next}{}",
+            saved.path,
+            former.unwrap_or_default()
+        )
+    })?;
     Ok(ExitCode::SUCCESS)
 }
 

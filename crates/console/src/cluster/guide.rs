@@ -85,6 +85,7 @@ guides! {
     WritesRefused => writes_refused, Outage, uploads_fail, Resumes, "status";
     MetaDiskFull => meta_disk_full, Outage, writes_fail, Resumes, "bucket list";
     MasterKey => master_key, Outage, keys_fail, Operator, "status --all";
+    VaultTokenRejected => vault_token_rejected, Outage, vault_fails, Operator, "status";
     ReplicasDiffer => replicas_differ, Outage, results_differ, Operator, "groups";
     MetaNodeUnreachable => meta_node_unreachable, Cause, fewer_copies, Resumes, "nodes";
     NotVoter => not_voter, Cause, fewer_copies, Automatic, "groups";
@@ -130,6 +131,8 @@ guides! {
     RootKeysDiffer => root_keys_differ, Warning, root_refused, Operator, "nodes";
     UpgradeWaiting => upgrade_waiting, Warning, old_format, Resumes, "nodes";
     MasterKeyLost => master_key_lost, Warning, keys_fail, Operator, "status --all";
+    MasterKeyCopy => master_key_copy, Warning, key_differs, Operator, "status --all";
+    VaultTokenExpiring => vault_token_expiring, Warning, vault_fails, Operator, "status";
     EncryptionDiffers => encryption_differs, Warning, unencrypted, Operator, "status --all";
     TierMissing => tier_missing, Warning, no_transitions, Operator, "storage-class list";
     ConsumerFailing => consumer_failing, Warning, late_changes, Resumes, "events status";

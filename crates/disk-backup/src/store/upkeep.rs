@@ -176,6 +176,7 @@ fn measure(inventory: &Inventory, placement: &Placement) -> UpkeepReport {
         }
         if let Some((edition, holders)) = inventory.current(file) {
             report.content_bytes += edition.len as u64;
+            report.master_keys.insert(edition.key.to_u64());
             report.weak_files +=
                 u64::from(placement.strength(edition.profile, holders) < placement.width());
         }

@@ -1,5 +1,6 @@
 //! Keeps a backup on the cluster's own disks redundant while disks fail, join and leave.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +27,7 @@ pub trait DiskUpkeep: Send + Sync {
 }
 
 /// State of the files after an upkeep.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct UpkeepReport {
     /// Epoch of the topology in which the files were placed as well as possible; 0 if the work is unfinished.
     pub topology_epoch: u64,
@@ -36,6 +37,8 @@ pub struct UpkeepReport {
     pub stored_bytes: u64,
     /// Number of files that are not on all members of a placement group.
     pub weak_files: u64,
+    /// Ids of the master keys that encrypt the files.
+    pub master_keys: BTreeSet<u64>,
 }
 
 /// Runs forever, if the backup is on the disks.
@@ -57,14 +60,15 @@ pub(super) async fn run(backup: Arc<Backup>) {
         let result = disks.run().await;
         backup.update(|progress| {
             progress.is_look_up_due = true;
-            if let Ok(report) = result {
+            if let Ok(report) = &result {
                 let topology_epoch = report.topology_epoch.max(progress.upkeep.topology_epoch);
                 progress.upkeep = UpkeepReport {
                     topology_epoch,
-                    ..report
+                    ..report.clone()
                 };
                 progress.status.stored_bytes = report.stored_bytes;
                 progress.status.weak_files = report.weak_files;
+                progress.status.master_keys = report.master_keys.iter().copied().collect();
             }
         });
         if let Err(error) = result {

@@ -166,7 +166,7 @@ impl Directory {
     }
 
     /// Whether both describe the same medium, wherever it is mounted.
-    pub(super) fn is_same_as(&self, other: &Self) -> bool {
+    pub(crate) fn is_same_as(&self, other: &Self) -> bool {
         (self.disk.is_some() && self.disk == other.disk)
             || (self.replica.is_some() && self.replica == other.replica)
     }

@@ -1,74 +1,177 @@
-//! Reloads the master keys when their file changes.
+//! Reloads the master keys when their file changes, and reports if a restart would not find them.
 
-use std::path::PathBuf;
+use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use cairn_admin::SelfChecks;
 use cairn_admin::master_key::{ClusterKeyList, secret_counts};
 use cairn_client::{Accounts, MetaClient};
 use cairn_crypto::{KeyId, KeyRing, MasterKey};
-use cairn_runtime::{Tasks, error_chain, polling, threads};
+use cairn_runtime::{Tasks, polling, threads};
 
-use super::{LoadedKeys, read_copies};
+use super::copies::Copies;
+use super::file::{self, Content};
+use super::{LoadedKeys, Place};
 
 /// Interval at which the files are read.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Time after which a configured file counts as unreadable.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Reason why the keys in a file are not loaded. The texts follow the name of the file.
+#[derive(Debug, thiserror::Error)]
+enum Rejection {
+    #[error("has none of the keys in use: a new key belongs above the old one")]
+    Unrelated,
+    #[error("lacks master key {0}, which still seals secrets")]
+    LacksNeeded(KeyId),
+    #[error("lacks master key {0}, which seals new secrets")]
+    LacksFirst(KeyId),
+    #[error("lacks keys that may be in use, which cannot be checked now ({0})")]
+    Unchecked(String),
+}
+
 impl LoadedKeys {
-    /// Starts the task that reloads the keys. Does nothing if they do not come from a file.
-    pub(crate) fn watch(&self, meta: MetaClient, tasks: &Tasks) {
-        if self.files.lock().is_empty() {
+    /// Starts the task that reloads the keys, unless they cannot be read again. While a restart would not find
+    /// the keys in use, the task reports that to `checks`, with `remedy`.
+    ///
+    /// `meta` is `None` in a process that uses no key, and so needs only a valid file.
+    pub(crate) fn watch(
+        &self,
+        meta: Option<MetaClient>,
+        checks: SelfChecks,
+        remedy: String,
+        tasks: &Tasks,
+    ) {
+        if matches!(self.place, Place::Fixed) {
             return;
         }
-        let Self { ring, files } = self.clone();
+        let keys = self.clone();
         tasks.spawn_essential("reload master keys", async move {
-            let (mut previous, mut logged) = (None, None);
+            let publish = |error| keys.publish(error, &checks, &remedy);
+            let mut has_failed = false;
             loop {
                 polling::pause(CHECK_INTERVAL).await;
-                let files = files.lock().clone();
-                let rejection = reload(&ring, files, &meta).await.err();
-                let rejection = rejection.map(|error| error_chain(&*error));
-                // A file may be read while it is written, so a rejection is logged only if it is repeated.
-                if rejection == previous && rejection != logged {
-                    logged.clone_from(&rejection);
-                    if let Some(reason) = &rejection {
-                        tracing::warn!(%reason, "failed to reload the master keys; keeping the loaded ones");
+                let error = match &keys.place {
+                    Place::Fixed => None,
+                    Place::File(path) => {
+                        let content = read_slowly(path, &keys.ring, publish).await;
+                        reload_file(path, content, &keys.ring, meta.as_ref())
+                            .await
+                            .err()
                     }
+                    Place::Directories(copies) => {
+                        reload_copies(copies, &keys.ring, meta.as_ref()).await;
+                        copies.error(&keys.ring.keys())
+                    }
+                };
+                // A file may be read while it is written, so an error counts only if it follows another.
+                if std::mem::replace(&mut has_failed, error.is_some()) || error.is_none() {
+                    publish(error);
                 }
-                previous = rejection;
             }
         });
     }
+
+    fn publish(&self, error: Option<String>, checks: &SelfChecks, remedy: &str) {
+        let obstacle = error.as_ref().map(|reason| format!("{reason}; {remedy}"));
+        checks.set_obstacle("master key", obstacle);
+        let mut known = self.error.lock();
+        if let Some(reason) = error.as_ref().filter(|_| *known != error) {
+            tracing::warn!(%reason, "failed to reload the master keys; keeping the loaded ones");
+        }
+        *known = error;
+    }
 }
 
-async fn reload(ring: &KeyRing, files: Vec<PathBuf>, meta: &MetaClient) -> Result<()> {
-    let read = threads::spawn_blocking(move || read_copies(&files)).await??;
-    let (_, keys) = read.context("the file is missing")?;
-    let loaded = ring.ids();
-    let found: Vec<KeyId> = keys.iter().map(MasterKey::id).collect();
-    if found == loaded {
-        return Ok(());
-    }
-    let removed: Vec<&KeyId> = loaded.iter().filter(|id| !found.contains(id)).collect();
-    // No step of a rotation removes all keys.
-    ensure!(
-        removed.len() < loaded.len(),
-        "the file has none of the keys in use: put the new key above the old one"
-    );
-    if !removed.is_empty() {
-        let unchecked =
-            |error: String| anyhow!("cannot check whether the removed keys are unused: {error}");
-        let identities = Accounts::new(meta.clone()).fetch().await;
-        let identities = identities.map_err(|error| unchecked(error.to_string()))?;
-        let cluster_keys = ClusterKeyList::new(meta.clone()).refresh().await;
-        let cluster_keys = cluster_keys.map_err(|error| unchecked(error.to_string()))?;
-        let counts = secret_counts(&identities, &cluster_keys);
-        if let Some(id) = removed.iter().find(|id| counts.contains_key(id)) {
-            bail!("the file lacks master key {id}, which still seals secrets: put that key back");
+/// Reads a file on a medium that may hang. Calls `publish` if that takes long, and goes on waiting, so that only
+/// one thread is blocked.
+async fn read_slowly(path: &Path, ring: &KeyRing, publish: impl Fn(Option<String>)) -> Content {
+    let (owned, loaded) = (path.to_owned(), ring.keys());
+    let mut reading = std::pin::pin!(threads::spawn_blocking(move || {
+        let content = Content::read(&owned);
+        if !content.keys().iter().all(|key| loaded.contains(key)) {
+            file::sync(&owned);
+        }
+        content
+    }));
+    let read = if let Ok(read) = tokio::time::timeout(READ_TIMEOUT, &mut reading).await {
+        read
+    } else {
+        publish(Some(format!("{} does not respond", path.display())));
+        reading.await
+    };
+    read.unwrap_or_else(|error| Content::Unusable {
+        reason: error.to_string(),
+        text: None,
+    })
+}
+
+async fn reload_file(
+    path: &Path,
+    content: Content,
+    ring: &KeyRing,
+    meta: Option<&MetaClient>,
+) -> Result<(), String> {
+    let keys = content.into_keys(path)?;
+    let checked = check_removals(ring, &keys, meta).await;
+    checked.map_err(|rejection| format!("{} {rejection}", path.display()))?;
+    load(ring, keys);
+    Ok(())
+}
+
+/// Loads or rejects the next edit of a copy.
+async fn reload_copies(copies: &Copies, ring: &KeyRing, meta: Option<&MetaClient>) {
+    let Some(edit) = copies.next_edit() else {
+        return;
+    };
+    // Without its first key, the edit is an earlier file or competes with another edit.
+    let first = ring
+        .keys()
+        .into_iter()
+        .take(1)
+        .find(|key| !edit.keys.contains(key));
+    let rejection = check_removals(ring, &edit.keys, meta).await.err();
+    match rejection.or(first.map(|key| Rejection::LacksFirst(key.id()))) {
+        Some(Rejection::Unchecked(_)) => {}
+        Some(rejection) => copies.decide(&edit, Some(format!("it {rejection}"))),
+        None => {
+            load(ring, edit.keys.clone());
+            copies.decide(&edit, None);
         }
     }
-    ring.replace(keys);
-    let ids: Vec<String> = found.iter().map(KeyId::to_string).collect();
-    tracing::info!(keys = ids.join(","), "reloaded the master keys");
-    Ok(())
+}
+
+/// Checks that the loaded keys that are not among `keys` seal nothing.
+async fn check_removals(
+    ring: &KeyRing,
+    keys: &[MasterKey],
+    meta: Option<&MetaClient>,
+) -> Result<(), Rejection> {
+    let loaded = ring.keys();
+    let removed = loaded.iter().filter(|key| !keys.contains(key));
+    let removed: Vec<KeyId> = removed.map(MasterKey::id).collect();
+    let Some(meta) = meta.filter(|_| !removed.is_empty()) else {
+        return Ok(());
+    };
+    // No step of a rotation removes all keys.
+    if removed.len() == loaded.len() {
+        return Err(Rejection::Unrelated);
+    }
+    let identities = Accounts::new(meta.clone()).fetch().await;
+    let identities = identities.map_err(|error| Rejection::Unchecked(error.to_string()))?;
+    let cluster_keys = ClusterKeyList::new(meta.clone()).refresh().await;
+    let cluster_keys = cluster_keys.map_err(|error| Rejection::Unchecked(error.to_string()))?;
+    let counts = secret_counts(&identities, &cluster_keys);
+    let needed = removed.into_iter().find(|id| counts.contains_key(id));
+    needed.map_or(Ok(()), |id| Err(Rejection::LacksNeeded(id)))
+}
+
+fn load(ring: &KeyRing, keys: Vec<MasterKey>) {
+    if keys != ring.keys() {
+        let ids: Vec<String> = keys.iter().map(|key| key.id().to_string()).collect();
+        ring.replace(keys);
+        tracing::info!(keys = ids.join(","), "reloaded the master keys");
+    }
 }

@@ -23,8 +23,8 @@ use super::{new_target, unchanged};
 use crate::master_key::existing_keys;
 use crate::{clients, dev, replicas, roles};
 
-const NO_KEY: &str = "the backup is encrypted, but there is no master key: put master.key back, or set \
-                      cluster.master_key_file or CAIRN_MASTER_KEY";
+const NO_KEY: &str = "the backup is encrypted, but there is no master key: put master.key back, or name \
+                      your copy with --master-key-file";
 
 /// Directories of a `cairn serve` that does not run.
 pub(super) struct StoppedServer {

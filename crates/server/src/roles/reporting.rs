@@ -17,6 +17,7 @@ use cairn_types::namespace::APPLY_VERSION;
 use tokio::sync::watch;
 
 use super::{Process, SharedProbe};
+use crate::master_key::remedy_for_key_file;
 use crate::monitoring::MonitoredProcess;
 
 /// Pause between two reports. The metadata nodes forget a process after ten seconds.
@@ -62,12 +63,20 @@ pub(super) async fn start(
         write_health: process.write_health.subscribe(),
         checks: process.checks.clone(),
     };
-    reporter.start(process.readiness.clone(), tasks).await?;
-    let Some(keys) = keys else {
-        return Ok(());
+    let saving_at = |console: &str| remedy_for_key_file(&format!(" --console-address {console}"));
+    let remedy = match role {
+        Role::Gateway => saving_at(&reporter.report.admin_address),
+        Role::Meta => saving_at(&process.admin_address()),
+        Role::Storage => {
+            "copy the file from another machine, or remove cluster.master_key_file".to_owned()
+        }
     };
-    keys.watch(client.clone(), tasks);
-    if role == Role::Gateway {
+    reporter.start(process.readiness.clone(), tasks).await?;
+    if let Some(loaded) = &process.secrets.master_key {
+        let meta = keys.map(|_| client.clone());
+        loaded.watch(meta, process.checks.clone(), remedy, tasks);
+    }
+    if let (Some(keys), Role::Gateway) = (keys, role) {
         let keys = MasterKeys {
             ring: keys.ring.clone(),
             meta: client.clone(),

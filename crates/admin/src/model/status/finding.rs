@@ -118,6 +118,8 @@ kinds! {
     WritesRefused = "writes-refused", PROBLEM;
     /// The process cannot decrypt some access keys or cluster keys.
     MasterKey = "master-key", PROBLEM;
+    /// The process has no token that Vault accepts.
+    VaultTokenRejected = "vault-token-rejected", PROBLEM;
     /// A disk for shards or metadata will be full soon.
     DiskNearlyFull = "disk-nearly-full", WARNING;
     /// Old unfinished uploads take space, and nothing aborts them.
@@ -156,6 +158,10 @@ kinds! {
     CensusMissing = "census-missing", WARNING;
     /// No process has the master key of some versions of cluster keys.
     MasterKeyLost = "master-key-lost", WARNING;
+    /// A copy of the master key cannot be repaired, or its change was undone.
+    MasterKeyCopy = "master-key-copy", WARNING;
+    /// The token for Vault ends soon, and cannot be renewed.
+    VaultTokenExpiring = "vault-token-expiring", WARNING;
     /// The gateways differ in their master keys or in `encryption.enabled`.
     EncryptionDiffers = "encryption-differs", WARNING;
     /// A storage class is mapped to a tier that a metadata node lacks.

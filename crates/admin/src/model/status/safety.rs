@@ -43,6 +43,8 @@ pub struct ServerStatus {
     pub metadata_copies_wanted: usize,
     /// Configured file or variable with the master key; `None` if only the directories have it.
     pub master_key_source: Option<String>,
+    /// Reason why a restart would not find the master keys that are in use.
+    pub master_key_error: Option<String>,
     /// Whether the state directory records which directories are up to date.
     pub has_witness: bool,
     /// Whether the erasure profile is configured, and so does not follow the number of disks.
@@ -100,8 +102,10 @@ pub struct DirectoryStatus {
     pub is_present: bool,
     /// Whether the directory has a copy of the metadata that is in use and up to date.
     pub has_metadata: bool,
-    /// Whether the directory has a file with the master key.
+    /// Whether the directory has a file with the master key that is in use.
     pub has_master_key: bool,
+    /// Message about a key file there that cannot be repaired, or whose change was undone.
+    pub master_key_warning: Option<String>,
     /// Device number of the directory's file system.
     pub file_system: Option<u64>,
     /// Name of the btrfs file system or ZFS pool that the directory is on.
@@ -172,7 +176,9 @@ impl ServerStatus {
                 .iter()
                 .all(|one| !Path::new(source).starts_with(&one.path))
         };
-        if self.master_key_source.as_ref().is_some_and(is_outside) {
+        if self.master_key_error.is_none()
+            && self.master_key_source.as_ref().is_some_and(is_outside)
+        {
             return Some(spare);
         }
         Some(

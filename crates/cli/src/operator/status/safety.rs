@@ -59,6 +59,7 @@ pub(super) fn main_findings(status: &ClusterStatus) -> impl Iterator<Item = &Fin
 
 pub(super) fn master_key_line(server: &ServerStatus) -> String {
     match &server.master_key_source {
+        _ if server.master_key_error.is_some() => "master key: its file is unusable, so do not stop the server".to_owned(),
         Some(source) if server.is_key_apart() => format!("master key: in {source}, apart from the disks"),
         Some(source) => format!("master key: in {source}, but also on the disks that are marked below"),
         None => "master key: on the disks, so encryption does not protect one that is stolen or sent back".to_owned(),
