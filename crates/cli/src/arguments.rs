@@ -181,12 +181,13 @@ pub struct ServerArguments {
     /// File with the master key, apart from the disks. `serve` creates it [default: a copy on each disk].
     #[arg(long, value_name = "FILE")]
     pub master_key_file: Option<PathBuf>,
-    /// Use empty directories in place of the disks that were there. Give this for one start only.
+    /// Give up the missing disks, and use empty directories in their place. Give this for one start only.
     #[arg(long)]
     pub replace_lost: bool,
-    /// Start with half of the disks although they may lack changes, and give up those changes.
-    #[arg(long)]
-    pub accept_outdated: bool,
+    /// Start with half of the disks although they may lack changes, and give up those changes. If the
+    /// directories hold two histories, DIR names the one to keep. Give this for one start only.
+    #[arg(long, value_name = "DIR", num_args = 0..=1, require_equals = true)]
+    pub accept_outdated: Option<Vec<PathBuf>>,
     /// Prepare the store for a cluster, and exit: move the metadata into this directory, and print the
     /// settings of the first metadata node and the first storage node.
     #[arg(long, value_name = "DIR", requires = "node_name")]

@@ -24,7 +24,8 @@ use tonic::service::interceptor::InterceptedService;
 
 use crate::backup::everything::Schedule;
 use crate::clients::{self, Clients, ProcessContext};
-use crate::directories::{DISK, Directories, Directory, canonical};
+use crate::directories::{DISK, Directories, Directory, NewHistory, canonical};
+use crate::history::{self, Cause};
 use crate::machine::pool::PoolKeeper;
 use crate::machine::{Machine, Progress};
 use crate::master_key::{Secrets, remedy_for_key_file};
@@ -159,8 +160,8 @@ impl Roles {
         Ok((services, admin))
     }
 
-    /// Loads the access keys, and starts the tasks that keep them and the master keys up to date and that
-    /// back up and monitor the cluster.
+    /// Begins a new history if one is due. Then loads the access keys, and starts the tasks that keep them and the master
+    /// keys up to date and that back up and monitor the cluster.
     pub(crate) async fn start_watching(
         &mut self,
         services: &Services,
@@ -168,6 +169,14 @@ impl Roles {
         secrets: &Secrets,
     ) -> Result<()> {
         let (clients, tasks) = (&self.clients, &self.client_tasks);
+        if let Some(due) = self.machine.directories.roster.due_history {
+            let cause = match due {
+                NewHistory::AcceptedOutdated => Cause::AcceptedOutdated,
+                NewHistory::Copied => Cause::Copied,
+            };
+            history::begin(clients, cause).await?;
+            self.machine.directories.roster.due_history = None;
+        }
         let identities = &services.identities;
         identities.latest().await.context("read the access keys")?;
         identities.watch(tasks);
@@ -205,7 +214,7 @@ impl Roles {
     }
 
     /// Stops all roles in reverse order of their start, so that clients stop before the services they call.
-    pub(crate) async fn stop(self) {
+    pub(crate) async fn stop(mut self) {
         clients::stop(&self.consumer_tasks).await;
         self.machine.replicas.flush_backup().await;
         clients::stop(&self.client_tasks).await;
@@ -213,6 +222,7 @@ impl Roles {
         clients::stop(&self.server_tasks).await;
         self.machine.storage.close().await;
         self.machine.replicas.close().await;
+        self.machine.directories.record_stop().await;
     }
 }
 
@@ -231,6 +241,7 @@ async fn open_storage(
     let present = directories.data().filter(|one| one.is_present());
     storage_config.label_new = present.map(Directory::disk_path).collect();
     storage_config.subdirectory = DISK;
+    storage_config.admission = Some(directories.admission());
     DEV.name.clone_into(&mut storage_config.node_name);
     apply_storage_settings(config, &mut storage_config);
     storage_config.leave_free = directories.space_for_metadata();

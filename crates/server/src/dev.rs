@@ -41,6 +41,8 @@ struct Plan {
     /// Name of a cluster key that is created if it is missing.
     kms_key: Option<String>,
     accepts_outdated: bool,
+    /// Directory of `--accept-outdated=DIR`.
+    kept_history: Option<PathBuf>,
     /// Directory of `--hand-over`.
     hand_over: Option<PathBuf>,
 }
@@ -130,7 +132,8 @@ fn run_with(
         memory,
         expects_rustfs: aliases.expects_rustfs,
         kms_key,
-        accepts_outdated: arguments.accept_outdated,
+        accepts_outdated: arguments.accept_outdated.is_some(),
+        kept_history: arguments.accept_outdated.iter().flatten().last().cloned(),
         hand_over,
     }));
     runtime.shutdown_timeout(EXIT_TIMEOUT);

@@ -4,8 +4,14 @@
 //! `serve.meta_directories`, or else in as many data directories as `replica_count` returns.
 
 mod discovery;
+mod histories;
+mod lineage;
+mod merging;
+mod origin;
 mod records;
 mod roster;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -20,9 +26,11 @@ use cairn_types::id::{ClusterId, NodeId};
 use rustix::io::Errno;
 
 use discovery::Contents;
+use histories::Histories;
+pub(crate) use histories::check_one_history;
 use records::Copies;
 use roster::Roster;
-pub(crate) use roster::{Directory, Presence};
+pub(crate) use roster::{Directory, NewHistory, Presence};
 
 /// Subdirectory that holds the disk.
 pub(crate) const DISK: &str = "disk";
@@ -72,11 +80,15 @@ impl Directories {
             if directory.is_removed {
                 tracing::warn!(%path, "the disk in this directory was removed: take it out of the server's directories, or use `cairn admin add-disk`");
             }
+            if matches!(directory.presence, Presence::Diverged(_)) && !directory.is_removed {
+                records::warn_of_other_history(&directory);
+            }
             if directory.is_present() {
                 fs::create_dir_all(&directory.path)
                     .with_context(|| format!("cannot use the directory {path}"))?;
                 discovery::warn_of_foreign_files(&directory);
-                records::set_superseded_aside(&directory, &self.roster)?;
+                histories::set_given_up_aside(&directory.path, &self.roster)
+                    .with_context(|| format!("cannot move the metadata in {path} aside"))?;
                 self.add_replica(&directory.meta_path())?;
             }
         }
@@ -108,39 +120,41 @@ impl Directories {
         Ok(self)
     }
 
-    /// Detects what each directory contains, reads the roster and its witness, and changes nothing. Blocks.
+    /// Like `discover_keeping`, without a choice among histories.
+    pub(crate) fn discover(config: &Config) -> Result<Self> {
+        Self::discover_keeping(config, None)
+    }
+
+    /// Detects what each directory contains, reads the roster and its witness, and changes nothing. If there are several
+    /// histories, `kept` is a directory of the one that the operator has chosen. Blocks.
     ///
     /// # Errors
-    /// When a directory cannot be used, or a known store is not found.
-    pub(crate) fn discover(config: &Config) -> Result<Self> {
+    /// When a directory cannot be used, a known store is not found, or the operator has to choose a history.
+    pub(crate) fn discover_keeping(config: &Config, kept: Option<&Path>) -> Result<Self> {
         let (state, replaces_lost) = (config.state_directory(), config.storage.replace_lost);
         let mut found = Contents::of_configured(config)?;
         if let Some(state) = state.as_ref().filter(|_| config.is_for_real_data) {
             let added = discovery::add_from_witness(&mut found, state);
             added.or_else(|refusal| if replaces_lost { Ok(()) } else { Err(refusal) })?;
         }
-        discovery::add_unconfigured(&mut found);
-        let mut roster = discovery::newest_roster(&found);
-        let mut copies = Copies::default();
-        copies.newest = roster.encode();
-        copies.witness = state.as_ref().and_then(|state| roster.read_witness(state));
-        copies.always_keeps_witness = config.is_for_real_data || roster.witness != 0;
-        copies.state = state;
-        // With a new id, a witness elsewhere or that of the original of a copied store no longer counts.
-        if copies.witness.is_none() || discovery::has_moved(&roster, &found) {
-            roster.witness = 0;
+        let all = found.iter().map(|one| &one.directory);
+        if all.clone().all(|one| one.presence == Presence::Missing) {
+            for directory in all {
+                merging::check_apart_from_stores(&directory.path)?;
+            }
         }
-        let witnessed = copies
-            .witness
-            .as_ref()
-            .map_or(0, |witness| witness.generation);
-        roster.generation = roster.generation.max(witnessed);
-        roster.directories = discovery::merge(&roster, &found, replaces_lost)?;
-        Ok(Self {
+        discovery::add_unconfigured(&mut found, state.as_deref());
+        let mut roster = Histories::among(&found, state.as_deref()).choose(kept)?;
+        discovery::keep_out_other_histories(&mut found, &roster);
+        let copies = Copies::new(config, &mut roster, &found);
+        roster.directories = merging::merge(&roster, &found, replaces_lost)?;
+        let mut directories = Self {
             roster,
             copies,
             ..Self::default()
-        })
+        };
+        directories.separate_copy(config.is_for_real_data);
+        Ok(directories)
     }
 
     /// Prepares these data directories with the default settings and without a witness.
@@ -167,7 +181,7 @@ impl Directories {
             .filter(|one| one.is_expected())
     }
 
-    /// Returns the expected directories, except for those that have not responded since the start.
+    /// Returns the expected directories, except for those that the start must not access.
     pub(crate) fn responsive(&self) -> impl Iterator<Item = &Directory> {
         self.expected().filter(|one| one.responds())
     }
@@ -291,40 +305,4 @@ fn is_empty_directory(path: &Path) -> bool {
 /// Whether a path is a directory with at least one entry.
 fn has_entries(path: &Path) -> bool {
     fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_some())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn fill(path: &Path) {
-        fs::create_dir_all(path).unwrap();
-        fs::write(path.join("something"), "").unwrap();
-    }
-
-    #[test]
-    fn replica_count_follows_the_number_of_directories() {
-        for (count, replicas) in [(1, 1), (2, 2), (3, 3), (4, 4), (5, 5), (6, 5), (12, 9)] {
-            let root = tempfile::tempdir().unwrap();
-            let paths: Vec<PathBuf> = (0..count)
-                .map(|n| root.path().join(n.to_string()))
-                .collect();
-            let directories = Directories::at(&paths).unwrap();
-            assert_eq!(directories.cluster, None);
-            assert_eq!(directories.data().count(), count);
-            assert_eq!(directories.vacant.len(), replicas, "{count}");
-        }
-    }
-
-    #[test]
-    fn duplicate_directories_and_missing_metadata_are_refused() {
-        let root = tempfile::tempdir().unwrap();
-        let (a, b) = (root.path().join("a"), root.path().join("b"));
-        let twice = Directories::at(&[a.clone(), a.clone()]);
-        assert!(twice.unwrap_err().to_string().contains("is given twice"));
-        fill(&a.join("disk"));
-        let without_metadata = Directories::at(&[a, b]);
-        let error = without_metadata.unwrap_err().to_string();
-        assert!(error.contains("none of the directories holds"), "{error}");
-    }
 }

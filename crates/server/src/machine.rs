@@ -16,7 +16,7 @@ use cairn_admin::status::{DirectoryStatus, ServerStatus};
 use cairn_client::{MetaClient, TopologyCache};
 use cairn_runtime::threads;
 use cairn_storage::Storage;
-use cairn_types::id::NodeId;
+use cairn_types::id::{DiskId, NodeId};
 use tokio::sync::watch;
 
 use crate::directories::{Directories, Directory, Presence, replica_count};
@@ -55,6 +55,8 @@ pub(crate) struct Progress {
     replica_failures: BTreeMap<PathBuf, u32>,
     /// Number of attempts that are left to open a disk that has returned, by its path.
     returned_disks: BTreeMap<PathBuf, u32>,
+    /// Disks that are being drained, or have then left the topology and may still be open.
+    drained_disks: BTreeSet<DiskId>,
 }
 
 impl Machine {
@@ -133,8 +135,7 @@ impl Machine {
         let mut has_new_disks = false;
         let listed = &mut self.directories.roster.directories;
         for info in self.storage.disks() {
-            let is_here =
-                |one: &Directory| one.presence != Presence::Omitted && one.disk_path() == info.path;
+            let is_here = |one: &Directory| one.is_watched() && one.disk_path() == info.path;
             if listed
                 .iter()
                 .any(|one| is_here(one) && one.disk_id() == Some(info.id) && !one.is_removed)
@@ -175,13 +176,21 @@ impl Machine {
     /// Marks the directories whose disks were removed or replaced, and forgets those that the server no longer has.
     fn record_removals(&mut self) {
         let (layout, open) = (self.topology.current(), self.storage.disks());
+        let drained = &mut self.progress.drained_disks;
+        drained.retain(|disk| layout.disk(*disk).is_none());
+        let disks = open.iter().map(|info| info.id);
+        drained.extend(disks.filter(|disk| layout.condition(*disk).is_draining()));
         let voters = self.replicas.voters();
         self.directories.roster.directories.retain_mut(|directory| {
             let has_left = directory.disk_id().map(|disk| {
                 open.iter().all(|info| info.id != disk)
                     && (layout.disk(disk).is_none() || layout.condition(disk).is_replaced())
             });
-            if directory.presence == Presence::Omitted {
+            if directory.presence == Presence::Omitted && has_left == Some(true) {
+                directory.presence = Presence::GivenUp;
+                self.storage.forget(&directory.disk_path());
+            }
+            if directory.presence == Presence::GivenUp {
                 let has_vote = directory
                     .replica
                     .is_some_and(|node| voters.contains(&NodeId::new(node)));
@@ -201,12 +210,10 @@ impl Machine {
     /// Closes the replicas whose files are gone or whose disks have failed, as long as half of the voters remain.
     fn close_lost_replicas(&mut self) {
         let listed = self.directories.roster.directories.iter();
-        let lost = listed
-            .filter(|one| one.presence != Presence::Omitted)
-            .filter_map(|one| {
-                let node = self.replicas.node_in(&one.meta_path())?;
-                (!self.works(one) || one.replica != Some(node.get())).then_some(node)
-            });
+        let lost = listed.filter(|one| one.is_watched()).filter_map(|one| {
+            let node = self.replicas.node_in(&one.meta_path())?;
+            (!self.works(one) || one.replica != Some(node.get())).then_some(node)
+        });
         let lost: BTreeSet<NodeId> = lost.collect();
         if !lost.is_empty() && self.replicas.has_half(&(&self.replicas.nodes() - &lost)) {
             for node in lost {
@@ -301,8 +308,9 @@ impl Machine {
     fn places(&self) -> Vec<Directory> {
         let layout = self.topology.current();
         let stays = |one: &&Directory| {
-            !one.disk_id()
-                .is_some_and(|disk| layout.condition(disk).is_draining())
+            !one.disk_id().is_some_and(|disk| {
+                layout.condition(disk).is_draining() || self.progress.drained_disks.contains(&disk)
+            })
         };
         self.directories
             .for_metadata()
@@ -345,6 +353,13 @@ impl Machine {
             disk: one.disk.clone(),
             is_for_metadata: one.is_for_metadata,
             is_present: one.is_present(),
+            is_omitted: one.presence == Presence::Omitted,
+            other_history: match one.presence {
+                Presence::Diverged(fork) => {
+                    Some(fork.describe(&one.path, &self.directories.roster))
+                }
+                _ => None,
+            },
             has_metadata: one.is_present()
                 && self
                     .replicas

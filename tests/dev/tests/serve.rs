@@ -10,6 +10,8 @@ mod history;
 mod losses;
 mod master_keys;
 mod media;
+mod mounts;
+mod two_histories;
 mod upkeep;
 
 use std::fs;
@@ -109,4 +111,11 @@ fn assert_refused(options: &Options, reason: &str) {
         "{}",
         exit.stderr
     );
+}
+
+/// Returns the message of the first finding of a kind.
+fn finding(status: &Value, kind: &str) -> Option<String> {
+    let mut findings = status["findings"].as_array()?.iter();
+    let found = findings.find(|finding| finding["kind"] == kind)?;
+    found["message"].as_str().map(str::to_owned)
 }

@@ -20,9 +20,11 @@ pub(super) fn check(
         .flat_map(|backup| check_backup(backup, now_ms))
         .collect();
     let directories = || server.directories.iter();
-    for DirectoryStatus { path, .. } in
-        directories().filter(|one| one.is_for_metadata && !one.is_present)
-    {
+    findings.extend(directories().filter_map(|one| {
+        Some(FindingKind::HistoriesDiffer.about(&one.path, one.other_history.clone()?))
+    }));
+    let missing = directories().filter(|one| !one.is_present && one.other_history.is_none());
+    for DirectoryStatus { path, .. } in missing.filter(|one| one.is_for_metadata) {
         let message = format!(
             "{path} is missing, with a copy of the metadata: mount it again; if it is lost, mount an empty disk there and \
              start the server once with --replace-lost"
@@ -88,6 +90,16 @@ pub(crate) fn check_backup(backup: &FullBackup, now_ms: u64) -> Vec<Finding> {
 /// Returns the advice for a directory whose disk is not in service.
 pub(super) fn advice(directory: &DirectoryStatus) -> String {
     let path = &directory.path;
+    if directory.other_history.is_some() {
+        return "it holds another history; choose one, as the problem `histories-differ` describes"
+            .to_owned();
+    }
+    if directory.is_omitted {
+        return format!(
+            "the server was started without it; run `cairn admin add-disk` with the path that it has now, or if it is \
+             lost, `cairn admin replace-disk {path} --path NEW-DIRECTORY`"
+        );
+    }
     let first = if directory.is_present {
         format!("if you can repair it, run `cairn admin add-disk {path}` afterwards")
     } else {

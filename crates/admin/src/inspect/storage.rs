@@ -164,9 +164,12 @@ impl<'a> StorageReport<'a> {
             DiskState::Replaced if blobs == Some(0) => return,
             DiskState::Replaced => {
                 let node = self.server.map_or(node, |_| "the server");
+                let return_advice = self.server.map_or("", |_| {
+                    "; if the disk still works, do not wipe it: `cairn admin add-disk DIRECTORY` brings it back"
+                });
                 let message = format!(
                     "disk {id} of {node} was replaced or taken out; {loss}: repair rebuilds them if enough shards and \
-                     disks are left"
+                     disks are left{return_advice}"
                 );
                 self.findings
                     .push(FindingKind::DiskReplaced.about(id, message));

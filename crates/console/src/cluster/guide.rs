@@ -87,6 +87,7 @@ guides! {
     MasterKey => master_key, Outage, keys_fail, Operator, "status --all";
     VaultTokenRejected => vault_token_rejected, Outage, vault_fails, Operator, "status";
     ReplicasDiffer => replicas_differ, Outage, results_differ, Operator, "groups";
+    HistoriesDiffer => histories_differ, Cause, fewer_copies, Operator, "status";
     MetaNodeUnreachable => meta_node_unreachable, Cause, fewer_copies, Resumes, "nodes";
     NotVoter => not_voter, Cause, fewer_copies, Automatic, "groups";
     ReplicaBehind => replica_behind, Cause, fewer_copies, Automatic, "groups";

@@ -2,6 +2,7 @@
 
 use std::io::{self, IsTerminal};
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -88,7 +89,7 @@ async fn serve_until_stopped(
         pages.use_certificate(tls);
     }
     let sites = websites::bind(&plan.config, &frontend.s3_tasks).await?;
-    let mut directories = prepare_directories(&plan.config)?;
+    let mut directories = prepare_directories(&plan.config, plan.kept_history.as_deref())?;
     (directories.memory, directories.accepts_outdated) =
         (plan.memory.clone(), plan.accepts_outdated);
     protect_real_store(&mut plan, &directories)?;
@@ -312,8 +313,8 @@ async fn reload_on_hangups(
 }
 
 /// Prepares the directories, and checks the region if they contain no cluster yet.
-fn prepare_directories(config: &Config) -> Result<Directories> {
-    let directories = Directories::discover(config)?;
+fn prepare_directories(config: &Config, kept_history: Option<&Path>) -> Result<Directories> {
+    let directories = Directories::discover_keeping(config, kept_history)?;
     restore::everything::check_complete(&directories)?;
     let directories = directories.prepare()?;
     if directories.are_new() {
@@ -476,7 +477,7 @@ mod tests {
             let empty = Directories::discover(&config).unwrap().prepare().unwrap();
             start_and_stop(&unchecked, empty).await;
 
-            start_and_stop(&config, prepare_directories(&config).unwrap()).await;
+            start_and_stop(&config, prepare_directories(&config, None).unwrap()).await;
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Compares the directories that a server is started with to those of its roster.
+//! Reads the directories that a server is started with, and those that were added to it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,6 +10,8 @@ use cairn_types::id::{ClusterId, NodeId};
 use rustix::fs::Access;
 use rustix::io::Errno;
 
+use super::histories::{Fork, Histories};
+use super::origin::{self, Inode};
 use super::records::FILE_TIMEOUT;
 use super::roster::{Directory, Presence, Roster};
 use super::{canonical, has_entries};
@@ -18,8 +20,8 @@ use super::{canonical, has_entries};
 pub(super) struct Contents {
     /// The directory with the ids on its labels. It is `Missing` if it has nothing of a store, or its medium fails.
     pub(super) directory: Directory,
-    cluster: Option<ClusterId>,
-    roster: Option<Roster>,
+    pub(super) cluster: Option<ClusterId>,
+    pub(super) roster: Option<Roster>,
 }
 
 impl Contents {
@@ -52,12 +54,19 @@ impl Contents {
                 contents.directory.presence != Presence::Missing
                     || !path.join(".minio.sys").exists(),
                 "{} holds the data of MinIO, which Cairn cannot serve and has not changed: give Cairn an empty \
-                 directory, and copy the objects from the running MinIO, for example with `mc mirror`",
+                 directory, and copy the objects from the running MinIO with `cairn admin import`",
                 path.display()
             );
             all.push(contents);
         }
         Ok(all)
+    }
+
+    /// Reads one directory, unless it does not respond. Blocks.
+    pub(super) fn at(path: &PathBuf, is_for_metadata: bool) -> Self {
+        let mut contents = Self::read_all(&[(path, is_for_metadata)], |_| true).remove(0);
+        contents.directory.path.clone_from(path);
+        contents
     }
 
     /// Reads directories at the same time, each with its flag `is_for_metadata`. After a timeout, those that have
@@ -120,6 +129,7 @@ impl Contents {
         let roster = Roster::read(&directory.path);
         directory.disk = label.map(|(_, _, disk)| disk.to_string());
         directory.replica = cairn_meta::node_of(&meta).ok().flatten().map(NodeId::get);
+        directory.inode = Inode::of(&directory);
         let is_used = roster.is_some() || has_entries(&disk) || has_entries(&meta);
         let is_broken = rustix::fs::access(&directory.path, Access::WRITE_OK) == Err(Errno::IO);
         directory.presence = if is_used && !is_broken {
@@ -136,43 +146,37 @@ impl Contents {
     }
 }
 
-/// Returns the newest roster of the store that the directories belong to; an empty one for a new store.
-pub(super) fn newest_roster(found: &[Contents]) -> Roster {
-    let Some(cluster) = found.iter().find_map(|contents| contents.cluster) else {
-        return Roster::default();
-    };
-    let rosters = found.iter().filter_map(|contents| contents.roster.as_ref());
-    let own =
-        rosters.filter(|roster| roster.cluster.is_empty() || roster.cluster == cluster.to_string());
-    own.max_by_key(|roster| (roster.era, roster.generation))
-        .cloned()
-        .unwrap_or_default()
-}
-
-/// Whether a directory of the roster is found at another path, as in a copy of the store.
-pub(super) fn has_moved(roster: &Roster, found: &[Contents]) -> bool {
-    found.iter().any(|Contents { directory, .. }| {
-        let mut listed = roster.directories.iter();
-        listed.any(|listed| listed.is_same_as(directory) && listed.path != directory.path)
-    })
-}
-
-/// Adds the directories that were added to the running server. A copy of a store must not take those of its
-/// original. Blocks.
-pub(super) fn add_unconfigured(found: &mut Vec<Contents>) {
+/// Adds the directories that were added to the running server. A copy of a store in another place must not take
+/// those of its original. Blocks.
+pub(super) fn add_unconfigured(found: &mut Vec<Contents>, state: Option<&Path>) {
+    let configured = found.len();
     // An added directory may have a newer roster, which names further ones.
     loop {
-        let roster = newest_roster(found);
+        let named = found.get(..configured).unwrap_or_default();
+        let is_copy_elsewhere =
+            |roster: &Roster| origin::has_moved(roster, named) && origin::are_copies(roster, named);
         let is_new =
             |listed: &&Directory| found.iter().all(|one| one.directory.path != listed.path);
-        let mut added = roster
-            .directories
-            .iter()
-            .filter(|listed| listed.is_added && !listed.is_removed);
-        let Some(listed) = added.find(is_new).filter(|_| !has_moved(&roster, found)) else {
+        let path = Histories::among(found, state).rosters().find_map(|roster| {
+            let listed = added(roster).find(is_new)?;
+            (!is_copy_elsewhere(roster)).then(|| listed.path.clone())
+        });
+        let Some(path) = path else {
             return;
         };
-        found.push(added_directory(&listed.path));
+        found.push(added_directory(&path));
+    }
+}
+
+/// Marks the directories of other histories, and drops those that only other histories have added. Blocks.
+pub(super) fn keep_out_other_histories(found: &mut Vec<Contents>, roster: &Roster) {
+    found.retain(|Contents { directory, .. }| {
+        !directory.is_added || added(roster).any(|listed| listed.path == directory.path)
+    });
+    for Contents { directory, .. } in found.iter_mut().filter(|one| one.directory.is_present()) {
+        if let Some(fork) = Fork::find(&directory.path, roster) {
+            directory.presence = Presence::Diverged(fork);
+        }
     }
 }
 
@@ -192,11 +196,7 @@ pub(super) fn add_from_witness(found: &mut Vec<Contents>, state: &Path) -> Resul
             continue;
         };
         former = Some(listed.path.clone());
-        let added = witness
-            .directories
-            .iter()
-            .filter(|listed| listed.is_added && !listed.is_removed);
-        let mut added = added.map(|listed| added_directory(&listed.path));
+        let mut added = added(&witness).map(|listed| added_directory(&listed.path));
         if let Some(contents) = added.find(|one| {
             one.cluster
                 .is_some_and(|id| id.to_string() == witness.cluster)
@@ -213,74 +213,15 @@ pub(super) fn add_from_witness(found: &mut Vec<Contents>, state: &Path) -> Resul
     Ok(())
 }
 
-fn added_directory(path: &PathBuf) -> Contents {
-    let mut contents = Contents::read_all(&[(path, false)], |_| true).remove(0);
-    contents.directory.path.clone_from(path);
-    contents.directory.is_added = true;
-    contents
+fn added(roster: &Roster) -> impl Iterator<Item = &Directory> {
+    let listed = roster.directories.iter();
+    listed.filter(|listed| listed.is_added && !listed.is_removed)
 }
 
-/// Returns all directories with their states. An empty one is `Present`, and so becomes a new disk, only if it
-/// cannot be the mount point of a known disk, or if `replaces_lost` is set.
-///
-/// # Errors
-/// When a directory that the roster does not list is unresponsive.
-pub(super) fn merge(
-    roster: &Roster,
-    found: &[Contents],
-    replaces_lost: bool,
-) -> Result<Vec<Directory>> {
-    let is_found = |listed: &&Directory| {
-        let mut present = found
-            .iter()
-            .map(|one| &one.directory)
-            .filter(|one| one.is_present());
-        present.any(|one| {
-            let is_unknown = || !roster.directories.iter().any(|other| other.is_same_as(one));
-            listed.is_same_as(one) || (listed.path == one.path && is_unknown())
-        })
-    };
-    let mut lost: Vec<_> = roster
-        .directories
-        .iter()
-        .filter(|listed| !is_found(listed))
-        .collect();
-    let has_moved = has_moved(roster, found);
-    let mut merged = Vec::new();
-    for Contents { directory, .. } in found {
-        let mut directory = directory.clone();
-        let at_path = lost.iter().position(|listed| listed.path == directory.path);
-        let any = lost
-            .iter()
-            .position(|listed| has_moved && !listed.is_removed && listed.disk.is_some());
-        let responds = directory.responds();
-        if directory.is_present() {
-            let mut listed = roster.directories.iter();
-            directory.is_removed =
-                listed.any(|listed| listed.is_removed && listed.is_same_as(&directory));
-        } else if let Some(listed) = at_path
-            .or(any)
-            .map(|at| lost.remove(at))
-            .filter(|_| !(replaces_lost && responds))
-        {
-            directory.disk.clone_from(&listed.disk);
-            (directory.replica, directory.is_removed) = (listed.replica, listed.is_removed);
-        } else {
-            ensure!(
-                responds,
-                "{} does not respond: check its disk, or start without this directory",
-                directory.path.display()
-            );
-            directory.presence = Presence::Present;
-        }
-        merged.push(directory);
-    }
-    merged.extend(
-        lost.into_iter()
-            .filter(|listed| !listed.is_removed)
-            .cloned(),
-    );
-    Ok(merged)
+fn added_directory(path: &PathBuf) -> Contents {
+    let mut contents = Contents::at(path, false);
+    contents.directory.is_added = true;
+    contents
 }
 
 /// Warns if a directory is used for the first time and contains other files. Empty directories do not count.

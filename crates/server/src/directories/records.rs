@@ -6,15 +6,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use cairn_runtime::{random, threads};
+use cairn_config::Config;
+use cairn_runtime::{SystemClock, random, threads};
+use cairn_storage::config::Admission;
 use cairn_types::id::NodeId;
 use cairn_types::time::Timestamp;
 use futures::future::join_all;
 use tokio::sync::Mutex;
 
 use super::Directories;
-use super::roster::{Directory, Presence, Roster};
-use crate::replicas::move_aside;
+use super::discovery::Contents;
+use super::histories::{Fork, SharedRoster, set_given_up_aside};
+use super::origin;
+use super::roster::{Directory, NewHistory, Presence, Roster};
 
 /// Time for which the server waits for a directory to store or return a small file.
 pub(super) const FILE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -23,13 +27,21 @@ pub(super) const FILE_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(super) struct Copies {
     /// Directory of the witness.
-    pub(super) state: Option<PathBuf>,
+    state: Option<PathBuf>,
     /// Whether a witness is kept also while the number of replicas is odd.
-    pub(super) always_keeps_witness: bool,
+    always_keeps_witness: bool,
     /// Witness as it was last read or written.
-    pub(super) witness: Option<Roster>,
+    witness: Option<Roster>,
     /// Content of the newest copy.
-    pub(super) newest: Vec<u8>,
+    newest: Vec<u8>,
+    /// Roster as it was last stored.
+    shared: SharedRoster,
+    /// Whether a directory is at another path than the roster had.
+    has_moved: bool,
+    /// Whether the next step is the first of a copied store.
+    is_new_copy: bool,
+    /// Participants at the last step; `None` if a step is due anyway.
+    last_step: Option<Participants>,
     /// Generation of the last attempt to write the witness.
     attempted: u64,
     /// Generation of the copy in each directory, if it is known.
@@ -38,7 +50,66 @@ pub(super) struct Copies {
     turns: BTreeMap<PathBuf, Arc<Mutex<()>>>,
 }
 
+/// Parts of a store that receive its changes.
+#[derive(Debug, PartialEq, Eq)]
+struct Participants {
+    /// Path and disk of each present directory.
+    directories: Vec<(PathBuf, Option<String>)>,
+    holders: BTreeSet<u64>,
+}
+
+impl Copies {
+    /// Reads the witness of the roster that a start has chosen, and finds out whether the store is a copy. Blocks.
+    pub(super) fn new(config: &Config, roster: &mut Roster, found: &[Contents]) -> Self {
+        let state = config.state_directory();
+        let has_moved = origin::has_moved(roster, found);
+        let is_copy = origin::are_copies(roster, found);
+        let witness = state.as_ref().and_then(|state| roster.read_witness(state));
+        // A witness does not count if it has missed a step, or if it describes the original in another place.
+        let witness = witness.filter(|witness| {
+            let is_behind = roster.lineage.is_settled()
+                && !witness.lineage.continues(&roster.lineage)
+                && (!witness.lineage.is_settled() || roster.lineage.continues(&witness.lineage));
+            !(is_behind || (is_copy && has_moved))
+        });
+        let copies = Self {
+            state,
+            always_keeps_witness: config.is_for_real_data || roster.witness != 0,
+            newest: roster.encode(),
+            has_moved,
+            is_new_copy: is_copy,
+            witness,
+            ..Self::default()
+        };
+        if copies.witness.is_none() {
+            roster.witness = 0;
+        }
+        let witnessed = copies.witness.as_ref().map_or(0, |one| one.generation);
+        roster.generation = roster.generation.max(witnessed);
+        copies
+    }
+}
+
 impl Directories {
+    /// Separates the store from its original, if its directories are copies or have all been put back to an older state.
+    pub(super) fn separate_copy(&mut self, is_for_real_data: bool) {
+        let is_whole = self.expected().all(Directory::is_present);
+        let is_put_back = |witness: &mut Roster| is_whole && is_old_copy(&self.roster, witness);
+        self.copies.is_new_copy |= self.copies.witness.take_if(is_put_back).is_some();
+        if self.copies.is_new_copy {
+            self.roster.witness = 0;
+            // Users of `cairn dev` copy stores as fixtures.
+            if is_for_real_data {
+                self.roster.due_history = Some(NewHistory::Copied);
+            }
+        }
+    }
+
+    /// Returns the check of the directories that an operator adds.
+    pub(crate) fn admission(&self) -> Arc<dyn Admission> {
+        Arc::new(self.copies.shared.clone())
+    }
+
     /// Whether a start with only half of the directories can find out that they are up to date.
     pub(crate) fn has_witness(&self) -> bool {
         self.copies.witness.is_some()
@@ -61,6 +132,14 @@ impl Directories {
     ) -> Result<()> {
         let ids: BTreeSet<u64> = running.iter().map(|node| node.get()).collect();
         let Some(doubt) = doubt(&self.roster, self.copies.witness.as_ref(), &ids, is_half) else {
+            // The replicas have the changes of all steps, even if their directories have failed to store some.
+            if let Some(witness) = &self.copies.witness
+                && witness.lineage.continues(&self.roster.lineage)
+                && !self.roster.lineage.continues(&witness.lineage)
+                && !self.roster.has_given_up(witness)
+            {
+                self.roster.lineage.clone_from(&witness.lineage);
+            }
             return Ok(());
         };
         let missing = self
@@ -75,13 +154,17 @@ impl Directories {
             missing,
             "starting with metadata that may be outdated, as requested"
         );
-        let newest = self
-            .copies
-            .witness
-            .take()
-            .map_or(0, |witness| witness.era)
-            .max(self.roster.era);
-        (self.roster.era, self.roster.holders) = (now.as_millis().max(newest + 1), ids);
+        let witness = self.copies.witness.take().unwrap_or_default();
+        if self.copies.has_moved {
+            // The other directories may be in use on this machine, with that witness.
+            self.roster.witness = 0;
+        } else {
+            self.roster.lineage.give_up(&witness.lineage);
+        }
+        self.roster.era = now.as_millis().max(witness.era.max(self.roster.era) + 1);
+        self.roster.holders = ids;
+        self.roster.due_history = Some(NewHistory::AcceptedOutdated);
+        self.copies.last_step = None;
         Ok(())
     }
 
@@ -94,8 +177,8 @@ impl Directories {
         }
     }
 
-    /// Stores the roster wherever it is not up to date: first in the directories, then as the witness. A directory
-    /// that fails gets it from a later call.
+    /// Stores the roster wherever it is not up to date, with a step if other directories or replicas are in use now.
+    /// A directory that fails gets it from a later call.
     ///
     /// # Errors
     /// When an outdated witness can be neither replaced nor removed.
@@ -103,6 +186,45 @@ impl Directories {
         if self.memory.is_some() {
             return Ok(());
         }
+        let present = self
+            .roster
+            .directories
+            .iter()
+            .filter(|one| one.is_present());
+        let used = Some(Participants {
+            directories: present
+                .map(|one| (one.path.clone(), one.disk.clone()))
+                .collect(),
+            holders: self.roster.holders.clone(),
+        });
+        if used != self.copies.last_step {
+            let is_copy = std::mem::take(&mut self.copies.is_new_copy);
+            let now = SystemClock::shared().now();
+            let step = self.roster.lineage.advance(now, is_copy);
+            self.store_copies().await?;
+            for directory in &mut self.roster.directories {
+                let stored = self.copies.generations.get(&directory.path);
+                if directory.is_present() && stored == Some(&self.roster.generation) {
+                    directory.step = Some(step);
+                }
+            }
+            let received = self.roster.directories.iter().filter_map(|one| one.step);
+            self.roster.lineage.settle(&received.collect());
+            self.copies.last_step = used;
+        }
+        self.store_copies().await
+    }
+
+    /// Takes the last step of a run, by which its end differs from a snapshot that was made during it.
+    pub(crate) async fn record_stop(&mut self) {
+        self.copies.last_step = None;
+        if let Err(error) = self.store_roster().await {
+            tracing::warn!(error = format!("{error:#}"), "failed to record the stop");
+        }
+    }
+
+    /// Stores the roster first in the directories, then as the witness.
+    async fn store_copies(&mut self) -> Result<()> {
         let holders = self.roster.holders.len();
         let needs_witness =
             self.copies.always_keeps_witness || (holders > 0 && holders.is_multiple_of(2));
@@ -113,6 +235,7 @@ impl Directories {
             self.roster.generation += 1;
             self.copies.newest = self.roster.encode();
         }
+        self.copies.shared.0.lock().clone_from(&self.roster);
         let (roster, known) = (
             Arc::new(self.roster.clone()),
             self.copies.generations.clone(),
@@ -121,8 +244,11 @@ impl Directories {
             |one: &Directory| one.is_present() && known.get(&one.path) != Some(&roster.generation);
         let copy = Arc::clone(&roster);
         let write = move |one: &Directory| {
-            // The medium may just have been unmounted.
+            // The medium may just have been unmounted or exchanged.
             one.read_again().filter(|found| found.is_same_as(one))?;
+            if Fork::find(&one.path, &copy).is_some() {
+                return None;
+            }
             let is_stored =
                 Roster::read(&one.path).is_some_and(|stored| stored.encode() == copy.encode());
             (is_stored || copy.write(&one.path).is_ok()).then_some(copy.generation)
@@ -150,43 +276,35 @@ impl Directories {
         Ok(())
     }
 
-    /// Updates the presence of the directories by their labels. Returns those that have come back.
+    /// Updates the presence of the directories by their labels and rosters. Returns those that have come back.
     pub(crate) async fn look_again(&mut self) -> Vec<Directory> {
         let roster = Arc::new(self.roster.clone());
-        let read = move |one: &Directory| {
-            if !one.is_present() && one.read_again()?.is_same_as(one) {
-                one.wait_for_medium();
-                set_superseded_aside(one, &roster).ok()?;
-            }
-            one.read_again()
-        };
-        let is_known = |one: &Directory| {
-            one.presence != Presence::Omitted && (one.disk.is_some() || one.replica.is_some())
-        };
-        let found = self.in_each(is_known, read).await;
+        let is_known = |one: &Directory| one.is_watched() && one.has_label();
+        let found = self
+            .in_each(is_known, move |one| look_at(one, &roster))
+            .await;
         let mut returned = Vec::new();
-        for directory in self
-            .roster
-            .directories
-            .iter_mut()
-            .filter(|one| is_known(one))
-        {
+        let listed = self.roster.directories.iter_mut();
+        for directory in listed.filter(|one| is_known(one)) {
             let Some(found) = found.get(&directory.path) else {
                 continue;
             };
-            let (was_present, path) = (directory.is_present(), directory.path.display());
-            if found.is_same_as(directory) {
-                (directory.presence, directory.replica) = (Presence::Present, found.replica);
-                if !was_present && !directory.is_removed {
+            let before = std::mem::replace(directory, found.clone()).presence;
+            if !directory.is_present() {
+                self.copies.generations.remove(&directory.path);
+            }
+            let path = directory.path.display();
+            match (before, directory.presence) {
+                _ if directory.is_removed => {}
+                (Presence::Present, Presence::Present)
+                | (Presence::Diverged(_), Presence::Diverged(_)) => {}
+                (_, Presence::Present) => {
                     tracing::info!(%path, "a directory is back");
                     returned.push(directory.clone());
                 }
-            } else {
-                directory.presence = Presence::Missing;
-                self.copies.generations.remove(&directory.path);
-                if was_present && !directory.is_removed {
-                    tracing::warn!(%path, "a directory has disappeared");
-                }
+                (_, Presence::Diverged(_)) => warn_of_other_history(directory),
+                (Presence::Present, _) => tracing::warn!(%path, "a directory has disappeared"),
+                _ => {}
             }
         }
         returned
@@ -236,20 +354,41 @@ impl Directories {
     }
 }
 
-/// Moves a replica aside that was away when an operator accepted outdated ones. Blocks.
-pub(super) fn set_superseded_aside(directory: &Directory, roster: &Roster) -> Result<()> {
-    let meta = directory.meta_path();
-    let is_of_earlier_era = Roster::read(&directory.path)
-        .is_some_and(|own| own.cluster == roster.cluster && own.era < roster.era);
-    let is_holder = directory
-        .replica
-        .is_some_and(|node| roster.holders.contains(&node));
-    if is_of_earlier_era && !is_holder && meta.exists() {
-        let aside =
-            move_aside(&meta).with_context(|| format!("cannot move {} aside", meta.display()))?;
-        tracing::warn!(aside = %aside.display(), "set aside a copy of the metadata that --accept-outdated has given up");
+pub(super) fn warn_of_other_history(directory: &Directory) {
+    tracing::warn!(path = %directory.path.display(), "a directory holds another history of this store, and is left untouched: see `cairn admin status`");
+}
+
+/// Returns a directory's entry as it is now; `None` if the directory cannot be read. Blocks.
+fn look_at(listed: &Directory, roster: &Roster) -> Option<Directory> {
+    let with = |presence, directory| Directory {
+        presence,
+        ..directory
+    };
+    let found = listed.read_again()?;
+    if !found.is_same_as(listed) {
+        return Some(with(Presence::Missing, listed.clone()));
     }
-    Ok(())
+    let is_unchanged = listed.is_present() && found.inode.is_some() && found.inode == listed.inode;
+    if !is_unchanged && let Some(fork) = Fork::find(&listed.path, roster) {
+        return Some(with(Presence::Diverged(fork), listed.clone()));
+    }
+    let mut found = with(Presence::Present, found);
+    if !listed.is_present() {
+        listed.wait_for_medium();
+        set_given_up_aside(&listed.path, roster).ok()?;
+        found = found.read_again()?;
+    }
+    // A directory whose label is lost is still known by its replica.
+    found.disk.clone_from(&listed.disk);
+    Some(found)
+}
+
+/// Whether even the newest roster lacks a step that one of the present directories once had.
+fn is_old_copy(roster: &Roster, witness: &Roster) -> bool {
+    let present = roster.directories.iter().filter(|one| one.is_present());
+    let mut received = present.filter_map(|one| witness.entry_of(one)?.step);
+    !roster.lineage.continues(&witness.lineage)
+        && received.any(|step| !roster.lineage.contains(step))
 }
 
 /// Returns the reason to doubt that the `running` replicas have all changes, worded to precede the missing directories.
@@ -262,7 +401,9 @@ fn doubt(
     let excludes =
         |copy: &Roster| is_half && !copy.holders.is_empty() && copy.holders.is_disjoint(running);
     if excludes(roster)
-        || witness.is_some_and(|witness| witness.era > roster.era || excludes(witness))
+        || witness.is_some_and(|witness| {
+            witness.era > roster.era || excludes(witness) || is_old_copy(roster, witness)
+        })
     {
         return Some(
             "the metadata in these directories is outdated, because the server went on without them on",
@@ -273,7 +414,7 @@ fn doubt(
         roster
             .directories
             .iter()
-            .filter(|one| !one.is_removed && (one.disk.is_some() || one.replica.is_some()))
+            .filter(|one| !one.is_removed && one.has_label())
     };
     let is_majority = 2 * known().filter(|one| one.is_present()).count() > known().count();
     let has_gone_on = !roster.holders.is_empty() && roster.holders.is_subset(running);

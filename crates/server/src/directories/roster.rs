@@ -1,6 +1,6 @@
 //! The roster: the directories of a single server, and which copies of its metadata are up to date.
 //!
-//! Each directory has a copy, and the newest one counts. The witness is one more copy, in the state directory.
+//! Each directory has a copy, and the newest of one history counts. The witness is one more copy, in the state directory.
 //! If only half of the directories are present, it shows whether the other half has been used without them.
 
 use std::collections::BTreeSet;
@@ -13,6 +13,10 @@ use cairn_config::atomic_file;
 use cairn_types::id::{DiskId, NodeId};
 use rustix::fs::{Mode, OFlags};
 use serde::{Deserialize, Serialize, Serializer};
+
+use super::histories::Fork;
+use super::lineage::{Lineage, Step};
+use super::origin::Inode;
 
 /// Name of the file in each directory.
 pub(super) const FILE: &str = "cairn-directories.json";
@@ -36,6 +40,19 @@ pub(crate) struct Roster {
     /// Ids of replicas. Half of the voters have all changes only if one of them is listed here.
     pub(crate) holders: BTreeSet<u64>,
     pub(crate) directories: Vec<Directory>,
+    pub(crate) lineage: Lineage,
+    /// Eras of the rosters without steps that an operator has given up.
+    pub(crate) given_up_eras: BTreeSet<u64>,
+    /// Reason for a new history that the metadata does not record yet.
+    pub(crate) due_history: Option<NewHistory>,
+}
+
+/// Reason for a new history that the directories show.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum NewHistory {
+    AcceptedOutdated,
+    Copied,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,19 +70,27 @@ pub(crate) struct Directory {
     pub(crate) is_added: bool,
     /// Whether its disk was removed, and is not used although a setting names it.
     pub(crate) is_removed: bool,
+    /// Inode by which the directory differs from its copies.
+    pub(crate) inode: Option<Inode>,
+    /// Last step that the directory is known to have stored.
+    pub(crate) step: Option<Step>,
     #[serde(skip)]
     pub(crate) presence: Presence,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Presence {
-    /// The server was started without the directory.
+    /// The server was started without the directory, and does not wait for it.
     #[default]
+    GivenUp,
+    /// The server was started without the directory. Its disk counts as missing, but its path is not used.
     Omitted,
     /// The path does not lead to the directory's contents. Nothing may be written there.
     Missing,
     /// Like `Missing`, but the medium did not respond at the start, so any access to the path may block.
     Unresponsive,
+    /// The directory holds another history of the store. Only its roster and its labels may be read.
+    Diverged(Fork),
     Present,
 }
 
@@ -78,6 +103,25 @@ impl Roster {
     /// Reads the witness of this roster, if the state directory has it. Blocks.
     pub(super) fn read_witness(&self, state: &Path) -> Option<Self> {
         Self::read_file(&self.witness_file(state)).filter(|witness| witness.witness == self.witness)
+    }
+
+    /// Returns the entry of a medium, wherever it is mounted.
+    pub(super) fn entry_of(&self, found: &Directory) -> Option<&Directory> {
+        let mut listed = self.directories.iter();
+        listed.find(|listed| listed.is_same_as(found))
+    }
+
+    /// Records that an operator has given up the changes that only `other` has.
+    pub(super) fn give_up(&mut self, other: &Self) {
+        self.lineage.give_up(&other.lineage);
+        if !other.lineage.is_settled() {
+            self.given_up_eras.insert(other.era);
+        }
+    }
+
+    pub(super) fn has_given_up(&self, other: &Self) -> bool {
+        self.lineage.has_given_up(&other.lineage)
+            || (!other.lineage.is_settled() && self.given_up_eras.contains(&other.era))
     }
 
     /// Reads the witnesses of all stores. Blocks.
@@ -115,8 +159,13 @@ impl Roster {
         serde_json::to_vec_pretty(self).expect("a roster has only strings for keys")
     }
 
+    /// Returns the file of the witness. A copy of a store leaves the file of its original alone. Blocks.
     fn witness_file(&self, state: &Path) -> PathBuf {
-        state.join(WITNESSES).join(format!("{}.json", self.cluster))
+        let (folder, cluster) = (state.join(WITNESSES), &self.cluster);
+        let plain = folder.join(format!("{cluster}.json"));
+        let own = folder.join(format!("{cluster}-{}.json", self.witness));
+        let is_taken = Self::read_file(&plain).is_some_and(|other| other.witness != self.witness);
+        if is_taken || own.exists() { own } else { plain }
     }
 
     fn read_file(file: &Path) -> Option<Self> {
@@ -146,14 +195,23 @@ impl Directory {
         self.presence == Presence::Present
     }
 
-    /// Whether the path can be accessed without blocking, as far as the start has shown.
+    /// Whether the start may access the path: it does not block, and belongs to this history.
     pub(crate) fn responds(&self) -> bool {
-        self.presence != Presence::Unresponsive
+        matches!(self.presence, Presence::Present | Presence::Missing)
+    }
+
+    /// Whether the path is among those of the running server.
+    pub(crate) fn is_watched(&self) -> bool {
+        !matches!(self.presence, Presence::GivenUp | Presence::Omitted)
     }
 
     /// Whether the server uses the directory, or waits for it.
     pub(crate) fn is_expected(&self) -> bool {
-        self.presence != Presence::Omitted && !self.is_removed
+        self.presence != Presence::GivenUp && !self.is_removed
+    }
+
+    pub(super) fn has_label(&self) -> bool {
+        self.disk.is_some() || self.replica.is_some()
     }
 
     /// Returns once the medium has finished or refused a write, which leaves no trace. Blocks.
@@ -179,6 +237,7 @@ impl Directory {
             replica: cairn_meta::node_of(&self.meta_path())
                 .ok()?
                 .map(NodeId::get),
+            inode: Inode::of(self),
             ..self.clone()
         })
     }

@@ -142,6 +142,8 @@ impl Replicas {
             let now = self.opener.context.clock.now();
             directories.check_up_to_date(&usable, !self.ties().is_empty(), now)?;
             self.break_ties(directories).await?;
+            // The directories show that they have gone on before an election changes anything.
+            directories.store_roster().await?;
         } else if !unusable.is_empty() {
             return Err(no_majority(&unusable));
         }
@@ -213,21 +215,24 @@ impl Replicas {
     }
 }
 
-/// Builds the error to report when too many replicas are unusable for the rest to form a majority.
+/// Builds the error to report when too many replicas are unusable for the rest to form a majority. It has one cause
+/// for each remedy, because the replicas usually share it.
 fn no_majority(unusable: &[Unusable]) -> anyhow::Error {
-    let texts: Vec<_> = unusable
-        .iter()
-        .map(|replica| format!("{:#}", replica.error))
-        .collect();
+    let describe = |remedy| {
+        let mut alike = unusable.iter().filter(|replica| replica.remedy == remedy);
+        let error = &alike.next_back()?.error;
+        Some(match alike.count() {
+            0 => format!("{error:#}"),
+            1 => format!("{error:#} (1 more copy is affected too)"),
+            count => format!("{error:#} ({count} more copies are affected too)"),
+        })
+    };
+    let texts = [Remedy::Replace, Remedy::LeaveOut].map(describe);
+    let texts: Vec<_> = texts.into_iter().flatten().collect();
     let error = anyhow!(texts.join("; "));
+    let is_damaged = |replica: &Unusable| replica.remedy == Remedy::Replace;
     match unusable.last() {
-        Some(last)
-            if unusable
-                .iter()
-                .all(|replica| replica.remedy == Remedy::Replace) =>
-        {
-            salvage::with_advice(&error, &last.dir)
-        }
+        Some(last) if unusable.iter().all(is_damaged) => salvage::with_advice(&error, &last.dir),
         _ => error,
     }
 }

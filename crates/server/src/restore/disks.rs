@@ -87,6 +87,7 @@ impl StoppedServer {
             let (one, other) = (one.display(), other.display());
             bail!("{one} and {other} belong to different servers: name the directories of one");
         }
+        crate::directories::check_one_history(&directories)?;
         let (first, _) = disks.first().with_context(|| {
             format!(
                 "found no disk ({}): as the server's user, name the same directories as for `cairn serve`, or none for a cluster",

@@ -109,7 +109,7 @@ fn directory_of_minio_is_left_alone() {
     let (_scratch, options) = serve(2);
     fs::create_dir_all(options.disks[1].join(".minio.sys")).unwrap();
     for options in [&options, &as_dev(&options)] {
-        assert_refused(options, "data of MinIO");
+        assert_refused(options, "MinIO with `cairn admin import`");
     }
     assert!(!options.disks[0].exists() && fs::read_dir(&options.disks[1]).unwrap().count() == 1);
 }

@@ -74,6 +74,8 @@ kinds! {
     ReplicaStopped = "replica-stopped", PROBLEM;
     /// Replicas have different contents at the same index.
     ReplicasDiffer = "replicas-differ", PROBLEM;
+    /// A directory of a single server has gone on apart from the others.
+    HistoriesDiffer = "histories-differ", PROBLEM;
     /// The disk of a metadata node has only its reserve left.
     MetaDiskFull = "meta-disk-full", PROBLEM;
     /// A metadata node runs with damaged files.

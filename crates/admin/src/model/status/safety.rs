@@ -100,6 +100,11 @@ pub struct DirectoryStatus {
     pub is_for_metadata: bool,
     /// Whether the path leads to the directory's contents.
     pub is_present: bool,
+    /// Whether the server was started without the directory, so that `path` is only the last known one.
+    pub is_omitted: bool,
+    /// Description of the other history of the store that the directory holds, with the way out. The server leaves
+    /// such a directory untouched, and it is not present.
+    pub other_history: Option<String>,
     /// Whether the directory has a copy of the metadata that is in use and up to date.
     pub has_metadata: bool,
     /// Whether the directory has a file with the master key that is in use.

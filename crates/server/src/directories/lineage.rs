@@ -1,0 +1,186 @@
+//! Chain of random ids, by which one copy of the roster shows whether it descends from another.
+//!
+//! A server takes a *step* when it starts or stops, and when it goes on with other directories or replicas. Two
+//! servers that go on from the same state thus take different steps.
+
+use std::collections::BTreeSet;
+
+use cairn_runtime::random;
+use cairn_types::time::Timestamp;
+use serde::{Deserialize, Serialize};
+
+/// Number of recent steps that are kept: those of at least 50 restarts. A copy of a directory that is older cannot be
+/// told from another history.
+const STEPS_MAX: usize = 200;
+
+/// Number of the low bits of a step that are random. The others are the seconds since 1970.
+const RANDOM_BITS: u32 = 30;
+
+/// Id of a step. Its time is only for messages, because clocks may be wrong.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Step(u64);
+
+/// Steps of one history. Rosters of earlier releases have none.
+///
+/// A step is first stored in all directories, and then *settled* by a second write. No change depends on a step
+/// before that, so a crash between two writes leaves no directory that seems to have gone on alone.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Lineage {
+    /// Steps in the order in which they were taken.
+    steps: Vec<Step>,
+    /// Newest settled step.
+    settled: Option<Step>,
+    /// First step of a copied store. The original may have gone on without a step, so none before this one counts.
+    copied: Option<Step>,
+    /// Steps of other histories that an operator has given up.
+    given_up: Vec<Step>,
+}
+
+impl Lineage {
+    /// Appends a step, and returns it.
+    pub(super) fn advance(&mut self, now: Timestamp, is_copy: bool) -> Step {
+        let seconds = now.as_millis() / 1000;
+        let step = Step((seconds << RANDOM_BITS) | (random::u64() >> (u64::BITS - RANDOM_BITS)));
+        self.steps.push(step);
+        if is_copy {
+            self.copied = Some(step);
+        }
+        step
+    }
+
+    /// Settles the last step, and forgets old ones. Each of `received` is kept with its successor, which a
+    /// directory may have got just before it went away.
+    pub(super) fn settle(&mut self, received: &BTreeSet<Step>) {
+        self.settled = self.steps.last().copied();
+        self.steps.drain(..self.position(self.copied));
+        let mut excess = self.steps.len().saturating_sub(STEPS_MAX);
+        let mut follows_received = false;
+        self.steps.retain(|step| {
+            let is_received = received.contains(step);
+            let is_kept = excess == 0 || is_received || follows_received;
+            follows_received = is_received;
+            excess = excess.saturating_sub(1);
+            is_kept
+        });
+    }
+
+    pub(super) fn is_settled(&self) -> bool {
+        self.settled.is_some()
+    }
+
+    /// Whether the store has gone on as a copy of another one.
+    pub(super) fn is_copy(&self) -> bool {
+        self.is_settled() && self.copied.is_some() && self.copied == self.steps.first().copied()
+    }
+
+    pub(super) fn contains(&self, step: Step) -> bool {
+        self.steps.contains(&step)
+    }
+
+    /// Whether this history includes all settled steps of `earlier`, which must have steps.
+    pub(super) fn continues(&self, earlier: &Self) -> bool {
+        let mut newest = earlier.steps.iter().skip(earlier.position(earlier.settled));
+        newest.any(|step| self.contains(*step))
+    }
+
+    /// Records that an operator has given up `other`, as far as it has come.
+    pub(super) fn give_up(&mut self, other: &Self) {
+        if self.continues(other) && !other.continues(self) {
+            // The other history may have had changes since its last step.
+            self.steps.retain(|step| !other.contains(*step));
+        }
+        let foreign = other.steps.iter().filter(|step| !self.steps.contains(step));
+        self.given_up.extend(foreign);
+        self.given_up
+            .drain(..self.given_up.len().saturating_sub(STEPS_MAX));
+    }
+
+    pub(super) fn has_given_up(&self, other: &Self) -> bool {
+        other
+            .settled
+            .is_some_and(|step| self.given_up.contains(&step) && !self.contains(step))
+    }
+
+    /// Returns the time of the last common step in milliseconds since 1970, if there is one.
+    pub(super) fn parted_ms(&self, other: &Self) -> Option<u64> {
+        let common = self.steps.iter().rfind(|step| other.contains(**step))?;
+        Some((common.0 >> RANDOM_BITS) * 1000)
+    }
+
+    /// Returns the index of a step, or else 0.
+    fn position(&self, step: Option<Step>) -> usize {
+        let position = self.steps.iter().position(|one| Some(*one) == step);
+        position.unwrap_or(0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: Timestamp = Timestamp::from_millis(1_800_000_000_000);
+
+    fn begun(earlier: &Lineage) -> Lineage {
+        let mut later = earlier.clone();
+        later.advance(NOW, false);
+        later
+    }
+
+    fn after(earlier: &Lineage) -> Lineage {
+        let mut later = begun(earlier);
+        later.settle(&BTreeSet::new());
+        later
+    }
+
+    #[test]
+    fn histories_that_both_went_on_do_not_continue_each_other() {
+        let common = after(&Lineage::default());
+        let (mut one, other) = (after(&common), after(&common));
+        assert!(one.continues(&common) && !common.continues(&one));
+        assert!(!one.continues(&other) && !other.continues(&one));
+        assert_eq!(one.parted_ms(&other), Some(NOW.as_millis()));
+
+        one.give_up(&other);
+        assert!(one.has_given_up(&other));
+        assert!(!one.has_given_up(&common) && !one.has_given_up(&after(&other)));
+    }
+
+    #[test]
+    fn crash_between_two_writes_is_no_second_history() {
+        let common = after(&Lineage::default());
+        let unsettled = begun(&common);
+        assert!(after(&common).continues(&unsettled));
+
+        let mut settled = unsettled.clone();
+        settled.settle(&BTreeSet::new());
+        assert!(after(&unsettled).continues(&settled));
+    }
+
+    #[test]
+    fn directory_may_be_away_for_any_number_of_steps() {
+        let known = after(&Lineage::default());
+        let away = after(&known);
+        let forgotten = after(&away);
+        let mut lineage = forgotten.clone();
+        for _ in 0..2 * STEPS_MAX {
+            lineage.advance(NOW, false);
+            lineage.settle(&known.settled.into_iter().collect());
+        }
+        assert!(lineage.continues(&known) && lineage.continues(&away));
+        assert!(!lineage.continues(&forgotten));
+        assert_eq!(lineage.steps.len(), STEPS_MAX + 2);
+    }
+
+    #[test]
+    fn copy_does_not_continue_its_original() {
+        let original = after(&Lineage::default());
+        let mut unsettled = original.clone();
+        unsettled.advance(NOW, true);
+        assert!(unsettled.continues(&original) && !unsettled.is_copy());
+
+        let copy = after(&unsettled);
+        assert!(copy.is_copy() && copy.continues(&unsettled));
+        assert!(!copy.continues(&original) && !original.continues(&copy));
+    }
+}

@@ -1,0 +1,102 @@
+//! Tells the directories of a store from copies of their files.
+//!
+//! A clone of a whole disk or machine looks like the original here. Marks in shared places find those.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use rustix::fs::{AtFlags, CWD, StatxFlags};
+use serde::{Deserialize, Serialize};
+
+use super::discovery::Contents;
+use super::roster::{Directory, Roster};
+
+/// Types of the file systems on which a file keeps its inode through remounts: ext4, XFS, Btrfs, ZFS, F2FS, bcachefs
+/// and tmpfs. Others, such as FUSE, overlay, CIFS and FAT, may not.
+const STABLE_FILE_SYSTEMS: [i128; 7] = [
+    0xEF53,
+    0x5846_5342,
+    0x9123_683E,
+    0x2FC1_2FC1,
+    0xF2F5_2010,
+    0xCA45_1A4E,
+    0x0102_1994,
+];
+
+/// Inode of a file that is never replaced. It survives a rename and a move of the disk, but not a copy of the files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Inode {
+    number: u64,
+    /// Time of its creation in seconds since 1970 and nanoseconds, if the file system records that.
+    birth: Option<(i64, u32)>,
+}
+
+impl Inode {
+    /// Reads the inode of a directory's label or replica; `None` if it is missing or may not last. Blocks.
+    pub(super) fn of(directory: &Directory) -> Option<Self> {
+        let path = if directory.is_for_metadata {
+            directory.meta_path()
+        } else {
+            directory.disk_path().join(cairn_storage::label::FILE_NAME)
+        };
+        let kind = i128::from(rustix::fs::statfs(&path).ok()?.f_type);
+        let fields = StatxFlags::INO | StatxFlags::BTIME;
+        let found = rustix::fs::statx(CWD, &path, AtFlags::empty(), fields).ok()?;
+        let has_birth = found.stx_mask & StatxFlags::BTIME.bits() != 0;
+        STABLE_FILE_SYSTEMS.contains(&kind).then_some(Self {
+            number: found.stx_ino,
+            birth: has_birth.then_some((found.stx_btime.tv_sec, found.stx_btime.tv_nsec)),
+        })
+    }
+
+    /// Compares by birth if possible, because shrinking a file system renumbers its inodes.
+    fn is_same_as(self, other: Self) -> bool {
+        match (self.birth, other.birth) {
+            (Some(own), Some(other)) => own == other,
+            _ => self.number == other.number,
+        }
+    }
+}
+
+/// Whether the roster knows some of the present directories, and all of those are copies. Blocks.
+pub(super) fn are_copies(roster: &Roster, found: &[Contents]) -> bool {
+    let mut known = with_entries(roster, found).peekable();
+    known.peek().is_some() && known.all(|(directory, listed)| is_copy(directory, listed))
+}
+
+/// Whether a directory of the roster is found at another path.
+pub(super) fn has_moved(roster: &Roster, found: &[Contents]) -> bool {
+    with_entries(roster, found).any(|(directory, listed)| directory.path != listed.path)
+}
+
+/// Returns each present directory that the roster lists, with its entry.
+fn with_entries<'a>(
+    roster: &'a Roster,
+    found: &'a [Contents],
+) -> impl Iterator<Item = (&'a Directory, &'a Directory)> {
+    let present = found.iter().map(|one| &one.directory);
+    let present = present.filter(|one| one.is_present());
+    present.filter_map(|one| Some((one, roster.entry_of(one)?)))
+}
+
+fn is_copy(directory: &Directory, listed: &Directory) -> bool {
+    let has_listed_inode = |one: &Directory| Some(one.inode?.is_same_as(listed.inode?));
+    if has_listed_inode(directory) == Some(false) {
+        return true;
+    }
+    if directory.path == listed.path {
+        return false;
+    }
+    // A snapshot keeps its inodes, and some rosters have none. But the original may still be in its place.
+    let former = Contents::at(&listed.path, listed.is_for_metadata).directory;
+    former.is_same_as(listed)
+        && has_listed_inode(&former) != Some(false)
+        && !is_same_directory(&former.path, &directory.path)
+}
+
+/// Whether two paths lead to one directory, as with a bind mount.
+fn is_same_directory(one: &Path, other: &Path) -> bool {
+    let place = |path| fs::metadata(path).map(|found| (found.dev(), found.ino()));
+    place(one).ok() == place(other).ok()
+}

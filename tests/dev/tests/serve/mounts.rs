@@ -1,0 +1,67 @@
+//! Disks are known by their labels, and a wrong path gives up none of them.
+
+use std::fs;
+use std::path::Path;
+
+use cairn_dev_tests::server::{Options, Server};
+
+use super::{
+    assert_refused, finding, has, serve, start_with_objects, wait_for_status, wait_until_safe,
+};
+use crate::census::run;
+
+#[test]
+fn swapped_and_changed_mount_points_need_nothing() {
+    let (scratch, mut options) = serve(2);
+    let added = scratch.path().join("added");
+    fs::create_dir(&added).unwrap();
+    let server = start_with_objects(&options);
+    run(&server, &format!("add-disk {}", added.display()), 0);
+    wait_until_safe(&server, 1);
+    server.kill();
+
+    swap(&options.disks[0], &added);
+    let renamed = scratch.path().join("renamed");
+    fs::rename(&options.disks[1], &renamed).unwrap();
+    options.disks[1] = renamed;
+    let server = Server::start(&options);
+    let status = wait_until_safe(&server, 1);
+    assert_eq!(status["disks"].as_array().unwrap().len(), 3);
+    assert!(has(&server, "first") && finding(&status, "quiet").is_none());
+}
+
+#[test]
+fn mistyped_or_omitted_directory_replaces_no_disk() {
+    let (scratch, options) = serve(2);
+    start_with_objects(&options).kill();
+    let (first, second) = (&options.disks[0], &options.disks[1]);
+    let with = |disks: &[&Path]| Options {
+        disks: disks.iter().map(|disk| disk.to_path_buf()).collect(),
+        ..options.clone()
+    };
+    let typo = scratch.path().join("typo");
+    assert_refused(&with(&[first, &typo]), "--replace-lost");
+    assert!(!typo.exists());
+
+    let server = Server::start(&with(&[first]));
+    let status = wait_for_status(&server, |status| finding(status, "disk-missing").is_some());
+    let message = finding(&status, "disk-missing").unwrap();
+    let second = second.to_str().unwrap();
+    assert!(
+        message.contains(second) && message.contains("add-disk"),
+        "{message}"
+    );
+    run(&server, &format!("add-disk {second}"), 0);
+    wait_until_safe(&server, 1);
+    server.kill();
+
+    let server = Server::start(&with(&[first, Path::new(second), &typo]));
+    wait_for_status(&server, |status| status["disks"][2].is_object());
+}
+
+fn swap(one: &Path, other: &Path) {
+    let between = one.with_extension("swapped");
+    for (from, to) in [(one, between.as_path()), (other, one), (&between, other)] {
+        fs::rename(from, to).unwrap();
+    }
+}
