@@ -33,8 +33,10 @@ pub(super) fn check(
     }
     let (copies, required) = (server.metadata_copies(), server.metadata_copies_wanted);
     let has_failed = |one: &DirectoryStatus| {
-        let mut disks = disks.iter();
-        disks.any(|disk| Some(&disk.disk) == one.disk.as_ref() && !disk.is_in_service())
+        // A directory without a readable label may hold any of them.
+        let mut failed = disks.iter().filter(|disk| !disk.is_in_service());
+        !one.is_for_metadata
+            && failed.any(|disk| one.disk.as_ref().is_none_or(|own| *own == disk.disk))
     };
     if copies < required && directories().all(|one| one.is_present && !has_failed(one)) {
         let message = format!(

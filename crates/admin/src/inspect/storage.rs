@@ -110,12 +110,15 @@ impl<'a> StorageReport<'a> {
                     .push(FindingKind::StorageNodeUnreachable.about(name, message));
             }
             Ok(description) => {
+                let has_unplaced = disks
+                    .iter()
+                    .any(|disk| self.unlabelled_place(disk).is_some());
                 for (path, reason) in &description.unlabelled {
                     // A single server reports such a directory with its disk.
                     if self
                         .server
                         .and_then(|server| server.find(path))
-                        .is_some_and(|one| one.disk.is_some())
+                        .is_some_and(|one| one.disk.is_some() || has_unplaced)
                     {
                         continue;
                     }
@@ -176,11 +179,7 @@ impl<'a> StorageReport<'a> {
                 ("missing", "replaced", None)
             }
             DiskState::Missing => {
-                let advice = directory.map_or_else(
-                    || format!("check that it is mounted, then restart {node}"),
-                    server::advice,
-                );
-                let message = format!("{} is missing; {loss}: {advice}", self.name_of(id, node));
+                let message = self.describe_missing(node, disk, &loss);
                 self.findings
                     .push(FindingKind::DiskMissing.about(id, message));
                 ("missing", "", None)
@@ -213,6 +212,38 @@ impl<'a> StorageReport<'a> {
             condition_reason: condition.reason,
             class: disk.class.clone(),
         });
+    }
+
+    fn describe_missing(&self, node: &str, disk: &Disk, loss: &str) -> String {
+        let id = disk.id;
+        if let Some((path, reason)) = self.unlabelled_place(disk) {
+            return format!(
+                "{path} is out of service ({reason}); {loss}: put disk/label back from a copy and restart the server; \
+                 otherwise mount an empty disk there, run `mkdir -p {path}` as the server's user, and then \
+                 `cairn admin replace-disk {id} --path {path}`"
+            );
+        }
+        let advice = self.directory_of(id).map_or_else(
+            || format!("check that it is mounted, then restart {node}"),
+            server::advice,
+        );
+        format!("{} is missing; {loss}: {advice}", self.name_of(id, node))
+    }
+
+    /// For a missing disk of a single server whose directory is unknown, returns a directory without a readable
+    /// label, and the reason.
+    fn unlabelled_place(&self, disk: &Disk) -> Option<(&'a str, &'a str)> {
+        let (inventory, server) = (self.inventory, self.server?);
+        if inventory.state(disk.id) != DiskState::Missing || self.directory_of(disk.id).is_some() {
+            return None;
+        }
+        let description = inventory.report(inventory.layout.node(disk.node)?);
+        let mut unlabelled = description.as_ref().ok()?.unlabelled.iter();
+        unlabelled.find_map(|(path, reason)| {
+            let directory = server.find(path).filter(|one| one.disk.is_none())?;
+            let reason = reason.strip_prefix(&format!("{path}: ")).unwrap_or(reason);
+            Some((directory.path.as_str(), reason))
+        })
     }
 
     fn directory_of(&self, disk: DiskId) -> Option<&'a DirectoryStatus> {
@@ -286,7 +317,7 @@ impl<'a> StorageReport<'a> {
         self.findings.extend(check_health(&name, condition));
         if summary.damaged_cells > 0 {
             let message = format!(
-                "{name} has {}, so objects survive fewer losses: repair rewrites them if parity is left; check the \
+                "{name} has {}, so redundancy is not confirmed: repair rewrites them if parity is left; check the \
                  disk for hardware errors, and the log for lost files",
                 counted(summary.damaged_cells, "damaged or lost cell")
             );

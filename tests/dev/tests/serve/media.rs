@@ -54,6 +54,23 @@ fn lost_segments_count_at_once_and_are_repaired() {
 }
 
 #[test]
+fn advice_for_a_damaged_label_replaces_the_disk() {
+    let (_scratch, options) = serve(2);
+    start_with_objects(&options).kill();
+    let disk = &options.disks[0];
+    fs::write(disk.join("disk/label"), "cairn").unwrap();
+
+    let server = Server::start(&options);
+    let problems = run(&server, "status", 2)["problems"].to_string();
+    assert!(!problems.contains("restart dev"), "{problems}");
+    let mut commands = problems.split('`');
+    let command = commands.find_map(|text| text.strip_prefix("cairn admin replace-disk "));
+    unmount(disk);
+    run(&server, &format!("replace-disk {}", command.unwrap()), 0);
+    wait_until_safe(&server, 1);
+}
+
+#[test]
 fn server_starts_without_a_free_byte_and_deletions_make_room() {
     let Some(disk) = SmallDisk::mount(256 * MIB) else {
         return;
