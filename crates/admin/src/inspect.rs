@@ -4,6 +4,7 @@ pub(crate) mod backup;
 mod blob_counts;
 pub(crate) mod clock;
 pub(crate) mod feeds;
+pub(crate) mod full_backup;
 pub(crate) mod history;
 mod inventory;
 mod keys;
@@ -158,6 +159,8 @@ impl Inspector {
             }
             Ok(Err(_)) | Err(_) => redundancy::add_unknown(&mut status),
         }
+        let of_backup = full_backup::check(&status, now.as_millis());
+        status.findings.extend(of_backup);
         if let Ok(Ok((summary, findings))) = consumers {
             status.feeds = Some(summary);
             status.findings.extend(findings);
@@ -222,8 +225,7 @@ impl Inspector {
 
         let (groups, mut findings) = self.groups(layout, &metadata, is_root_led, pending);
         findings.extend(self.check_metadata(layout, &metadata, chosen.as_ref()));
-        let now_ms = self.meta.clock().now().as_millis();
-        findings.extend(server::check(server.as_ref(), &storage.disks, now_ms));
+        findings.extend(server::check(server.as_ref(), &storage.disks));
         findings.append(&mut storage.findings);
         findings.extend(self.check_write_quorum(layout));
         findings.extend(write_probes::check(&own, list.as_ref(), &findings));
@@ -303,7 +305,12 @@ impl Inspector {
         let mut findings = metadata.problems(&all_groups(layout).collect::<Vec<_>>(), chosen);
         findings.extend(metadata.disks().iter().filter_map(space::check_meta_disk));
         findings.extend(meta_scrub::findings(metadata));
-        findings.extend(backup::Backup::of(metadata).into_status_findings());
+        let mut of_metadata = backup::Backup::of(metadata);
+        let mut server = self.server.iter();
+        if server.any(|server| server.borrow().backup.is_some()) {
+            of_metadata.ignore_weak_files();
+        }
+        findings.extend(of_metadata.into_status_findings());
         findings.extend(backup::check_exists(metadata).filter(|_| !self.is_in_memory));
         findings
     }

@@ -650,9 +650,10 @@ pub struct FullRestoreArguments {
     /// Only list the points in time that can be restored.
     #[arg(long)]
     pub list: bool,
-    /// Number of the point to restore, from --list [default: the newest].
-    #[arg(long, value_name = "NUMBER")]
-    pub point: Option<u64>,
+    /// Number or time of the point to restore, from --list [default: the newest, unless the place has several
+    /// histories].
+    #[arg(long, value_name = "POINT")]
+    pub point: Option<String>,
 }
 
 /// Arguments of `cairn salvage`.

@@ -22,6 +22,8 @@ pub struct BackupSection {
     pub snapshot_interval: Period,
     /// Time between two backups of everything that a single server makes at `url`.
     pub full_interval: Period,
+    /// Time within which a single server reads each file of its newest backup back; 0 for only on request.
+    pub verify_period: Period,
     /// Age at which a snapshot is deleted, if a newer one is verified.
     pub retention: Period,
     /// Size of the old copies that are kept for the backup, above which conversions and transitions wait.
@@ -67,6 +69,7 @@ impl Default for BackupSection {
             interval: Period::from_secs(10),
             snapshot_interval: Period::from_secs(86_400),
             full_interval: Period::from_secs(86_400),
+            verify_period: Period::from_secs(30 * 86_400),
             retention: Period::from_secs(3 * 86_400),
             max_held_bytes: 10 << 30,
             endpoint: String::new(),

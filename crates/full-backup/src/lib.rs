@@ -5,14 +5,24 @@
 //! erasure coding, so that a restore can write them to any number of disks.
 //!
 //! `archive` defines the files, `volume` writes and reads them, `save` creates a point, and `load` uses one.
+//! `inventory` compares the files' lengths, `checks` reads them back, and `retention` deletes them.
 
 mod archive;
+mod checks;
+mod inventory;
 mod load;
+mod point;
+mod retention;
 mod save;
+#[cfg(test)]
+mod tests;
 mod volume;
 
-pub use archive::{Archive, Checks, Point};
+pub use archive::Archive;
+pub use checks::Checks;
+pub use inventory::{Inventory, KnownSizes};
 pub use load::OpenPoint;
+pub use point::{Dependencies, Lineage, Point, PointId};
 pub use save::{Activity, Origin};
 
 /// Failure of a backup, a check or a restore.

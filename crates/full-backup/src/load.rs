@@ -1,4 +1,4 @@
-//! Checks a point, and restores its metadata and its blobs.
+//! Restores the metadata and the blobs of a point.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -20,8 +20,6 @@ use crate::{Archive, Error, Point};
 pub struct OpenPoint {
     archive: Archive,
     volumes: Vec<Arc<Volume>>,
-    /// Volumes whose lists cannot be read.
-    damaged: Vec<String>,
     metadata: Arc<dyn BackupStore>,
 }
 
@@ -31,10 +29,10 @@ impl OpenPoint {
     /// # Errors
     /// When the place fails.
     pub async fn open(archive: &Archive, point: &Point) -> Result<Self, Error> {
-        let (mut volumes, mut damaged, mut places) = (Vec::new(), Vec::new(), BTreeMap::new());
+        let (mut volumes, mut places) = (Vec::new(), BTreeMap::new());
         for id in &point.volumes {
             match Volume::load(archive, id).await {
-                Err(Error::Damaged(name)) => damaged.push(name),
+                Err(Error::Damaged(_)) => {}
                 volume => volumes.push(Arc::new(volume?)),
             }
         }
@@ -55,7 +53,6 @@ impl OpenPoint {
         Ok(Self {
             archive: archive.clone(),
             volumes,
-            damaged,
             metadata: Arc::new(metadata),
         })
     }
@@ -66,34 +63,6 @@ impl OpenPoint {
     /// When one of its files is damaged, or the target cannot be written.
     pub async fn restore_metadata(&self, target: &RestoreTarget) -> Result<Restore, Error> {
         Ok(Restore::from_backup(&self.metadata, Some(self.archive.cluster), target).await?)
-    }
-
-    /// Reads every file, and restores the metadata into `trial`. Marks damaged volumes, so that the next point
-    /// stores their items again.
-    ///
-    /// # Errors
-    /// `Damaged` with the first such file, or the failure of the place.
-    pub fn check<'a>(&'a self, trial: &'a RestoreTarget) -> BoxFuture<'a, Result<(), Error>> {
-        Box::pin(async move {
-            let mut damaged = self.damaged.clone();
-            for volume in &self.volumes {
-                for pack in volume.packs() {
-                    match self.archive.get(&format!("packs/{pack}")).await {
-                        Err(Error::Damaged(name)) => {
-                            damaged.push(name);
-                            self.archive
-                                .put(&format!("damaged/{}", volume.id), Vec::new())
-                                .await?;
-                        }
-                        content => drop(content?),
-                    }
-                }
-            }
-            match damaged.into_iter().next() {
-                Some(name) => Err(Error::Damaged(name)),
-                None => self.restore_metadata(trial).await.map(drop),
-            }
-        })
     }
 
     /// Writes the blobs that the restored metadata refers to, except for damaged ones. Reports the percentage that

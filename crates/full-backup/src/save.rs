@@ -1,4 +1,4 @@
-//! Creates a point while the server runs.
+//! Stores the files of a point while the server runs.
 //!
 //! 1. The blobs of the running metadata are copied. This may take long, and misses concurrent changes.
 //! 2. The server stops removing freed blobs. The metadata's backup is restored into a temporary directory.
@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use cairn_client::{Blobs, TopologyCache};
@@ -19,9 +19,8 @@ use cairn_types::id::BlobId;
 use cairn_types::object::Extent;
 use futures::future::{BoxFuture, join_all};
 
-use crate::archive::point_name;
-use crate::volume::{CONCURRENCY, SMALL_ITEM_LEN, Volume, Writer};
-use crate::{Archive, Error, Point};
+use crate::volume::{CONCURRENCY, SMALL_ITEM_LEN, Volume, VolumeSize, Writer, key_of};
+use crate::{Archive, Error, Inventory, Point};
 
 /// Number of blobs per query.
 const PAGE_LEN: u32 = 500;
@@ -42,17 +41,27 @@ pub struct Origin {
 
 /// Effect of a running backup on the server.
 #[derive(Debug, Default)]
-pub struct Activity(AtomicBool);
+pub struct Activity {
+    holds_blobs: AtomicBool,
+    planned_bytes: AtomicU64,
+}
 
 impl Activity {
     /// Whether freed blobs must stay on the disks.
     pub fn holds_blobs(&self) -> bool {
-        self.0.load(Ordering::SeqCst)
+        self.holds_blobs.load(Ordering::SeqCst)
+    }
+
+    /// Returns the bytes of the blobs that the running backup has found to be lacking; 0 until it has counted them.
+    pub fn planned_bytes(&self) -> u64 {
+        self.planned_bytes.load(Ordering::Relaxed)
     }
 }
 
 impl Origin {
-    /// Creates a point. `flush` makes the metadata's backup current, and returns the time up to which it is.
+    /// Returns a point for [`Archive::commit`].
+    ///
+    /// `flush` makes the metadata's backup current, and returns the time up to which it is.
     /// `trial` names an empty directory with room for the metadata. Memory: about 200 bytes for each blob.
     ///
     /// # Errors
@@ -63,21 +72,23 @@ impl Origin {
         trial: &'a RestoreTarget,
         flush: BoxFuture<'a, Result<u64, Error>>,
     ) -> BoxFuture<'a, Result<Point, Error>> {
+        self.activity.planned_bytes.store(0, Ordering::Relaxed);
         Box::pin(async move {
             let mut stored = StoredItems::load(archive).await?;
             self.copy_running(archive, &mut stored).await?;
-            self.activity.0.store(true, Ordering::SeqCst);
+            self.activity.holds_blobs.store(true, Ordering::SeqCst);
             let saved = async { self.copy_point(archive, stored, trial, flush.await?).await }.await;
-            self.activity.0.store(false, Ordering::SeqCst);
+            self.activity.holds_blobs.store(false, Ordering::SeqCst);
             saved
         })
     }
 
     /// Copies the blobs that the archive lacks, and those in volumes of which less than half is still needed.
     async fn copy_running(&self, archive: &Archive, stored: &mut StoredItems) -> Result<(), Error> {
-        let mut needed = BTreeMap::new();
+        let (mut needed, mut all_bytes) = (BTreeMap::new(), 0);
         let mut starts = first_blobs(self.topology.current().topology());
         while let Some(page) = self.next_page(&mut starts).await? {
+            all_bytes += page.iter().map(|extent| extent.stored_len).sum::<u64>();
             for (volume, len) in page
                 .iter()
                 .filter_map(|extent| stored.items.get(&extent.blob.to_string()))
@@ -85,7 +96,12 @@ impl Origin {
                 *needed.entry(Arc::clone(volume)).or_insert(0) += len;
             }
         }
-        needed.retain(|volume, len| Some(&(2 * *len)) >= stored.volume_lens.get(volume));
+        let len_of = |volume: &str| stored.sizes.get(volume).map(|size| size.items_len);
+        needed.retain(|volume, len| Some(2 * *len) >= len_of(volume));
+        let planned = all_bytes.saturating_sub(needed.values().sum::<usize>() as u64);
+        self.activity
+            .planned_bytes
+            .store(planned, Ordering::Relaxed);
         let mut writer = Writer::new(archive);
         let mut starts = first_blobs(self.topology.current().topology());
         while let Some(mut page) = self.next_page(&mut starts).await? {
@@ -168,8 +184,9 @@ impl Origin {
             }
         }
         point.volumes = volumes.iter().map(ToString::to_string).collect();
+        let sizes = stored.sizes.iter().filter(|(id, _)| volumes.contains(id));
+        point.sizes = sizes.map(|(id, size)| (id.to_string(), *size)).collect();
         point.sent_bytes = archive.written_bytes();
-        archive.put_json(&point_name(time_ms), &point).await?;
         Ok(point)
     }
 
@@ -241,25 +258,25 @@ fn first_blobs(topology: &Topology) -> Vec<BlobId> {
 struct StoredItems {
     /// Volume and length, by name.
     items: HashMap<String, (Arc<str>, usize)>,
-    volume_lens: HashMap<Arc<str>, usize>,
+    sizes: HashMap<Arc<str>, VolumeSize>,
 }
 
 impl StoredItems {
-    /// Reads the lists of the volumes that have the present master key and all their packs.
+    /// Reads the lists of the volumes that have the present master key, and whose files have their lengths.
     async fn load(archive: &Archive) -> Result<Self, Error> {
-        let (packs, key) = (archive.list("packs/").await?, archive.key_id().to_string());
-        let intact = &archive.list("volumes/").await? - &archive.list("damaged/").await?;
-        let mut ids: Vec<_> = intact
-            .into_iter()
-            .filter(|id| id.starts_with(&key))
-            .collect();
+        let inventory = Inventory::take(archive).await?;
+        let key = archive.key_id().to_string();
+        let mut ids: Vec<_> = inventory.volumes().filter(|id| key_of(id) == key).collect();
         // Of two copies of an item, the later one counts. The other is in a volume that is about to expire.
-        let newest = archive.newest().await.ok().flatten().unwrap_or_default();
-        ids.sort_by_key(|id| newest.volumes.contains(id));
+        if let Some(number) = archive.numbers().await?.pop_last()
+            && let Ok(newest) = archive.point(number).await
+        {
+            ids.sort_by_key(|id| newest.volumes.contains(*id));
+        }
         let mut stored = Self::default();
         for id in ids {
-            match Volume::load(archive, &id).await {
-                Ok(volume) if volume.packs().all(|pack| packs.contains(&pack)) => {
+            match Volume::load(archive, id).await {
+                Ok(volume) if inventory.first_damage(id, volume.size()).is_none() => {
                     stored.add(vec![volume]);
                 }
                 Ok(_) | Err(Error::Damaged(_)) => {}
@@ -272,7 +289,7 @@ impl StoredItems {
     fn add(&mut self, volumes: Vec<Volume>) {
         for volume in volumes {
             let id: Arc<str> = volume.id.as_str().into();
-            self.volume_lens.insert(Arc::clone(&id), volume.len());
+            self.sizes.insert(Arc::clone(&id), volume.size());
             self.items.extend(
                 volume
                     .items

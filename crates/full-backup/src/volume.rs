@@ -5,6 +5,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use cairn_engine::{DeclaredChecksums, Source};
 use cairn_runtime::random;
+use serde::{Deserialize, Serialize};
 
 use crate::{Archive, Error};
 
@@ -24,6 +25,30 @@ pub(crate) struct Volume {
     pub(crate) id: String,
     /// Names and lengths. An item whose source has failed has no name.
     pub(crate) items: Vec<(String, usize)>,
+    /// Length of `items` in JSON, once they are stored.
+    list_len: usize,
+}
+
+/// Lengths in bytes from which those of all files of a volume follow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct VolumeSize {
+    pub(crate) items_len: usize,
+    pub(crate) list_len: usize,
+}
+
+impl VolumeSize {
+    /// Returns the names of the packs within their folder, with the lengths of their contents.
+    pub(crate) fn packs(self, volume: &str) -> impl Iterator<Item = (String, usize)> {
+        (0..self.items_len.div_ceil(PACK_LEN)).map(move |number| {
+            let len = PACK_LEN.min(self.items_len - number * PACK_LEN);
+            (format!("{volume}-{number}"), len)
+        })
+    }
+}
+
+/// Returns the id of the master key of a volume, with which the volume's own id begins.
+pub(crate) fn key_of(volume: &str) -> &str {
+    volume.get(..16).unwrap_or(volume)
 }
 
 impl Volume {
@@ -31,19 +56,26 @@ impl Volume {
         Self {
             id: format!("{}{:016x}", archive.key_id(), random::u64()),
             items: Vec::new(),
+            list_len: 0,
         }
     }
 
     pub(crate) async fn load(archive: &Archive, id: &str) -> Result<Self, Error> {
-        let items = archive.get_json(&format!("volumes/{id}")).await?;
+        let name = format!("volumes/{id}");
+        let list = archive.get(&name).await?;
+        let items = serde_json::from_slice(&list);
         Ok(Self {
             id: id.to_owned(),
-            items,
+            items: items.map_err(|_| Error::Damaged(archive.path(&name)))?,
+            list_len: list.len(),
         })
     }
 
-    pub(crate) fn len(&self) -> usize {
-        self.items.iter().map(|(_, len)| len).sum()
+    pub(crate) fn size(&self) -> VolumeSize {
+        VolumeSize {
+            items_len: self.items.iter().map(|(_, len)| len).sum(),
+            list_len: self.list_len,
+        }
     }
 
     /// Returns each item with its place in the volume.
@@ -52,11 +84,6 @@ impl Volume {
             *end += len;
             Some((name.as_str(), *end - len..*end))
         })
-    }
-
-    /// Returns the names of the packs within their folder.
-    pub(crate) fn packs(&self) -> impl Iterator<Item = String> {
-        (0..self.len().div_ceil(PACK_LEN)).map(|number| format!("{}-{number}", self.id))
     }
 }
 
@@ -117,8 +144,9 @@ impl<'a> Writer<'a> {
         if !self.pack.is_empty() {
             self.store_pack().await?;
         }
-        let volume = std::mem::replace(&mut self.volume, Volume::new(self.archive));
-        self.archive
+        let mut volume = std::mem::replace(&mut self.volume, Volume::new(self.archive));
+        volume.list_len = self
+            .archive
             .put_json(&format!("volumes/{}", volume.id), &volume.items)
             .await?;
         self.finished.push(volume);

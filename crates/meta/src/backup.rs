@@ -16,6 +16,7 @@ mod segments;
 mod snapshots;
 mod upkeep;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
@@ -75,6 +76,19 @@ pub trait BackupStore: Send + Sync {
     /// The place cannot be read.
     async fn list(&self, folder: &str) -> io::Result<Vec<String>>;
 
+    /// Returns the lengths of the files directly in `folder`, by their last components. The default reads each file.
+    ///
+    /// # Errors
+    /// The place cannot be read.
+    async fn lengths(&self, folder: &str) -> io::Result<BTreeMap<String, u64>> {
+        let mut lengths = BTreeMap::new();
+        for name in self.list(folder).await? {
+            let content = self.get(&format!("{folder}{name}")).await?;
+            lengths.extend(content.map(|content| (name, content.len() as u64)));
+        }
+        Ok(lengths)
+    }
+
     /// Deletes a file if it exists.
     ///
     /// # Errors
@@ -113,6 +127,8 @@ pub struct BackupConfig {
     pub retention: Duration,
     /// Size of the replaced shards that are kept for the backup, above which no more blobs are replaced.
     pub max_held_bytes: u64,
+    /// Whether the gauges of the backup's times show this backup, and not one that builds on it.
+    pub exports_times: bool,
 }
 
 /// Failure to write or to restore a backup.
@@ -339,7 +355,7 @@ impl Backup {
         let export = |name, old_ms, new_ms: u64| {
             let gauge = self.metrics.gauge(name, &[]);
             // Replicas in one process share the gauges, and those that do not write must leave them alone.
-            if old_ms > 0 || new_ms > 0 {
+            if self.config.exports_times && (old_ms > 0 || new_ms > 0) {
                 gauge.set(gauge_value(new_ms / 1000));
             }
         };

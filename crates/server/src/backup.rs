@@ -41,12 +41,15 @@ impl Backup {
         let disks = Arc::new(DiskStore::default());
         let default: Arc<dyn BackupStore> = Arc::<DiskStore>::clone(&disks);
         let default = (section.on_disks && can_use_disks).then_some(default);
+        // A single server's `backup.url` is for the backup of everything, which the gauges then show.
+        let exports_times = elsewhere.is_some() || section.url.is_empty();
         let config = elsewhere.or(default).map(|store| BackupConfig {
             store,
             interval: section.interval.get(),
             snapshot_interval: section.snapshot_interval.get(),
             retention: section.retention.get(),
             max_held_bytes: section.max_held_bytes,
+            exports_times,
         });
         Self { config, disks }
     }

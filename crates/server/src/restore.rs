@@ -4,6 +4,7 @@ mod copies;
 mod disks;
 pub(crate) mod everything;
 mod histories;
+mod points;
 mod report;
 
 use std::path::Path;

@@ -9,11 +9,10 @@ use super::Admin;
 use crate::inspect::backup::writer;
 pub use crate::inspect::backup::{Backup, NO_BACKUP};
 use crate::inspect::history::{NO_BACKUP_WHILE_QUIET, follows_from_quiet};
-use crate::inspect::query_meta_nodes;
-use crate::inspect::server::check_backup;
+use crate::inspect::{full_backup, query_meta_nodes};
 use crate::manage::ClusterManager;
 use crate::model::error::ChangeError;
-use crate::model::status::FindingKind;
+use crate::model::status::{FindingKind, FullBackup, ServerStatus};
 
 /// Path of the endpoint that returns a [`Backup`].
 pub const STATUS_PATH: &str = "/admin/v1/backup";
@@ -27,6 +26,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause before a request is repeated.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
+/// Time for which a report waits for a look at the place. After it, the report shows the result of the last look.
+const LOOK_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// Request for a new snapshot, or for a trial restore alone.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -37,9 +39,11 @@ pub struct BackupRequest {
 
 /// Returns the state of the backup. Needs no leader.
 pub(crate) async fn show(admin: &Admin) -> Result<Backup, ChangeError> {
-    let mut backup = match of_everything(&admin.manager) {
-        Some(backup) => backup,
-        None => of_metadata(&admin.manager).await,
+    let manager = &admin.manager;
+    let (of_metadata, full) = futures::join!(of_metadata(manager), look_at_place(manager));
+    let mut backup = match full {
+        Some(full) => of_everything(full, of_metadata, manager.meta.clock().now().as_millis()),
+        None => of_metadata,
     };
     if admin.manager.topology.current().controls().is_quiet
         && backup.location.is_some()
@@ -53,6 +57,26 @@ pub(crate) async fn show(admin: &Admin) -> Result<Backup, ChangeError> {
             .push(FindingKind::Quiet.about("", NO_BACKUP_WHILE_QUIET));
     }
     Ok(backup)
+}
+
+/// Returns the state of the backup of everything after a new look at its place; `None` if there is no such backup.
+async fn look_at_place(manager: &ClusterManager) -> Option<FullBackup> {
+    let (server, mut ticket) = (manager.server.as_ref()?, 0);
+    server.send_modify(|server| {
+        // A requested backup ends with a look of its own, and its progress is polled often.
+        let backup = server.backup.as_mut();
+        if let Some(full) = backup.filter(|full| full.requested_ms == full.served_ms) {
+            full.looks_requested += 1;
+            ticket = full.looks_requested;
+        }
+    });
+    let is_served = |server: &ServerStatus| {
+        let mut backup = server.backup.iter();
+        backup.all(|full| full.looks_served >= ticket)
+    };
+    let mut changes = server.subscribe();
+    drop(tokio::time::timeout(LOOK_TIMEOUT, changes.wait_for(is_served)).await);
+    manager.server()?.backup
 }
 
 async fn of_metadata(manager: &ClusterManager) -> Backup {
@@ -72,28 +96,35 @@ fn with_scope(manager: &ClusterManager, mut backup: Backup) -> Backup {
     backup
 }
 
-fn of_everything(manager: &ClusterManager) -> Option<Backup> {
-    let (full, now_ms) = (
-        manager.server()?.backup?,
-        manager.meta.clock().now().as_millis(),
-    );
+/// Describes the backup of everything, with the findings of the metadata's backup, on which it builds.
+fn of_everything(full: FullBackup, mut of_metadata: Backup, now_ms: u64) -> Backup {
     let is_requested = full.requested_ms > full.served_ms;
-    Some(Backup {
-        findings: check_backup(&full, now_ms),
+    let mut findings = full_backup::check_state(&full, now_ms);
+    of_metadata.ignore_weak_files();
+    findings.append(&mut of_metadata.findings);
+    let scope = match (full.restorable_ms, full.lack()) {
+        (None, _) => String::new(),
+        (Some(_), None) => ", with all objects".to_owned(),
+        (Some(_), Some(lack)) => format!(", without {lack}"),
+    };
+    Backup {
+        findings,
         location: Some(full.location),
-        node: Some("this server, with all objects".to_owned()),
+        node: Some(format!("this server{scope}")),
         now_ms,
         restorable_ms: full.restorable_ms,
         snapshot_ms: full.restorable_ms,
         snapshot_bytes: full.len_bytes,
         verified_ms: full.verified_ms,
         activity: full.activity,
-        activity_bytes: full.sent_bytes,
+        activity_bytes: full.activity_bytes,
+        activity_total_bytes: full.activity_total_bytes,
+        mended_ms: full.mended_ms,
         requested_ms: Some(full.requested_ms).filter(|time| *time > 0),
         is_requested,
         request_error: full.error.filter(|_| !is_requested),
         ..Backup::default()
-    })
+    }
 }
 
 /// Passes a request to the node that writes the backup.

@@ -16,6 +16,10 @@ const DISKS_GRACE_MS: u64 = 30_000;
 /// Time in milliseconds after which all nodes must find a new marker. Their clocks may differ by 5 s.
 const MARKER_GRACE_MS: u64 = 6_000;
 
+/// Warning about a backup on the disks that is current, but has fewer pieces than it should.
+const WEAK_FILES: &str =
+    "the backup of the metadata lacks redundancy until all disks of a placement group take writes";
+
 /// Explanation for a cluster without a backup.
 pub const NO_BACKUP: &str = "the metadata has no backup: give its nodes the master key and leave backup.on_disks on, or set backup.url";
 
@@ -50,6 +54,12 @@ pub struct Backup {
     pub activity: Option<String>,
     /// Bytes that this work has written or read.
     pub activity_bytes: u64,
+    /// Estimate of the bytes of all of this work; 0 if there is none.
+    #[serde(default)]
+    pub activity_total_bytes: u64,
+    /// Time of the last backup of everything that has replaced a damaged one, while earlier ones are kept.
+    #[serde(default)]
+    pub mended_ms: Option<u64>,
     /// Time of the last request that the node has received.
     pub requested_ms: Option<u64>,
     /// Whether the work for that request has not ended yet.
@@ -103,6 +113,8 @@ impl Backup {
             verified_ms: time(view.verified_ms),
             activity: text(&view.activity),
             activity_bytes: view.done_bytes,
+            activity_total_bytes: 0,
+            mended_ms: None,
             requested_ms: time(view.requested_ms),
             is_requested,
             request_error: text(&view.served_error).filter(|_| !is_requested),
@@ -121,6 +133,13 @@ impl Backup {
                 .restorable_ms
                 .map(|time| self.now_ms.saturating_sub(time)),
         })
+    }
+
+    /// Drops the warning about missing redundancy, for a server whose backup of everything has the metadata too. The
+    /// disk that causes it has a finding of its own.
+    pub(crate) fn ignore_weak_files(&mut self) {
+        self.findings
+            .retain(|finding| finding.message != WEAK_FILES);
     }
 
     /// Returns the findings for the status of the cluster.
@@ -214,13 +233,16 @@ fn check_disks(writer: &MetaBackup, lag_ms: u64) -> Option<Finding> {
         _ if !is_settled => return None,
         _ if is_late => (
             FindingKind::BackupMissing,
-            format!("no backup of the metadata is current: {}", error.map_or("see `cairn admin backup`", String::as_str)),
+            format!(
+                "no backup of the metadata is current: {}",
+                error.map_or("see `cairn admin backup`", String::as_str)
+            ),
         ),
-        Some(error) => (FindingKind::BackupFailing, format!("the backup of the metadata fails: {error}")),
-        None if writer.weak_files > 0 => (
+        Some(error) => (
             FindingKind::BackupFailing,
-            "the backup of the metadata lacks redundancy until all disks of a placement group take writes".to_owned(),
+            format!("the backup of the metadata fails: {error}"),
         ),
+        None if writer.weak_files > 0 => (FindingKind::BackupFailing, WEAK_FILES.to_owned()),
         None => return None,
     };
     Some(kind.about("", message))

@@ -1,24 +1,13 @@
 //! Problems of the directories of a single server. Does no I/O.
 
-use crate::model::status::{
-    DirectoryStatus, DiskStatus, Finding, FindingKind, FullBackup, ServerStatus,
-};
-use crate::model::units::span;
+use crate::model::status::{DirectoryStatus, DiskStatus, Finding, FindingKind, ServerStatus};
 
 /// Returns the findings that do not concern the disks of the directories.
-pub(super) fn check(
-    server: Option<&ServerStatus>,
-    disks: &[DiskStatus],
-    now_ms: u64,
-) -> Vec<Finding> {
+pub(super) fn check(server: Option<&ServerStatus>, disks: &[DiskStatus]) -> Vec<Finding> {
     let Some(server) = server else {
         return Vec::new();
     };
-    let mut findings: Vec<_> = server
-        .backup
-        .iter()
-        .flat_map(|backup| check_backup(backup, now_ms))
-        .collect();
+    let mut findings = Vec::new();
     let directories = || server.directories.iter();
     findings.extend(directories().filter_map(|one| {
         Some(FindingKind::HistoriesDiffer.about(&one.path, one.other_history.clone()?))
@@ -62,31 +51,6 @@ fn check_shared_disks(server: &ServerStatus) -> Option<Finding> {
         names.join(", ")
     );
     (!names.is_empty()).then(|| FindingKind::DisksShared.about("", message))
-}
-
-/// Returns the findings about the backup of everything.
-pub(crate) fn check_backup(backup: &FullBackup, now_ms: u64) -> Vec<Finding> {
-    const GRACE_MS: u64 = 60 * 60 * 1000;
-    let place = &backup.location;
-    let failure = backup.error.iter().map(|error| {
-        FindingKind::BackupStale.about(place, format!("the backup at {place} has failed: {error}"))
-    });
-    let age = match backup.restorable_ms.map(|time| now_ms.saturating_sub(time)) {
-        None => Some(FindingKind::BackupMissing.about(
-            place,
-            format!("no backup at {place} is known yet: see `cairn admin backup`"),
-        )),
-        Some(age) => (age > 2 * backup.interval_ms + GRACE_MS).then(|| {
-            FindingKind::BackupStale.about(
-                place,
-                format!(
-                    "the backup at {place} is {} old: run `cairn admin backup now --wait`",
-                    span(age)
-                ),
-            )
-        }),
-    };
-    failure.chain(age).collect()
 }
 
 /// Returns the advice for a directory whose disk is not in service.

@@ -1,6 +1,7 @@
 //! State of a cluster, in the format of `cairn admin status --json`.
 
 mod finding;
+mod full_backup;
 mod safety;
 
 use std::fmt;
@@ -12,7 +13,8 @@ use cairn_census::reports::Counts;
 use serde::{Deserialize, Serialize};
 
 pub use finding::{Finding, FindingKind};
-pub use safety::{DirectoryStatus, FullBackup, ServerStatus, Survival};
+pub use full_backup::FullBackup;
+pub use safety::{DirectoryStatus, ServerStatus, Survival};
 
 /// Timeout for each response of a group or a node while a status is collected.
 pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);

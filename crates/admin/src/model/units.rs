@@ -8,6 +8,14 @@ pub fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{plural}")
 }
 
+/// Returns the first few of some names: `a, b, c and 2 more`.
+pub fn listed(names: &[String]) -> String {
+    match names.split_at_checked(3) {
+        Some((first, rest @ [_, ..])) => format!("{} and {} more", first.join(", "), rest.len()),
+        _ => names.join(", "),
+    }
+}
+
 /// Formats milliseconds since 1970 as a time in UTC, to the second.
 #[derive(Debug, Clone, Copy)]
 pub struct Time(pub u64);

@@ -25,7 +25,8 @@ enum BackupCommand {
     Status,
     /// Back up the newest changes, take a new snapshot, and verify it.
     ///
-    /// A single server with backup.url sends all that has changed, and verifies it only with `verify`.
+    /// A single server with backup.url sends all that has changed or is damaged there, and reads it back afterwards in
+    /// the background.
     Now(WaitArguments),
     /// Test the backup by restoring it into a temporary directory.
     ///
@@ -60,8 +61,7 @@ pub(super) fn run(cli: &Cli, arguments: &BackupArguments) -> Result<ExitCode> {
         Ok(requested)
     };
     let waited = wait.follow("backup", poll, |backup| {
-        (backup.is_requested && backup.log_error.is_none())
-            .then(|| Progress::left(0, Unit::Bytes, activity_text(backup).unwrap_or_default()))
+        (backup.is_requested && backup.log_error.is_none()).then(|| progress(backup))
     })?;
     let backup = &waited.last;
     cli.print(backup, || backup.text())?;
@@ -97,6 +97,13 @@ impl Text for Backup {
             writeln!(f, "snapshot    {taken}, {size}")?;
             writeln!(f, "verified    {}", age(self.verified_ms, "not yet"))?;
         }
+        if self.mended_ms.is_some() {
+            writeln!(
+                f,
+                "mended      {}, after damage was found: `cairn restore --list` shows the state of older backups",
+                age(self.mended_ms, "")
+            )?;
+        }
         if self.stored_bytes > 0 {
             writeln!(f, "space       {}", Size(self.stored_bytes))?;
         }
@@ -127,11 +134,33 @@ impl Text for Backup {
     }
 }
 
+fn progress(backup: &Backup) -> Progress {
+    let total = backup.activity.as_ref().map_or(0, |_| total_bytes(backup));
+    Progress {
+        left: total.saturating_sub(backup.activity_bytes),
+        total,
+        unit: Unit::Bytes,
+        note: activity_text(backup).unwrap_or_default(),
+    }
+}
+
+/// Returns the bytes of all of the work in progress; 0 if they are not known. The work may exceed its estimate.
+fn total_bytes(backup: &Backup) -> u64 {
+    match backup.activity_total_bytes {
+        0 => 0,
+        estimate => estimate.max(backup.activity_bytes),
+    }
+}
+
 /// Describes the work in progress.
 fn activity_text(backup: &Backup) -> Option<String> {
-    let size = Size(backup.activity_bytes);
+    let done = Size(backup.activity_bytes);
+    let amount = match total_bytes(backup) {
+        0 => format!("{done} so far"),
+        total => format!("{done} of {}", Size(total)),
+    };
     Some(match backup.activity.as_deref()? {
-        "snapshot" => format!("writing a snapshot, {size} so far"),
-        _ => format!("verifying, {size} so far"),
+        "snapshot" => format!("writing a snapshot, {amount}"),
+        _ => format!("verifying, {amount}"),
     })
 }

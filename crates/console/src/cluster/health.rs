@@ -1,10 +1,10 @@
-//! Health page: the state of reads and writes, each problem with its explanation, redundancy and repair.
+//! Health page: the state of reads and writes, each problem with its explanation, redundancy, repair and backup.
 
 use std::collections::BTreeSet;
 
 use askama::Template;
 use cairn_admin::ClusterStatus;
-use cairn_admin::status::{FindingKind, NodeState};
+use cairn_admin::status::{FindingKind, FullBackup, NodeState};
 
 use super::action::Action;
 use super::guide::Rank;
@@ -109,6 +109,34 @@ impl HealthPage<'_> {
             .filter(|pool| pool.placement_groups > 0);
         let profiles: BTreeSet<_> = used.map(|pool| pool.profile.as_str()).collect();
         Vec::from_iter(profiles).join(", ")
+    }
+
+    fn full_backup(&self) -> Option<&FullBackup> {
+        self.status.server.as_ref()?.backup.as_ref()
+    }
+
+    /// Returns a sentence on the objects that no backup has, if there are any.
+    fn backup_note(&self) -> Option<String> {
+        match self.full_backup() {
+            None if self.status.server.is_some() => Some(text::backup::none().to_owned()),
+            None => Some(text::backup::of_cluster().to_owned()),
+            Some(backup) if backup.is_quiet => Some(text::backup::quiet().to_owned()),
+            Some(backup) => backup
+                .restorable_ms
+                .and(backup.lack())
+                .map(text::backup::lacks),
+        }
+    }
+
+    /// Returns the age and the place of the metadata's backup.
+    fn metadata_backup(&self) -> String {
+        let backup = self.status.backup.as_ref();
+        match backup.and_then(|backup| Some((backup.age_ms?, &backup.location))) {
+            Some((age_ms, place)) => {
+                text::backup::metadata_age(format::duration(age_ms / 1000), place)
+            }
+            None => text::backup::metadata_missing().to_owned(),
+        }
     }
 
     fn effect_titles(&self) -> String {

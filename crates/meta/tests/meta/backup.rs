@@ -90,6 +90,7 @@ pub(crate) async fn start_node(
         snapshot_interval: Duration::from_hours(1),
         retention: Duration::from_hours(1),
         max_held_bytes: 0,
+        exports_times: true,
     });
     let config = MetaConfig {
         backup,

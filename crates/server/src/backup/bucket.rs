@@ -1,5 +1,6 @@
 //! Backup in a bucket of any S3 server.
 
+use std::collections::BTreeMap;
 use std::io;
 
 use bytes::Bytes;
@@ -24,6 +25,10 @@ impl BackupStore for BucketStore {
 
     async fn list(&self, folder: &str) -> io::Result<Vec<String>> {
         self.0.list(folder).await
+    }
+
+    async fn lengths(&self, folder: &str) -> io::Result<BTreeMap<String, u64>> {
+        self.0.lengths(folder).await
     }
 
     async fn delete(&self, name: &str) -> io::Result<()> {

@@ -1,7 +1,8 @@
 //! Backup in a directory, usually of a network file system.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use bytes::Bytes;
 use cairn_config::atomic_file;
 use cairn_meta::BackupStore;
 use cairn_runtime::threads;
+use rustix::fs::{Advice, fadvise};
 use tokio::sync::Semaphore;
 
 /// Time after which a call gives up, so that a network file system that hangs shows as a failure.
@@ -17,6 +19,13 @@ const OPERATION_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Maximum number of threads that a hanging file system can hold.
 const THREADS_MAX: usize = 4;
+
+/// Number of files whose lengths are read within one timeout.
+const LENGTHS_PER_CALL: usize = 1_000;
+
+/// Length from which a file is read from the medium, and not from the page cache, so that reading it back proves
+/// something. Smaller files include those that are polled, which would keep the disk awake.
+const UNCACHED_LEN_MIN: u64 = 4 * 1024 * 1024;
 
 /// Permissions of the files, which contain small objects and the names of all.
 const FILE_MODE: u32 = 0o600;
@@ -81,7 +90,7 @@ impl BackupStore for DirectoryStore {
     }
 
     async fn get(&self, name: &str) -> io::Result<Option<Bytes>> {
-        let content = self.run(name, |_, path| if_present(fs::read(path))).await?;
+        let content = self.run(name, |_, path| if_present(read(path))).await?;
         Ok(content.map(Bytes::from))
     }
 
@@ -95,6 +104,23 @@ impl BackupStore for DirectoryStore {
         .await
     }
 
+    async fn lengths(&self, folder: &str) -> io::Result<BTreeMap<String, u64>> {
+        let mut lengths = BTreeMap::new();
+        for names in self.list(folder).await?.chunks(LENGTHS_PER_CALL) {
+            let names = names.to_vec();
+            let measure = move |_: &Path, folder: &Path| {
+                let mut found = Vec::new();
+                for name in names {
+                    let metadata = if_present(fs::metadata(folder.join(&name)))?;
+                    found.extend(metadata.map(|metadata| (name, metadata.len())));
+                }
+                Ok(found)
+            };
+            lengths.extend(self.run(folder, measure).await?);
+        }
+        Ok(lengths)
+    }
+
     async fn delete(&self, name: &str) -> io::Result<()> {
         self.run(name, |root, path| {
             if_present(fs::remove_file(path))?;
@@ -104,6 +130,17 @@ impl BackupStore for DirectoryStore {
         })
         .await
     }
+}
+
+fn read(path: &Path) -> io::Result<Vec<u8>> {
+    let mut file = File::open(path)?;
+    if file.metadata()?.len() >= UNCACHED_LEN_MIN {
+        // Not all file systems take the advice.
+        let _ = fadvise(&file, 0, None, Advice::DontNeed);
+    }
+    let mut content = Vec::new();
+    file.read_to_end(&mut content)?;
+    Ok(content)
 }
 
 fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {

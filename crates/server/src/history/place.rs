@@ -4,6 +4,7 @@
 //! histories use the same objects of a tier, so a tier has one mark, which a promotion takes over. A copy that finds the
 //! mark of its twin puts a note beside it, named like the mark with `-note`.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -347,6 +348,10 @@ impl BackupStore for Place {
 
     async fn list(&self, folder: &str) -> io::Result<Vec<String>> {
         self.files.list(folder).await
+    }
+
+    async fn lengths(&self, folder: &str) -> io::Result<BTreeMap<String, u64>> {
+        self.files.lengths(folder).await
     }
 
     async fn delete(&self, name: &str) -> io::Result<()> {

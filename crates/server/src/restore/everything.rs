@@ -14,8 +14,7 @@ use cairn_admin::units::{Size, Time, counted};
 use cairn_cli::arguments::FullRestoreArguments;
 use cairn_client::Blobs;
 use cairn_config::{Aliases, Config, Environment, RootKeys, atomic_file};
-use cairn_crypto::KeyRing;
-use cairn_full_backup::{Archive, OpenPoint};
+use cairn_full_backup::OpenPoint;
 use cairn_runtime::{SystemClock, Tasks};
 use cairn_types::cluster::Topology;
 use cairn_types::id::BlobId;
@@ -24,7 +23,9 @@ use cairn_types::namespace::{Control, MaintenanceMutation, RootMutation};
 use cairn_types::storage_class::ClassTarget;
 
 use super::new_target;
+use super::points::{Histories, lacking_imports};
 use crate::backup::configured_store;
+use crate::backup::everything::last_point::LastPoint;
 use crate::clients::{self, Clients, ProcessContext};
 use crate::composition::Roles;
 use crate::dev::ellipsis::expand_all;
@@ -102,17 +103,24 @@ async fn restore(
     let keys = secrets.ring().context(
         "the backup is encrypted: name your copy of the master key with --master-key-file",
     )?;
-    let Some((time_ms, archive)) = select(arguments, config, keys).await? else {
+    let store =
+        configured_store(&config.backup)?.context("name the place of the backup with --from")?;
+    let histories = Histories::read(&store, keys).await?;
+    if arguments.list {
+        print(&histories.list().await?);
         return Ok(());
-    };
-    let point = archive.point(time_ms).await?;
+    }
+    let (archive, point) = histories.select(arguments.point.as_deref()).await?;
     let open = OpenPoint::open(&archive, &point).await?;
     let meta = claim_directories(config)?;
     print(&format!(
         "Restoring {} from {}.",
         Size(point.len_bytes),
-        Time(time_ms)
+        Time(point.time_ms)
     ));
+    if let Some(lack) = lacking_imports(&point) {
+        print(&format!("This backup {lack}."));
+    }
     let draft = open
         .restore_metadata(&new_target(&meta, String::new(), String::new()))
         .await?;
@@ -132,9 +140,11 @@ async fn restore(
     prepared.roster.has_own_keys = true;
     let mut roles = Box::pin(Roles::start(config, prepared, secrets, &context)).await?;
     let missing = Box::pin(fill(&mut roles, &open, &old, secrets)).await;
+    let recorded = LastPoint::record(&roles.clients.meta, &archive, &point).await;
     roles.stop().await;
     clients::stop(&context.tasks).await;
     let missing = missing?;
+    recorded?;
     for directory in directories(config) {
         fs::remove_file(directory.join(MARKER))?;
         fs::File::open(directory)?.sync_all()?;
@@ -148,50 +158,6 @@ async fn restore(
     print("Its configuration file is not part of the backup: set backup.url and HTTPS again.");
     print(super::QUIET);
     Ok(())
-}
-
-/// Returns the point to restore; `None` after printing the list.
-async fn select(
-    arguments: &FullRestoreArguments,
-    config: &Config,
-    keys: &KeyRing,
-) -> Result<Option<(u64, Archive)>> {
-    let store =
-        configured_store(&config.backup)?.context("name the place of the backup with --from")?;
-    let place = store.location();
-    let found = Archive::find(&store, keys).await;
-    let mut points =
-        found.with_context(|| format!("cannot read the backup at {place} as this user"))?;
-    ensure!(
-        !points.is_empty(),
-        "found no backup at {place}: name the place that was the server's backup.url"
-    );
-    if arguments.list {
-        for (time_ms, archive) in &points {
-            let content = match archive.point(*time_ms).await {
-                Ok(point) if point.unreadable_blobs == 0 => Size(point.len_bytes).to_string(),
-                Ok(point) => format!("lacks {}", counted(point.unreadable_blobs, "blob")),
-                Err(error) => error.to_string(),
-            };
-            print(&format!(
-                "{time_ms}  {}  server {}  {content}",
-                Time(*time_ms),
-                archive.cluster
-            ));
-        }
-        return Ok(None);
-    }
-    points.retain(|(time_ms, _)| arguments.point.is_none_or(|wanted| wanted == *time_ms));
-    let newest = points
-        .pop()
-        .with_context(|| format!("the backup at {place} has no such point: see --list"))?;
-    ensure!(
-        points
-            .iter()
-            .all(|(_, archive)| archive.cluster == newest.1.cluster),
-        "{place} has backups of several servers: choose one from --list with --point"
-    );
-    Ok(Some(newest))
 }
 
 /// Checks that the directories are empty, and marks them. Returns the place of the first replica. Blocks.

@@ -1,5 +1,7 @@
 //! The backup of everything, and its restore onto other disks.
 
+mod claims;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -100,6 +102,7 @@ fn damage_is_reported_and_healed_and_deleted_objects_expire() {
     let (scratch, options) = with_backup(1);
     let options = options
         .env("CAIRN_BACKUP_RETENTION", "1ms")
+        .env("CAIRN_BACKUP_VERIFY_PERIOD", "0")
         .env("CAIRN_ENCRYPTION_ENABLED", "false");
     let mut server = start_with_objects(&options);
     run(&server, "backup now --wait", 0);
@@ -167,6 +170,8 @@ fn damage_is_reported_and_healed_and_deleted_objects_expire() {
 /// Stores `count` objects of 52 KiB and a large one, and changes a hundredth between two backups.
 fn back_up_and_restore(count: u64, large_len: u64) {
     let (scratch, options) = with_backup(3);
+    // No file may change while the test adds up their lengths.
+    let options = options.env("CAIRN_BACKUP_VERIFY_PERIOD", "0");
     let (server, runtime) = (start_with_objects(&options), runtime());
     let object = |number: u64, version| {
         let key = format!("kept/{number}");

@@ -90,6 +90,8 @@ kinds! {
     BackupFailing = "backup-failing", WARNING;
     /// No backup is known from which the present metadata can be restored.
     BackupMissing = "backup-missing", WARNING;
+    /// A single server survives the loss of no disk, and has no backup of its objects.
+    NoBackup = "no-backup", WARNING;
     /// Old copies of objects are kept for a backup that is behind.
     BackupHolding = "backup-holding", WARNING;
     /// A storage node does not respond.

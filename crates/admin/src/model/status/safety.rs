@@ -6,7 +6,7 @@ use std::path::Path;
 use cairn_types::id::DiskId;
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterStatus, DiskStatus};
+use super::{ClusterStatus, DiskStatus, FullBackup};
 use crate::model::medium::Medium;
 
 /// Further losses after which every object is still readable, whichever disks, nodes or zones they hit.
@@ -53,38 +53,6 @@ pub struct ServerStatus {
     pub is_for_real_data: bool,
     /// Backup of everything; `None` if `backup.url` is not set.
     pub backup: Option<FullBackup>,
-}
-
-/// Backup of everything that a single server stores. Times are in milliseconds since 1970.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct FullBackup {
-    /// Path or URL.
-    pub location: String,
-    /// Time between two backups in milliseconds.
-    pub interval_ms: u64,
-    /// Time of the newest point.
-    pub restorable_ms: Option<u64>,
-    /// Bytes that a restore of that point needs.
-    pub len_bytes: u64,
-    /// Ids of the master keys that a restore of that point needs.
-    pub master_keys: Vec<String>,
-    /// Ids of the master keys that only older points need.
-    pub older_master_keys: Vec<String>,
-    /// Bytes that the running or the last backup has sent.
-    pub sent_bytes: u64,
-    /// Time of the last check that has passed.
-    pub verified_ms: Option<u64>,
-    /// `snapshot` or `verify` while that runs.
-    pub activity: Option<String>,
-    /// Time of the last request of an operator.
-    pub requested_ms: u64,
-    /// Time of the last request for a check.
-    pub check_requested_ms: u64,
-    /// Value of `requested_ms` at the start of the last run that has ended.
-    pub served_ms: u64,
-    /// Failure of that run.
-    pub error: Option<String>,
 }
 
 /// Directory of a single server.

@@ -67,17 +67,27 @@ pub(super) fn master_key_line(server: &ServerStatus) -> String {
 }
 
 pub(super) fn backup_line(server: &ServerStatus) -> String {
-    match server
-        .backup
-        .as_ref()
-        .map(|backup| (&backup.location, backup.restorable_ms))
-    {
-        Some((place, Some(time))) => {
-            format!("backup of everything: at {place}, up to {}", Time(time))
+    let Some(backup) = &server.backup else {
+        return "backup of everything: none, because backup.url is not set".to_owned();
+    };
+    let state = match backup.restorable_ms {
+        None if backup.is_quiet => "none while the server is quiet".to_owned(),
+        None if backup.defect.is_some() => "not restorable".to_owned(),
+        None => "none yet".to_owned(),
+        Some(time) => {
+            let verified = backup
+                .verified_ms
+                .map(|time| format!("verified {}", Time(time)));
+            let verified = verified.as_deref().unwrap_or("not verified yet");
+            let lack = backup.lack().map(|lack| format!(", without {lack}"));
+            format!(
+                "up to {}, {verified}{}",
+                Time(time),
+                lack.unwrap_or_default()
+            )
         }
-        Some((place, None)) => format!("backup of everything: at {place}, none yet"),
-        None => "backup of everything: none, because backup.url is not set".to_owned(),
-    }
+    };
+    format!("backup of everything: at {}, {state}", backup.location)
 }
 
 /// Returns a table with one line for each directory.

@@ -1,0 +1,136 @@
+//! Findings about a single server's backup of everything. Does no I/O.
+
+use crate::model::status::{ClusterStatus, Finding, FindingKind, FullBackup, ServerStatus};
+use crate::model::units::{listed, span};
+
+/// Time in milliseconds by which a backup may be later than two intervals.
+const GRACE_MS: u64 = 60 * 60 * 1000;
+
+/// Returns the findings of the status: those of the backup itself, and whether one disk holds all copies.
+pub(super) fn check(status: &ClusterStatus, now_ms: u64) -> Vec<Finding> {
+    let Some(server) = &status.server else {
+        return Vec::new();
+    };
+    let backup = server.backup.iter();
+    let mut findings: Vec<_> = backup.flat_map(|one| check_state(one, now_ms)).collect();
+    // Where a failure has used up the redundancy, that failure is reported instead.
+    let is_degraded =
+        server.directories.len() > 1 && status.findings.iter().any(|one| !one.warning);
+    let survives = status
+        .survives
+        .filter(|_| server.is_for_real_data && !is_degraded);
+    findings.extend(survives.and_then(|survives| check_exposure(server, survives.disks)));
+    findings
+}
+
+/// Returns the findings about the state of the backup.
+pub(crate) fn check_state(backup: &FullBackup, now_ms: u64) -> Vec<Finding> {
+    let place = &backup.location;
+    let mut findings = Vec::from_iter(check_point(backup, now_ms));
+    let is_reported = |error: &&String| findings.iter().any(|one| one.message.contains(*error));
+    if let Some(error) = backup.error.as_ref().filter(|error| !is_reported(error)) {
+        let message = format!("the backup at {place} has failed: {error}");
+        findings.push(FindingKind::BackupStale.about(place, message));
+    }
+    if let Some(error) = backup.verify_error.as_ref().filter(|_| findings.is_empty()) {
+        let message = format!(
+            "the backup at {place} cannot be read back: {error}; check the place, and run `cairn admin backup verify --wait`"
+        );
+        findings.push(FindingKind::BackupFailing.about(place, message));
+    }
+    findings
+}
+
+fn check_point(backup: &FullBackup, now_ms: u64) -> Option<Finding> {
+    let place = &backup.location;
+    let age = backup.restorable_ms.map(|time| now_ms.saturating_sub(time));
+    let (kind, message) = match (&backup.defect, age) {
+        // A quiet server has a warning of its own.
+        _ if backup.is_quiet => return None,
+        (Some(defect), _) if backup.is_unreachable => (
+            FindingKind::BackupStale,
+            format!("the backups are gone from {place}, or cannot be reached: {defect}"),
+        ),
+        (Some(defect), _) => (
+            FindingKind::BackupStale,
+            format!(
+                "the newest backup at {place} cannot be restored: {defect}; a new one starts by itself, and `cairn admin \
+                 backup` shows its progress"
+            ),
+        ),
+        (None, None) => (
+            FindingKind::BackupMissing,
+            format!("no backup at {place} is known yet: see `cairn admin backup`"),
+        ),
+        (None, Some(age)) if age > 2 * backup.interval_ms + GRACE_MS => (
+            FindingKind::BackupStale,
+            format!(
+                "the backup at {place} is {} old: run `cairn admin backup now --wait`",
+                span(age)
+            ),
+        ),
+        (None, Some(_)) if !backup.unsaved_imports.is_empty() => (
+            FindingKind::BackupMissing,
+            format!(
+                "the backup at {place} is from before the import of {} ended: keep the source until `cairn admin backup now \
+                 --wait` has succeeded",
+                listed(&backup.unsaved_imports)
+            ),
+        ),
+        (None, Some(_)) => return None,
+    };
+    Some(kind.about(place, message))
+}
+
+/// Warns if the loss of one disk would leave neither the objects nor a backup of them.
+fn check_exposure(server: &ServerStatus, spare_disks: usize) -> Option<Finding> {
+    let Some(backup) = &server.backup else {
+        let message = "one failing disk would lose objects, and they have no backup: set backup.url to a directory on \
+                       another disk or to a bucket, and restart the server";
+        return (spare_disks == 0).then(|| FindingKind::NoBackup.about("", message));
+    };
+    let (place, medium) = (&backup.location, backup.medium.as_ref()?);
+    let beside = server
+        .directories
+        .iter()
+        .filter(|one| one.medium().fails_with(medium));
+    let beside: Vec<_> = beside.map(|one| one.path.clone()).collect();
+    (beside.len() > spare_disks && !backup.is_unreachable).then(|| {
+        let message = format!(
+            "the backup at {place} is on the same disk as {}, so the loss of that disk would take both the objects and their \
+             backup: set backup.url to another disk or to a bucket",
+            listed(&beside)
+        );
+        FindingKind::DisksShared.about(place, message)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::status::DirectoryStatus;
+
+    #[test]
+    fn warning_appears_if_one_disk_has_all_copies() {
+        let kind = |devices: &[u64], spare_disks, backup_device: Option<u64>| {
+            let directory = |device: &u64| DirectoryStatus {
+                file_system: Some(*device),
+                ..DirectoryStatus::default()
+            };
+            let server = ServerStatus {
+                directories: devices.iter().map(directory).collect(),
+                backup: backup_device.map(|device| FullBackup {
+                    medium: Some(directory(&device).medium()),
+                    ..FullBackup::default()
+                }),
+                ..ServerStatus::default()
+            };
+            FindingKind::of(&check_exposure(&server, spare_disks)?)
+        };
+        assert_eq!(kind(&[1], 0, None), Some(FindingKind::NoBackup));
+        assert_eq!(kind(&[1], 0, Some(1)), Some(FindingKind::DisksShared));
+        assert_eq!(kind(&[1], 0, Some(2)), None);
+        assert_eq!(kind(&[1, 2], 1, None), None);
+        assert_eq!(kind(&[1, 2], 1, Some(2)), None);
+    }
+}

@@ -1,0 +1,89 @@
+//! State of a single server's backup of everything.
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::medium::Medium;
+use crate::model::units::{counted, listed};
+
+/// Backup of everything that a single server stores. Times are in milliseconds since 1970.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FullBackup {
+    /// Path or URL.
+    pub location: String,
+    /// Storage below the place; `None` for a bucket.
+    #[serde(skip)]
+    pub medium: Option<Medium>,
+    /// Time between two backups in milliseconds.
+    pub interval_ms: u64,
+    /// Whether no backup is made, because the server is quiet.
+    pub is_quiet: bool,
+    /// Time at which the newest point was last read from the place; `None` just after a start.
+    pub compared_ms: Option<u64>,
+    /// Time of the newest point; `None` if there is none, or it has a defect.
+    pub restorable_ms: Option<u64>,
+    /// Reason why the newest point cannot be restored.
+    pub defect: Option<String>,
+    /// Whether that reason is the place itself, which fails or is not mounted.
+    pub is_unreachable: bool,
+    /// Time of the last point that has replaced a damaged one, while earlier points are kept.
+    pub mended_ms: Option<u64>,
+    /// Bytes that a restore of the newest point needs.
+    pub len_bytes: u64,
+    /// Ids of the master keys that a restore of that point needs.
+    pub master_keys: Vec<String>,
+    /// Ids of the master keys that only older points need.
+    pub older_master_keys: Vec<String>,
+    /// Number of blobs that the newest point lacks, because the server could not read them.
+    pub unreadable_blobs: u64,
+    /// Buckets that are being imported.
+    pub open_imports: Vec<String>,
+    /// Buckets whose imports have ended since the newest point.
+    pub unsaved_imports: Vec<String>,
+    /// Whether a backup is due before its time, as after an import or a rotation of the master key.
+    pub is_outdated: bool,
+    /// Bytes that the running or the last backup has sent.
+    pub sent_bytes: u64,
+    /// Time since which every file of the newest point has been read back intact.
+    pub verified_ms: Option<u64>,
+    /// Failure of the last attempt to read files back.
+    pub verify_error: Option<String>,
+    /// `snapshot` or `verify` while that runs.
+    pub activity: Option<String>,
+    /// Bytes that this work has sent or read.
+    pub activity_bytes: u64,
+    /// Estimate of the bytes of all of this work; 0 if there is none.
+    pub activity_total_bytes: u64,
+    /// Time of the last request of an operator.
+    pub requested_ms: u64,
+    /// Time of the last request for a check.
+    pub check_requested_ms: u64,
+    /// Value of `requested_ms` at the start of the last run that has ended.
+    pub served_ms: u64,
+    /// Failure of that run.
+    pub error: Option<String>,
+    /// Number of the commands that have requested a look at the place.
+    #[serde(skip)]
+    pub looks_requested: u64,
+    /// Value of `looks_requested` at the start of the last look that has ended.
+    #[serde(skip)]
+    pub looks_served: u64,
+}
+
+impl FullBackup {
+    /// Describes the objects from before its time that the newest point lacks; `None` if it has all.
+    pub fn lack(&self) -> Option<String> {
+        let mut parts = Vec::new();
+        if self.unreadable_blobs > 0 {
+            parts.push(counted(self.unreadable_blobs, "unreadable blob"));
+        }
+        let imports = [self.open_imports.as_slice(), &self.unsaved_imports].concat();
+        if !imports.is_empty() {
+            let buckets = listed(&imports);
+            parts.push(format!(
+                "the objects that the import of {buckets} had not copied yet"
+            ));
+        }
+        (!parts.is_empty()).then(|| parts.join(" and "))
+    }
+}

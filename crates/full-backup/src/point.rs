@@ -1,0 +1,85 @@
+//! Description of a state that can be restored.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::volume::{VolumeSize, key_of};
+
+/// State of a server that can be restored.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Point {
+    /// Name of the point's file, which orders the points of a history. It equals `time_ms`, unless the clock has
+    /// gone back since an earlier point.
+    #[serde(skip)]
+    pub number: u64,
+    /// Time before which all acknowledged changes are included, in milliseconds since 1970.
+    pub time_ms: u64,
+    /// Bytes that a restore needs.
+    pub len_bytes: u64,
+    /// Bytes that were sent for this point.
+    pub sent_bytes: u64,
+    /// Number of blobs that the server could not read, and that the point therefore lacks.
+    pub unreadable_blobs: u64,
+    /// Keys and sources that the state depends on; `None` in points of earlier releases.
+    pub dependencies: Option<Dependencies>,
+    /// Origin of the point's history; empty in points of earlier releases.
+    #[serde(default)]
+    pub lineage: Lineage,
+    pub(crate) metadata_files: BTreeSet<String>,
+    pub(crate) volumes: BTreeSet<String>,
+    /// Sizes of `volumes`. Points of earlier releases get them from [`crate::Inventory::check`].
+    #[serde(default)]
+    pub(crate) sizes: BTreeMap<String, VolumeSize>,
+}
+
+/// Things outside a server that its state depends on.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Dependencies {
+    /// Ids of the first master key, and of those that seal stored secrets.
+    pub master_keys: BTreeSet<String>,
+    /// Buckets of which some objects may be only at the source of an import.
+    pub open_imports: BTreeSet<String>,
+    /// Start of each import that has ended, by bucket, in milliseconds since 1970.
+    pub finished_imports: BTreeMap<String, u64>,
+}
+
+/// Facts that distinguish the histories of a server.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Lineage {
+    /// Host name and first directory of the server.
+    pub server: String,
+    /// Name of the event that has begun the history; `None` for the first one.
+    pub cause: Option<String>,
+    /// Newest point of another history that this history includes.
+    pub parent: Option<PointId>,
+}
+
+/// Name of a point among all points of a server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PointId {
+    /// Beginning of the point's history in milliseconds since 1970; 0 for the first history.
+    pub history_ms: u64,
+    /// See [`Point::number`].
+    pub number: u64,
+}
+
+impl Point {
+    /// Returns the ids of the master keys that a restore needs.
+    pub fn master_keys(&self) -> BTreeSet<String> {
+        let of_secrets = self.dependencies.iter().flat_map(|all| &all.master_keys);
+        let of_files = self.volumes.iter().map(|volume| key_of(volume));
+        let ids: BTreeSet<_> = of_secrets.map(String::as_str).chain(of_files).collect();
+        ids.into_iter().map(str::to_owned).collect()
+    }
+
+    /// Returns the id and the bytes of each volume.
+    pub fn volumes(&self) -> impl Iterator<Item = (&str, u64)> {
+        self.volumes.iter().map(|id| {
+            let len = self.sizes.get(id).map_or(0, |size| size.items_len);
+            (id.as_str(), len as u64)
+        })
+    }
+}

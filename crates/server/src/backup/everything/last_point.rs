@@ -1,0 +1,55 @@
+//! Record in the metadata of the newest point that the server's state includes.
+//!
+//! It shows that a place has lost that point. It also passes into copies and restores of the server, and so names the
+//! point from which a new history has begun.
+
+use anyhow::{Context, Result};
+use cairn_client::{MetaClient, WorkRecords};
+use cairn_full_backup::{Archive, Point, PointId};
+use serde::{Deserialize, Serialize};
+
+const RECORD: &str = "last-backup";
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct LastPoint {
+    /// Path or URL of the point's place.
+    location: String,
+    id: PointId,
+    /// Point from which the history of `id` has begun.
+    parent: Option<PointId>,
+}
+
+impl LastPoint {
+    /// Records a point that was written or restored.
+    pub(crate) async fn record(meta: &MetaClient, archive: &Archive, point: &Point) -> Result<()> {
+        let value = serde_json::to_vec(&Self {
+            location: archive.location(),
+            id: archive.id_of(point.number),
+            parent: point.lineage.parent,
+        })?;
+        let records = WorkRecords::new(meta.clone());
+        let stored = records.put(RECORD, value.into()).await;
+        stored.context("record the backup in the metadata")
+    }
+
+    pub(super) async fn load(meta: &MetaClient) -> Result<Option<Self>> {
+        let value = WorkRecords::new(meta.clone()).get(RECORD).await;
+        let value = value.context("read the record of the last backup")?;
+        Ok(value.and_then(|value| serde_json::from_slice(&value).ok()))
+    }
+
+    /// Returns the point from which the history of `archive` has begun.
+    pub(super) fn parent_of(&self, archive: &Archive) -> Option<PointId> {
+        if self.id.history_ms == archive.history_ms {
+            self.parent
+        } else {
+            Some(self.id)
+        }
+    }
+
+    /// Returns the number of the point if it was written to `archive`.
+    pub(super) fn number_in(&self, archive: &Archive) -> Option<u64> {
+        (self.id.history_ms == archive.history_ms && self.location == archive.location())
+            .then_some(self.id.number)
+    }
+}

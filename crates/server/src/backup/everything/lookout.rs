@@ -1,0 +1,387 @@
+//! Compares the newest point with the place, and publishes what can be restored in the status and the metrics.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_admin::Medium;
+use cairn_admin::status::{FullBackup, ServerStatus};
+use cairn_admin::units::Time;
+use cairn_config::BackupLocation;
+use cairn_full_backup::{Archive, Checks, Dependencies, Error, Inventory, KnownSizes, Point};
+use cairn_runtime::metrics::gauge_value;
+use cairn_runtime::{error_chain, polling, threads};
+use tokio::sync::Mutex;
+
+use super::last_point::LastPoint;
+use super::{Schedule, dependencies};
+
+/// Pause between two looks. In a directory, each one reads the newest point.
+const LOOK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Pause between two reads of the newest point in a bucket, whose requests may cost money.
+const BUCKET_POINT_INTERVAL: Duration = Duration::from_mins(15);
+
+/// Pause between two listings of all files in a bucket.
+const BUCKET_FILES_INTERVAL: Duration = Duration::from_hours(6);
+
+/// Pause before a bucket that has failed is tried again.
+const BUCKET_RETRY_INTERVAL: Duration = Duration::from_secs(30);
+
+/// A step that grows with the store pauses for this multiple of its duration.
+const PAUSE_FACTOR: u32 = 100;
+
+/// Duration up to which a step is repeated for each operator's command.
+const CHEAP_DURATION: Duration = Duration::from_secs(1);
+
+/// Steps of a look that run even if they are not due.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Depth {
+    /// None.
+    Due,
+    /// Reading the newest point.
+    Point,
+    /// Also all steps that took little time when they last ran.
+    Cheap,
+    /// All steps.
+    All,
+}
+
+/// State that lasts from one look to the next.
+pub(super) struct Lookout {
+    /// The place, unless it is a bucket.
+    directory: Option<PathBuf>,
+    /// Locked during a look, so that an earlier look never publishes after a later one.
+    memory: Mutex<Memory>,
+}
+
+/// Newest point, whose files are in the place.
+pub(super) struct NewestPoint {
+    pub(super) archive: Archive,
+    pub(super) point: Point,
+    pub(super) checks: Checks,
+}
+
+#[derive(Default)]
+struct Memory {
+    history_ms: Option<u64>,
+    /// Time of the next read of the newest point, on the monotonic clock.
+    next_point_read: Duration,
+    files_pace: Pace,
+    dependencies_pace: Pace,
+    /// Dependencies of the running server.
+    present: Dependencies,
+    /// Number of the last point whose files were listed, with the outcome.
+    compared: Option<(u64, Result<Arc<NewestPoint>, String>)>,
+    /// Number of a point in which reading has found damage, with the reason. The place may not take a mark.
+    read_damage: Option<(u64, String)>,
+    sizes: KnownSizes,
+    /// Master keys of each point but the newest, by number.
+    older_keys: BTreeMap<u64, BTreeSet<String>>,
+    verdict: Verdict,
+}
+
+/// Outcome of a look at the place.
+#[derive(Default)]
+enum Verdict {
+    /// The history has no point, and never had one in this place.
+    #[default]
+    Empty,
+    Intact(Arc<NewestPoint>),
+    /// Files of the newest point are missing or damaged.
+    Damaged(String),
+    /// The place is an older copy or another disk, or the point needs another master key.
+    Superseded(String),
+    /// The place fails, or is not the one that has the backups.
+    Unreachable(String),
+}
+
+/// Schedule of a step whose duration grows with the store.
+#[derive(Default)]
+struct Pace {
+    next: Duration,
+    duration: Duration,
+}
+
+impl Pace {
+    fn is_due(&self, depth: Depth, now: Duration) -> bool {
+        depth == Depth::All
+            || now >= self.next
+            || (depth == Depth::Cheap && self.duration <= CHEAP_DURATION)
+    }
+
+    fn record(&mut self, start: Duration, end: Duration, shortest_pause: Duration) {
+        self.duration = end.saturating_sub(start);
+        self.next = end + polling::scaled(shortest_pause.max(self.duration * PAUSE_FACTOR));
+    }
+}
+
+impl Lookout {
+    pub(super) fn new(location: Option<BackupLocation>) -> Self {
+        let directory = match location {
+            Some(BackupLocation::Directory(path)) => Some(path),
+            Some(BackupLocation::Bucket(_)) | None => None,
+        };
+        Self {
+            directory,
+            memory: Mutex::default(),
+        }
+    }
+
+    /// Returns the newest point if the last look has found it intact.
+    pub(super) async fn newest(&self) -> Option<Arc<NewestPoint>> {
+        match &self.memory.lock().await.verdict {
+            Verdict::Intact(newest) => Some(Arc::clone(newest)),
+            _ => None,
+        }
+    }
+
+    /// Whether the last look has found damage.
+    pub(super) async fn has_damage(&self) -> bool {
+        matches!(self.memory.lock().await.verdict, Verdict::Damaged(_))
+    }
+
+    /// Returns `pause` for a bucket, and no pause for a directory.
+    fn in_bucket(&self, pause: Duration) -> Duration {
+        match self.directory {
+            Some(_) => Duration::ZERO,
+            None => pause,
+        }
+    }
+}
+
+impl Schedule {
+    /// Looks at the place periodically and for each operator's command, forever.
+    pub(super) async fn keep_looking(&self) {
+        let mut changes = self.status.subscribe();
+        loop {
+            let state = self.state();
+            let is_requested = state.looks_requested > state.looks_served;
+            self.look(if is_requested {
+                Depth::Cheap
+            } else {
+                Depth::Due
+            })
+            .await;
+            self.update(|backup| backup.looks_served = state.looks_requested);
+            let has_request = |status: &ServerStatus| {
+                let mut backup = status.backup.iter();
+                backup.any(|backup| backup.looks_requested > backup.looks_served)
+            };
+            let pause = polling::scaled(LOOK_INTERVAL);
+            drop(tokio::time::timeout(pause, changes.wait_for(has_request)).await);
+        }
+    }
+
+    /// Looks at the place, and publishes the result. Changes nothing while the metadata does not reply.
+    pub(super) async fn look(&self, depth: Depth) {
+        let mut memory = self.lookout.memory.lock().await;
+        let Ok(archive) = self.archive() else {
+            return;
+        };
+        if self.store.is_paused() {
+            *memory = Memory::default();
+            return self.publish(&memory);
+        }
+        if memory.history_ms != Some(archive.history_ms) {
+            *memory = Memory {
+                history_ms: Some(archive.history_ms),
+                ..Memory::default()
+            };
+        }
+        let start = self.clock.monotonic();
+        if memory.dependencies_pace.is_due(depth, start)
+            && let Ok(present) = Box::pin(dependencies::read(&self.meta, &self.keys)).await
+        {
+            memory.present = present;
+            let end = self.clock.monotonic();
+            memory.dependencies_pace.record(start, end, Duration::ZERO);
+        }
+        let is_key_gone =
+            matches!(&memory.verdict, Verdict::Intact(newest) if !newest.archive.has_key());
+        if depth >= Depth::Point || start >= memory.next_point_read || is_key_gone {
+            // The record is written after its point, so it is read before the points are listed.
+            let Ok(last) = LastPoint::load(&self.meta).await else {
+                return;
+            };
+            let expected = last.and_then(|last| last.number_in(&archive));
+            let found = Box::pin(self.examine(&mut memory, &archive, expected, depth)).await;
+            let (verdict, pause) = match found {
+                Ok(verdict) => (verdict, BUCKET_POINT_INTERVAL),
+                Err(error) => {
+                    memory.compared = None;
+                    let verdict = Verdict::Unreachable(error_chain(&error));
+                    (verdict, BUCKET_RETRY_INTERVAL)
+                }
+            };
+            memory.verdict = verdict;
+            memory.next_point_read =
+                self.clock.monotonic() + polling::scaled(self.lookout.in_bucket(pause));
+            self.update(|backup| backup.compared_ms = Some(self.now_ms()));
+        }
+        self.publish(&memory);
+    }
+
+    /// Withdraws a point in which reading has found damage.
+    pub(super) async fn report_damage(&self, point: &Point, error: &Error) {
+        let damage = (point.number, error.to_string());
+        self.lookout.memory.lock().await.read_damage = Some(damage);
+        self.look(Depth::Point).await;
+    }
+
+    /// Examines the newest point. `expected` is the number of the last one that was written to this place.
+    async fn examine(
+        &self,
+        memory: &mut Memory,
+        archive: &Archive,
+        expected: Option<u64>,
+        depth: Depth,
+    ) -> Result<Verdict, Error> {
+        self.store.confirm().await?;
+        if let Some(path) = self.lookout.directory.clone() {
+            let finding = threads::spawn_blocking(move || Medium::of(&path));
+            if let Ok(Ok(found)) = tokio::time::timeout(LOOK_INTERVAL, finding).await {
+                self.update(|backup| backup.medium = found);
+            }
+        }
+        let mut numbers = archive.numbers().await?;
+        let newest = numbers.pop_last();
+        note_older_keys(&mut memory.older_keys, archive, numbers).await?;
+        if let Some(expected) = expected.filter(|expected| Some(*expected) > newest) {
+            let reason = format!("the backup of {} is gone from there", Time(expected));
+            return Ok(Verdict::Superseded(reason));
+        }
+        let Some(number) = newest else {
+            return Ok(Verdict::Empty);
+        };
+        if let Some((_, reason)) = memory.read_damage.as_ref().filter(|one| one.0 == number) {
+            return Ok(Verdict::Damaged(reason.clone()));
+        }
+        let point = match archive.point(number).await {
+            Err(error @ Error::Damaged(_)) => return Ok(Verdict::Damaged(error.to_string())),
+            Err(error @ Error::Key(_)) => return Ok(Verdict::Superseded(error.to_string())),
+            read => read?,
+        };
+        let start = self.clock.monotonic();
+        let outcome = match memory.compared.take() {
+            Some((compared, outcome))
+                if compared == number && !memory.files_pace.is_due(depth, start) =>
+            {
+                outcome
+            }
+            _ => {
+                let outcome = compare(archive, point, &mut memory.sizes).await?;
+                let pause = self.lookout.in_bucket(BUCKET_FILES_INTERVAL);
+                memory
+                    .files_pace
+                    .record(start, self.clock.monotonic(), pause);
+                outcome
+            }
+        };
+        memory.compared = Some((number, outcome.clone()));
+        Ok(outcome.map_or_else(Verdict::Damaged, Verdict::Intact))
+    }
+
+    fn publish(&self, memory: &Memory) {
+        let (newest, defect) = match &memory.verdict {
+            Verdict::Empty => (None, None),
+            Verdict::Intact(newest) => (Some(newest.as_ref()), None),
+            Verdict::Damaged(reason)
+            | Verdict::Superseded(reason)
+            | Verdict::Unreachable(reason) => (None, Some(reason)),
+        };
+        if let (Some(reason), None) = (defect, self.state().defect) {
+            tracing::warn!(reason, "the newest backup cannot be restored");
+            self.count_failure();
+        }
+        let is_quiet = self.store.is_paused();
+        self.update(|backup| {
+            backup.is_quiet = is_quiet;
+            backup.is_unreachable = matches!(memory.verdict, Verdict::Unreachable(_));
+            backup.defect = defect.cloned();
+            backup.open_imports = Vec::from_iter(memory.present.open_imports.clone());
+            self.describe(backup, newest, memory);
+        });
+        let state = self.state();
+        for (name, time_ms) in [
+            ("cairn_backup_restorable_time_seconds", state.restorable_ms),
+            ("cairn_backup_verified_time_seconds", state.verified_ms),
+        ] {
+            let seconds = time_ms.unwrap_or(0) / 1000;
+            self.metrics.gauge(name, &[]).set(gauge_value(seconds));
+        }
+    }
+
+    /// Enters the facts about the newest point, or their absence.
+    fn describe(&self, backup: &mut FullBackup, newest: Option<&NewestPoint>, memory: &Memory) {
+        let point = newest.map(|newest| &newest.point);
+        backup.restorable_ms = point.map(|point| point.time_ms);
+        backup.verified_ms = newest.and_then(|newest| newest.checks.verified_ms(&newest.point));
+        backup.len_bytes = point.map_or(0, |point| point.len_bytes);
+        backup.unreadable_blobs = point.map_or(0, |point| point.unreadable_blobs);
+        let unsaved = point.map(|point| dependencies::unsaved_imports(point, &memory.present));
+        backup.unsaved_imports = unsaved.unwrap_or_default();
+        let is_rotated =
+            |point| dependencies::needs_retired_key(point, &memory.present, &self.keys);
+        backup.is_outdated = point.is_some_and(is_rotated)
+            || !backup.unsaved_imports.is_empty()
+            || backup.unreadable_blobs > 0;
+        let oldest = memory.older_keys.keys().next();
+        let mending = newest.and_then(|newest| newest.checks.mending_point);
+        backup.mended_ms = mending.filter(|number| oldest.is_some_and(|oldest| oldest < number));
+        if let (Some(point), None) = (point, &backup.activity) {
+            backup.sent_bytes = point.sent_bytes;
+        }
+        // A backup that is away or damaged still needs the keys that it needed before.
+        if point.is_some() || backup.defect.is_none() {
+            backup.master_keys = Vec::from_iter(point.map(Point::master_keys).unwrap_or_default());
+        }
+        let older: BTreeSet<_> = memory.older_keys.values().flatten().collect();
+        let older = older
+            .into_iter()
+            .filter(|id| !backup.master_keys.contains(id));
+        backup.older_master_keys = older.cloned().collect();
+    }
+}
+
+/// Compares the files of a point with the place. The inner error describes a defect.
+async fn compare(
+    archive: &Archive,
+    mut point: Point,
+    sizes: &mut KnownSizes,
+) -> Result<Result<Arc<NewestPoint>, String>, Error> {
+    let inventory = Inventory::take(archive).await?;
+    match inventory.check(&mut point, sizes).await {
+        Err(error @ Error::Damaged(_)) => return Ok(Err(error.to_string())),
+        checked => checked?,
+    }
+    let checks = archive.checks().await?;
+    if checks.doubted_point == Some(point.number) {
+        return Ok(Err("its last check has not passed".to_owned()));
+    }
+    Ok(Ok(Arc::new(NewestPoint {
+        archive: archive.clone(),
+        point,
+        checks,
+    })))
+}
+
+/// Makes `keys` list the master keys of exactly these points. Reads each point once.
+async fn note_older_keys(
+    keys: &mut BTreeMap<u64, BTreeSet<String>>,
+    archive: &Archive,
+    mut numbers: BTreeSet<u64>,
+) -> Result<(), Error> {
+    keys.retain(|number, _| numbers.remove(number));
+    for number in numbers {
+        let needed = match archive.point(number).await {
+            Ok(point) => point.master_keys(),
+            Err(Error::Key(id)) => [id.to_string()].into(),
+            Err(Error::Damaged(_)) => BTreeSet::new(),
+            Err(error) => return Err(error),
+        };
+        keys.insert(number, needed);
+    }
+    Ok(())
+}

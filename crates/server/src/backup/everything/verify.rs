@@ -1,0 +1,111 @@
+//! Reads the newest point back: a share each day, or all of it on request.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use cairn_full_backup::{Archive, Error, OpenPoint, Point};
+use cairn_meta::RestoreTarget;
+use cairn_runtime::millis;
+
+use super::Schedule;
+use super::lookout::Depth;
+
+/// Time after which the results so far are stored, so that a restart repeats little.
+const RECORD_INTERVAL: Duration = Duration::from_secs(30);
+
+impl Schedule {
+    /// Reads the volumes that are due, until `gives_way`. Returns `false` if the place has failed.
+    pub(super) async fn read_share(&self, gives_way: impl Fn() -> bool) -> bool {
+        let Some(newest) = self.lookout.newest().await else {
+            return true;
+        };
+        let period_ms = millis(self.verify_period);
+        let due = newest.checks.due(&newest.point, period_ms, self.now_ms());
+        if due.is_empty() {
+            self.update(|backup| backup.verify_error = None);
+            return true;
+        }
+        let reading = self.read_back(&newest.archive, &newest.point, &due, gives_way);
+        let error = match reading.await {
+            // The look below reports damage.
+            Ok(()) | Err(Error::Damaged(_)) => None,
+            Err(error) => Some(cairn_runtime::error_chain(&error)),
+        };
+        let has_succeeded = error.is_none();
+        if let Some(error) = &error {
+            tracing::warn!(error, "failed to read the backup back; retrying");
+            self.count_failure();
+        }
+        self.look(Depth::All).await;
+        self.update(|backup| (backup.verify_error, backup.activity) = (error, None));
+        has_succeeded
+    }
+
+    /// Reads every file of a point, and restores its metadata into `trial`.
+    pub(super) async fn verify(
+        &self,
+        archive: &Archive,
+        point: &Point,
+        trial: &RestoreTarget,
+    ) -> Result<()> {
+        let volumes: Vec<_> = point.volumes().collect();
+        self.read_back(archive, point, &volumes, || false).await?;
+        let open = OpenPoint::open(archive, point).await?;
+        let restored = open.restore_metadata(trial).await.map(drop);
+        if restored.is_err() {
+            let mut checks = archive.checks().await?;
+            checks.doubted_point = Some(point.number);
+            archive.set_checks(&checks).await?;
+        }
+        self.look(Depth::All).await;
+        self.update(|backup| backup.verify_error = None);
+        Ok(restored?)
+    }
+
+    /// Reads volumes of a point until `gives_way`, and records the results in the place. Goes on after damage, so that
+    /// one backup replaces all of it, and then fails with the first damaged file.
+    async fn read_back(
+        &self,
+        archive: &Archive,
+        point: &Point,
+        volumes: &[(&str, u64)],
+        gives_way: impl Fn() -> bool,
+    ) -> Result<(), Error> {
+        let mut checks = archive.checks().await?;
+        let mut recorded_at = self.clock.monotonic();
+        let mut outcome = Ok(());
+        self.update(|backup| {
+            backup.activity = Some("verify".to_owned());
+            backup.activity_bytes = 0;
+            backup.activity_total_bytes = volumes.iter().map(|(_, len)| len).sum();
+        });
+        for &(volume, len) in volumes {
+            match archive.read_back(volume).await {
+                Ok(()) => {
+                    checks.read_ms.insert(volume.to_owned(), self.now_ms());
+                }
+                Err(error @ Error::Damaged(_)) => {
+                    // The files of an unmounted place are missing, but not damaged.
+                    self.store.confirm().await?;
+                    self.report_damage(point, &error).await;
+                    archive.mark_damaged(volume).await?;
+                    outcome = outcome.and(Err(error));
+                }
+                Err(error) => {
+                    outcome = outcome.and(Err(error));
+                    break;
+                }
+            }
+            self.update(|backup| backup.activity_bytes += len);
+            if gives_way() {
+                break;
+            }
+            if self.clock.monotonic() > recorded_at + RECORD_INTERVAL {
+                archive.set_checks(&checks).await?;
+                recorded_at = self.clock.monotonic();
+            }
+        }
+        let recorded = archive.set_checks(&checks).await;
+        outcome.and(recorded)
+    }
+}
