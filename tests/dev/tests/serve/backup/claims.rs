@@ -26,7 +26,7 @@ fn truncated_or_flipped_pack_is_found_and_replaced_without_a_command() {
             .open(pack)
             .unwrap()
             .set_len(999)
-            .unwrap()
+            .unwrap();
     };
     let damages: [&dyn Fn(&Path); 2] = [&truncate, &|pack| flip(pack, 5_000, 1)];
     for damage in damages {
@@ -96,16 +96,16 @@ fn restore_follows_a_successor_but_does_not_choose_between_histories() {
     assert!(restores(&options, &[], "copied"));
 
     write(&original, "later");
-    let last = run(&original, "backup now --wait", 0)["restorable_ms"].to_string();
+    let point = run(&original, "backup now --wait", 0)["restorable_ms"].to_string();
     original.kill();
-    assert!(restore(&options, &[], 1).contains(&format!("--point {last}")));
+    assert!(restore(&options, &[], 1).contains(&format!("--point {point}")));
     let list = restore(&options, &["--list"], 0);
-    let line = list.lines().find(|line| line.starts_with(&last)).unwrap();
+    let line = list.lines().find(|line| line.starts_with(&point)).unwrap();
     let time = line.split_whitespace().nth(1).unwrap();
     assert!(restores(&options, &["--point", time], "later"));
 
     let mut points = files(&scratch.path().join("backup"));
-    points.retain(|file| file.ends_with(&last));
+    points.retain(|file| file.ends_with(&point));
     fs::remove_file(&points[0]).unwrap();
     assert!(restore(&options, &["--list"], 0).contains("is gone"));
     assert!(restore(&options, &[], 1).contains("--point"));
