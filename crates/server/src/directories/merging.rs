@@ -12,6 +12,9 @@ use super::roster::{self, Directory, Presence, Roster};
 /// Maximum number of entries of a new directory that are searched for a store.
 const SEARCHED_ENTRIES_MAX: usize = 1000;
 
+/// Rule by which a directory stands for an entry of the roster.
+type Match<'a> = &'a dyn Fn(&Directory, &Directory) -> bool;
+
 /// Returns all directories with their states. An empty one is `Present`, and so becomes a new disk, only if it
 /// cannot stand for a known disk, or if `replaces_lost` is set.
 ///
@@ -31,7 +34,7 @@ pub(super) fn merge(
         }
     }
     // Each other directory stands for a lost one. The surest matches are made first.
-    let matches: [&dyn Fn(&Directory, &Directory) -> bool; 3] = [
+    let matches: [Match<'_>; 3] = [
         &|one, listed| listed.is_same_as(one),
         &|one, listed| listed.path == one.path,
         &|one, listed| has_moved && may_stand_for(one, listed),
