@@ -109,29 +109,7 @@ impl<'a> StorageReport<'a> {
                 self.findings
                     .push(FindingKind::StorageNodeUnreachable.about(name, message));
             }
-            Ok(description) => {
-                let has_unplaced = disks
-                    .iter()
-                    .any(|disk| self.unlabelled_place(disk).is_some());
-                for (path, reason) in &description.unlabelled {
-                    // A single server reports such a directory with its disk.
-                    if self
-                        .server
-                        .and_then(|server| server.find(path))
-                        .is_some_and(|one| one.disk.is_some() || has_unplaced)
-                    {
-                        continue;
-                    }
-                    let reason = reason.trim_start_matches(&format!("{path}: "));
-                    let message = format!(
-                        "{name} cannot use {path} ({reason}): mount the disk and restart {name}; for a new, empty disk run \
-                         `cairn admin replace-disk`, or restart with storage.replace_lost"
-                    );
-                    self.findings.push(
-                        FindingKind::DiskOutOfService.about(format!("{name}:{path}"), message),
-                    );
-                }
-            }
+            Ok(description) => self.check_unlabelled(name, &description.unlabelled, &disks),
         }
         for disk in disks {
             self.add_disk(name, disk);
@@ -152,6 +130,27 @@ impl<'a> StorageReport<'a> {
             },
             replaced,
         });
+    }
+
+    /// Reports the directories without a label of the node `name`, whose registered disks are `disks`.
+    fn check_unlabelled(&mut self, name: &str, unlabelled: &[(String, String)], disks: &[&Disk]) {
+        let has_unplaced = disks
+            .iter()
+            .any(|disk| self.unlabelled_place(disk).is_some());
+        for (path, reason) in unlabelled {
+            // A single server reports such a directory with its disk.
+            let directory = self.server.and_then(|server| server.find(path));
+            if directory.is_some_and(|one| one.disk.is_some() || has_unplaced) {
+                continue;
+            }
+            let reason = reason.trim_start_matches(&format!("{path}: "));
+            let message = format!(
+                "{name} cannot use {path} ({reason}): mount the disk and restart {name}; for a new, empty disk run \
+                 `cairn admin replace-disk`, or restart with storage.replace_lost"
+            );
+            self.findings
+                .push(FindingKind::DiskOutOfService.about(format!("{name}:{path}"), message));
+        }
     }
 
     fn add_disk(&mut self, node: &str, disk: &Disk) {
