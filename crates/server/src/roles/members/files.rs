@@ -25,7 +25,7 @@ pub(super) struct SeenMembers {
     pub(super) cluster: String,
     /// Time of the cluster's last restore; 0 if there was none.
     pub(super) restored_ms: u64,
-    /// Epoch in which the members were first seen. It tells the newer of two files.
+    /// Epoch in which the members were first seen. The newer of two files has the higher one.
     pub(super) topology_epoch: u64,
     /// Value of `cluster.members` at that time.
     pub(super) configured: Vec<String>,

@@ -1,4 +1,4 @@
-//! Tells a new volume from the empty path of a disk that is not mounted, for `storage.replace_lost_if_new`.
+//! Distinguishes a new volume from the empty path of a disk that is not mounted, for `storage.replace_lost_if_new`.
 //!
 //! In a container, both are mount points. But a new volume is either a whole file system, or a directory that was
 //! created for the purpose. The path below a disk is neither: it existed while the node last ran on that disk.
