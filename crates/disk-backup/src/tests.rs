@@ -180,6 +180,25 @@ fn piece_of_the_first_format_is_read() {
 }
 
 #[tokio::test]
+async fn file_follows_a_new_master_key_while_a_disk_of_a_mirror_is_away() {
+    let bench = Bench::new();
+    let store = bench.store("1+1", 0);
+    store.put("a/b", TEXT.into()).await.unwrap();
+    let (new, old) = (MasterKey::generate(), bench.keys.keys().remove(0));
+    *bench.away.lock() = (1..8).collect();
+    bench.keys.replace(vec![new.clone(), old]);
+    let report = store.run().await.unwrap();
+    assert_eq!(report.master_keys, BTreeSet::from([new.id().to_u64()]));
+
+    bench.keys.replace(vec![new.clone()]);
+    bench.away.lock().clear();
+    assert_eq!(store.run().await.unwrap().weak_files, 0);
+    assert_eq!(bench.holders(), [0, 1]);
+    let found = bench.find(&new).await.get("a/b").await;
+    assert_eq!(found.unwrap().unwrap(), TEXT);
+}
+
+#[tokio::test]
 async fn file_follows_the_profile_the_members_and_the_master_key() {
     let bench = Bench::new();
     bench.store("1+0", 7).put("a/b", TEXT.into()).await.unwrap();

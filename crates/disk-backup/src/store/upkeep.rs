@@ -130,8 +130,13 @@ impl DiskStore {
             return Ok(false);
         }
         let target = placement.target(&inventory.working, cluster.disks.as_ref());
-        let target = target
-            .filter(|target| (placement.strength(target.profile, &target.holders), true) > present);
+        // While disks are away, a file follows a new key if that costs none of its present redundancy. The stronger
+        // edition under the old key stays until they are back.
+        let spare = holders.len().saturating_sub(edition.profile.k());
+        let target = target.filter(|target| {
+            (placement.strength(target.profile, &target.holders), true) > present
+                || (!has_newest_key && target.holders.len() >= target.profile.k() + spare)
+        });
         if let Some(target) = target
             && let Some(content) = inventory.read(file).await?
             && inventory.write(file, content, &target).await?
