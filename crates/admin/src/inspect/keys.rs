@@ -87,7 +87,7 @@ impl Inspector {
         };
         let now_ms = self.meta.clock().now().as_millis();
         backups.hold_keys(&mut statuses, &self.keys.unused_keys, now_ms);
-        findings.extend(backups.check_keys(&self.keys.own_ids()));
+        findings.extend(backups.check_keys(&statuses));
         for directory in server.iter().flat_map(|server| &server.directories) {
             let warning = directory.master_key_warning.as_ref();
             findings.extend(

@@ -47,12 +47,13 @@ impl Backups<'_> {
         }
     }
 
-    /// Returns a problem for each key that the newest backup of everything needs, and that is not among `own`.
-    pub(crate) fn check_keys(&self, own: &[KeyId]) -> Vec<Finding> {
+    /// Returns a problem for each key that the newest backup of everything needs, and that is not among `keys`.
+    /// Those include the lost keys of the store itself, for which a new backup would be no cure.
+    pub(crate) fn check_keys(&self, keys: &[MasterKeyStatus]) -> Vec<Finding> {
         let Some(full) = self.full else {
             return Vec::new();
         };
-        let is_lacking = |id: &&String| own.iter().all(|own| own.to_string() != **id);
+        let is_lacking = |id: &&String| keys.iter().all(|key| key.id != **id);
         let findings = full.master_keys.iter().filter(is_lacking).map(|id| {
             let message = format!(
                 "the newest backup at {} needs master key {id}, which the key file lacks: add that key as the last line, \
@@ -92,17 +93,22 @@ mod tests {
 
     const OLD: KeyId = KeyId::from_u64(1);
     const NEW: KeyId = KeyId::from_u64(2);
+    const LOST: KeyId = KeyId::from_u64(3);
+
+    fn status(id: KeyId, state: MasterKeyState) -> MasterKeyStatus {
+        MasterKeyStatus {
+            id: id.to_string(),
+            secrets: 0,
+            state,
+            note: String::new(),
+        }
+    }
 
     /// Returns the status of the old key, which has been unused since the time 100.
     fn old_key(metadata: Option<&MetaBackup>, full: Option<&FullBackup>) -> MasterKeyStatus {
         let (backups, unused) = (Backups { metadata, full }, UnusedKeys::default());
         let check = |now_ms| {
-            let mut keys = [MasterKeyStatus {
-                id: OLD.to_string(),
-                secrets: 0,
-                state: MasterKeyState::Unused,
-                note: "you can remove it".to_owned(),
-            }];
+            let mut keys = [status(OLD, MasterKeyState::Unused)];
             backups.hold_keys(&mut keys, &unused, now_ms);
             keys[0].clone()
         };
@@ -149,14 +155,18 @@ mod tests {
 
     #[test]
     fn only_the_newest_backup_is_a_problem_without_its_key() {
+        let keys = [
+            status(NEW, MasterKeyState::Current),
+            status(LOST, MasterKeyState::Missing),
+        ];
         let count = |backup: FullBackup| {
             let backups = Backups {
                 metadata: None,
                 full: Some(&backup),
             };
-            backups.check_keys(&[NEW]).len()
+            backups.check_keys(&keys).len()
         };
         assert_eq!(count(full(&[OLD], &[])), 1);
-        assert_eq!(count(full(&[NEW], &[OLD])), 0);
+        assert_eq!(count(full(&[NEW, LOST], &[OLD])), 0);
     }
 }

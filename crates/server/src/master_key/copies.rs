@@ -168,7 +168,11 @@ impl Copies {
     /// Writes the `loaded` keys over a copy whose state was `before`. Blocks.
     fn repair(&self, directory: &Path, before: &KeyCopy, loaded: &[MasterKey]) -> Result<()> {
         let path = directory.join(FILE);
-        let replaced = file::replace(&path, loaded);
+        // A rejected edit is always kept, because its warning lasts until the operator deletes that file.
+        let replaced = match before.standing {
+            Standing::Rejected(_) => file::write(&path, loaded, true),
+            Standing::Unchanged | Standing::Edited => file::replace(&path, loaded),
+        };
         let (name, reason) = (path.display(), before.flaw(&path));
         let mut after = before.clone();
         match &replaced {

@@ -84,13 +84,22 @@ impl Content {
 /// Writes `keys` to a file, durably and readable by its owner only. A file that may have other keys is first
 /// renamed to `NAME.former-N`, and that path is returned. Blocks.
 pub(super) fn replace(path: &Path, keys: &[MasterKey]) -> Result<Option<PathBuf>> {
+    write(path, keys, Content::read(path).may_exceed(keys))
+}
+
+/// Writes `keys` like [`replace`]. The present file is renamed exactly if `keeps_present`. Blocks.
+pub(super) fn write(
+    path: &Path,
+    keys: &[MasterKey],
+    keeps_present: bool,
+) -> Result<Option<PathBuf>> {
     // The target of a link may be on a medium that is away, and that the key is meant to stay on.
     ensure!(
         !path.is_symlink(),
         "{} is a link: restore the file that it leads to",
         path.display()
     );
-    let written = if Content::read(path).may_exceed(keys) {
+    let written = if keeps_present {
         write_beside(path, keys).map(Some)
     } else {
         atomic_file::write(path, 0o600, lines(keys).expose()).map(|()| None)
