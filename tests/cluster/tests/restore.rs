@@ -84,9 +84,7 @@ fn lost_majority_is_restored_from_a_directory_and_then_from_one_replica() {
     for name in ["meta-1", "meta-3"] {
         take_directory(&cluster, name, "refused");
     }
-    let choose = |history| restore(&cluster, "meta-1", &["--from-backup", "--dry-run", history]);
-    assert_refused(&choose("--history=1"), "--history 0 ");
-    assert!(choose("--history=0").status.success());
+    assert_first_history_can_be_chosen(&cluster);
     let restored = restore(&cluster, "meta-2", &["--from-replica"]);
     assert!(restored.status.success(), "{restored:?}");
     assert!(
@@ -592,6 +590,12 @@ fn assert_old_majority_is_kept_out(cluster: &Cluster, old: &[PathBuf; 3]) {
         };
         assert!(wait::until(TIMEOUT, has_refused), "{name}");
     }
+}
+
+fn assert_first_history_can_be_chosen(cluster: &Cluster) {
+    let choose = |history| restore(cluster, "meta-1", &["--from-backup", "--dry-run", history]);
+    assert_refused(&choose("--history=1"), "--history 0 ");
+    assert!(choose("--history=0").status.success());
 }
 
 fn assert_several_clusters_need_a_choice(cluster: &Cluster, place: &Path) {
