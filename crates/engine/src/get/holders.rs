@@ -12,6 +12,7 @@ use std::time::Duration;
 use cairn_client::ShardErrorKind;
 use cairn_client::topology::Layout;
 use cairn_runtime::Mutex;
+use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{DiskId, Epoch, PlacementGroupId};
 use cairn_types::object::Extent;
 
@@ -189,10 +190,17 @@ impl<'a> Routes<'a> {
         }
     }
 
-    /// Returns whether a disk of this shard has failed only because it was unavailable.
+    /// Returns whether a disk of this shard has failed only because it was unavailable, and may be back soon. An
+    /// operator has given up a disk that is replaced, or is drained while it is gone.
     pub(crate) fn can_retry(&self, cell: usize) -> bool {
-        let mut failures = self.failures.iter();
-        failures.any(|(failed, _, kind)| *failed == cell && *kind == ShardErrorKind::Unavailable)
+        let is_given_up = |disk| {
+            let condition = self.shared.topology.current().condition(disk);
+            condition.is_replaced()
+                || (condition.health == DiskHealth::Gone && condition.is_draining())
+        };
+        self.failures.iter().any(|(failed, disk, kind)| {
+            *failed == cell && *kind == ShardErrorKind::Unavailable && !is_given_up(*disk)
+        })
     }
 
     /// Makes the disks that failed for this reason count as untried.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cairn_client::TopologyCache;
 use cairn_engine::{CopyFrom, Download, ReadError};
-use cairn_types::cluster::PlacementGroup;
+use cairn_types::cluster::{DiskCondition, DiskHealth, PlacementGroup};
 use cairn_types::id::{BlobId, DiskId};
 use cairn_types::namespace::MaintenanceMutation;
 
@@ -224,6 +224,24 @@ async fn copies_and_reductions_follow_a_move() {
     check_sum(cluster, &moving.bytes).await;
     let cost = check_sum(cluster, &moving.bytes).await;
     assert!(cost.pushed_down_bytes > 0, "{cost:?}");
+}
+
+#[tokio::test]
+async fn read_does_not_wait_for_replaced_disks() {
+    let is_patient = |setup: &mut Setup| setup.config.disk_timeout = Duration::from_hours(1);
+    let moving = Moving::start_with("4+2", is_patient).await;
+    for disk in (0..3).map(disk) {
+        moving.make_unavailable(disk);
+        let replace = MaintenanceMutation::SetDiskHealth {
+            disk,
+            health: DiskHealth::Failed,
+            reason: DiskCondition::REPLACED.to_owned(),
+        };
+        moving.cluster.meta.maintain(replace).await.unwrap();
+    }
+    moving.refresh().await;
+    let read = tokio::time::timeout(Duration::from_secs(30), moving.cluster.get("key")).await;
+    assert!(matches!(read, Ok(Err(ReadError::Stripe { .. }))));
 }
 
 #[tokio::test]
