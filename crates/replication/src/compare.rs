@@ -345,6 +345,9 @@ impl Comparison<'_> {
             return Ok(Verdict::Skipped);
         }
         let original = match ObjectKey::parse(&copy.key) {
+            Ok(key) if copy.id == "null" && link.capabilities.is_native => {
+                link.replica_of_null_version(&key).await?
+            }
             Ok(key) => link.original(&key, &copy.id).await?,
             Err(_) => None,
         };

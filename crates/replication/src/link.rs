@@ -230,6 +230,37 @@ impl Link {
         }
     }
 
+    /// Finds the version here that is a replica of another Cairn's null version, whose id no listing shows.
+    pub(crate) async fn replica_of_null_version(
+        &self,
+        key: &ObjectKey,
+    ) -> Result<Option<ListedVersion>, CopyError> {
+        let mut after = None;
+        loop {
+            let (versions, next) = self.source.list_key(key, after).await?;
+            for listed in versions {
+                let Some(version) = self
+                    .source
+                    .version(key, listed.version, listed.is_null)
+                    .await?
+                else {
+                    continue;
+                };
+                let id = listed.version.with_foreign(None).to_string();
+                if version.state.replica.is_some()
+                    && let Some(found) = self.head(key, &id, version.object.as_deref()).await?
+                    && headers::text(&found, "x-amz-version-id") == Some("null")
+                {
+                    return Ok(Some(listed));
+                }
+            }
+            if next.is_none() {
+                return Ok(None);
+            }
+            after = next;
+        }
+    }
+
     pub(crate) fn copy_of<'a>(&self, version: &'a ListedVersion) -> Option<&'a CopyState> {
         version.replication.as_ref()?.copy(&self.name)
     }

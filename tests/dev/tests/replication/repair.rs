@@ -1,9 +1,12 @@
 //! Refused versions, the comparison of both sides, and resyncs.
 
 use cairn_dev_tests::checksum::md5_hex;
+use cairn_dev_tests::request::Request;
 use serde_json::json;
 
-use super::{Site, legal_hold, object, tagging, version};
+use super::{
+    EXISTING, Site, configuration, enable_versioning, legal_hold, object, rule, tagging, version,
+};
 use crate::fixture::BUCKET;
 
 #[test]
@@ -38,6 +41,31 @@ fn refused_version_blocks_no_other_and_a_resync_sends_it() {
     west.admin("replication resync bucket --replicas");
     west.catch_up();
     assert_eq!(east.listed(BUCKET, "Key"), ["bad", "good"]);
+}
+
+#[test]
+fn version_from_before_versioning_is_no_difference_for_the_site_with_its_replica() {
+    let (east, west) = Site::pair("null");
+    for site in [&east, &west] {
+        site.ok(Request::new("PUT", "/plain"));
+    }
+    east.ok(Request::key("PUT", "plain", "key").body("old"));
+    for site in [&east, &west] {
+        site.ok(enable_versioning("plain"));
+    }
+    for site in [&east, &west] {
+        site.ok(configuration(
+            "plain",
+            &[rule(1, "", "peer/plain", EXISTING)],
+        ));
+    }
+    east.catch_up();
+    let report = west.admin("replication compare plain --replicas");
+    assert_eq!(
+        [&report["compared"], &report["difference_count"]],
+        [1, 0],
+        "{report}"
+    );
 }
 
 #[test]
