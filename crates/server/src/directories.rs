@@ -92,6 +92,7 @@ impl Directories {
                 self.add_replica(&directory.meta_path())?;
             }
         }
+        self.refuse_disks_of_other_stores()?;
         let disk = self.disk_paths().find(|disk| has_entries(disk));
         let has_metadata = self.cluster.is_some() || !self.damaged.is_empty();
         if let (false, Some(disk)) = (has_metadata, &disk) {
@@ -234,6 +235,22 @@ impl Directories {
             Some((disk, bytes))
         });
         reserves.collect()
+    }
+
+    /// Fails before the roster could be written beside such a disk, or could list it in place of a missing one. Blocks.
+    fn refuse_disks_of_other_stores(&self) -> Result<()> {
+        for directory in self.data().filter(|one| one.is_present()) {
+            let label = cairn_storage::identify(&directory.disk_path());
+            if let (Ok(Some((found, ..))), Some(own)) = (label, self.cluster)
+                && found != own
+            {
+                bail!(
+                    "{} holds a disk of another store ({found}, not {own}): correct the path, or mount the right disk",
+                    directory.path.display()
+                );
+            }
+        }
+        Ok(())
     }
 
     fn add_replica(&mut self, dir: &Path) -> Result<()> {

@@ -9,8 +9,8 @@ use cairn_runtime::random;
 use cairn_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// Number of recent steps that are kept: those of at least 50 restarts. A copy of a directory that is older cannot be
-/// told from another history.
+/// Number of recent steps that are kept: those of at least 50 restarts. An older copy of a directory counts
+/// as another history.
 const STEPS_MAX: usize = 200;
 
 /// Number of the low bits of a step that are random. The others are the seconds since 1970.

@@ -1,4 +1,4 @@
-//! Tells the directories of a store from copies of their files.
+//! Distinguishes the directories of a store from copies of their files.
 //!
 //! A clone of a whole disk or machine looks like the original here. Marks in shared places find those.
 
@@ -59,7 +59,7 @@ impl Inode {
     }
 }
 
-/// Whether the roster knows some of the present directories, and all of those are copies. Blocks.
+/// Whether the roster lists some of the present directories, and all of those are copies. Blocks.
 pub(super) fn are_copies(roster: &Roster, found: &[Contents]) -> bool {
     let mut known = with_entries(roster, found).peekable();
     known.peek().is_some() && known.all(|(directory, listed)| is_copy(directory, listed))
