@@ -85,10 +85,10 @@ impl Histories {
         Ok(text)
     }
 
-    /// Returns the point that `wanted` names by its number or its time, or else the newest one.
-    pub(super) async fn select(&self, wanted: Option<&str>) -> Result<(Archive, Point)> {
-        let (history, number) = match wanted {
-            Some(wanted) => self.find(wanted.trim()).await?,
+    /// Returns the point that `name` names by its number or its time, or else the newest one.
+    pub(super) async fn select(&self, name: Option<&str>) -> Result<(Archive, Point)> {
+        let (history, number) = match name {
+            Some(name) => self.find(name.trim()).await?,
             None => self.newest()?,
         };
         let point = match history.archive.point(number).await {
@@ -127,12 +127,12 @@ impl Histories {
         )
     }
 
-    async fn find(&self, wanted: &str) -> Result<(&History, u64)> {
-        let is_named = |ms: u64| wanted == ms.to_string() || wanted == Time(ms).to_string();
+    async fn find(&self, name: &str) -> Result<(&History, u64)> {
+        let is_named = |ms: u64| name == ms.to_string() || name == Time(ms).to_string();
         let mut found = Vec::new();
         for history in &self.all {
             let mut numbers = history.numbers.iter();
-            if let Some(number) = numbers.find(|number| wanted.parse() == Ok(**number)) {
+            if let Some(number) = numbers.find(|number| name.parse() == Ok(**number)) {
                 found.push((history, *number));
                 continue;
             }
@@ -152,7 +152,7 @@ impl Histories {
                 self.place
             ),
             _ => bail!(
-                "several histories have a backup of {wanted}: give --point its number from --list"
+                "several histories have a backup of {name}: give --point its number from --list"
             ),
         }
     }

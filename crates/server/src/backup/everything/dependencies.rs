@@ -60,3 +60,10 @@ pub(super) fn needs_retired_key(point: &Point, present: &Dependencies, ring: &Ke
     let older: BTreeSet<_> = ring.ids().iter().skip(1).map(ToString::to_string).collect();
     present.master_keys.is_disjoint(&older) && !point.master_keys().is_subset(&present.master_keys)
 }
+
+/// Returns the master keys that the running server needs and lacks. No backup can do without them, and they have
+/// findings of their own.
+pub(super) fn lost_keys(present: &Dependencies, ring: &KeyRing) -> BTreeSet<String> {
+    let loaded: BTreeSet<_> = ring.ids().iter().map(ToString::to_string).collect();
+    &present.master_keys - &loaded
+}

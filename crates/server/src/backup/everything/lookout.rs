@@ -335,7 +335,9 @@ impl Schedule {
         }
         // A backup that is away or damaged still needs the keys that it needed before.
         if point.is_some() || backup.defect.is_none() {
-            backup.master_keys = Vec::from_iter(point.map(Point::master_keys).unwrap_or_default());
+            let needed = point.map(Point::master_keys).unwrap_or_default();
+            let lost = dependencies::lost_keys(&memory.present, &self.keys);
+            backup.master_keys = needed.difference(&lost).cloned().collect();
         }
         let older: BTreeSet<_> = memory.older_keys.values().flatten().collect();
         let older = older
