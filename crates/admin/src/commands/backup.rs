@@ -110,6 +110,7 @@ fn of_everything(full: FullBackup, mut of_metadata: Backup, now_ms: u64) -> Back
     Backup {
         findings,
         location: Some(full.location),
+        is_of_everything: true,
         node: Some(format!("this server{scope}")),
         now_ms,
         restorable_ms: full.restorable_ms,

@@ -28,6 +28,9 @@ pub const NO_BACKUP: &str = "the metadata has no backup: give its nodes the mast
 pub struct Backup {
     /// Path or URL; `None` if no reachable metadata node has one.
     pub location: Option<String>,
+    /// Whether this is a single server's backup of everything.
+    #[serde(default)]
+    pub is_of_everything: bool,
     /// Whether the backup is on the cluster's own disks.
     #[serde(default)]
     pub is_on_disks: bool,
@@ -103,6 +106,7 @@ impl Backup {
         Self {
             location: Some(view.location.clone()),
             node: metadata.nodes().get(index).map(MetaNodeReport::name),
+            is_of_everything: false,
             is_on_disks: view.is_on_disks,
             stored_bytes: view.stored_bytes,
             weak_files: view.weak_files,
@@ -163,7 +167,8 @@ impl Backup {
 
     /// Whether the node that writes the backup has received the request that returned `begun`.
     pub fn has_request_of(&self, begun: &Self) -> bool {
-        self.node == begun.node && self.requested_ms >= begun.requested_ms
+        // The backup of everything has one writer, whose description changes with the contents.
+        (self.is_of_everything || self.node == begun.node) && self.requested_ms >= begun.requested_ms
     }
 }
 
