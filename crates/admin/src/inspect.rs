@@ -159,13 +159,13 @@ impl Inspector {
             }
             Ok(Err(_)) | Err(_) => redundancy::add_unknown(&mut status),
         }
-        let of_backup = full_backup::check(&status, now.as_millis());
-        status.findings.extend(of_backup);
         if let Ok(Ok((summary, findings))) = consumers {
             status.feeds = Some(summary);
             status.findings.extend(findings);
         }
         history::add(&mut status.findings, &history, layout.controls().is_quiet);
+        let of_backup = full_backup::check(&status, now.as_millis());
+        status.findings.extend(of_backup);
         status.findings.extend(unchecked::check_feeds(&status));
         status
             .findings

@@ -168,7 +168,8 @@ impl Backup {
     /// Whether the node that writes the backup has received the request that returned `begun`.
     pub fn has_request_of(&self, begun: &Self) -> bool {
         // The backup of everything has one writer, whose description changes with the contents.
-        (self.is_of_everything || self.node == begun.node) && self.requested_ms >= begun.requested_ms
+        (self.is_of_everything || self.node == begun.node)
+            && self.requested_ms >= begun.requested_ms
     }
 }
 

@@ -13,6 +13,13 @@ pub(super) fn check(status: &ClusterStatus, now_ms: u64) -> Vec<Finding> {
     };
     let backup = server.backup.iter();
     let mut findings: Vec<_> = backup.flat_map(|one| check_state(one, now_ms)).collect();
+    // A missing mark has a finding of its own, whose remedy need not be printed twice.
+    for finding in &mut findings {
+        let mut others = status.findings.iter();
+        if let Some(start) = others.find_map(|other| finding.message.strip_suffix(&other.message)) {
+            finding.message = start.trim_end_matches([':', ' ']).to_owned();
+        }
+    }
     // Where a failure has used up the redundancy, that failure is reported instead.
     let is_degraded =
         server.directories.len() > 1 && status.findings.iter().any(|one| !one.warning);
@@ -25,6 +32,10 @@ pub(super) fn check(status: &ClusterStatus, now_ms: u64) -> Vec<Finding> {
 
 /// Returns the findings about the state of the backup.
 pub(crate) fn check_state(backup: &FullBackup, now_ms: u64) -> Vec<Finding> {
+    // A quiet server has a warning of its own.
+    if backup.is_quiet {
+        return Vec::new();
+    }
     let place = &backup.location;
     let mut findings = Vec::from_iter(check_point(backup, now_ms));
     let is_reported = |error: &&String| findings.iter().any(|one| one.message.contains(*error));
@@ -45,8 +56,6 @@ fn check_point(backup: &FullBackup, now_ms: u64) -> Option<Finding> {
     let place = &backup.location;
     let age = backup.restorable_ms.map(|time| now_ms.saturating_sub(time));
     let (kind, message) = match (&backup.defect, age) {
-        // A quiet server has a warning of its own.
-        _ if backup.is_quiet => return None,
         (Some(defect), _) if backup.is_unreachable => (
             FindingKind::BackupStale,
             format!("the backups are gone from {place}, or cannot be reached: {defect}"),
