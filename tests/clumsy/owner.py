@@ -49,8 +49,8 @@ class Owner(Operator):
         self.harmed: set[Path] = set()
         # Those of them whose files the operator has changed. Only these may need to be replaced.
         self.spoiled: set[Path] = set()
-        # Whether the store has a reason to begin a new history.
-        self.may_be_quiet = False
+        # Kinds of `remedies.GRAVE` findings for which the operator has given a reason.
+        self.provoked: set[str] = set()
         # The operator's safe copy of the key file.
         self.master_keys: list[str] = []
         # Copy of the machine and of the backup from an earlier time.
@@ -149,7 +149,6 @@ class Owner(Operator):
         remedies.recover(self, RECOVERY_SECONDS)
         self.harmed.clear()
         self.spoiled.clear()
-        self.may_be_quiet = False
 
     def halt(self) -> None:
         """Stops or kills the server."""
@@ -173,7 +172,7 @@ class Owner(Operator):
 
     def give_up(self, moment: float) -> None:
         """Accepts the loss of the writes since `moment`, and of no others."""
-        self.may_be_quiet = True
+        self.provoked.add("quiet")
         if difference := self.ledger.give_up(moment, self.client()):
             raise Violation("acknowledged", f"more is lost than was given up: {difference.description}")
 

@@ -18,13 +18,18 @@ if TYPE_CHECKING:
 # Warnings that the set-up causes: all disks are in one file system, a single disk may have no backup, and a night's
 # stop takes minutes to catch up.
 HARMLESS = {"disks-shared", "no-backup", "clock-catching-up"}
+# Findings that ask the operator for a decision. Each is a false alarm unless a step has given a reason for it.
+GRAVE = {"quiet", "other-copy", "place-missing", "histories-differ"}
 # Time for which a finding may go away by itself before the operator acts, and between two remedies.
 PATIENCE_SECONDS = 4
 
 
 def start(owner: Owner) -> None:
-    """Starts the server. While it refuses, undoes the open mistakes, the newest first."""
+    """Starts the server. While it refuses, follows its message or undoes the open mistakes, the newest first."""
     while refusal := owner.machine.start():
+        if "--accept-outdated=" in refusal and "histories-differ" in owner.provoked:
+            keep_own_history(owner)
+            return
         if not owner.mistakes:
             raise Violation("start", f"no mistake is left, but the server refuses to start:\n{refusal}")
         owner.undo(owner.mistakes[-1])
@@ -57,9 +62,19 @@ def take_census(owner: Owner) -> None:
 
 
 def promote(owner: Owner) -> None:
-    if not owner.may_be_quiet:
-        raise Violation("false-alarm", f"the store is quiet without a reason\nstatus: {owner.status()}")
     owner.must("promote")
+
+
+def accept_place(owner: Owner) -> None:
+    owner.must("accept-place", "backup")
+
+
+def keep_own_history(owner: Owner) -> None:
+    owner.machine.stop()
+    owner.provoked.add("quiet")
+    own = next(disk for disk in owner.disks if disk not in owner.harmed)
+    if refusal := owner.machine.start(f"--accept-outdated={own}"):
+        raise Violation("start", f"the flag that chooses a history does not help: {refusal}")
 
 
 def confirm_clock(owner: Owner) -> None:
@@ -75,22 +90,24 @@ def remove_former_keys(owner: Owner) -> None:
     owner.shell.run(f"rm -f {owner.root}/mnt/*/cairn/master.key.former-*")
 
 
-# The remedies of a finding are tried in this order, each once. All other findings must end by themselves.
+# Remedies are tried in this order, causes before their effects, and each once. Other findings must end by themselves.
 REMEDIES: dict[str, list[Callable[[Owner], None]]] = {
+    "restart-blocked": [put_keys_back],
+    "master-key": [put_keys_back],
+    "master-key-copy": [remove_former_keys],
+    "histories-differ": [keep_own_history],
     "disk-missing": [replace_spoiled_disks],
     "disk-out-of-service": [restart, replace_spoiled_disks],
     "metadata-damaged": [restart],
     "replica-stopped": [restart],
+    "clock-stepped": [confirm_clock],
+    "other-copy": [promote],
+    "quiet": [promote],
+    "place-missing": [accept_place],
     "census-outdated": [take_census],
     "backup-stale": [back_up, back_up],
     "backup-failing": [back_up],
     "backup-missing": [back_up],
-    "master-key": [put_keys_back],
-    "clock-stepped": [confirm_clock],
-    "quiet": [promote],
-    "other-copy": [promote],
-    "restart-blocked": [put_keys_back],
-    "master-key-copy": [remove_former_keys],
 }
 
 
@@ -109,8 +126,11 @@ def recover(owner: Owner, seconds: float) -> None:
         if time.monotonic() > deadline:
             raise Violation("recovery", f"no mistake is left, but the store does not become whole\nstatus: {status}")
         treatable = [one for one in status.findings if tried[one["kind"]] < len(REMEDIES.get(one["kind"], []))]
+        treatable.sort(key=lambda finding: list(REMEDIES).index(finding["kind"]))
         if treatable and time.monotonic() > next_remedy:
             kind = treatable[0]["kind"]
+            if kind in GRAVE - owner.provoked:
+                raise Violation("false-alarm", f"nothing has given a reason for {kind}\nstatus: {status}")
             owner.shell.comment(f"{kind}: {treatable[0]['message']}")
             REMEDIES[kind][tried[kind]](owner)
             owner.counts[f"remedy: {kind}"] += 1

@@ -42,11 +42,15 @@ def damage_the_backup(owner: Owner) -> None:
     """Only the next backup has to notice this, because Cairn does not read the place all the time."""
     if file := draw_file(owner, owner.backup, ("*/packs/*", "*/packs/*", "*/points/*", "*/volumes/*", "**/*")):
         damage(owner, file, owner.old_version(file))
+        if file.name == "mark":
+            owner.provoked.add("place-missing")
     owner.machine.admin("backup", "now", "--wait")
 
 
 @action(1, ["backup"], when=has_backup_place)
 def put_back_an_old_copy_of_the_backup(owner: Owner) -> None:
+    # The copy may be older than the store's history, and so lack its mark.
+    owner.provoked.add("place-missing")
     with owner.stopped(0.5):
         owner.shell.run(f"cp -a {owner.old_version(owner.backup)} old-backup")
         owner.shell.run(f"mv {owner.backup} {owner.new_place('scrap')}; mv old-backup {owner.backup}")

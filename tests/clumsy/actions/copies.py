@@ -66,6 +66,7 @@ def run_a_clone(owner: Owner) -> None:
         clone = owner.clone("clone")
     with owner.discarding(clone):
         clone.configuration.places = owner.machine.configuration.places
+        owner.provoked |= {"other-copy", "quiet"}
         if not clone.start():
             owner.write()
             play_with(owner, clone)

@@ -75,7 +75,6 @@ def disks_with_old_copy(owner: Owner) -> list[Path]:
 def put_back_an_old_copy_of_a_disk(owner: Owner) -> None:
     disk = owner.random.choice(disks_with_old_copy(owner))
     owner.spoiled.add(disk)
-    owner.may_be_quiet = True
     old = owner.new_place("old")
     owner.shell.run(f"cp -a {owner.old_version(disk)} {old}")
     with owner.stopped(0.7):
@@ -99,6 +98,7 @@ def read_disks_elsewhere(owner: Owner) -> None:
     owner.halt()
     shelves = [take_out(owner, disk) for disk in disks]
     owner.spoiled.update(disks)
+    owner.provoked.add("histories-differ")
     directories = [owner.root / shelf.name for shelf in shelves]
     laptop = owner.new_machine(
         owner.new_place("laptop").name, Configuration(directories, owner.machine.configuration.key_file)
