@@ -86,12 +86,26 @@ class ClusterOperator(Operator):
         return Status(lambda: self.admin("status", "--json", is_shown=False))
 
     def recover(self) -> None:
-        self.expect(
-            lambda status: all(finding["kind"] in HARMLESS for finding in status.findings),
-            "recovery",
-            "no mistake is left, but the cluster does not become whole",
-            RECOVERY_SECONDS,
-        )
+        fault = "no mistake is left, but the cluster does not become whole"
+        self.expect(self.is_whole_or_treat, "recovery", fault, RECOVERY_SECONDS)
+
+    def is_whole_or_treat(self, status: Status) -> bool:
+        """Returns whether the status has no findings, and corrects `cluster.members` where it asks for that."""
+        messages = " ".join(finding["message"] for finding in status.findings if finding["kind"] == "restart-blocked")
+        if names := [name for name in self.running() if f" {name} could not start" in messages]:
+            self.correct_members()
+            self.halt(*names)
+            self.start(*names)
+        return all(finding["kind"] in HARMLESS for finding in status.findings)
+
+    def has_outdated_members(self) -> bool:
+        return set(self.state()["first"]) <= self.removed
+
+    def correct_members(self) -> None:
+        """Writes the present metadata nodes into all configuration files."""
+        if self.removed:
+            self.script("remove", *sorted(self.removed))
+            self.removed.clear()
 
     def halt(self, *names: str) -> None:
         self.script(self.random.choice(("stop", "kill")), *names)
@@ -143,15 +157,21 @@ def restart_processes(operator: ClusterOperator) -> None:
 
 @action(4, AREAS, when=lambda operator: not operator.mistakes)
 def replace_metadata_nodes(operator: ClusterOperator) -> None:
-    """Leaves `cluster.members` of all other processes as it is."""
+    """Does not think of `cluster.members` of the other processes."""
     nodes = operator.running("meta")
     for old in nodes[: operator.random.choice((1, len(nodes)))]:
+        if operator.has_outdated_members():
+            # The new node could not find the cluster.
+            operator.correct_members()
         operator.script("add", "meta")
         operator.recover()
         if operator.admin("remove-node", old).returncode:
             raise Violation("command", f"remove-node fails\nstatus: {operator.status()}")
         operator.script("kill", old)
         operator.removed.add(old)
+    if operator.has_outdated_members():
+        # A restart that fails has no second attempt, so the time to notice must pass before it.
+        operator.watch(lambda status: status.reports({"restart-blocked"}))
 
 
 def read_everything(operator: ClusterOperator, _is_healthy: bool) -> str | None:
