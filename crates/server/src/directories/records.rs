@@ -311,10 +311,28 @@ impl Directories {
     }
 
     /// Writes the copy of the roster in each directory with a replica again, so that a medium that hangs is noticed.
+    /// A copy or a witness that has been lost or put back becomes due for `store_roster`.
     pub(crate) async fn probe(&mut self) {
         let has_replica = |one: &Directory| one.is_present() && one.replica.is_some();
-        let rewrite = |one: &Directory| Roster::read(&one.path)?.write(&one.path).ok();
-        self.in_each(has_replica, rewrite).await;
+        let rewrite = |one: &Directory| match Roster::read(&one.path) {
+            Some(stored) => stored.write(&one.path).ok().map(|()| stored.generation),
+            None => Some(0),
+        };
+        let stored = self.in_each(has_replica, rewrite).await;
+        let generations = &mut self.copies.generations;
+        generations.retain(|path, known| stored.get(path).is_none_or(|found| *found >= *known));
+
+        let (Some(state), Some(known)) = (self.copies.state.clone(), self.copies.witness.clone())
+        else {
+            return;
+        };
+        let is_outdated = threads::spawn_blocking(move || {
+            let found = known.read_witness(&state);
+            found.is_none_or(|found| found.generation < known.generation)
+        });
+        if let Ok(Ok(true)) = tokio::time::timeout(FILE_TIMEOUT, is_outdated).await {
+            self.copies.attempted = 0;
+        }
     }
 
     /// Whether an access to a directory has timed out, and has still not ended.

@@ -137,6 +137,24 @@ fn old_copy_of_a_disk_rejoins_but_does_not_serve_alone() {
     assert!(has(&server, "later") && finding(&status, "quiet").is_none());
 }
 
+#[test]
+fn roster_and_witness_that_are_deleted_are_written_again() {
+    let (_scratch, options) = serve(2);
+    let server = start_with_objects(&options);
+    wait_until_safe(&server, 1);
+    let roster = options.disks[0].join("cairn-directories.json");
+    let witnesses = options.home.join("state/cairn/stores");
+    fs::remove_file(&roster).unwrap();
+    fs::remove_dir_all(&witnesses).unwrap();
+    let is_witness = |file: &String| !file.starts_with('.');
+    wait_for_status(&server, |_| {
+        roster.exists() && files(&witnesses).iter().any(is_witness)
+    });
+    server.kill();
+    unmount(&options.disks[1]);
+    assert!(has(&Server::start(&options), "first"));
+}
+
 /// Starts one directory of a mirror on another machine, and writes the objects `elsewhere`.
 fn use_elsewhere(options: &Options, directory: &Path) {
     let alone = Options {
