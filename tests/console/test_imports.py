@@ -43,3 +43,32 @@ def test_bucket_moves_in_from_plan_to_report(page: Page, s3: Any, start_server: 
     check_page(page)
     assert s3.get_object(Bucket=bucket, Key="key", VersionId=version)["Body"].read() == b"content"
     assert s3.get_bucket_lifecycle_configuration(Bucket=bucket)["Rules"] == rules
+
+
+def test_held_removal_shows_its_numbers_and_takes_an_answer(
+    page: Page, s3: Any, start_server: Callable[..., DevServer]
+) -> None:
+    source, bucket = start_server(), unique("emptied")
+    owner = source.user()
+    old = source.client("s3", owner)
+    old.create_bucket(Bucket=bucket)
+    old.put_object(Bucket=bucket, Key="key", Body=b"content")
+    page.get_by_role("link", name="Imports").click()
+    page.get_by_role("link", name="Import buckets").click()
+    page.get_by_label("URL of the source").fill(source.s3_url)
+    page.get_by_label("Access key").fill(owner.access_key)
+    page.get_by_label("Secret key").fill(owner.secret_key)
+    press(page, "Plan", "Start")
+    page.get_by_role("link", name=bucket).click()
+    expect(page.get_by_role("region", name="Progress")).to_contain_text("is complete", timeout=60_000)
+
+    old.delete_object(Bucket=bucket, Key="key")
+
+    expect(page.get_by_role("form", name="Removal held")).to_contain_text("lacks 1 of 1", timeout=60_000)
+    check_page(page)
+    press(page, "Keep the copies", "Switch")
+    confirm(page)
+    press(page, "Finish")
+    confirm(page)
+    expect(page.get_by_role("region", name="Report")).to_contain_text("Complete.", timeout=60_000)
+    assert s3.get_object(Bucket=bucket, Key="key")["Body"].read() == b"content"
