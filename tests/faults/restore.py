@@ -44,6 +44,7 @@ def rebuild(run: Run, cluster: Cluster, destroyed: list[str], source: str) -> No
     assert restored.returncode == 0, restored.stderr
     cluster.start(cluster.names())
     cluster.wait_until_ready(cluster.names())
+    cluster.admin("promote")
 
 
 def work(run: Run, history: History) -> None:

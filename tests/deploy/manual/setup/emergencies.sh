@@ -36,6 +36,9 @@ stop() {
 
 has_all_copies() { command cairn admin status | grep 'copies of the metadata: 4 of 4'; }
 
+# The page promotes only later, but the accidents in between need backups.
+promote() { command cairn admin promote >/dev/null; }
+
 check_store() {
     s3 kept | cmp - report
     wait_until has_all_copies
@@ -76,9 +79,9 @@ cairn() {
     command cairn "$@"
     case "$*" in
     'admin repair'*) check_store; damage_all_metadata ;;
-    'admin restore-metadata'*) start; check_store; stop ;;
+    'admin restore-metadata'*) start; check_store; promote; stop ;;
     salvage*) start; check_store; lose_machine ;;
-    restore*/mnt/disk4/cairn) start; check_store; delete_files ;;
+    restore*/mnt/disk4/cairn) start; check_store; promote; delete_files ;;
     restore*--point*) start_second_server ;;
     esac
 }
