@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 # Warnings that the set-up causes: all disks are in one file system, a single disk may have no backup, and a night's
 # stop takes minutes to catch up.
 HARMLESS = {"disks-shared", "no-backup", "clock-catching-up"}
-# Findings that ask the operator for a decision. Each is a false alarm unless a step has given a reason for it.
+# Findings that require a decision of the operator. Each is a false alarm unless a step has given a reason for it.
 GRAVE = {"quiet", "other-copy", "place-missing", "histories-differ"}
 # Time for which a finding may go away by itself before the operator acts, and between two remedies.
 PATIENCE_SECONDS = 4
