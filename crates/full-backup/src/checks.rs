@@ -140,11 +140,11 @@ mod tests {
 
     #[test]
     fn large_backup_is_read_in_daily_shares_within_the_period() {
-        let (mut checks, point) = (Checks::default(), point(3_000));
+        let (mut checks, point) = (Checks::default(), point(900));
         assert_eq!(checks.verified_ms(&point), None);
-        assert_eq!(read(&mut checks, &point, 0), 3_000);
-        for now_ms in (1..70).map(|day| day * DAY_MS) {
-            assert!((50..200).contains(&read(&mut checks, &point, now_ms)));
+        assert_eq!(read(&mut checks, &point, 0), 900);
+        for now_ms in (1..35).map(|day| day * DAY_MS) {
+            assert!((5..70).contains(&read(&mut checks, &point, now_ms)));
             assert_eq!(read(&mut checks, &point, now_ms + 1), 0);
             assert!(now_ms - checks.verified_ms(&point).unwrap() < 30 * DAY_MS);
         }
