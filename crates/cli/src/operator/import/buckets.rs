@@ -95,7 +95,7 @@ pub(crate) enum BucketCommand {
     },
     /// Print the report of the last comparison again.
     Report(Selection),
-    /// Remove the copies that the source lacks, after the import has held that removal.
+    /// Confirm a held removal of the copies that the source lacks.
     ///
     /// This cannot be undone, and the copies may be the only ones. Locked versions stay.
     ConfirmRemoval {
