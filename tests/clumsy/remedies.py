@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 from collections import Counter
 from collections.abc import Callable
@@ -41,9 +42,10 @@ def restart(owner: Owner) -> None:
 
 
 def replace_disk(owner: Owner, disk: Path) -> None:
-    """Puts an empty disk in place of one that is out of service."""
+    """Puts an empty disk in place of one that is out of service, with the command that the status names."""
+    named = re.search(rf"`cairn admin (replace-disk \w+ --path {re.escape(str(disk))})`", str(owner.status()))
     owner.shell.run(f"if [ -e {disk} ]; then mv {disk} {owner.new_place('scrap')}; fi; mkdir {disk}")
-    owner.must("replace-disk", disk)
+    owner.must(*(named[1].split() if named else ("replace-disk", disk)))
 
 
 def replace_spoiled_disks(owner: Owner) -> None:
