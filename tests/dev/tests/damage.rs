@@ -218,8 +218,8 @@ fn scrub_finds_damage_that_no_read_touches_and_repair_heals_it() {
         fs::remove_file(segment).unwrap();
     }
     let server = Server::start(&options);
-    admin(&server, &["scrub", "start", "--wait"], 2);
-    assert_eq!(found(&server, "missing"), count);
+    // Lost files need no scrub: the start finds them.
+    assert!(until(HEAL_TIMEOUT, || found(&server, "missing") == count));
     await_healed(&server);
 
     admin(&server, &["scrub", "start", "--wait"], 0);
