@@ -134,6 +134,7 @@ fn empty_groups_of_an_older_profile_do_not_keep_a_disk_registered() {
     let mut options = Options::new(&scratch, scratch.disks(4));
     assert!(Server::start(&options).terminate(TIMEOUT).success());
     options.disks.pop();
+    let options = options.args(&["--replace-lost"]);
     let (server, objects) = start_with_objects(&options, 100 * KIB);
 
     let is_retired = || server.log().contains("retired a replaced disk");

@@ -221,10 +221,11 @@ fn no_majority(unusable: &[Unusable]) -> anyhow::Error {
     let describe = |remedy| {
         let mut alike = unusable.iter().filter(|replica| replica.remedy == remedy);
         let error = &alike.next_back()?.error;
-        Some(match alike.count() {
-            0 => format!("{error:#}"),
-            1 => format!("{error:#} (1 more copy is affected too)"),
-            count => format!("{error:#} ({count} more copies are affected too)"),
+        let others: Vec<_> = alike.map(|replica| replica.dir.to_string_lossy()).collect();
+        Some(if others.is_empty() {
+            format!("{error:#}")
+        } else {
+            format!("{error:#} (also affected: {})", others.join(", "))
         })
     };
     let texts = [Remedy::Replace, Remedy::LeaveOut].map(describe);
