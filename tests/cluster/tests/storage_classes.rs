@@ -80,7 +80,11 @@ fn next_leader_restores_and_deletes_what_its_predecessor_has_archived() {
     runtime
         .block_on(tier.client().create_bucket("cold"))
         .unwrap();
-    let copies = || runtime.block_on(tier.client().list_keys("cold")).unwrap();
+    let copies = || {
+        let mut keys = runtime.block_on(tier.client().list_keys("cold")).unwrap();
+        keys.retain(|key| !key.starts_with("mark-"));
+        keys
+    };
     let secret = scratch.path().join("secret");
     fs::write(&secret, SECRET_KEY).unwrap();
     let settings = [
