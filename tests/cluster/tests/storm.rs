@@ -44,15 +44,21 @@ fn acknowledged_writes_survive_kills_of_every_role_and_of_all_processes() {
 
     kill_gateway_in_upload(&runtime, &cluster, &traffic);
     traffic.wait_for_operations(MIN_OPERATIONS);
+    // The writers may all be reading or pausing at the kill, so one more write is certain to be in flight.
+    let bucket = create_buckets(&runtime, &cluster, "cut-off", 1).remove(0);
+    let description = cluster.description();
+    let client = description.client(description.process("gateway-2"));
+    let incomplete_put = send_half(&client, &bucket, "absent");
     let names = process_names(&cluster);
     cluster.kill(&names);
+    drop(incomplete_put);
     // The writers kept running while the cluster was down. Their new operations were refused, and those that
     // were in flight have an unknown outcome.
     let mut written = traffic.stop(&runtime);
-    assert!(written.counts().2 > 0, "nothing was interrupted");
     cluster.control("start", &names);
     cluster.wait_until_writable();
     cluster.status();
+    assert_object(&runtime, &client, &bucket, "absent", None);
 
     let before = shard_bytes_read(&cluster);
     let objects = written.check(&runtime, &cluster);
