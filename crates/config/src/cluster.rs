@@ -98,7 +98,8 @@ impl Member {
     /// Reads `name=host:port`.
     pub fn parse(text: &str) -> Option<Self> {
         let (name, address) = text.split_once('=')?;
-        let (name, address) = (name.trim(), address.trim());
+        let name = name.trim();
+        let address = address.trim();
         (is_node_name(name) && is_address(address)).then(|| Self {
             name: name.to_owned(),
             address: address.to_owned(),

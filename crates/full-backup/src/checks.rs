@@ -140,7 +140,8 @@ mod tests {
 
     #[test]
     fn large_backup_is_read_in_daily_shares_within_the_period() {
-        let (mut checks, point) = (Checks::default(), point(900));
+        let mut checks = Checks::default();
+        let point = point(900);
         assert_eq!(checks.verified_ms(&point), None);
         assert_eq!(read(&mut checks, &point, 0), 900);
         for now_ms in (1..35).map(|day| day * DAY_MS) {

@@ -29,7 +29,8 @@ impl OpenPoint {
     /// # Errors
     /// When the place fails.
     pub async fn open(archive: &Archive, point: &Point) -> Result<Self, Error> {
-        let (mut volumes, mut places) = (Vec::new(), BTreeMap::new());
+        let mut volumes = Vec::new();
+        let mut places = BTreeMap::new();
         for id in &point.volumes {
             match Volume::load(archive, id).await {
                 Err(Error::Damaged(_)) => {}

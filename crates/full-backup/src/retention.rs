@@ -18,7 +18,8 @@ impl Archive {
     /// When the place fails.
     pub async fn expire(&self, newest: &Point, retention_ms: u64) -> Result<(), Error> {
         let oldest_ms = newest.time_ms.saturating_sub(retention_ms);
-        let (mut expired, mut needed) = (VecDeque::new(), Some(BTreeSet::new()));
+        let mut expired = VecDeque::new();
+        let mut needed = Some(BTreeSet::new());
         for (age, number) in self.numbers().await?.into_iter().rev().enumerate() {
             let (time_ms, mut volumes) = match self.point(number).await {
                 Ok(point) => (point.time_ms, Some(point.volumes)),

@@ -85,7 +85,8 @@ impl Origin {
 
     /// Copies the blobs that the archive lacks, and those in volumes of which less than half is still needed.
     async fn copy_running(&self, archive: &Archive, stored: &mut StoredItems) -> Result<(), Error> {
-        let (mut needed, mut all_bytes) = (BTreeMap::new(), 0);
+        let mut needed = BTreeMap::new();
+        let mut all_bytes = 0;
         let mut starts = first_blobs(self.topology.current().topology());
         while let Some(page) = self.next_page(&mut starts).await? {
             all_bytes += page.iter().map(|extent| extent.stored_len).sum::<u64>();

@@ -42,7 +42,9 @@ pub(crate) async fn load(
     let [certificate, key] = files.contents();
     let tls = Arc::new(Tls::new(certificate, key).with_context(names)?);
     publish_expiry(certificate, &context.metrics, checks);
-    let (served, metrics, results) = (Arc::clone(&tls), context.metrics.clone(), checks.clone());
+    let served = Arc::clone(&tls);
+    let metrics = context.metrics.clone();
+    let results = checks.clone();
     files.watch("s3.tls_*", checks, tasks, move |[certificate, key]| {
         served.replace(certificate, key)?;
         publish_expiry(certificate, &metrics, &results);

@@ -181,7 +181,8 @@ impl Roles {
         identities.latest().await.context("read the access keys")?;
         identities.watch(tasks);
         if let Some(loaded) = &secrets.master_key {
-            let (meta, checks) = (clients.meta.clone(), admin.monitor.self_checks());
+            let meta = clients.meta.clone();
+            let checks = admin.monitor.self_checks();
             loaded.watch(Some(meta), checks, remedy_for_key_file(""), tasks);
         }
         services.keep_vault_token(&admin.monitor, tasks);

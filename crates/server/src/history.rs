@@ -148,7 +148,8 @@ impl Places {
             let watching = Arc::clone(place).watch(Arc::clone(is_responsible));
             tasks.spawn_essential("watch a mark", watching);
         }
-        let (clients, is_responsible) = (clients.clone(), Arc::clone(is_responsible));
+        let clients = clients.clone();
+        let is_responsible = Arc::clone(is_responsible);
         tasks.spawn("forget removed places", async move {
             while !is_responsible(GroupId::ROOT) || forget_removed(&clients, &names).await.is_err()
             {

@@ -335,7 +335,8 @@ impl Machine {
     pub(crate) async fn publish(&mut self, secrets: &Secrets) {
         let published = self.status.borrow().directories.clone();
         // The rounds begin only after the master key has been checked against the metadata.
-        let (keys, may_write) = (secrets.clone(), self.progress.rounds > 0);
+        let keys = secrets.clone();
+        let may_write = self.progress.rounds > 0;
         let read = move |one: &Directory| {
             Some((
                 medium_of(&one.path, &published)?,

@@ -231,7 +231,8 @@ impl Secrets {
         let Some(loaded) = &self.master_key else {
             return false;
         };
-        let (path, keys) = (&directory.path, loaded.ring.keys());
+        let path = &directory.path;
+        let keys = loaded.ring.keys();
         let Some(copies) = self.copies().filter(|_| may_write && !directory.is_removed) else {
             let is_source = self
                 .source

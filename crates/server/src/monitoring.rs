@@ -128,7 +128,8 @@ impl<'a> MonitoredProcess<'a> {
 
     /// Starts the periodic checks of the cluster. A process that serves S3 also exports metrics of buckets.
     pub(crate) fn start_monitor(self, monitor: Monitor, clients: &Clients, tasks: &Tasks) {
-        let (meta, topology) = (clients.meta.clone(), clients.topology.clone());
+        let meta = clients.meta.clone();
+        let topology = clients.topology.clone();
         let searching = abandoned_uploads::keep_searching(meta, topology, monitor.self_checks());
         tasks.spawn_essential("search abandoned uploads", searching);
         tasks.spawn_essential("monitor", monitor.run());

@@ -108,7 +108,8 @@ fn added_disk_outlasts_a_restart_and_removed_disk_stays_out() {
 #[test]
 fn segments_that_vanish_under_a_node_are_rebuilt_on_the_same_disk() {
     let cluster = start("lost-segments");
-    let (runtime, client) = (runtime(), first_client(&cluster));
+    let runtime = runtime();
+    let client = first_client(&cluster);
     let bucket = &create_buckets(&runtime, &cluster, "segments", 1)[0];
     let put = runtime.block_on(client.put(bucket, "key", vec![7; 50_000].into()));
     assert_eq!(put.unwrap().status, 200);
@@ -136,7 +137,8 @@ fn segments_that_vanish_under_a_node_are_rebuilt_on_the_same_disk() {
 #[test]
 fn disk_that_vanishes_is_noticed_replaced_and_rebuilt_without_a_restart() {
     let cluster = start("replace-disk");
-    let (runtime, client) = (runtime(), first_client(&cluster));
+    let runtime = runtime();
+    let client = first_client(&cluster);
     let bucket = &create_buckets(&runtime, &cluster, "replace", 1)[0];
     for number in 0..OBJECTS {
         let put =

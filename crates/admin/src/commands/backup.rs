@@ -61,7 +61,8 @@ pub(crate) async fn show(admin: &Admin) -> Result<Backup, ChangeError> {
 
 /// Returns the state of the backup of everything after a new look at its place; `None` if there is no such backup.
 async fn look_at_place(manager: &ClusterManager) -> Option<FullBackup> {
-    let (server, mut ticket) = (manager.server.as_ref()?, 0);
+    let server = manager.server.as_ref()?;
+    let mut ticket = 0;
     server.send_modify(|server| {
         // A requested backup ends with a look of its own, and its progress is polled often.
         let backup = server.backup.as_mut();

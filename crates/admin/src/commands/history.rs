@@ -70,7 +70,8 @@ pub(crate) async fn promote(
 ) -> Result<Promotion, ChangeError> {
     let manager = &admin.manager;
     manager.require_format(QUIET_VERSION).await?;
-    let (layout, now) = (manager.layout().await?, manager.meta.clock().now());
+    let layout = manager.layout().await?;
+    let now = manager.meta.clock().now();
     let buckets = Buckets::new(manager.meta.clone());
     let consumers = feeds::all(&buckets).await?;
     let held = consumers
@@ -132,7 +133,8 @@ async fn end_quiet(manager: &ClusterManager) -> Result<(), ChangeError> {
 
 async fn lifecycle_buckets(buckets: &Buckets) -> Result<Vec<String>, QueryError> {
     let schedule = Schedule::new(buckets.meta().clone());
-    let (mut names, mut after) = (Vec::new(), String::new());
+    let mut names = Vec::new();
+    let mut after = String::new();
     loop {
         let page = buckets.list(&after, "", PAGE_LEN).await?.value;
         for entry in &page.entries {

@@ -98,7 +98,8 @@ fn check_exposure(server: &ServerStatus, spare_disks: usize) -> Option<Finding> 
                        another disk or to a bucket, and restart the server";
         return (spare_disks == 0).then(|| FindingKind::NoBackup.about("", message));
     };
-    let (place, medium) = (&backup.location, backup.medium.as_ref()?);
+    let place = &backup.location;
+    let medium = backup.medium.as_ref()?;
     let beside = server
         .directories
         .iter()

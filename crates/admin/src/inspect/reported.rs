@@ -52,7 +52,8 @@ impl CheckedProcess<'_> {
     fn check_restart(&self) -> Option<Finding> {
         let obstacle = &self.report.restart_obstacle;
         (!obstacle.is_empty()).then(|| {
-            let (title, obstacle) = (self.title(), printable(obstacle));
+            let title = self.title();
+            let obstacle = printable(obstacle);
             let message = format!("{title} could not start again: {obstacle}");
             FindingKind::RestartBlocked.about(self.subject(), message)
         })
@@ -80,7 +81,8 @@ impl CheckedProcess<'_> {
         } else {
             format!("expires in {}", Seconds(left))
         };
-        let (title, setting) = (self.title(), &certificate.setting);
+        let title = self.title();
+        let setting = &certificate.setting;
         let remedy = self.renewal(setting);
         let message = format!("the certificate in {setting} of {title} {end}: {remedy}");
         Some(kind.about(self.subject(), message))

@@ -232,7 +232,8 @@ impl<'a> StorageReport<'a> {
     /// For a missing disk of a single server whose directory is unknown, returns a directory without a readable
     /// label, and the reason.
     fn unlabelled_place(&self, disk: &Disk) -> Option<(&'a str, &'a str)> {
-        let (inventory, server) = (self.inventory, self.server?);
+        let inventory = self.inventory;
+        let server = self.server?;
         if inventory.state(disk.id) != DiskState::Missing || self.directory_of(disk.id).is_some() {
             return None;
         }

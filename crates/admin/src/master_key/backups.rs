@@ -106,7 +106,8 @@ mod tests {
 
     /// Returns the status of the old key, which has been unused since the time 100.
     fn old_key(metadata: Option<&MetaBackup>, full: Option<&FullBackup>) -> MasterKeyStatus {
-        let (backups, unused) = (Backups { metadata, full }, UnusedKeys::default());
+        let backups = Backups { metadata, full };
+        let unused = UnusedKeys::default();
         let check = |now_ms| {
             let mut keys = [status(OLD, MasterKeyState::Unused)];
             backups.hold_keys(&mut keys, &unused, now_ms);

@@ -251,7 +251,8 @@ mod tests {
             (12, 12, true, true),
             (12, 13, false, false),
         ] {
-            let (a, b) = (medium(one), medium(other));
+            let a = medium(one);
+            let b = medium(other);
             assert_eq!(
                 (a.shares_space_with(&b), a.fails_with(&b)),
                 (shares_space, fails_together),

@@ -115,7 +115,8 @@ impl Schedule {
 
     async fn keep_working(&self) {
         let (mut backoff, mut not_before) = (BACKOFF, Duration::ZERO);
-        let (mut read_backoff, mut next_read) = (BACKOFF, Duration::ZERO);
+        let mut read_backoff = BACKOFF;
+        let mut next_read = Duration::ZERO;
         loop {
             polling::pause(POLL_INTERVAL).await;
             let state = self.state();

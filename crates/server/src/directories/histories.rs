@@ -100,7 +100,8 @@ impl Fork {
     pub(crate) fn describe(self, other: &Path, own: &Roster) -> String {
         let present = own.directories.iter().find(|one| one.is_present());
         let own = present.map_or(Path::new("DIR"), |one| &one.path).display();
-        let (other, parted) = (other.display(), parted(self.parted_ms));
+        let other = other.display();
+        let parted = parted(self.parted_ms);
         format!(
             "{other} (last used {}) and {own} (in use now) hold two histories of this store{parted}, so the server leaves \
              {other} untouched: restart it once with --accept-outdated={own} to give up the changes that only {other} \
@@ -116,7 +117,8 @@ impl<'a> Histories<'a> {
         let cluster = found.iter().find_map(|contents| contents.cluster);
         let cluster = cluster.map(|cluster| cluster.to_string());
         let all = found.iter().filter_map(|contents| {
-            let (roster, cluster) = (contents.roster.as_ref()?, cluster.as_ref()?);
+            let roster = contents.roster.as_ref()?;
+            let cluster = cluster.as_ref()?;
             (roster.cluster.is_empty() || roster.cluster == *cluster).then(|| Side {
                 path: &contents.directory.path,
                 roster,
@@ -280,7 +282,8 @@ pub(super) fn set_given_up_aside(directory: &Path, own: &Roster) -> io::Result<(
     let Some(found) = Roster::read(directory).filter(|found| found.cluster == own.cluster) else {
         return Ok(());
     };
-    let (disk, meta) = (directory.join(DISK), directory.join("meta"));
+    let disk = directory.join(DISK);
+    let meta = directory.join("meta");
     let replica = cairn_meta::node_of(&meta).ok().flatten();
     match Relation::of(&found, own) {
         Relation::GivenUp => {}

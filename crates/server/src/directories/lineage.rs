@@ -136,7 +136,8 @@ mod tests {
     #[test]
     fn histories_that_both_went_on_do_not_continue_each_other() {
         let common = after(&Lineage::default());
-        let (mut one, other) = (after(&common), after(&common));
+        let mut one = after(&common);
+        let other = after(&common);
         assert!(one.continues(&common) && !common.continues(&one));
         assert!(!one.continues(&other) && !other.continues(&one));
         assert_eq!(one.parted_ms(&other), Some(NOW.as_millis()));

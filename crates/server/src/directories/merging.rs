@@ -74,7 +74,8 @@ pub(super) fn check_apart_from_stores(path: &Path) -> Result<()> {
     let children = entries.take(SEARCHED_ENTRIES_MAX).map(|entry| entry.path());
     let parents = path.ancestors().skip(1).map(Path::to_owned);
     if let Some(store) = parents.chain(children).find(is_store) {
-        let (path, store) = (path.display(), store.display());
+        let path = path.display();
+        let store = store.display();
         bail!(
             "{path} is not a store, but {store} is, and nothing was changed: name {store} instead; for a new store, use a \
              directory that neither contains one nor is inside one"

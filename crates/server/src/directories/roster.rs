@@ -161,7 +161,8 @@ impl Roster {
 
     /// Returns the file of the witness. A copy of a store leaves the file of its original alone. Blocks.
     fn witness_file(&self, state: &Path) -> PathBuf {
-        let (folder, cluster) = (state.join(WITNESSES), &self.cluster);
+        let folder = state.join(WITNESSES);
+        let cluster = &self.cluster;
         let plain = folder.join(format!("{cluster}.json"));
         let own = folder.join(format!("{cluster}-{}.json", self.witness));
         let is_taken = Self::read_file(&plain).is_some_and(|other| other.witness != self.witness);

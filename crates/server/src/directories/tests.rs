@@ -22,7 +22,8 @@ fn replica_count_follows_the_number_of_directories() {
 #[test]
 fn duplicate_directories_and_missing_metadata_are_refused() {
     let root = tempfile::tempdir().unwrap();
-    let (a, b) = (root.path().join("a"), root.path().join("b"));
+    let a = root.path().join("a");
+    let b = root.path().join("b");
     let twice = Directories::at(&[a.clone(), a.clone()]);
     assert!(twice.unwrap_err().to_string().contains("is given twice"));
     fill(&a.join("disk"));

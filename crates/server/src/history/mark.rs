@@ -153,7 +153,8 @@ mod tests {
 
     #[test]
     fn next_mark_is_above_all_known_ones_and_repeats_a_failed_write() {
-        let (own, unwritten) = (memory(1..=4), mark(5, 4, 4));
+        let own = memory(1..=4);
+        let unwritten = mark(5, 4, 4);
         assert_eq!(own.next(5, None, None).count, 5);
         assert_eq!(own.next(5, Some(mark(9, 70, 1)), Some(unwritten)).count, 71);
         assert_eq!(own.next(5, Some(mark(5, 3, 3)), Some(unwritten)), unwritten);

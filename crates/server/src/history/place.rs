@@ -122,7 +122,8 @@ impl Place {
     pub(super) async fn watch(self: Arc<Self>, is_responsible: IsResponsible) {
         let connection = self.connection.get().expect("connected before the task");
         let clock = &connection.clients.context.clock;
-        let (mut seen, mut due) = (None, Duration::ZERO);
+        let mut seen = None;
+        let mut due = Duration::ZERO;
         loop {
             let is_quiet = is_responsible(GroupId::ROOT).then(|| self.is_paused());
             if let Some(is_quiet) = is_quiet
@@ -184,14 +185,16 @@ impl Place {
         progress: &mut Progress,
         access: Access,
     ) -> Result<Option<String>> {
-        let (clients, records) = (&connection.clients, &connection.records);
+        let clients = &connection.clients;
+        let records = &connection.records;
         if clients.topology.refresh().await?.controls().is_quiet {
             return Ok(Some(QUIET.to_owned()));
         }
         if clients.meta.apply_version().await? < QUIET_VERSION {
             return Ok(None);
         }
-        let (name, history) = (self.name(), History::load(records).await?);
+        let name = self.name();
+        let history = History::load(records).await?;
         progress.closed_folder = history
             .cause
             .map(|_| self.path(connection, history.parent_ms, ""));
@@ -304,7 +307,8 @@ impl Place {
 
     /// Stops the deletions of the twin whose mark, in this or another place, has made the store quiet.
     async fn leave_note(&self, connection: &Connection) -> Result<()> {
-        let (name, history) = (self.name(), History::load(&connection.records).await?);
+        let name = self.name();
+        let history = History::load(&connection.records).await?;
         let mut record = history.places.get(&name).cloned().unwrap_or_default();
         let is_forked = history.cause == Some(Cause::Forked) && !history.is_promoted();
         if !is_forked || record.noted_ms == history.began_ms {

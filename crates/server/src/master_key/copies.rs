@@ -173,7 +173,8 @@ impl Copies {
             Standing::Rejected(_) => file::write(&path, loaded, true),
             Standing::Unchanged | Standing::Edited => file::replace(&path, loaded),
         };
-        let (name, reason) = (path.display(), before.flaw(&path));
+        let name = path.display();
+        let reason = before.flaw(&path);
         let mut after = before.clone();
         match &replaced {
             Ok(former) => {

@@ -157,7 +157,8 @@ mod tests {
 
     #[test]
     fn file_is_kept_aside_exactly_if_it_may_have_another_key() {
-        let (own, other) = ("0a".repeat(32), "0b".repeat(32));
+        let own = "0a".repeat(32);
+        let other = "0b".repeat(32);
         let keys = [MasterKey::parse(&own).unwrap()];
         let root = tempfile::tempdir().unwrap();
         let path = root.path().join("key");

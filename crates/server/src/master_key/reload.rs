@@ -88,7 +88,8 @@ impl LoadedKeys {
 /// Reads a file on a medium that may hang. Calls `publish` if that takes long, and goes on waiting, so that only
 /// one thread is blocked.
 async fn read_slowly(path: &Path, ring: &KeyRing, publish: impl Fn(Option<String>)) -> Content {
-    let (owned, loaded) = (path.to_owned(), ring.keys());
+    let owned = path.to_owned();
+    let loaded = ring.keys();
     let mut reading = std::pin::pin!(threads::spawn_blocking(move || {
         let content = Content::read(&owned);
         if !content.keys().iter().all(|key| loaded.contains(key)) {

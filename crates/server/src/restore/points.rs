@@ -58,7 +58,8 @@ impl Histories {
             if history.last == 0 && inventory.len_bytes() == 0 {
                 continue;
             }
-            let (size, folder) = (Size(inventory.len_bytes()), history.archive.folder());
+            let size = Size(inventory.len_bytes());
+            let folder = history.archive.folder();
             write!(text, "\n\n{}", history.title())?;
             write!(text, "\nIts folder {folder} takes {size}.")?;
             if history.last == 0 {
@@ -117,7 +118,8 @@ impl Histories {
         }
         let mut choice = String::new();
         for history in ends {
-            let (last, title) = (history.last, history.title());
+            let last = history.last;
+            let title = history.title();
             write!(choice, "\n  --point {last}  {}  {title}", Time(last))?;
         }
         bail!(

@@ -119,7 +119,8 @@ impl MemberKeeper {
         *self.members.seen.lock() = Some(seen.clone());
         let mut found = None;
         if !self.files.write(&seen).await {
-            let (configured, nodes) = (&self.members.configured, &topology.meta_nodes);
+            let configured = &self.members.configured;
+            let nodes = &topology.meta_nodes;
             let find = || obstacle::find(configured, nodes, &self.dialer);
             if find().await?.is_some() {
                 polling::pause(CONFIRM_INTERVAL).await;

@@ -57,7 +57,8 @@ pub(crate) async fn offered_disks(
 
 /// Loads the certificate of the stopped metadata node.
 async fn load_transport(config: &Config, tasks: &Tasks) -> Result<Transport> {
-    let (metrics, checks) = (Metrics::new(), SelfChecks::default());
+    let metrics = Metrics::new();
+    let checks = SelfChecks::default();
     Transport::load(config, Role::Meta, &metrics, &checks, tasks).await
 }
 

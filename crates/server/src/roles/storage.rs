@@ -247,7 +247,8 @@ async fn open(
 
 /// Whether empty directories take the place of missing disks.
 async fn replaces_lost(process: &Process, topology: &Topology, node: NodeId) -> bool {
-    let (section, name) = (&process.config.storage, &process.config.node.name);
+    let section = &process.config.storage;
+    let name = &process.config.node.name;
     if section.replace_lost || !section.replace_lost_if_new {
         return section.replace_lost;
     }

@@ -34,7 +34,8 @@ fn swapped_and_changed_mount_points_need_nothing() {
 fn mistyped_or_omitted_directory_replaces_no_disk() {
     let (scratch, options) = serve(2);
     start_with_objects(&options).kill();
-    let (first, second) = (&options.disks[0], &options.disks[1]);
+    let first = &options.disks[0];
+    let second = &options.disks[1];
     let with = |disks: &[&Path]| Options {
         disks: disks.iter().map(|disk| disk.to_path_buf()).collect(),
         ..options.clone()

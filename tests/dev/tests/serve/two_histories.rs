@@ -17,7 +17,8 @@ use crate::census::run;
 #[test]
 fn disk_that_was_used_elsewhere_stays_untouched_until_one_history_is_chosen() {
     let (scratch, options) = serve(2);
-    let (own, pulled) = (&options.disks[0], &options.disks[1]);
+    let own = &options.disks[0];
+    let pulled = &options.disks[1];
     let server = start_with_objects(&options);
     unmount(pulled);
     wait_for_status(&server, |status| {
@@ -91,7 +92,8 @@ fn copy_is_quiet_and_leaves_the_original_alone() {
     });
     assert!(server.terminate(TIMEOUT).success());
     let witnesses = options.home.join("state/cairn/stores");
-    let (witness, added_files) = (files(&witnesses), files(&added));
+    let witness = files(&witnesses);
+    let added_files = files(&added);
 
     let clone = copied(&scratch, &options);
     for _ in 0..2 {
@@ -121,7 +123,8 @@ fn copy_is_quiet_and_leaves_the_original_alone() {
 #[test]
 fn old_copy_of_a_disk_rejoins_but_does_not_serve_alone() {
     let (scratch, options) = serve(2);
-    let (current, outdated) = (&options.disks[0], &options.disks[1]);
+    let current = &options.disks[0];
+    let outdated = &options.disks[1];
     start_with_objects(&options).kill();
     let old = scratch.path().join("old");
     copy(outdated, &old);

@@ -178,7 +178,8 @@ impl ServerStatus {
         &self,
         directory: &DirectoryStatus,
     ) -> impl Iterator<Item = &DirectoryStatus> {
-        let (path, own) = (&directory.path, directory.medium());
+        let path = &directory.path;
+        let own = directory.medium();
         let others = self.directories.iter().filter(move |one| one.path != *path);
         others.filter(move |one| one.medium().fails_with(&own))
     }

@@ -112,7 +112,8 @@ impl FileCopy {
         if self.writing.as_ref().is_some_and(|old| !old.is_finished()) {
             return false;
         }
-        let (directory, seen) = (self.directory.clone(), seen.clone());
+        let directory = self.directory.clone();
+        let seen = seen.clone();
         let writing = self.writing.insert(threads::spawn_blocking(move || {
             if !prepare(&directory)? {
                 return Ok(false);

@@ -47,7 +47,8 @@ fn is_whole_file_system(mounts: &str, path: &Path) -> bool {
     // The last mount covers the earlier ones.
     let root = mounts.lines().rev().find_map(|line| {
         let mut fields = line.split(' ').skip(3);
-        let (root, mount_point) = (fields.next()?, fields.next()?);
+        let root = fields.next()?;
+        let mount_point = fields.next()?;
         (Path::new(&mount_point.replace("\\040", " ")) == path).then_some(root)
     });
     root == Some("/")

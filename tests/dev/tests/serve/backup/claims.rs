@@ -18,7 +18,8 @@ const RESTORABLE: &str = "cairn_backup_restorable_time_seconds";
 fn truncated_or_flipped_pack_is_found_and_replaced_without_a_command() {
     let (scratch, options) = with_backup(1);
     let options = options.env("CAIRN_BACKUP_VERIFY_PERIOD", "1s");
-    let (server, place) = (start_with_objects(&options), scratch.path().join("backup"));
+    let server = start_with_objects(&options);
+    let place = scratch.path().join("backup");
     run(&server, "backup now --wait", 0);
     let truncate = |pack: &Path| {
         File::options()
@@ -47,7 +48,8 @@ fn truncated_or_flipped_pack_is_found_and_replaced_without_a_command() {
 #[test]
 fn unmounted_place_is_not_claimed_and_gets_nothing_written() {
     let (scratch, options) = with_backup(1);
-    let (server, place) = (start_with_objects(&options), scratch.path().join("backup"));
+    let server = start_with_objects(&options);
+    let place = scratch.path().join("backup");
     let backup = run(&server, "backup verify --wait", 0);
     let seconds = |name: &str| backup[name].as_u64().unwrap() / 1000;
     let gauge = |name| server.scrape().count(name, &[]);
@@ -119,7 +121,8 @@ fn new_master_key_alone_restores_the_backup_after_a_rotation() {
     let old =
         wait_for_backup(&server, |backup| backup["restorable_ms"].is_u64())["master_keys"].take();
 
-    let (file, new) = (scratch.path().join("key"), "ab".repeat(32));
+    let file = scratch.path().join("key");
+    let new = "ab".repeat(32);
     let both = format!("{new}\n{}", fs::read_to_string(&file).unwrap());
     fs::write(&file, both).unwrap();
     wait_for_backup(&server, |backup| backup["older_master_keys"] == old);
