@@ -93,6 +93,8 @@ pub enum ReadError {
         blob: BlobId,
         /// Number of the stripe in the blob, from 0.
         stripe: u32,
+        /// Whether the stripe may be readable once the unavailable disks are back.
+        may_recover: bool,
         /// Last error of a disk.
         #[source]
         source: Option<ShardError>,

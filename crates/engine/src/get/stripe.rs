@@ -276,11 +276,13 @@ impl<'a> StripeReader<'a> {
     }
 
     fn failure(self) -> ReadError {
+        let may_recover = self.may_recover();
         match self.last_exhausted {
             Some(exhausted) => exhausted.into(),
             None => ReadError::Stripe {
                 blob: self.read.location.blob,
                 stripe: self.read.stripe,
+                may_recover,
                 source: self.last_error,
             },
         }

@@ -7,6 +7,9 @@
 //! | with SSE-C, which arrives encrypted | the root hashes of its data shards |
 //! | with a cryptographic checksum | that checksum |
 //! | any other | the MD5 in its ETag, which a data key may mask |
+//!
+//! Root hashes detect damage, but can be forged. So a body with SSE-C counts as lost only if no disk that is merely
+//! unavailable could bring it back.
 
 mod roots;
 
@@ -17,6 +20,7 @@ use cairn_client::{Blobs, MutateError};
 use cairn_crypto::DataKey;
 use cairn_crypto::body::BodyKey;
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind};
+use cairn_types::encryption::EncryptionMode;
 use cairn_types::etag::ETag;
 use cairn_types::namespace::data::{PartContent, Sharers, extents};
 use cairn_types::namespace::root::BucketEntry;
@@ -99,6 +103,8 @@ impl Engine {
         Box::pin(async move {
             let deadline = self.shared.clock.monotonic() + CHECK_TIMEOUT;
             let group = bucket.group_of(version.key.as_str());
+            let encryption = version.headers.encryption.as_ref();
+            let has_weak_proof = encryption.is_some_and(|one| one.mode == EncryptionMode::Customer);
             let mut end = 0;
             for body in stored_bodies(version) {
                 end += body.stored_len;
@@ -121,7 +127,9 @@ impl Engine {
                     Ok(true) => {}
                     Ok(false) => return Ok(DataCheck::Unfinished(position)),
                     Err(ReadError::Archived) => break,
-                    Err(ReadError::Stripe { .. }) => {
+                    Err(ReadError::Stripe { may_recover, .. })
+                        if !(may_recover && has_weak_proof) =>
+                    {
                         let part = body.part;
                         return Ok(DataCheck::Lost(LostBody { part, position }));
                     }
@@ -171,7 +179,8 @@ impl Engine {
             new.push(Box::pin(writer.write_blobs(len)).await?);
         }
         let declared = writer.body.finish().await?;
-        let (md5, uncommitted) = (writer.digest.finish(), writer.uncommitted);
+        let md5 = writer.digest.finish();
+        let uncommitted = writer.uncommitted;
         check_md5(&declared, md5)?;
         let checksum = declared.checksum.map(|sum| sum.checksum);
         if !roots.map_or_else(

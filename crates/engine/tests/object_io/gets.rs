@@ -152,7 +152,16 @@ async fn read_waits_for_unavailable_disks_until_the_disk_timeout() {
     set_unavailable(&cluster, [0, 1, 2, 3], true);
     let before = cluster.disks.request_count();
     let error = cluster.get("key").await.unwrap_err();
-    assert!(matches!(error, ReadError::Stripe { .. }), "{error:?}");
+    assert!(
+        matches!(
+            error,
+            ReadError::Stripe {
+                may_recover: true,
+                ..
+            }
+        ),
+        "{error:?}"
+    );
     let requests = cluster.disks.request_count() - before;
     assert!(
         requests > 4 * 6,
@@ -184,7 +193,16 @@ async fn read_waits_for_unavailable_disks_until_the_disk_timeout() {
     set_unavailable(&cluster, [0], true);
     let error = tokio::time::timeout(Duration::from_secs(30), cluster.get("key"));
     let error = error.await.expect("the read fails at once").unwrap_err();
-    assert!(matches!(error, ReadError::Stripe { .. }), "{error:?}");
+    assert!(
+        matches!(
+            error,
+            ReadError::Stripe {
+                may_recover: false,
+                ..
+            }
+        ),
+        "{error:?}"
+    );
 }
 
 fn set_unavailable(cluster: &Cluster, shards: impl IntoIterator<Item = u8>, is_unavailable: bool) {
