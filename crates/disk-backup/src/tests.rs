@@ -184,7 +184,8 @@ async fn file_follows_a_new_master_key_while_a_disk_of_a_mirror_is_away() {
     let bench = Bench::new();
     let store = bench.store("1+1", 0);
     store.put("a/b", TEXT.into()).await.unwrap();
-    let (new, old) = (MasterKey::generate(), bench.keys.keys().remove(0));
+    let new = MasterKey::generate();
+    let old = bench.keys.keys().remove(0);
     *bench.away.lock() = (1..8).collect();
     bench.keys.replace(vec![new.clone(), old]);
     let report = store.run().await.unwrap();
@@ -212,7 +213,8 @@ async fn file_follows_the_profile_the_members_and_the_master_key() {
     store.run().await.unwrap();
     assert!(!store.is_due() && *bench.pieces.lock() == before);
 
-    let (new, old) = (MasterKey::generate(), bench.keys.keys().remove(0));
+    let new = MasterKey::generate();
+    let old = bench.keys.keys().remove(0);
     assert_eq!(
         *bench.find(&new).await.unknown_keys(),
         BTreeSet::from([old.id()])

@@ -25,7 +25,8 @@ impl Link {
         let step = page.keys.len().div_ceil(SAMPLE_LEN).max(1);
         let (keys, histories): (Vec<_>, Vec<_>) = page.keys.into_iter().step_by(step).unzip();
         let adoptions = self.objects().adoptions(&self.bucket, &keys, false).await?;
-        let (mut present, mut absent) = (0, 0);
+        let mut present = 0;
+        let mut absent = 0;
         for ((key, copies), adoption) in keys.iter().zip(histories).zip(adoptions) {
             if adoption == Some(fingerprint(&[])) {
                 continue;

@@ -103,7 +103,9 @@ impl Removals {
     /// Takes over the answer in the job, unless that is known already.
     pub(crate) fn follow(&mut self, decision: Option<Decision>) {
         if decision.map(|one| one.number) > self.decision.map(|one| one.number) {
-            (self.held, self.decision, self.recent) = (None, decision, (0, 0));
+            self.held = None;
+            self.decision = decision;
+            self.recent = (0, 0);
         }
     }
 
@@ -144,7 +146,8 @@ impl Removals {
                 ..Sweep::default()
             }),
             Some(sweep) => {
-                (pass.missing, pass.outdated) = (sweep.found.missing, sweep.found.outdated);
+                pass.missing = sweep.found.missing;
+                pass.outdated = sweep.found.outdated;
                 (!sweep.removes).then(|| Sweep {
                     removes: true,
                     allowance: sweep.allowance.min(pass.missing),

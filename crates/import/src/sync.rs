@@ -272,7 +272,8 @@ impl Link {
         result: &mut Pass,
     ) -> Result<(Copies<'a>, Vec<VersionId>), ImportError> {
         let originals: HashMap<_, _> = both.source.iter().map(|one| (one.name(), one)).collect();
-        let (mut copies, mut strays) = (HashMap::new(), Vec::new());
+        let mut copies = HashMap::new();
+        let mut strays = Vec::new();
         for copy in &both.here {
             let original = originals.get(&copy.version.foreign());
             if original.is_some_and(|original| original.matches(copy)) {

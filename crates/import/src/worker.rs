@@ -197,7 +197,8 @@ impl Worker {
             started_ms: now_ms,
             ..Pass::default()
         });
-        (progress.cursor, progress.removals.sweep) = (Cursor::start(), None);
+        progress.cursor = Cursor::start();
+        progress.removals.sweep = None;
         Ok(())
     }
 

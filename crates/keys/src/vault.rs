@@ -103,7 +103,8 @@ impl Vault {
         let path = format!("/v1/{}/{endpoint}/{name}", self.config.mount);
         let sending = async {
             let _turn = self.turns.acquire().await;
-            let (token, body) = (self.token().await?, Some(&body));
+            let token = self.token().await?;
+            let body = Some(&body);
             match self.send(&path, &token, body).await {
                 Ok(response) if !response.status().is_server_error() => Ok(response),
                 // The endpoints change nothing, so a retry is safe.

@@ -420,7 +420,8 @@ impl BackupProgress {
     fn forget_files(&mut self) {
         self.status.restorable_ms = 0;
         self.stream_number += 1;
-        (self.unbroken_from, self.snapshot_cut) = (None, None);
+        self.unbroken_from = None;
+        self.snapshot_cut = None;
     }
 
     /// Whether the stream continues the newest snapshot without a gap.

@@ -641,7 +641,8 @@ impl<'a> Recovery<'a> {
             if let Some(tail) = self.segments.get_mut(number)
                 && tail.len < synced_len
             {
-                (tail.end, tail.sealed) = (synced_len, true);
+                tail.end = synced_len;
+                tail.sealed = true;
             }
         }
     }

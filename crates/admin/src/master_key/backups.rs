@@ -35,7 +35,8 @@ impl Backups<'_> {
                 .map_or(now_ms, |time| now_ms.min(*time));
             since.insert(key.id.clone(), since_ms);
             if let Some(reason) = self.need_for(&key.id, since_ms) {
-                (key.state, key.note) = (MasterKeyState::Needed, format!("keep it: {reason}"));
+                key.state = MasterKeyState::Needed;
+                key.note = format!("keep it: {reason}");
             } else if let Some(full) = self.full
                 && full.older_master_keys.contains(&key.id)
             {

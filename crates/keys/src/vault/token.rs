@@ -49,11 +49,14 @@ enum Lease {
 impl Vault {
     /// Renews the token that is in the file, and reports its state. Runs forever.
     pub(crate) async fn keep_token(&self, report: &(dyn Fn(Option<TokenTrouble>) + Send + Sync)) {
-        let (mut known, mut lease, mut due) = (None, Lease::Unknown, Duration::ZERO);
+        let mut known = None;
+        let mut lease = Lease::Unknown;
+        let mut due = Duration::ZERO;
         loop {
             if let Ok(token) = self.token().await {
                 if known.as_ref() != Some(&token) {
-                    (lease, due) = (Lease::Unknown, Duration::ZERO);
+                    lease = Lease::Unknown;
+                    due = Duration::ZERO;
                 }
                 if self.clock.monotonic() >= due {
                     let renewed = self.renew(&token, lease).await;

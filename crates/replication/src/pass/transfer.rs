@@ -140,7 +140,8 @@ impl Pass {
 
 /// Describes the bytes of a version without parts.
 async fn whole_body(version: &Version, reader: &ObjectReader<'_>) -> Result<Body, CopyError> {
-    let (object, range) = (reader.object, 0..travel_len(reader.object));
+    let object = reader.object;
+    let range = 0..travel_len(reader.object);
     // The ETag from the source of an import need not be an MD5.
     let is_imported = version.state.imported.is_some() || version.id.foreign().is_some();
     Ok(Body {

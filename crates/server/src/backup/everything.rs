@@ -122,7 +122,8 @@ impl Schedule {
             let state = self.state();
             if state.is_unreachable {
                 // A backup that has failed for this reason is repeated as soon as the place is back.
-                (backoff, not_before) = (BACKOFF, Duration::ZERO);
+                backoff = BACKOFF;
+                not_before = Duration::ZERO;
             }
             if self.has_work(&state, not_before) {
                 if Box::pin(self.serve(&state)).await {

@@ -153,11 +153,14 @@ impl Copies {
             undone: None,
         });
         if copy.content != content {
-            (copy.content, copy.reads, copy.standing) = (content, 0, Standing::Edited);
+            copy.content = content;
+            copy.reads = 0;
+            copy.standing = Standing::Edited;
         }
         copy.reads = copy.reads.saturating_add(1);
         if copy.content.keys() == loaded {
-            (copy.standing, copy.failure) = (Standing::Unchanged, None);
+            copy.standing = Standing::Unchanged;
+            copy.failure = None;
         }
         if is_acknowledged {
             copy.undone = None;
@@ -179,7 +182,8 @@ impl Copies {
         match &replaced {
             Ok(former) => {
                 after.content = Content::Keys(loaded.to_vec());
-                (after.standing, after.failure) = (Standing::Unchanged, None);
+                after.standing = Standing::Unchanged;
+                after.failure = None;
                 let kept_as = former.as_ref().map(|former| former.display().to_string());
                 if before.standing == Standing::Unchanged {
                     tracing::info!(path = %name, kept_as, "stored the master key");

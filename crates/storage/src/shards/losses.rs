@@ -194,7 +194,8 @@ fn is_lost(remains: &Remains, cell: CellLocation) -> bool {
 /// Finds the lost cells of live shards in the index, and returns their number. Sealed segments without such cells
 /// get the length of their files, and so no longer count as a loss.
 fn search(core: &Core, schedule: &mut Schedule) -> Result<u64, OutOfService> {
-    let (started, remains) = (core.monotonic(), core.losses.remains.lock().clone());
+    let started = core.monotonic();
+    let remains = core.losses.remains.lock().clone();
     let mut settled = remains.clone();
     settled.retain(|segment, _| {
         core.ledger.sealed_segment(*segment).is_some() || core.ledger.needed_len(*segment).is_none()
@@ -219,14 +220,16 @@ fn find_shards(
     core: &Core,
     remains: &Remains,
 ) -> Result<(LostShards, BTreeSet<u32>), OutOfService> {
-    let (mut shards, mut segments) = (LostShards::default(), BTreeSet::new());
+    let mut shards = LostShards::default();
+    let mut segments = BTreeSet::new();
     if remains.is_empty() {
         return Ok((shards, segments));
     }
     let first = (BlobId::from_bits(0), 0);
     let index = core.ledger.index();
     let scanned = index.scan_shards(first, &mut |blob, shard, row| {
-        let (mut last, mut count) = (None, 0);
+        let mut last = None;
+        let mut count = 0;
         for (stripe, location) in (0..).zip(row.live_cells()) {
             if is_lost(remains, *location) {
                 let cell = CellId {
@@ -238,7 +241,8 @@ fn find_shards(
                 // A read may have been first, and no cell counts twice.
                 core.damaged.remove(cell);
                 segments.insert(location.segment);
-                (last, count) = (Some(cell), count + 1);
+                last = Some(cell);
+                count = count + 1;
             }
         }
         match last {

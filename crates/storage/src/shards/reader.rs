@@ -302,7 +302,8 @@ fn classify_mismatch(
     if finder == Finder::Read {
         core.metrics.damaged_reads.inc();
     }
-    let (cell, location) = (located.cell(stripe), located.location(stripe).ok());
+    let cell = located.cell(stripe);
+    let location = located.location(stripe).ok();
     if location.is_some_and(|location| core.losses.contain(location)) {
         return ReadError::Damaged { stripe };
     }

@@ -148,7 +148,8 @@ async fn loss_behind_the_cell_of_an_unfinished_write_counts_after_a_kill() {
     let (dir, store) = store_with_shards(0).await;
     let unfinished = TestShard::new(blob(9), 0, &[1000, 1000]);
     let mut writer = store.shards.begin(blob(9), 0, Epoch::new(1)).unwrap();
-    let (cell, hashes) = (unfinished.cells[0].clone(), unfinished.hashes(0));
+    let cell = unfinished.cells[0].clone();
+    let hashes = unfinished.hashes(0);
     writer.write_cell(0, cell, hashes).await.unwrap();
     writer.send_held_cell().await.unwrap();
     store.write(&shard(0)).await.unwrap();

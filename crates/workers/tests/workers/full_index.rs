@@ -84,7 +84,8 @@ async fn disk_opens_without_room_for_its_index_and_catches_up_later() {
     let Some(small) = SmallDisk::mount(16 << 20) else {
         return;
     };
-    let (index, older) = (small.path().join("index"), small.path().join("older"));
+    let index = small.path().join("index");
+    let older = small.path().join("older");
     let disk = Arc::new(SimulatedDisk::new(index.clone(), 1 << 30));
     let shards = open(&disk);
     for number in 0..2 {

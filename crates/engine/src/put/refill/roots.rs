@@ -65,7 +65,8 @@ impl<'a> RootCheck<'a> {
     }
 
     fn end_stripe(&mut self, blob: &Extent, geometry: Geometry) {
-        let (k, cell_len) = (blob.profile.k(), geometry.cell_len(self.stripe));
+        let k = blob.profile.k();
+        let cell_len = geometry.cell_len(self.stripe);
         self.buffer.resize(k * cell_len, 0);
         self.roots.resize_with(k, ShardRoot::new);
         let cells = self.buffer.chunks(cell_len).zip(blob.shards());

@@ -68,7 +68,8 @@ async fn replace(
     lost: LostBody,
     etag_key: Option<DataKey>,
 ) -> OperationResult {
-    let (gateway, access) = (context.gateway, context.bucket_access()?);
+    let gateway = context.gateway;
+    let access = context.bucket_access()?;
     let (version, stored) = find_lost(context, lost).boxed().await?;
     let (key, len) = if is_sealed_request(&context.parts.headers) {
         let sent = SealedHeaders::take(&mut context.parts.headers.clone())?;
@@ -108,7 +109,8 @@ async fn replace(
         RefillError::Degraded => ApiError::unavailable(UnavailableReason::NoWriteQuorum, &error)
             .replace_message("Lost data can be replaced only while new objects get all their shards. Replace the failed disks."),
     })?;
-    let (bucket, key) = (access.entry(), version.key.as_str());
+    let bucket = access.entry();
+    let key = version.key.as_str();
     tracing::info!(
         bucket = bucket.name.as_str(),
         key,
@@ -128,7 +130,8 @@ async fn find_lost(
     let access = context.bucket_access()?;
     // No commit with a settings guard follows that could reveal outdated permissions.
     access.fresh_rules().await?;
-    let (engine, bucket) = (&context.gateway.engine, access.entry());
+    let engine = &context.gateway.engine;
+    let bucket = access.entry();
     let key = context.route.target.key().ok_or(Code::InvalidRequest)?;
     let named = NamedVersion::Id(sent.replica.version.with_foreign(None));
     let version = engine.objects().get(&bucket, key, Some(named)).await?.value;
