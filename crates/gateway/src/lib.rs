@@ -90,6 +90,7 @@ pub use cors::console::{ConsoleOrigins, ORIGIN_PARAMETER};
 pub use dev::{ControlHandler, DevOptions, is_reserved_bucket_name};
 pub use identities::Identities;
 pub use local_call::{CallError, LOCAL_HOST};
+pub use minio::MinioAdminCall;
 pub use ops::SettingMode;
 pub use proxies::TrustedProxies;
 use query_api::QueryAuthenticators;

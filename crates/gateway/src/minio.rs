@@ -34,9 +34,13 @@ const HEADERS: [(Operation, &str); 6] = [
     (Operation::DeleteObject, "x-minio-force-delete"),
 ];
 
+/// Request extension with which the console addresses MinIO's admin API, and not a bucket named `minio`.
+#[derive(Debug, Clone, Copy)]
+pub struct MinioAdminCall;
+
 /// Whether a request is for MinIO's admin API, even if that is off.
 pub(crate) fn is_admin_request(gateway: &Gateway, parts: &Parts) -> bool {
-    is_below(gateway, parts, &ADMIN_PATHS)
+    is_below(gateway, parts, &ADMIN_PATHS) || parts.extensions.get::<MinioAdminCall>().is_some()
 }
 
 /// Whether a request that S3 takes for a listing is for MinIO's stream of events.

@@ -21,6 +21,7 @@ use cairn_client::Buckets;
 use cairn_identity::{
     AccessKey, DEFAULT_ACCOUNT, Directory, IdentityError, IdentityService, Signer, Transaction,
 };
+use cairn_policy::Action;
 use cairn_policy::context::Context;
 use cairn_s3::date::format_iso8601;
 use cairn_s3::query::Query;
@@ -73,6 +74,8 @@ pub struct Call<'a> {
     pub now: Timestamp,
     /// Receiver of the names and values of the parameters that belong in the audit log.
     pub note: fn(&str, &str),
+    /// Whether the call comes from the console. It does not leave the process, so no body is encrypted.
+    pub is_local: bool,
 }
 
 /// Result of a handler.
@@ -140,6 +143,9 @@ impl AdminApi {
                 Reply::Empty => response(StatusCode::OK, Bytes::new()),
                 Reply::NoContent => response(StatusCode::NO_CONTENT, Bytes::new()),
                 Reply::Plain(document) => response(StatusCode::OK, document.to_string().into()),
+                Reply::Encrypted(document) if call.is_local => {
+                    response(StatusCode::OK, document.to_string().into())
+                }
                 Reply::Encrypted(document) => {
                     let secret = &call.signer.credential.secret;
                     let sealed = self.envelopes.seal(secret, document.to_string()).await;
@@ -150,10 +156,24 @@ impl AdminApi {
         })
     }
 
+    /// Whether the caller may make a call, without running it. `effect` is an action of IAM that the call has on
+    /// an ARN. The handler can still refuse the call for its target.
+    pub fn permits(
+        &self,
+        call: &Call<'_>,
+        directory: &Directory,
+        effect: Option<(Action, &str)>,
+    ) -> bool {
+        let input = Input::default();
+        Scope::authorize(&self.identities, call, directory, &input)
+            .is_ok_and(|scope| effect.is_none_or(|(action, arn)| scope.reaches(action, arn)))
+    }
+
     async fn read_input(&self, call: &Call<'_>, directory: &Directory) -> Result<Input> {
         let mut input = match call.action.body {
             table::Body::Unparsed => return Ok(Input::default()),
             table::Body::Plain => Input::parse(&call.body)?,
+            table::Body::Encrypted | table::Body::Key if call.is_local => Input::parse(&call.body)?,
             table::Body::Encrypted | table::Body::Key => {
                 let secret = &call.signer.credential.secret;
                 let plain = self.envelopes.open(secret, call.body.clone()).await;

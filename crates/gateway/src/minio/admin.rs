@@ -2,11 +2,14 @@
 //! failure is reported as JSON.
 
 use bytes::Bytes;
+use cairn_identity::Signer;
 use cairn_minio::admin::{AdminAction, AdminApi, AdminError, BODY_LEN_MAX, Call, Rejection};
+use cairn_policy::Action;
 use cairn_s3::body::PayloadForm;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::query::Query;
+use futures::future::BoxFuture;
 use http::Response;
 use http::request::Parts;
 use http_body::Body;
@@ -17,13 +20,14 @@ use tracing::{Instrument, Span};
 use crate::api_error::{ApiError, catch_panic};
 use crate::authenticate::S3_SERVICE;
 use crate::authorize::context::environment_conditions;
+use crate::local_call::is_local;
 use crate::origin::Origin;
 use crate::pipeline::{UNKNOWN_OPERATION, add_common_headers, log_error, request_span};
 use crate::request_body::RequestBody;
 use crate::request_id::HttpRequestId;
 use crate::request_log::note;
 use crate::response_body::ResponseBody;
-use crate::{Gateway, document_body};
+use crate::{Browser, Gateway, document_body};
 
 enum AdminFailure {
     /// Failure in a step that S3 shares.
@@ -37,6 +41,40 @@ impl Gateway {
     pub fn with_minio(mut self, api: Option<AdminApi>) -> Self {
         self.minio = api;
         self
+    }
+
+    /// Whether `signer` may make the call `name` of MinIO's admin API from a browser: see [`AdminApi::permits`].
+    /// `false` while the API is off or the identities are unavailable.
+    pub fn may_call_minio<'a>(
+        &'a self,
+        browser: &'a Browser,
+        signer: &'a Signer,
+        name: &'a str,
+        effect: Option<(Action, &'a str)>,
+    ) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let Some(action) = AdminAction::named(name) else {
+                return false;
+            };
+            let Ok(api) = self.minio_api().await else {
+                return false;
+            };
+            let Ok(directory) = self.identities.service.current().await else {
+                return false;
+            };
+            let environment = self.environment(browser.origin);
+            let call = Call {
+                action,
+                query: &Query::default(),
+                body: Bytes::new(),
+                signer,
+                context: &environment_conditions(&browser.headers, environment),
+                now: environment.now,
+                note: |_, _| {},
+                is_local: true,
+            };
+            api.permits(&call, &directory, effect)
+        })
     }
 
     /// Returns MinIO's admin API, or `NotImplemented` while it is off.
@@ -123,6 +161,7 @@ impl Gateway {
             context: &environment_conditions(&parts.headers, environment),
             now: environment.now,
             note: note::parameter,
+            is_local: is_local(parts),
         };
         Ok(api.handle(&call).await?)
     }

@@ -96,6 +96,13 @@ impl<'a> Scope<'a> {
         self.require_with(action, target, self.call.context.clone())
     }
 
+    /// Like `require`, for an ARN that need not exist. Conditions on the target's tags do not count.
+    pub(super) fn reaches(&self, action: Action, arn: &str) -> bool {
+        let own = self.own_user().map(|user| self.directory.arn(user));
+        (!self.is_self_service || own.is_some_and(|own| own == arn))
+            && self.permits(action, arn, self.call.context)
+    }
+
     /// Checks an IAM action on the inline policies of `holder`, or one that attaches or detaches `policy`.
     pub(super) fn require_on_policies<H: PolicyHolder>(
         &self,

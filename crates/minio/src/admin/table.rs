@@ -128,6 +128,11 @@ const REPLACEMENTS: [(&str, &str); 14] = [
 ];
 
 impl AdminAction {
+    /// Returns the action with this path below `/minio/admin/v3/`.
+    pub fn named(name: &str) -> Option<&'static Self> {
+        ACTIONS.iter().find(|action| action.name == name)
+    }
+
     /// Finds the action of a request for a path below `/minio/admin/`.
     ///
     /// # Errors

@@ -15,6 +15,10 @@ use crate::mapping::ROOT_STAND_IN;
 /// Claims that only an identity provider gives a service account, besides those that begin with `ldap`.
 const EXTERNAL_CLAIMS: [&str; 4] = ["aud", "iss", "roleArn", "sub"];
 
+/// Part of MinIO's console that `admin:` actions do not open on Cairn.
+const CONSOLE_LIMITS: &str = "differs: in the console, admin actions cover users, groups, policies, keys and \
+    quotas; the server's health needs cairn:ViewCluster, and its settings are in its configuration file";
+
 /// Choices of the operator.
 #[derive(Debug, Default)]
 pub struct ImportOptions {
@@ -74,8 +78,10 @@ pub fn run<E>(
         items: Vec::new(),
     };
     for (name, document) in &export.policies {
-        let prepared = translate(document)
-            .map(|translated| (Definition::Policy(document.to_string()), translated.changes));
+        let prepared = translate(document).map(|translated| {
+            let changes = with_console_limits(export, name, translated);
+            (Definition::Policy(document.to_string()), changes)
+        });
         plan.import(IdentityKind::Policy, name, prepared)?;
     }
     for (name, group) in &export.groups {
@@ -273,6 +279,25 @@ impl<'a, E> Plan<'a, E> {
             ))
         }
     }
+}
+
+/// Returns the changes of a policy, with the limits of Cairn's console if the policy makes somebody an administrator.
+fn with_console_limits(export: &Export, name: &str, translated: Translation) -> Vec<String> {
+    let mut mappings = (export.user_mappings.values()).chain(export.group_mappings.values());
+    let is_attached =
+        mappings.any(|mapping| mapping.policy.split(',').any(|one| one.trim() == name));
+    let document: Value = translated.document.parse().unwrap_or_default();
+    let statements = document.get("Statement").and_then(Value::as_array);
+    let allows_administration = statements.into_iter().flatten().any(|statement| {
+        let actions = statement.get("Action").map(Value::to_string);
+        statement.get("Effect") == Some(&json!("Allow"))
+            && actions.is_some_and(|actions| actions.contains("\"admin:"))
+    });
+    let mut changes = translated.changes;
+    if is_attached && allows_administration {
+        changes.push(CONSOLE_LIMITS.to_owned());
+    }
+    changes
 }
 
 fn translate(document: &Value) -> Result<Translation, String> {
