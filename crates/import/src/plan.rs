@@ -8,7 +8,7 @@ use cairn_s3::uri::encode;
 use cairn_s3::xml::Reply;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::Refusal;
-use cairn_types::settings::{DocumentKind, InitialSettings};
+use cairn_types::settings::DocumentKind;
 use http::Request;
 use serde::{Deserialize, Serialize};
 
@@ -81,13 +81,13 @@ async fn examine(
         .map_err(|error| ImportError::Refused(format!("the name is not allowed here: {error}")))?;
     server.check_rights(bucket).await?;
     let (obstacle, here) = match settings::stored(engine, &name).await {
-        Ok(here) => (local_obstacle(engine, &here).await?, here.settings),
+        Ok(here) => (local_obstacle(engine, &here).await?, Some(here)),
         Err(QueryError::Refused(Refusal::NoSuchBucket)) => {
-            (None, InitialSettings::default().into())
+            (None, None)
         }
         Err(error) => return Err(error.into()),
     };
-    let mut plan = settings::preview(engine, server, &name, &here).await?;
+    let mut plan = settings::preview(engine, server, &name, here.as_ref()).await?;
     plan.obstacles
         .extend(obstacle.map(|reason| format!("the bucket exists here already, and {reason}")));
     Ok(plan)

@@ -3,6 +3,7 @@
 //! Most settings go directly into the metadata. So a plan predicts them exactly, and an imported policy cannot deny
 //! the import its own work. Those that need a gateway's keys, targets or defaults go through [`LocalS3`].
 
+mod leftovers;
 mod lifecycle;
 mod notifications;
 mod policy;
@@ -19,12 +20,13 @@ use cairn_client::settings::BucketWithSettings;
 use cairn_client::{QueryError, SealedKeys};
 use cairn_engine::Engine;
 use cairn_keys::{DEFAULT_KEY, key_name};
+use cairn_policy::CanonicalId;
 use cairn_s3::xml::Reply;
 use cairn_s3::xml::encryption::write_encryption;
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::Refusal;
-use cairn_types::settings::{BucketSettings, DocumentKind};
+use cairn_types::settings::{DocumentKind, InitialSettings};
 use futures::future::BoxFuture;
 use http::{Request, Response, header};
 
@@ -61,7 +63,9 @@ pub(crate) async fn apply(
     stage: Stage,
 ) -> Result<Vec<String>, ImportError> {
     let source = SourceSettings::read(server, bucket, stage).await?;
-    let here = match stored(engine, bucket).await {
+    let found = stored(engine, bucket).await;
+    let has_existed = found.is_ok();
+    let here = match found {
         Err(QueryError::Refused(Refusal::NoSuchBucket)) if stage == Stage::Start => {
             put(local, format!("/{bucket}"), String::new()).await?;
             stored(engine, bucket).await?
@@ -79,6 +83,9 @@ pub(crate) async fn apply(
         put(local, format!("/{bucket}?encryption"), document).await?;
     }
     notifications::store(local, &mut translation).await?;
+    if has_existed && matches!(stage, Stage::Start | Stage::Switch) {
+        leftovers::review(&mut translation, &owner(&here)?);
+    }
     let changes = if stage == Stage::End {
         translation.held_back
     } else {
@@ -93,23 +100,33 @@ pub(crate) async fn apply(
     Ok(translation.plan.notes)
 }
 
-/// Returns the notes and obstacles of all stages for a bucket that has the settings `here`.
+/// Returns the notes and obstacles of all stages for a bucket. `here` is `None` if this cluster lacks it.
 pub(crate) async fn preview(
     engine: &Engine,
     server: &Server,
     bucket: &BucketName,
-    here: &BucketSettings,
+    here: Option<&BucketWithSettings>,
 ) -> Result<BucketPlan, ImportError> {
     let source = SourceSettings::read(server, bucket, Stage::Start).await?;
-    let mut translation = Translation::new(&source, bucket, here);
+    let initial = InitialSettings::default().into();
+    let settings = here.map_or(&initial, |here| &here.settings);
+    let mut translation = Translation::new(&source, bucket, settings);
     check_key(engine, &mut translation).await?;
     for rule in std::mem::take(&mut translation.notifications) {
+        translation.settled.insert(DocumentKind::Notification);
         let arn = rule.destination.arn;
         translation.note(format!(
             "notifications: those to {arn} are kept only if this cluster has that target"
         ));
     }
+    if let Some(here) = here {
+        leftovers::review(&mut translation, &owner(here)?);
+    }
     Ok(translation.plan)
+}
+
+fn owner(here: &BucketWithSettings) -> Result<CanonicalId, ImportError> {
+    CanonicalId::parse(&here.bucket.owner).map_err(|error| ImportError::unavailable(&error))
 }
 
 /// Reads the current settings of a bucket of this cluster.

@@ -53,12 +53,17 @@ pub(super) async fn store(
         format!("/{}?notification", translation.bucket),
         write_notification(&rules),
     );
-    if rules.is_empty() || translation.is_stored(DocumentKind::Notification, &all) {
+    if rules.is_empty() {
         return Ok(());
     }
-    match put(local, target.clone(), all).await {
-        Err(ImportError::Refused(_)) => {}
-        result => return result,
+    let stored = if translation.is_stored(DocumentKind::Notification, &all) {
+        Ok(())
+    } else {
+        put(local, target.clone(), all).await
+    };
+    if !matches!(stored, Err(ImportError::Refused(_))) {
+        translation.settled.insert(DocumentKind::Notification);
+        return stored;
     }
     let mut accepted = Vec::new();
     for rule in &rules {
@@ -69,7 +74,10 @@ pub(super) async fn store(
         )
         .await
         {
-            Ok(()) => accepted.push(rule),
+            Ok(()) => {
+                accepted.push(rule);
+                translation.settled.insert(DocumentKind::Notification);
+            }
             Err(ImportError::Refused(reason)) => {
                 translation.note(format!(
                     "notifications: a rule for {} is left out: {reason}",

@@ -53,6 +53,7 @@ pub(super) fn translate(
         text: Document::new(text.into())?,
         is_owner_locked_out: false,
     });
+    translation.is_policy_settled = true;
     if translation.here.policy != policy {
         if translation.here.policy.is_some() {
             translation

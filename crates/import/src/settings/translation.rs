@@ -1,5 +1,7 @@
 //! Changes that give a bucket here the settings of its source. Does no I/O.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use cairn_s3::dialect::Dialect;
 use cairn_s3::encryption::BucketEncryption;
@@ -38,6 +40,10 @@ pub(super) struct Translation<'a> {
     pub(super) encryption: Option<BucketEncryption>,
     /// Rules whose targets may or may not exist here.
     pub(super) notifications: Vec<Rule>,
+    /// Documents that become as they are at the source.
+    pub(super) settled: BTreeSet<DocumentKind>,
+    /// Whether the policy becomes as it is at the source.
+    pub(super) is_policy_settled: bool,
     pub(super) plan: BucketPlan,
 }
 
@@ -78,6 +84,8 @@ impl<'a> Translation<'a> {
             held_back: Vec::new(),
             encryption: None,
             notifications: Vec::new(),
+            settled: BTreeSet::new(),
+            is_policy_settled: false,
             plan: BucketPlan::default(),
         };
         for (setting, reading) in &source.readings {
@@ -246,6 +254,13 @@ impl<'a> Translation<'a> {
             Setting::PublicAccess => (has(DocumentKind::PublicAccessBlock), None),
             _ => return,
         };
+        match &change {
+            Some(SettingChange::Document { kind, .. } | SettingChange::Subscribed { kind, .. }) => {
+                self.settled.insert(*kind);
+            }
+            Some(SettingChange::Policy(_)) => self.is_policy_settled = true,
+            _ => {}
+        }
         if is_here {
             let fate = if change.is_some() {
                 "removed here, because"
@@ -263,6 +278,7 @@ impl<'a> Translation<'a> {
             self.changes
                 .push(SettingChange::Document { kind, document });
         }
+        self.settled.insert(kind);
         Ok(())
     }
 
