@@ -164,8 +164,8 @@ impl<'a> Resolver<'a> {
 
     fn user_permissions(&mut self, user: &User) -> cairn_policy::Permissions {
         let mut permissions = self.permissions(user);
-        let of_key = self.key_terms.and_then(|terms| terms.policy.as_ref());
-        permissions.key_policy = of_key.map(|document| self.parse("access key", document));
+        let of_key = self.key_terms.and_then(KeyTerms::effective_policy);
+        permissions.key_policy = of_key.map(|document| self.parse("access key", &document));
         if self.directory.is_unreadable(user) {
             permissions.policies.push(self.denial(&user.entity.id));
         }
@@ -232,7 +232,7 @@ impl<'a> Resolver<'a> {
         if let Some(policy) = self.read::<ManagedPolicy>(id)
             && let Some(version) = policy.version(policy.default_version)
         {
-            return self.parse(&self.directory.arn(policy), &version.document);
+            return self.parse(&self.directory.arn(policy), &version.effective_document());
         }
         self.denial(id)
     }

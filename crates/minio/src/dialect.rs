@@ -6,6 +6,7 @@
 
 mod actions;
 mod bucket;
+mod budget;
 mod conditions;
 mod resources;
 mod source;
@@ -13,10 +14,12 @@ mod statement;
 
 use std::collections::BTreeSet;
 
+use cairn_identity::minio::KMS_STATEMENT;
 use cairn_policy::policy::{Attachment, Policy};
 use serde_json::{Value, json};
 
 pub use bucket::translate_bucket_policy;
+use budget::Budget;
 pub use source::TranslateError;
 use source::{Changes, Statement};
 
@@ -58,13 +61,16 @@ pub struct Translation {
 /// actions, resources or values, which MinIO does not keep.
 ///
 /// # Errors
-/// When the text is too long, or is not a policy in MinIO's dialect.
+/// When the text is too long or too complex, or is not a policy in MinIO's dialect.
 pub fn translate(text: &str) -> Result<Translation, TranslateError> {
     let mut changes = Changes::default();
     let sources = source::parse(text, false, &mut changes)?;
-    let (mut statements, mut sids) = (Vec::new(), BTreeSet::new());
+    let budget = Budget::new(&sources)?;
+    let mut statements = Vec::new();
+    let mut sids = BTreeSet::new();
     for source in &sources {
-        let mut parts = statement::translate(source, &mut changes)?;
+        let mut parts = statement::translate(source, &budget, &mut changes)?;
+        budget.add_output(&parts)?;
         if let Some(Value::Object(first)) = parts.first_mut()
             && !source.sid.is_empty()
             && sids.insert(&source.sid)
@@ -77,16 +83,15 @@ pub fn translate(text: &str) -> Result<Translation, TranslateError> {
     let uses_objects =
         |grant: &&Statement| grant.covers("s3:GetObject") || grant.covers("s3:PutObject");
     if grants.iter().any(uses_objects) {
-        changes.rewritten("added the use of KMS keys, which needs no permission on MinIO");
-        let actions = ["kms:Decrypt", "kms:GenerateDataKey"];
-        statements.push(json!({"Effect": "Allow", "Action": actions, "Resource": "*"}));
+        changes.rewritten("added the use of KMS keys for the requests that this policy allows");
+        statements.push(serde_json::from_str(KMS_STATEMENT)?);
     }
     if statements.is_empty() {
         // A document needs a statement. This one applies to no request.
         statements.push(json!({"Effect": "Allow", "NotAction": "*", "Resource": "*"}));
     }
     report_listings(&grants, &mut changes);
-    report_missing_objects(&grants, &mut changes);
+    report_missing_objects(&grants, &budget, &mut changes);
     let document = json!({"Version": source::VERSION, "Statement": statements}).to_string();
     Policy::parse(document.as_bytes(), Attachment::Identity)?;
     let changes = changes.into_sentences();
@@ -105,14 +110,14 @@ fn report_listings(grants: &[&Statement], changes: &mut Changes) {
 }
 
 /// Reports that another permission than on MinIO reveals whether an object exists.
-fn report_missing_objects(grants: &[&Statement], changes: &mut Changes) {
-    let is_partial = |action, needed, includes: fn(&Statement, &Statement) -> bool| {
+fn report_missing_objects(grants: &[&Statement], budget: &Budget, changes: &mut Changes) {
+    let is_partial = |action, needed, includes: fn(&Statement, &Statement, &Budget) -> bool| {
         let unlimited = grants
             .iter()
             .filter(|grant| grant.conditions.is_empty() && grant.covers(needed));
         let outer: Vec<_> = unlimited.collect();
         let mut inner = grants.iter().filter(|grant| grant.covers(action));
-        inner.any(|inner| !outer.iter().any(|outer| includes(outer, inner)))
+        inner.any(|inner| !outer.iter().any(|outer| includes(outer, inner, budget)))
     };
     if is_partial("s3:GetObject", "s3:ListBucket", resources::has_buckets_of)
         || is_partial("s3:ListBucket", "s3:GetObject", resources::has_objects_of)

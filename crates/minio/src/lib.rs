@@ -3,4 +3,5 @@
 pub mod admin;
 pub mod dialect;
 pub mod import;
+mod json_memory;
 pub mod mapping;

@@ -3,6 +3,7 @@
 //! The admin API and the import share these functions, which authorize nothing. A function that returns a record
 //! has not stored it: the calling code completes the record and passes it to `Transaction::put`.
 
+use cairn_identity::minio::{MINIO_TAG, ROOT_STAND_IN};
 use cairn_identity::{
     DEFAULT_ACCOUNT, Directory, Group, IdentityError, KeyPair, KeyTerms, Kind, Limits,
     ManagedPolicy, Record, Tag, Transaction, User,
@@ -11,16 +12,10 @@ use cairn_policy::{AccessKey, SecretKey};
 
 use crate::dialect;
 
-/// Name of the IAM user that holds the service accounts of the cluster's root, which has no record.
-pub const ROOT_STAND_IN: &str = "minio-root";
-
 /// Inline policy of `ROOT_STAND_IN`.
 const ROOT_POLICY: &str = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["admin:*","kms:*","s3:*"],"Resource":"*"}]}"#;
 
-/// Key of the tag on users that this module has created. Clients of IAM cannot set tags that begin with `aws:`.
-const ORIGIN_TAG: &str = "aws:minio";
-
-/// Built-in policy that has `ORIGIN_TAG` after an import.
+/// Built-in policy that has `MINIO_TAG` after an import.
 const MARKED_POLICY: &str = "consoleAdmin";
 
 /// Reason why an identity of MinIO cannot become a record. No text contains a secret.
@@ -55,11 +50,6 @@ pub fn find<'a, R: Record>(directory: &'a Directory, name: &str) -> Option<&'a R
     (record.entity().name == name).then_some(record)
 }
 
-/// Whether a user was created by MinIO's admin API or by an import.
-pub fn is_from_minio(user: &User) -> bool {
-    has_origin_tag(user)
-}
-
 /// Whether identities have been imported, which turns the admin API on.
 pub fn is_imported(directory: &Directory) -> bool {
     find::<ManagedPolicy>(directory, MARKED_POLICY).is_some_and(has_origin_tag)
@@ -78,7 +68,7 @@ pub fn mark_imported(transaction: &mut Transaction<'_>) -> Result<(), MappingErr
             policy(transaction, MARKED_POLICY, text)?
         }
     };
-    marked.entity.tags.push(Tag::new(ORIGIN_TAG, "imported"));
+    marked.entity.tags.push(Tag::new(MINIO_TAG, "imported"));
     Ok(transaction.put(marked)?)
 }
 
@@ -114,7 +104,7 @@ pub fn user(transaction: &Transaction<'_>, name: &str) -> Result<User, MappingEr
 /// `ReservedName` if another user has the name.
 pub fn root_stand_in(transaction: &Transaction<'_>) -> Result<User, MappingError> {
     match find::<User>(transaction.directory(), ROOT_STAND_IN) {
-        Some(user) if is_from_minio(user) => Ok(user.clone()),
+        Some(user) if user.is_from_minio() => Ok(user.clone()),
         Some(_) => Err(MappingError::ReservedName),
         None => {
             let mut user = new_user(transaction, ROOT_STAND_IN);
@@ -152,7 +142,7 @@ pub fn policy(
     let mut policy: ManagedPolicy = stored_or_new(transaction, name)?;
     let (document, original) = (translate(text)?, Some(text.to_owned()));
     let current = policy.version(policy.default_version);
-    if current.is_some_and(|version| version.document == document && version.original == original) {
+    if current.is_some_and(|version| version.effective_document() == document && version.original == original) {
         return Ok(policy);
     }
     if policy.versions.len() >= Limits::POLICY_VERSIONS {
@@ -199,7 +189,7 @@ fn translate(text: &str) -> Result<String, MappingError> {
 
 fn new_user(transaction: &Transaction<'_>, name: &str) -> User {
     let mut user: User = transaction.create(DEFAULT_ACCOUNT, name, "/");
-    user.entity.tags.push(Tag::new(ORIGIN_TAG, "user"));
+    user.entity.tags.push(Tag::new(MINIO_TAG, "user"));
     user
 }
 
@@ -214,6 +204,6 @@ fn stored_or_new<R: Record>(transaction: &Transaction<'_>, name: &str) -> Result
     Ok(transaction.create(DEFAULT_ACCOUNT, name, "/"))
 }
 
-fn has_origin_tag<R: Record>(record: &R) -> bool {
-    record.entity().tags.iter().any(|tag| tag.key == ORIGIN_TAG)
+fn has_origin_tag(policy: &ManagedPolicy) -> bool {
+    policy.entity.tags.iter().any(|tag| tag.key == MINIO_TAG)
 }

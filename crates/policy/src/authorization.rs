@@ -43,7 +43,7 @@ pub use decision::{AllowReason, Decision, DenyReason, PolicyStatement};
 pub use disclosure::{disclose, disclose_action};
 pub use replication::{is_granted_by_name, trusts_service};
 pub use services::{
-    TrustCaller, TrustRequest, decide_action, decide_topic, decide_trust, may_operate,
+    TrustCaller, TrustRequest, decide_action, decide_action_for_object, decide_topic, decide_trust, may_operate,
 };
 
 use own_access::{OwnAccess, ResourceGrant};
@@ -163,6 +163,18 @@ pub fn decide_within(request: &Request<'_>, budget: &StepBudget) -> Decision {
         None => own.alone(is_owner(request.requester)),
     });
     result.into()
+}
+
+/// Whether a request might be allowed if its object had other tags. Conditions on tags that contradict each other
+/// count as possible.
+pub fn may_allow_by_tags(request: &Request<'_>, budget: &StepBudget) -> bool {
+    let mut context = request.context.clone();
+    context.has_unknown_tags = true;
+    let request = Request {
+        context: &context,
+        ..*request
+    };
+    decide_within(&request, budget).is_allowed()
 }
 
 fn check_bucket(

@@ -14,6 +14,10 @@ use crate::decimal::Decimal;
 use crate::moment::Moment;
 use crate::policy::{PolicyError, check_context_key};
 
+/// Condition key of Cairn for the use of a KMS key: whether the policy that tests the key also allows the access
+/// to the object for which the KMS key is used.
+pub const POLICY_ALLOWS_OBJECT: &str = "cairn:PolicyAllowsObject";
+
 /// Value of a condition key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Value {
@@ -42,6 +46,8 @@ pub enum Value {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Context {
     keys: BTreeMap<String, Vec<Value>>,
+    /// See [`KeySource::has_unknown_tags`].
+    pub(crate) has_unknown_tags: bool,
 }
 
 /// Source of the condition keys while a policy is evaluated.
@@ -52,6 +58,11 @@ pub trait KeySource: fmt::Debug {
     /// Returns the requester's ARN in IAM, which conditions on `aws:PrincipalArn` can always name.
     fn principal_arn(&self) -> Option<&Arn> {
         None
+    }
+
+    /// Whether the object's tags are unknown, and are assumed to be those that favor the requester.
+    fn has_unknown_tags(&self) -> bool {
+        false
     }
 
     /// Counts steps of the evaluation. After this has returned `false`, the result of the evaluation is invalid.

@@ -20,6 +20,9 @@ const NOT_APPLICABLE: &str = "N/A";
 
 pub(super) fn create(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
     let user = holder(scope)?;
+    if user.is_root_stand_in() {
+        users::require_root_for_stand_in(scope)?;
+    }
     let signer = scope.signer;
     if signer.key_terms().is_some_and(KeyTerms::is_limiting)
         && signer.access_key().is_some_and(|id| user.key(id).is_some())
@@ -144,8 +147,8 @@ fn write_key(xml: &mut XmlWriter, user: &User, key: &AccessKey) {
     if let Some(end_ms) = terms.expires_ms {
         write_time(xml, "Expiration", end_ms);
     }
-    if let Some(policy) = &terms.policy {
-        document::write(xml, "PolicyDocument", policy);
+    if let Some(policy) = terms.effective_policy() {
+        document::write(xml, "PolicyDocument", &policy);
     }
 }
 

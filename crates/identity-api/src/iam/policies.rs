@@ -153,7 +153,7 @@ pub(super) fn delete_version(scope: &Scope<'_>, transaction: &mut Transaction<'_
 }
 
 pub(super) fn write_version(xml: &mut XmlWriter, policy: &ManagedPolicy, version: &PolicyVersion) {
-    document::write(xml, "Document", &version.document);
+    document::write(xml, "Document", &version.effective_document());
     write_version_summary(xml, policy, version);
 }
 

@@ -31,7 +31,7 @@ pub(crate) static ACTIONS: &[IamAction] = actions! {
     CreateUser: created::<User>, [NewBoundary, InitialTags("iam:TagUser")], Write(users::create);
     GetUser: user_or_caller, [], Read(users::get);
     ListUsers: listed::<User>, [], Read(entities::list::<User>);
-    UpdateUser: renamed::<User>, [], Write(entities::rename::<User>);
+    UpdateUser: renamed::<User>, [], Write(users::rename);
     DeleteUser: selected::<User>, [], Write(entities::delete::<User>);
 
     // Access keys

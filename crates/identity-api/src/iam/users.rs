@@ -1,5 +1,6 @@
 //! Actions on users.
 
+use cairn_identity::minio::ROOT_STAND_IN;
 use cairn_identity::{Transaction, User, UserKind};
 
 use super::entities::{self, Resource, Selector};
@@ -36,6 +37,27 @@ pub(super) fn create(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Re
         user.permissions.boundary = attachments::requested_boundary(scope)?;
         tags::add_requested(scope, user)
     })
+}
+
+pub(super) fn rename(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
+    let user: &User = scope.existing()?;
+    let becomes_stand_in =
+        user.is_from_minio() && scope.params.get("NewUserName") == Some(ROOT_STAND_IN);
+    if user.is_root_stand_in() || becomes_stand_in {
+        require_root_for_stand_in(scope)?;
+    }
+    entities::rename::<User>(scope, transaction)
+}
+
+/// Checks a change by which the cluster's root could get a service account.
+pub(super) fn require_root_for_stand_in(scope: &Scope<'_>) -> Result<()> {
+    if scope.caller.acts_for_cluster_root() {
+        return Ok(());
+    }
+    let message = format!(
+        "The keys of {ROOT_STAND_IN} belong to the root user. Only the root user can add one, or change who has this name."
+    );
+    Err(QueryError::new(ErrorCode::AccessDenied, message))
 }
 
 pub(super) fn get(scope: &Scope<'_>) -> Result {

@@ -5,9 +5,13 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{Call, Result, error};
+use crate::json_memory;
 
 /// Maximum number of names in a list.
 const NAMES_MAX: usize = 100;
+
+/// Maximum estimated memory of a parsed body. The longest policy needs less.
+const MEMORY_BYTES_MAX: u64 = 2 * 1024 * 1024;
 
 /// Fields of the bodies of all calls.
 #[derive(Default, Deserialize)]
@@ -53,6 +57,9 @@ impl Text {
 
 impl Input {
     pub(super) fn parse(body: &[u8]) -> Result<Self> {
+        if json_memory::estimate(body) > MEMORY_BYTES_MAX {
+            return Err(error::malformed("The body has too many elements."));
+        }
         // The parser's message could repeat a secret.
         serde_json::from_slice(body)
             .map_err(|_| error::malformed("The body is not the JSON document of this call."))

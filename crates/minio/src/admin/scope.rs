@@ -9,6 +9,7 @@
 
 use std::sync::Arc;
 
+use cairn_identity::minio::ROOT_STAND_IN;
 use cairn_identity::{
     DEFAULT_ACCOUNT, Directory, IamRecord, IdentityService, KeyPair, KeyTerms, ManagedPolicy,
     PolicyHolder, Tag, Transaction, User,
@@ -18,7 +19,7 @@ use cairn_policy::context::Context;
 use cairn_policy::{Action, Convention, Identity, NamedPolicy, Permissions};
 
 use super::input::Input;
-use super::table::{Audience, Body};
+use super::table::{Audience, Body, Handler};
 use super::{Call, Result, error};
 use crate::mapping;
 
@@ -76,6 +77,7 @@ impl<'a> Scope<'a> {
             None => scope.wildcard_layers.is_empty(),
         };
         if let Some(permission) = permissions.find(|one| decide(*one).is_allowed()) {
+            scope.require_on_bucket(permission)?;
             scope.wildcard_layers = scope.find_wildcard_layers(permission);
             if is_within_iam(&scope) {
                 return Ok(scope);
@@ -83,7 +85,7 @@ impl<'a> Scope<'a> {
         }
         (scope.is_self_service, scope.wildcard_layers) = (true, Vec::new());
         let is_allowed = action.audience == Audience::Users
-            && scope.own_user().is_some_and(mapping::is_from_minio)
+            && scope.own_user().is_some_and(User::is_from_minio)
             && scope.caller.permissions().boundary.is_none()
             && !scope.caller.permissions().policies.is_empty()
             && !scope.is_restricted()
@@ -101,6 +103,39 @@ impl<'a> Scope<'a> {
         let own = self.own_user().map(|user| self.directory.arn(user));
         (!self.is_self_service || own.is_some_and(|own| own == arn))
             && self.permits(action, arn, self.call.context)
+    }
+
+    /// Checks an IAM action that changes the keys of `user`. An `admin:` action reaches the caller and the users of
+    /// MinIO. Other users can have rights that MinIO's administrators lack, so IAM itself must allow the action.
+    pub(super) fn require_on_keys(&self, action: &'static str, user: &User) -> Result<()> {
+        self.require(action, user)?;
+        if user.is_from_minio() || self.call.signer.user_id() == Some(&user.entity.id) {
+            return Ok(());
+        }
+        let mut context = self.call.context.clone();
+        context.add_resource_tags(&Tag::pairs(&user.entity.tags));
+        let arn = self.directory.arn(user);
+        if decide_action(&self.caller, Action::new(action), &arn, &context).is_allowed() {
+            return Ok(());
+        }
+        Err(error::denied(&format!(
+            "The user was not created through MinIO's API, so this change of keys also needs {action}."
+        )))
+    }
+
+    /// Checks that no policy withholds the call's permission on the bucket that the call concerns.
+    fn require_on_bucket(&self, permission: Action) -> Result<()> {
+        let is_about_bucket = matches!(
+            self.call.action.handler,
+            Handler::GetQuota | Handler::SetQuota
+        );
+        let Some(bucket) = self.call.query.get("bucket").filter(|_| is_about_bucket) else {
+            return Ok(());
+        };
+        let arn = format!("arn:aws:s3:::{bucket}");
+        let decision = decide_action(&self.caller, permission, &arn, self.call.context);
+        let is_allowed = decision.is_allowed();
+        is_allowed.then_some(()).ok_or_else(error::not_permitted)
     }
 
     /// Checks an IAM action on the inline policies of `holder`, or one that attaches or detaches `policy`.
@@ -155,12 +190,12 @@ impl<'a> Scope<'a> {
 
     /// Returns all users but the root's stand-in.
     pub(super) fn users(&self) -> impl Iterator<Item = &'a User> {
-        let users = self.directory.list(DEFAULT_ACCOUNT, None);
-        users.filter(|user| !is_stand_in(user))
+        let users = self.directory.list::<User>(DEFAULT_ACCOUNT, None);
+        users.filter(|user| !user.is_root_stand_in())
     }
 
     pub(super) fn stand_in(&self) -> Option<&'a User> {
-        mapping::find(self.directory, mapping::ROOT_STAND_IN).filter(|user| is_stand_in(user))
+        mapping::find::<User>(self.directory, ROOT_STAND_IN).filter(|user| user.is_root_stand_in())
     }
 
     /// Returns the caller's record; `None` for the root and for roles.
@@ -269,10 +304,6 @@ impl<'a> Scope<'a> {
             convention,
         )
     }
-}
-
-pub(super) fn is_stand_in(user: &User) -> bool {
-    user.entity.name == mapping::ROOT_STAND_IN && mapping::is_from_minio(user)
 }
 
 const fn is_final_denial(decision: &Decision) -> bool {

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use cairn_identity::minio::ROOT_STAND_IN;
 use cairn_identity::{
     AccessKey, DEFAULT_ACCOUNT, KeyPair, KeyTerms, ManagedPolicy, Transaction, User,
 };
 use http::StatusCode;
 use serde_json::{Map, Value, json};
 
-use super::scope::{Scope, is_stand_in};
+use super::scope::Scope;
 use super::{Reply, Result, error, format_time, input, policies, users};
 use crate::mapping;
 
@@ -27,7 +28,7 @@ pub(super) fn add(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Resul
     (scope.call.note)("accessKey", id);
     let is_taken = scope.directory.key(id).is_some()
         || scope.is_root_key(id)
-        || id == mapping::ROOT_STAND_IN
+        || id == ROOT_STAND_IN
         || mapping::find::<User>(scope.directory, id).is_some();
     if is_taken {
         let message = "The service account access key is already taken.";
@@ -45,6 +46,7 @@ pub(super) fn add(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Resul
 
 pub(super) fn update(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
     let (user, key) = selected(scope, "iam:UpdateAccessKey")?;
+    scope.require_on_keys("iam:UpdateAccessKey", user)?;
     // A new secret, or wider terms, are as good as a new key.
     require_issuing(scope, user)?;
     let mut user = user.clone();
@@ -58,6 +60,7 @@ pub(super) fn update(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Re
 
 pub(super) fn delete(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
     let (user, key) = selected(scope, "iam:DeleteAccessKey")?;
+    scope.require_on_keys("iam:DeleteAccessKey", user)?;
     let mut user = user.clone();
     user.keys.retain(|other| other.id != key.id);
     transaction.put(user)?;
@@ -118,6 +121,7 @@ pub(super) fn list_by_user(scope: &Scope<'_>) -> Result {
 /// Applies the fields that the body has, and returns the new terms.
 fn edit<'u>(scope: &Scope<'_>, user: &'u mut User, id: &str) -> Result<&'u KeyTerms> {
     let input = scope.input;
+    let is_new = scope.directory.key(id).is_none();
     if let Some(status) = input.status.get() {
         mapping::set_key_active(user, id, input::is_enabled(status)?);
     }
@@ -135,20 +139,22 @@ fn edit<'u>(scope: &Scope<'_>, user: &'u mut User, id: &str) -> Result<&'u KeyTe
         }
     }
     if let Some(policy) = &input.policy {
-        // Clients request the rights of the user with a document that has neither version nor statements.
-        let blanks = [Value::Null, json!(""), json!([])];
+        // Clients request the rights of the user with a document that has neither version nor statements. As on
+        // MinIO, an empty list of statements has that meaning only in an edit: it leaves a new key without rights.
+        let is_unset =
+            |field: &Value| field.is_null() || *field == "" || (!is_new && *field == json!([]));
         let fields = policy.as_object();
-        let is_blank = fields.is_some_and(|all| all.values().all(|one| blanks.contains(one)));
+        let is_blank = fields.is_some_and(|all| all.values().all(is_unset));
         mapping::set_key_policy(terms, (!is_blank).then(|| policy.to_string()).as_deref())?;
     }
     Ok(terms)
 }
 
 fn require_issuing(scope: &Scope<'_>, user: &User) -> Result<()> {
-    if is_stand_in(user) && !scope.is_root() && !scope.own_user().is_some_and(is_stand_in) {
+    if user.is_root_stand_in() && !scope.is_root() && !scope.own_user().is_some_and(User::is_root_stand_in) {
         return Err(error::not_permitted());
     }
-    scope.require("iam:CreateAccessKey", user)
+    scope.require_on_keys("iam:CreateAccessKey", user)
 }
 
 /// Returns the service account in the parameter `accessKey`, after checking `action` on its user.
@@ -184,7 +190,7 @@ fn is_root_name(scope: &Scope<'_>, name: &str) -> bool {
 }
 
 fn parent_name<'a>(scope: &Scope<'a>, user: &'a User) -> &'a str {
-    if is_stand_in(user) {
+    if user.is_root_stand_in() {
         &scope.identities.config().root_key
     } else {
         &user.entity.name

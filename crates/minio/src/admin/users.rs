@@ -79,7 +79,7 @@ fn require_control(scope: &Scope<'_>, user: &User, actions: &[&'static str]) -> 
     for action in actions {
         scope.require(action, user)?;
     }
-    if scope.is_root() || mapping::is_from_minio(user) {
+    if scope.is_root() || user.is_from_minio() {
         return Ok(());
     }
     Err(error::denied(

@@ -4,6 +4,7 @@ use cairn_policy::policy::{Attachment, Policy, PolicyError};
 use cairn_types::name::BucketName;
 use serde_json::{Value, json};
 
+use super::budget::Budget;
 use super::source::{self, Changes, Statement, TranslateError};
 use super::{Translation, conditions, statement};
 
@@ -19,14 +20,16 @@ pub fn translate_bucket_policy(
 ) -> Result<Translation, TranslateError> {
     let mut changes = Changes::default();
     let mut sources = source::parse(text, true, &mut changes)?;
+    let budget = Budget::new(&sources)?;
     let mut statements = Vec::new();
     for source in &mut sources {
         // Unlike in an identity policy, `*` does not make MinIO ignore the resources.
         if source.actions.patterns.remove("*") {
             source.actions.patterns.insert("s3:*".to_owned());
         }
-        match translate_statement(source, bucket, &mut changes) {
+        match translate_statement(source, bucket, &budget, &mut changes) {
             Ok(parts) => statements.extend(parts),
+            Err(error @ TranslateError::TranslationTooLong) => return Err(error),
             Err(error) if source.is_denial => return Err(error),
             Err(error) => changes.differs(format!("removed a grant, because {error}")),
         }
@@ -47,7 +50,7 @@ pub fn translate_bucket_policy(
     {
         changes.differs("unsigned requests can never read or change the policy itself");
     }
-    super::report_missing_objects(&grants, &mut changes);
+    super::report_missing_objects(&grants, &budget, &mut changes);
     Ok(Translation {
         document: json!({"Version": source::VERSION, "Statement": statements}).to_string(),
         changes: changes.into_sentences(),
@@ -57,6 +60,7 @@ pub fn translate_bucket_policy(
 fn translate_statement(
     source: &Statement,
     bucket: &BucketName,
+    budget: &Budget,
     changes: &mut Changes,
 ) -> Result<Vec<Value>, TranslateError> {
     // Here, the permission to list includes the stream of events.
@@ -89,8 +93,10 @@ fn translate_statement(
         ));
         conditions = conditions::with(&conditions, "StringLike", "aws:PrincipalArn", &names);
     }
+    let translated = statement::translate_s3(source, &conditions, budget, changes)?;
+    budget.add_output(&translated)?;
     let mut parts = Vec::new();
-    for part in statement::translate_s3(source, &conditions, changes)? {
+    for part in translated {
         let Value::Object(mut part) = part else {
             continue;
         };

@@ -91,13 +91,11 @@ pub(super) fn translate_variables(
         .skip(1)
         .filter_map(|rest| rest.split_once('}'))
     {
-        match common_key(key, changes) {
-            Some(common) if common == key => {}
-            Some(common) => {
-                translated = translated.replace(&format!("${{{key}}}"), &format!("${{{common}}}"));
-            }
-            None => return Err(TranslateError::Unsupported("variable", key.to_owned())),
-        }
+        let unsupported = || TranslateError::Unsupported("variable", key.to_owned());
+        common_key(key, changes).ok_or_else(unsupported)?;
+    }
+    for key in NAME_KEYS {
+        translated = translated.replace(&format!("${{{key}}}"), "${aws:username}");
     }
     Ok(translated)
 }

@@ -3,8 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use cairn_policy::policy::matches_wildcards;
-
+use super::budget::Budget;
 use super::conditions::translate_variables;
 use super::source::{ARN_PREFIX, Changes, Statement, TranslateError};
 
@@ -57,26 +56,32 @@ impl Resources {
 }
 
 /// Whether the resources of `outer` evidently include the buckets of all resources of `inner`.
-pub(super) fn has_buckets_of(outer: &Statement, inner: &Statement) -> bool {
+pub(super) fn has_buckets_of(outer: &Statement, inner: &Statement, budget: &Budget) -> bool {
+    if !are_comparable(outer, inner, budget) {
+        return false;
+    }
     let buckets: Vec<_> = paths(outer).filter_map(bucket_pattern).collect();
     let mut needed = paths(inner).filter_map(|path| path.split('/').next());
-    !outer.resources.is_negated
-        && !inner.resources.is_negated
-        && needed.all(|name| {
-            buckets
-                .iter()
-                .any(|pattern| matches_wildcards(pattern, name))
-        })
+    needed.all(|name| budget.any_matches(&buckets, name))
 }
 
 /// Whether the resources of `outer` evidently include all objects in the buckets of `inner`.
-pub(super) fn has_objects_of(outer: &Statement, inner: &Statement) -> bool {
-    let mut needed = paths(inner)
-        .filter_map(bucket_pattern)
-        .map(|bucket| bucket + "/*");
-    !outer.resources.is_negated
-        && !inner.resources.is_negated
-        && needed.all(|objects| paths(outer).any(|pattern| matches_wildcards(pattern, &objects)))
+pub(super) fn has_objects_of(outer: &Statement, inner: &Statement, budget: &Budget) -> bool {
+    if !are_comparable(outer, inner, budget) {
+        return false;
+    }
+    let patterns: Vec<_> = paths(outer).collect();
+    let mut needed = paths(inner).filter_map(bucket_pattern);
+    needed.all(|bucket| budget.any_matches(&patterns, &(bucket + "/*")))
+}
+
+/// Whether both statements list their resources, and the budget covers reading those. If an inclusion is not
+/// evident, a grant stays narrower and a denial wider.
+fn are_comparable(outer: &Statement, inner: &Statement, budget: &Budget) -> bool {
+    [outer, inner].iter().all(|source| {
+        let mut patterns = source.resources.patterns.iter();
+        !source.resources.is_negated && patterns.all(|pattern| budget.spend(1 + pattern.len() / 8))
+    })
 }
 
 fn paths(source: &Statement) -> impl Iterator<Item = &str> {

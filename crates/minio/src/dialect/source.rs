@@ -6,6 +6,8 @@ use std::fmt::Display;
 use cairn_policy::policy::{PolicyError, compact, matches_wildcards};
 use serde_json::Value;
 
+use super::budget::WILDCARD_ACTIONS_LEN_MAX;
+
 /// The only version of the language in MinIO.
 pub(super) const VERSION: &str = "2012-10-17";
 
@@ -21,6 +23,14 @@ pub enum TranslateError {
     /// The text exceeds the limit.
     #[error("the policy has more than {POLICY_LEN_MAX} bytes")]
     TooLong,
+    /// The actions with wildcards exceed their limit.
+    #[error(
+        "the policy's actions with * or ? have more than {WILDCARD_ACTIONS_LEN_MAX} bytes: join statements, or name the actions"
+    )]
+    TooManyWildcards,
+    /// The translated policy is longer than any that can be stored.
+    #[error("the translated policy is too long: join statements that have the same actions")]
+    TranslationTooLong,
     /// The text is not JSON.
     #[error("the policy is not JSON: {0}")]
     Json(#[from] serde_json::Error),

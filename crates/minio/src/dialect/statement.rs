@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
 
+use super::budget::Budget;
 use super::resources::{Paths, Resources, has_buckets_of, has_objects_of};
 use super::source::{ARN_PREFIX, Changes, Conditions, Statement, TranslateError};
 use super::{actions, conditions};
@@ -14,6 +15,7 @@ const PRIVATE_ACLS: [&str; 2] = ["bucket-owner-full-control", "private"];
 /// Returns the statements that take the place of `source`.
 pub(super) fn translate(
     source: &Statement,
+    budget: &Budget,
     changes: &mut Changes,
 ) -> Result<Vec<Value>, TranslateError> {
     let outside_s3 = actions::outside_s3(source, changes)?;
@@ -22,6 +24,7 @@ pub(super) fn translate(
     };
     let mut writer = StatementWriter {
         source,
+        budget,
         changes,
         statements: Vec::new(),
     };
@@ -61,12 +64,14 @@ pub(super) fn translate(
 pub(super) fn translate_s3(
     source: &Statement,
     conditions: &Conditions,
+    budget: &Budget,
     changes: &mut Changes,
 ) -> Result<Vec<Value>, TranslateError> {
     // Only the check for unknown actions is needed.
     actions::outside_s3(source, changes)?;
     let mut writer = StatementWriter {
         source,
+        budget,
         changes,
         statements: Vec::new(),
     };
@@ -77,6 +82,7 @@ pub(super) fn translate_s3(
 /// Collector of the statements for one statement of MinIO.
 struct StatementWriter<'a> {
     source: &'a Statement,
+    budget: &'a Budget,
     changes: &'a mut Changes,
     statements: Vec<Value>,
 }
@@ -106,7 +112,7 @@ impl StatementWriter<'_> {
         let keeps_wildcard = actions::covers_s3(source)
             && !is_upload_apart
             && (source.is_denial
-                || (has_buckets_of(source, source) && !resources.buckets.is_empty()));
+                || (has_buckets_of(source, source, self.budget) && !resources.buckets.is_empty()));
         if !listed.iter().all(|action| actions::is_on_objects(action)) {
             for bucket in resources.buckets.difference(&resources.objects) {
                 self.changes.rewritten(format!(
@@ -120,7 +126,7 @@ impl StatementWriter<'_> {
                     .rewritten("* and NotAction do not reach IAM, STS or SNS");
             }
             self.add_on(&["s3:*"].into(), &paths, conditions);
-            if source.is_denial && !has_objects_of(source, source) {
+            if source.is_denial && !has_objects_of(source, source, self.budget) {
                 self.deny_object_acls(&resources, conditions);
             }
             return Ok(());

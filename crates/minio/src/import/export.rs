@@ -14,8 +14,13 @@ use rawzip::{CompressionMethod, ZipArchive};
 use serde::Deserialize;
 use serde_json::Value;
 
+use crate::json_memory;
+
 /// Maximum length of an archive in bytes, and of all its files after decompression.
 pub const ARCHIVE_LEN_MAX: u64 = 64 * 1024 * 1024;
+
+/// Maximum estimated memory of all parsed files: enough for about 50,000 service accounts with policies.
+const MEMORY_BYTES_MAX: u64 = 512 * 1024 * 1024;
 
 /// Reason why an export cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -23,6 +28,12 @@ pub enum ExportError {
     /// The archive or its content exceeds `ARCHIVE_LEN_MAX`.
     #[error("the export has more than {} MiB", ARCHIVE_LEN_MAX >> 20)]
     TooLarge,
+    /// With the file of this name, the parsed content would exceed `MEMORY_BYTES_MAX`.
+    #[error(
+        "the export's file {0:?} has too many entries to be read within {limit} MiB of memory: remove unused or oversized ones on MinIO, and export again",
+        limit = MEMORY_BYTES_MAX >> 20
+    )]
+    TooManyEntries(String),
     /// The archive's directory is missing, empty or inconsistent.
     #[error("the export is not a complete zip archive from `mc admin cluster iam export`")]
     NoArchive,
@@ -115,6 +126,7 @@ impl Export {
         }
         let archive = ZipArchive::from_slice(archive).map_err(|_| ExportError::NoArchive)?;
         let (mut export, mut names, mut room) = (Self::default(), BTreeSet::new(), ARCHIVE_LEN_MAX);
+        let mut memory_bytes = 0;
         for header in archive.entries() {
             let header = header.map_err(|_| ExportError::NoArchive)?;
             let name = format!(
@@ -137,6 +149,10 @@ impl Export {
                 (entry.verifying_reader(reader).take(room + 1), Vec::new());
             let len = reader.read_to_end(&mut content).map_err(|_| damaged())?;
             room = room.checked_sub(len as u64).ok_or(ExportError::TooLarge)?;
+            memory_bytes += json_memory::estimate(&content);
+            if memory_bytes > MEMORY_BYTES_MAX {
+                return Err(ExportError::TooManyEntries(name));
+            }
             export.add_file(name, &content)?;
         }
         if names.is_empty() || names.len() as u64 != archive.entries_hint() {
@@ -148,6 +164,17 @@ impl Export {
     /// Whether a user or a service account has this access key. The root's key is in no export.
     pub fn has_key(&self, access_key: &str) -> bool {
         self.users.contains_key(access_key) || self.keys.contains_key(access_key)
+    }
+
+    /// Returns the names of each member's groups.
+    pub(super) fn groups_by_member(&self) -> BTreeMap<&str, Vec<&str>> {
+        let mut memberships = BTreeMap::<&str, Vec<&str>>::new();
+        for (name, group) in &self.groups {
+            for member in group.members.iter().flatten() {
+                memberships.entry(member).or_default().push(name);
+            }
+        }
+        memberships
     }
 
     fn add_file(&mut self, name: String, content: &[u8]) -> Result<(), ExportError> {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cairn_identity::minio::ROOT_STAND_IN;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -10,7 +11,6 @@ use super::step::{
     Definition, GroupDefinition, IdentityKind, KeyDefinition, Outcome, Step, UserDefinition,
 };
 use crate::dialect::{self, Translation};
-use crate::mapping::ROOT_STAND_IN;
 
 /// Claims that only an identity provider gives a service account, besides those that begin with `ldap`.
 const EXTERNAL_CLAIMS: [&str; 4] = ["aud", "iss", "roleArn", "sub"];
@@ -99,8 +99,11 @@ pub fn run<E>(
             group.map(|group| (group, Vec::new())),
         )?;
     }
+    let memberships = export.groups_by_member();
     for (name, user) in &export.users {
-        plan.import(IdentityKind::User, name, plan.user(name, user))?;
+        let groups = memberships.get(name.as_str()).map(Vec::as_slice);
+        let prepared = plan.user(name, user, groups.unwrap_or_default());
+        plan.import(IdentityKind::User, name, prepared)?;
     }
     for (name, key) in &export.keys {
         plan.import(IdentityKind::ServiceAccount, name, plan.key(key))?;
@@ -204,21 +207,14 @@ impl<'a, E> Plan<'a, E> {
             .collect()
     }
 
-    fn user(&self, name: &str, exported: &ExportedUser) -> Prepared {
+    fn user(&self, name: &str, exported: &ExportedUser, groups: &[&str]) -> Prepared {
         let mut user = UserDefinition {
             secret_key: exported.secret_key.clone(),
             is_enabled: exported.status == Status::Enabled,
             policies: self.policies(&self.export.user_mappings, name)?,
             groups: BTreeSet::new(),
         };
-        for (group_name, group) in &self.export.groups {
-            if !group
-                .members
-                .as_ref()
-                .is_some_and(|members| members.contains(name))
-            {
-                continue;
-            }
+        for group_name in groups {
             user.groups
                 .insert(self.require(IdentityKind::Group, group_name)?);
         }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use cairn_identity::minio::ROOT_STAND_IN;
 use cairn_identity::{
     DEFAULT_ACCOUNT, Directory, Group, IdentityError, IdentityService, KeyTerms, Kind, Limits,
     ManagedPolicy, Record, Tag, Transaction, User,
@@ -99,7 +100,7 @@ pub fn active_keys(directory: &Directory) -> Vec<String> {
     directory
         .list::<User>(DEFAULT_ACCOUNT, None)
         .filter(|user| {
-            !user.is_suspended && (is_imported(*user) || user.entity.name == mapping::ROOT_STAND_IN)
+            !user.is_suspended && (is_imported(*user) || user.entity.name == ROOT_STAND_IN)
         })
         .flat_map(|user| &user.keys)
         .filter(|key| key.is_active)
@@ -137,7 +138,7 @@ impl Store<'_, '_> {
         let policy = mapping::policy(self.transaction, &self.step.name, text)?;
         // The original texts are not compared, because MinIO orders their lists at random.
         let document =
-            |policy: &ManagedPolicy| Some(policy.version(policy.default_version)?.document.clone());
+            |policy: &ManagedPolicy| Some(policy.version(policy.default_version)?.effective_document().into_owned());
         if self.stored(&policy).and_then(document) == document(&policy) {
             return Ok(Outcome::Unchanged);
         }
@@ -184,8 +185,9 @@ impl Store<'_, '_> {
         if let Some(old) = user
             .key_terms
             .get(id)
-            .filter(|old| old.policy == terms.policy)
+            .filter(|old| old.effective_policy() == terms.effective_policy())
         {
+            terms.policy.clone_from(&old.policy);
             terms.original_policy.clone_from(&old.original_policy);
         }
         keep_disabled(

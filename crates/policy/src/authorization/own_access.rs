@@ -27,13 +27,21 @@ pub(super) struct ResourceGrant {
 impl OwnAccess {
     /// Evaluates all policies of the requester. Fails if one denies the request.
     pub(super) fn evaluate(request: &Request<'_>, budget: &StepBudget) -> Result<Self, DenyReason> {
+        Self::evaluate_with(&RequestKeys::for_iam(request), budget)
+    }
+
+    /// Like `evaluate`, for the request that `keys` belong to.
+    pub(super) fn evaluate_with(
+        keys: &RequestKeys<'_>,
+        budget: &StepBudget,
+    ) -> Result<Self, DenyReason> {
+        let request = keys.request();
         let Some(identity) = request.requester.principal() else {
             return Ok(Self::default());
         };
-        let keys = RequestKeys::for_iam(request);
         let permissions = identity.permissions();
         let granted = first_grant(
-            &keys,
+            keys,
             budget,
             &permissions.policies,
             DenyReason::ByIdentityPolicy,
@@ -41,7 +49,7 @@ impl OwnAccess {
         let mut limit = None;
         if let Some(boundary) = &permissions.boundary
             && first_grant(
-                &keys,
+                keys,
                 budget,
                 std::slice::from_ref(boundary),
                 DenyReason::ByBoundary,
@@ -51,13 +59,13 @@ impl OwnAccess {
             limit = Some(DenyReason::OutsideBoundary(Arc::clone(&boundary.name)));
         }
         if let Some(policies) = identity.session_policies()
-            && first_grant(&keys, budget, policies, DenyReason::BySessionPolicy)?.is_none()
+            && first_grant(keys, budget, policies, DenyReason::BySessionPolicy)?.is_none()
         {
             limit.get_or_insert(DenyReason::OutsideSessionPolicy);
         }
         let of_key = permissions.key_policy.as_slice();
         if !of_key.is_empty()
-            && first_grant(&keys, budget, of_key, DenyReason::ByKeyPolicy)?.is_none()
+            && first_grant(keys, budget, of_key, DenyReason::ByKeyPolicy)?.is_none()
         {
             limit = Some(DenyReason::OutsideKeyPolicy);
         }

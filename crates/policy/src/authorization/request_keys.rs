@@ -5,7 +5,7 @@ use std::cell::Cell;
 
 use super::{BucketFacts, DenyReason, Request, StepBudget};
 use crate::arn::Arn;
-use crate::context::{KeySource, Value, fold_case};
+use crate::context::{KeySource, POLICY_ALLOWS_OBJECT, Value, fold_case};
 use crate::identity::ANONYMOUS_KEYS;
 use crate::policy::{Evaluation, Policy, PolicyRequest};
 use crate::requester::Requester;
@@ -20,6 +20,10 @@ pub(super) struct RequestKeys<'a> {
     request: &'a Request<'a>,
     is_for_bucket_policy: bool,
     steps_left: Cell<usize>,
+    /// Access to an object for which `request` uses a KMS key.
+    object_access: Option<&'a Request<'a>>,
+    /// Value of `POLICY_ALLOWS_OBJECT` for the policy that is being evaluated.
+    policy_allows_object: Cell<bool>,
 }
 
 impl<'a> RequestKeys<'a> {
@@ -29,15 +33,26 @@ impl<'a> RequestKeys<'a> {
             request,
             is_for_bucket_policy: false,
             steps_left: Cell::new(STEPS_MAX),
+            object_access: None,
+            policy_allows_object: Cell::new(false),
         }
+    }
+
+    /// Adds the access to an object for which the request uses a KMS key.
+    pub(super) const fn with_object_access(mut self, access: Option<&'a Request<'a>>) -> Self {
+        self.object_access = access;
+        self
+    }
+
+    pub(super) const fn request(&self) -> &'a Request<'a> {
+        self.request
     }
 
     /// Returns the keys for the bucket policy.
     pub(super) const fn for_bucket_policy(request: &'a Request<'a>) -> Self {
         Self {
-            request,
             is_for_bucket_policy: true,
-            steps_left: Cell::new(STEPS_MAX),
+            ..Self::for_iam(request)
         }
     }
 
@@ -47,6 +62,11 @@ impl<'a> RequestKeys<'a> {
         policy: &Policy,
         budget: &StepBudget,
     ) -> Result<Evaluation, DenyReason> {
+        if let Some(access) = self.object_access {
+            let evaluation = Self::for_iam(access).evaluate(policy, budget)?;
+            self.policy_allows_object
+                .set(matches!(evaluation, Evaluation::Allow(_)));
+        }
         self.within(budget, |request| policy.evaluate(request))
     }
 
@@ -130,6 +150,9 @@ impl<'a> RequestKeys<'a> {
 
 impl KeySource for RequestKeys<'_> {
     fn values(&self, key: &str) -> Cow<'_, [Value]> {
+        if key.eq_ignore_ascii_case(POLICY_ALLOWS_OBJECT) {
+            return Cow::Owned(vec![Value::Flag(self.policy_allows_object.get())]);
+        }
         if let Some(values) = self.of_resource(key) {
             return Cow::Owned(values);
         }
@@ -144,6 +167,10 @@ impl KeySource for RequestKeys<'_> {
 
     fn principal_arn(&self) -> Option<&Arn> {
         Some(self.request.requester.principal()?.principal_arn())
+    }
+
+    fn has_unknown_tags(&self) -> bool {
+        self.request.context.has_unknown_tags
     }
 
     fn charge(&self, steps: usize) -> bool {

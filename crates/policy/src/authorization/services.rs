@@ -45,6 +45,18 @@ pub fn decide_action(
     resource: &str,
     context: &Context,
 ) -> Decision {
+    decide_action_for_object(identity, action, resource, context, None)
+}
+
+/// Like [`decide_action`], for an action of KMS that serves `object_access`. That request determines the condition
+/// key [`POLICY_ALLOWS_OBJECT`](crate::context::POLICY_ALLOWS_OBJECT), which is false without one.
+pub fn decide_action_for_object(
+    identity: &Identity,
+    action: Action,
+    resource: &str,
+    context: &Context,
+    object_access: Option<&Request<'_>>,
+) -> Decision {
     if !is_open_to_session(identity, action) {
         return Decision::Deny(DenyReason::NotForSession);
     }
@@ -60,10 +72,9 @@ pub fn decide_action(
     let subject = identity.subject();
     let is_owner = subject.is_root() || (subject.is_owner() && action.service() == "kms");
     let requester = Requester::Principal(identity);
-    let own = OwnAccess::evaluate(
-        &request_for(&requester, action, resource, context),
-        &StepBudget::default(),
-    );
+    let request = request_for(&requester, action, resource, context);
+    let keys = RequestKeys::for_iam(&request).with_object_access(object_access);
+    let own = OwnAccess::evaluate_with(&keys, &StepBudget::default());
     own.and_then(|own| own.alone(is_owner)).into()
 }
 

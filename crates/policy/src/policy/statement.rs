@@ -1,6 +1,6 @@
 //! Policy statements.
 
-use crate::context::KeySource;
+use crate::context::{KeySource, POLICY_ALLOWS_OBJECT, normalize_key};
 use crate::requester::{PrincipalMatch, Requester};
 use crate::resource::ResourceKind;
 
@@ -111,7 +111,10 @@ impl Statement {
             .listed()
             .iter()
             .flat_map(ResourcePattern::patterns);
-        !self.conditions.is_empty() || patterns.any(|pattern| pattern.variables().next().is_some())
+        // The decision itself supplies `POLICY_ALLOWS_OBJECT`.
+        let mut keys = self.conditions.iter().flat_map(Condition::keys);
+        keys.any(|key| key != POLICY_ALLOWS_OBJECT)
+            || patterns.any(|pattern| pattern.variables().next().is_some())
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
@@ -261,9 +264,28 @@ impl Statement {
     /// Returns `None` if the statement does not apply to the request. Otherwise returns how its principal
     /// matches the requester.
     pub(super) fn applies(&self, request: &PolicyRequest<'_>) -> Option<PrincipalMatch> {
+        if request.context.has_unknown_tags() && self.keys().any(is_object_tag) {
+            return self.allows_with_some_tags(request);
+        }
         let mut conditions = self.conditions.iter();
         self.concerns(request)
             .filter(|_| conditions.all(|condition| condition.is_met(request.context)))
+    }
+
+    /// Like `applies`, for a statement that depends on unknown tags: a denial does not apply, and a grant applies
+    /// if its other parts do.
+    fn allows_with_some_tags(&self, request: &PolicyRequest<'_>) -> Option<PrincipalMatch> {
+        let resources = self.resources.listed().iter();
+        let mut variables = resources.flat_map(ResourcePattern::variables);
+        let may_hold = |condition: &Condition| {
+            condition.keys().any(is_object_tag) || condition.is_met(request.context)
+        };
+        let matched = self.principals.matches(request.requester, self.effect)?;
+        let may_allow = self.effect == Effect::Allow
+            && self.matches_action(request)
+            && (variables.any(is_object_tag) || self.matches_resource(request))
+            && self.conditions.iter().all(may_hold);
+        may_allow.then_some(matched)
     }
 
     /// Like `applies`, but ignores the conditions.
@@ -339,6 +361,10 @@ impl Principals {
             }
         }
     }
+}
+
+fn is_object_tag(key: &str) -> bool {
+    normalize_key(key).starts_with("s3:existingobjecttag/")
 }
 
 fn parse_effect(value: Option<&Json>) -> Result<Effect, PolicyError> {
