@@ -15,7 +15,7 @@ use http::HeaderMap;
 
 use crate::Gateway;
 use crate::api_error::ApiError;
-use crate::authorize::RequestCaller;
+use crate::authorize::BucketAccess;
 use crate::origin::{self, Origin};
 
 pub(crate) use chosen::ChosenEncryption;
@@ -46,13 +46,13 @@ impl Gateway {
     /// key provider fails.
     pub(crate) async fn open_data_key(
         &self,
-        caller: &RequestCaller,
+        access: &BucketAccess,
         stored: &ObjectHeaders,
         customer: Option<&CustomerKey>,
         usage: CustomerKeyUse,
     ) -> Result<Option<DataKey>, ApiError> {
         if let Some(encryption) = &stored.encryption {
-            authorize_key(&self.keys, caller, DECRYPT, &encryption.mode)?;
+            authorize_key(&self.keys, access, DECRYPT, &encryption.mode)?;
         }
         self.unseal(stored, customer, usage).await
     }
@@ -117,12 +117,12 @@ impl Gateway {
     /// See `open_data_key`.
     pub(crate) async fn part_options(
         &self,
-        caller: &RequestCaller,
+        access: &BucketAccess,
         upload: &ObjectHeaders,
         customer: Option<&CustomerKey>,
         part: u16,
     ) -> Result<StageOptions, ApiError> {
-        let key = self.open_data_key(caller, upload, customer, CustomerKeyUse::Upload);
+        let key = self.open_data_key(access, upload, customer, CustomerKeyUse::Upload);
         Ok(StageOptions {
             storage_class: upload.storage_class,
             encryption: key.await?.zip(upload.encryption.as_deref().cloned()),

@@ -191,9 +191,8 @@ impl Gateway {
             let action = object.map_or(REPLICATE_DELETE, |_| REPLICATE_OBJECT);
             access.authorize_remote(action, destination, key)?;
         }
-        // Checksums and bytes need the same permission on the KMS key.
         object.map_or(Ok(()), |object| {
-            self.authorize_checksums(access.caller(), &object.headers)
+            self.authorize_source_key(&access, object)
         })
     }
 

@@ -3,6 +3,7 @@
 
 mod effective;
 mod import;
+mod key_use;
 mod prefix;
 mod rename;
 mod replication;

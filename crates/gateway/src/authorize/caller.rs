@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock};
 
 use cairn_policy::acl::CannedAcl;
 use cairn_policy::authorization::{
-    Decision, Request as IamRequest, StepBudget, decide_action, decide_within, disclose_action,
+    Decision, Request as IamRequest, StepBudget, decide_action_for_object, decide_within, disclose_action,
 };
 use cairn_policy::context::Context;
 use cairn_policy::policy::Policy;
@@ -279,7 +279,7 @@ impl RequestCaller {
     }
 
     /// Authorizes an action on a KMS key. Without `needs_grant`, only an explicit denial counts. `further` has
-    /// the encryption context.
+    /// the encryption context, and `object_access` is the request for which the key is used.
     ///
     /// # Errors
     /// `AccessDenied`.
@@ -289,6 +289,7 @@ impl RequestCaller {
         key_arn: &str,
         needs_grant: bool,
         mut further: Context,
+        object_access: Option<&IamRequest<'_>>,
     ) -> Result<(), ApiError> {
         let Some(identity) = &self.identity else {
             return Ok(());
@@ -299,7 +300,7 @@ impl RequestCaller {
             &format!("s3.{}.amazonaws.com", self.region),
         );
         let context = self.conditions(None, &further);
-        let decision = decide_action(identity, action, key_arn, &context);
+        let decision = decide_action_for_object(identity, action, key_arn, &context, object_access);
         tracing::debug!(%action, %decision, "authorization decided");
         match decision {
             Decision::Deny(reason) if needs_grant || reason.is_final() => {

@@ -49,7 +49,7 @@ impl ChosenEncryption {
         let cached = access.rules();
         let chosen = Self::generate(
             &gateway.keys,
-            access.caller(),
+            access,
             requested,
             &cached.encryption,
         )
@@ -63,7 +63,7 @@ impl ChosenEncryption {
         }
         Self::generate(
             &gateway.keys,
-            access.caller(),
+            access,
             requested,
             &current.encryption,
         )
@@ -91,7 +91,7 @@ impl ChosenEncryption {
     /// on disks without encryption.
     pub(crate) async fn revise(
         &mut self,
-        caller: &RequestCaller,
+        access: &BucketAccess,
         bucket: &BucketEncryption,
         staged: &mut StagedBody,
     ) -> Result<(), ApiError> {
@@ -109,12 +109,12 @@ impl ChosenEncryption {
         let key = (self.sealed.as_ref()).map_or_else(DataKey::generate, |(key, _)| key.clone());
         // Encrypted bytes stay encrypted, even if the cluster's default is off.
         let mode = named.clone().unwrap_or(EncryptionMode::ClusterDefault);
-        authorize_key(&self.keys, caller, GENERATE_DATA_KEY, &mode)?;
+        authorize_key(&self.keys, access, GENERATE_DATA_KEY, &mode)?;
         let encryption = self
             .keys
             .seal(&key, mode, None)
             .await
-            .map_err(|error| key_failure(caller.region(), error))?;
+            .map_err(|error| key_failure(access.caller().region(), error))?;
         if !staged.set_encryption(&key, encryption.clone()) {
             return Err(too_late());
         }
@@ -172,19 +172,19 @@ impl ChosenEncryption {
 
     async fn generate(
         keys: &Keys,
-        caller: &RequestCaller,
+        access: &BucketAccess,
         requested: &RequestedEncryption,
         bucket: &BucketEncryption,
     ) -> Result<Self, ApiError> {
         let named = requested.mode_in(bucket)?;
         let sealed = if named.is_some() || keys.encrypts_by_default().await? {
             let mode = named.clone().unwrap_or(EncryptionMode::ClusterDefault);
-            authorize_key(keys, caller, GENERATE_DATA_KEY, &mode)?;
+            authorize_key(keys, access, GENERATE_DATA_KEY, &mode)?;
             let customer = requested.customer_key().map(wrapping_key);
             Some(
                 keys.generate(mode, customer.as_ref())
                     .await
-                    .map_err(|error| key_failure(caller.region(), error))?,
+                    .map_err(|error| key_failure(access.caller().region(), error))?,
             )
         } else {
             None

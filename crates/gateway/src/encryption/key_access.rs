@@ -45,19 +45,24 @@ impl Gateway {
         version: &ObjectVersion,
         customer: Option<&CustomerKey>,
     ) -> Result<Option<DataKey>, ApiError> {
-        if let Some(encryption) = &version.headers.encryption {
-            let bucket = access.entry();
-            let object = Resource::Object(&bucket.name, &version.key);
-            authorize_for(
-                object,
-                &self.keys,
-                access.caller(),
-                DECRYPT,
-                &encryption.mode,
-            )?;
-        }
+        self.authorize_source_key(access, version)?;
         self.unseal(&version.headers, customer, CustomerKeyUse::Version)
             .await
+    }
+
+    /// Authorizes the decryption of a version that the request's path need not address.
+    ///
+    /// # Errors
+    /// `AccessDenied`.
+    pub(crate) fn authorize_source_key(
+        &self,
+        access: &BucketAccess,
+        version: &ObjectVersion,
+    ) -> Result<(), ApiError> {
+        let Some(encryption) = &version.headers.encryption else {
+            return Ok(());
+        };
+        authorize_for(Some(version), &self.keys, access, DECRYPT, &encryption.mode)
     }
 
     /// Authorizes the use of a version's KMS key as for a copy to the object that the request addresses.
@@ -72,10 +77,8 @@ impl Gateway {
         let Some(encryption) = &version.headers.encryption else {
             return Ok(());
         };
-        let (bucket, caller) = (access.entry(), access.caller());
-        let source = Resource::Object(&bucket.name, &version.key);
-        authorize_for(source, &self.keys, caller, DECRYPT, &encryption.mode)?;
-        authorize_key(&self.keys, caller, GENERATE_DATA_KEY, &encryption.mode)
+        self.authorize_source_key(access, version)?;
+        authorize_key(&self.keys, access, GENERATE_DATA_KEY, &encryption.mode)
     }
 
     /// Authorizes reading the checksums of the request's object or upload. They confirm a guess of the content,
@@ -85,11 +88,11 @@ impl Gateway {
     /// `AccessDenied`.
     pub(crate) fn authorize_checksums(
         &self,
-        caller: &RequestCaller,
+        access: &BucketAccess,
         stored: &ObjectHeaders,
     ) -> Result<(), ApiError> {
         stored.encryption.as_ref().map_or(Ok(()), |encryption| {
-            authorize_key(&self.keys, caller, DECRYPT, &encryption.mode)
+            authorize_key(&self.keys, access, DECRYPT, &encryption.mode)
         })
     }
 }
@@ -100,29 +103,36 @@ impl Gateway {
 /// `AccessDenied`.
 pub(super) fn authorize_key(
     keys: &Keys,
-    caller: &RequestCaller,
+    access: &BucketAccess,
     action: Action,
     mode: &EncryptionMode,
 ) -> Result<(), ApiError> {
-    authorize_for(caller.target.resource(), keys, caller, action, mode)
+    authorize_for(None, keys, access, action, mode)
 }
 
+/// Like `authorize_key`, but for `source` if there is one.
 fn authorize_for(
-    object: Resource<'_>,
+    source: Option<&ObjectVersion>,
     keys: &Keys,
-    caller: &RequestCaller,
+    access: &BucketAccess,
     action: Action,
     mode: &EncryptionMode,
 ) -> Result<(), ApiError> {
     let EncryptionMode::Kms(kms) = mode else {
         return Ok(());
     };
+    let caller = access.caller();
     let name = name_of(keys, &kms.key_id);
     if !caller.acts_for_cluster_root() && !keys.admits(name, caller.owner_name()) {
         let message =
             "The KMS key is not open to this caller. See the setting encryption.key_owners.";
         return Err(S3Error::with_message(Code::AccessDenied, message).into());
     }
+    let entry = access.entry();
+    let object = match source {
+        Some(version) => Resource::Object(&entry.name, &version.key),
+        None => caller.target.resource(),
+    };
     let protected = match object {
         Resource::Object(bucket, _) if kms.is_bucket_key_enabled => Resource::Bucket(bucket),
         _ => object,
@@ -131,12 +141,10 @@ fn authorize_for(
     conditions.add_encryption_context(&protected.to_string(), &kms.context);
     // Like `aws/s3` on AWS, the built-in key is open to all who are not explicitly denied.
     let needs_grant = name != DEFAULT_KEY;
-    caller.authorize_kms(
-        action,
-        &key_arn(caller.region(), name),
-        needs_grant,
-        conditions,
-    )
+    let arn = key_arn(caller.region(), name);
+    access.with_object_access(source, |object_access| {
+        caller.authorize_kms(action, &arn, needs_grant, conditions, object_access)
+    })
 }
 
 /// Returns the name of the key with an id. The empty id stands for the default key.

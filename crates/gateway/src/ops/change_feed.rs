@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cairn_client::Awaited;
 use cairn_engine::Engine;
+use cairn_policy::Action;
 use cairn_s3::change_feed::{ChangesStart, ListChangesInput, feed_status, parse_feed_limits};
 use cairn_s3::code::Code;
 use cairn_s3::operations::Operation;
@@ -13,6 +14,7 @@ use cairn_types::namespace::feed::{FeedId, FeedLimits, FeedPage, Stream};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::settings::{DocumentKind, SettingChange};
 
+use super::event_stream::LISTEN;
 use super::{OperationContext, OperationResult, bucket_settings, with_index};
 use crate::api_error::ApiError;
 use crate::authorize::{BucketAccess, PermissionCheck};
@@ -31,6 +33,9 @@ pub(super) const SKIP_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Number of entries that are read at once when a prefix selects among them.
 const SCAN_LEN: u32 = 1000;
+
+/// Action that only `NotAction` and wide wildcards cover.
+const UNKNOWN_ACTION: Action = Action::new("s3:UnknownAction");
 
 /// Returns the next changes. If there are none, waits for the requested time. A request without the parameter
 /// `changes` is for MinIO's stream of events.
@@ -53,6 +58,10 @@ pub(super) async fn list(context: OperationContext<'_>) -> OperationResult {
             ChangesStart::After(position) => (position.sequence, page_len),
         };
         let page = read(access, after, limit).await?;
+        // A denial of all actions but some is not aimed at events, and need not except MinIO's action.
+        if access.denies(LISTEN) && !access.denies(UNKNOWN_ACTION) {
+            return Err(Code::AccessDenied.into());
+        }
         let (bucket, has_skipped) = (access.entry(), !page.entries.is_empty());
         let list = input.select(&bucket, &page)?;
         drop(page);

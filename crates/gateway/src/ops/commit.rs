@@ -58,7 +58,7 @@ pub(super) async fn commit(
         let rules = access.rules();
         object
             .encryption
-            .revise(access.caller(), &rules.encryption, &mut staged)
+            .revise(access, &rules.encryption, &mut staged)
             .await?;
         let described = ObjectMetadata {
             headers: ObjectHeaders {

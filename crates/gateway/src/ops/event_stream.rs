@@ -42,7 +42,7 @@ const RETENTION_SECONDS: u32 = 600;
 const PAGE_LEN: u32 = 200;
 
 /// MinIO's action for the stream. Only its denial counts.
-const LISTEN: Action = Action::new("s3:ListenBucketNotification");
+pub(super) const LISTEN: Action = Action::new("s3:ListenBucketNotification");
 
 const KEEP_ALIVE: &[u8] = b"{\"Records\":null}\n";
 

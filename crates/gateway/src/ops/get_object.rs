@@ -85,6 +85,10 @@ async fn read(
     if let Some(location) = &object.value.headers.website_redirect
         && context.parts.extensions.get() == Some(&ListenerKind::Website)
     {
+        // The location is all that a visitor gets of the object, so it has the protection of the content.
+        context
+            .gateway
+            .authorize_source_key(access, &object.value)?;
         context
             .gateway
             .check_customer_key(&object.value.headers, None, CustomerKeyUse::Version)
@@ -96,7 +100,7 @@ async fn read(
     } else if input.includes_checksum
         && context
             .gateway
-            .authorize_checksums(access.caller(), &object.value.headers)
+            .authorize_checksums(access, &object.value.headers)
             .is_err()
     {
         object.value.checksum = None;
@@ -106,7 +110,7 @@ async fn read(
     let (customer, usage) = (input.customer_key.as_ref(), CustomerKeyUse::Version);
     let key = if with_content && plan != ReadPlan::NotModified {
         gateway
-            .open_data_key(access.caller(), stored, customer, usage)
+            .open_data_key(access, stored, customer, usage)
             .await?
     } else {
         gateway.check_customer_key(stored, customer, usage).await?;

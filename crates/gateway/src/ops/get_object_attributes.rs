@@ -27,7 +27,7 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
             .await?;
         context
             .gateway
-            .authorize_checksums(access.caller(), &object.value.headers)?;
+            .authorize_checksums(access, &object.value.headers)?;
         let (stored, customer) = (&object.value.headers, input.customer_key.as_ref());
         context
             .gateway

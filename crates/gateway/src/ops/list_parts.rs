@@ -35,7 +35,7 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     }
     let info = &page.value.info;
     let (gateway, customer) = (context.gateway, input.customer_key.as_ref());
-    gateway.authorize_checksums(access.caller(), &info.headers)?;
+    gateway.authorize_checksums(access, &info.headers)?;
     // The checksums of parts reveal something about their content, so they need the SSE-C key.
     if info.checksum.is_some() || customer.is_some() {
         let checked = gateway.check_customer_key(&info.headers, customer, CustomerKeyUse::Upload);

@@ -11,7 +11,6 @@ use cairn_policy::Identity;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::input::RenameObjectInput;
-use cairn_s3::operations::Operation;
 use cairn_types::namespace::data::{Rename, RenameTarget};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::ObjectVersion;
@@ -87,11 +86,8 @@ async fn checked_versions(
     input: &RenameObjectInput,
 ) -> Result<(ObjectVersion, RenameTarget), ApiError> {
     let (access, from, to) = (context.bucket_access()?, &input.source.key, &input.key);
-    let found = access.stored_version(from, None, Operation::GetObject.row().action, false);
-    let source = found
-        .await
-        .map_err(|error| error.with_copy_source(&input.source))?
-        .value;
+    let found = access.rename_source(from).await;
+    let source = found.map_err(|error| error.with_copy_source(&input.source))?;
     note::copy_source(access, &input.source, Some(source.len));
     access
         .authorize_rename_to(to, &source, &context.parts.headers)

@@ -17,7 +17,7 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
     input.check_against(&info)?;
     let (gateway, customer) = (context.gateway, input.customer_key.as_ref());
     let options = gateway.part_options(
-        &context.authorized.caller,
+        context.bucket_access()?,
         &info.headers,
         customer,
         input.number,

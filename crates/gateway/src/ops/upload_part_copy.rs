@@ -28,7 +28,7 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let info = context.upload_info(&input.target).await?;
     let (gateway, customer) = (context.gateway, input.customer_key.as_ref());
     let options = gateway.part_options(
-        &context.authorized.caller,
+        context.bucket_access()?,
         &info.headers,
         customer,
         input.number,

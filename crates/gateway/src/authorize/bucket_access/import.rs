@@ -7,11 +7,14 @@ use cairn_client::Indexed;
 use cairn_engine::{Engine, ReadError};
 use cairn_import::{ImportError, Link, Lookup, Phase, is_at_source};
 use cairn_policy::Action;
+use cairn_policy::authorization::{Decision, may_allow_by_tags};
+use cairn_policy::context::Context;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::operations::Operation;
 use cairn_s3::route::Route;
 use cairn_types::name::ObjectKey;
+use cairn_types::namespace::Refusal;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::ObjectVersion;
 use cairn_types::version::NamedVersion;
@@ -21,7 +24,9 @@ use http::HeaderMap;
 use http::header::USER_AGENT;
 
 use super::BucketAccess;
+use super::stored::listing_of;
 use crate::api_error::ApiError;
+use crate::authorize::permission_check::{ObjectAttributes, PermissionCheck};
 
 /// Time for which a request waits for the source. Clients give up after 30 s or more.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -137,17 +142,70 @@ impl BucketAccess {
         Self::await_source(all).await.map(drop)
     }
 
-    /// Looks up a version under the settings guard, without any permission check.
+    /// Keeps a caller away from the source unless `check` can succeed, or the caller may list the key. Also counts
+    /// the request toward the bucket's rate. Returns whether the caller may learn that the key exists, whatever
+    /// its tags are.
+    ///
+    /// # Errors
+    /// Those of `authorize`.
+    async fn admit_to_source(
+        &self,
+        check: &PermissionCheck,
+        key: &ObjectKey,
+        version: Option<NamedVersion>,
+    ) -> Result<bool, ApiError> {
+        // Versions at the source count as private objects of the bucket's owner.
+        let owner = self.rules().owner.clone();
+        let mut assumed = check.clone();
+        assumed.object = Some(ObjectAttributes::private(&owner));
+        let may_see_key = match self.decide(&assumed).0 {
+            Decision::Allow(_) => true,
+            Decision::Deny(reason) => {
+                !reason.is_final() && self.decide(&listing_of(key)).0.is_allowed()
+            }
+        };
+        let may_succeed = may_see_key
+            || self.with_request(&assumed, |request, _| {
+                may_allow_by_tags(request, &self.caller.budget)
+            });
+        if !may_succeed {
+            // A version in this cluster can have another owner or an ACL.
+            let (engine, bucket) = self.guarded_engine();
+            let stored = engine.objects().head(&bucket, key, version).await;
+            match stored.map_err(ApiError::from) {
+                Ok(stored) => assumed = assumed.with_object(&stored.value, &owner),
+                Err(error) if error.code().status().is_client_error() => {}
+                Err(error) => return Err(error),
+            }
+            self.authorize(assumed).await?;
+        }
+        self.charge_once().await?;
+        Ok(may_see_key)
+    }
+
+    /// Looks up a version under the settings guard. `pending` is the permission that the calling code checks on the
+    /// result; `None` if the request is authorized already.
     pub(super) async fn look_up(
         &self,
         key: &ObjectKey,
         version: Option<NamedVersion>,
         with_content: bool,
+        pending: Option<&PermissionCheck>,
     ) -> Result<Indexed<ObjectVersion>, ApiError> {
         let look_up = |engine: Engine, bucket: Arc<BucketEntry>| async move {
             if let Some(link) = self.import().await? {
-                let Indexed { value, index } =
-                    Self::await_source(link.look_up(key, version)).await?;
+                let may_see_key = match pending {
+                    Some(check) => self.admit_to_source(check, key, version).boxed().await?,
+                    None => true,
+                };
+                let found = link.look_up(key, version).map(move |found| match found {
+                    // Only a key that exists can fail in these ways.
+                    Err(ImportError::Refused(_) | ImportError::Changed) if !may_see_key => {
+                        Ok(Lookup::Absent(Refusal::NoSuchKey))
+                    }
+                    found => found,
+                });
+                let Indexed { value, index } = Self::await_source(found.boxed()).await?;
                 match value {
                     Lookup::Local => {}
                     Lookup::Present(object) => {
@@ -177,10 +235,22 @@ impl BucketAccess {
         action: Action,
         with_content: bool,
     ) -> BoxFuture<'a, Result<Indexed<ObjectVersion>, ApiError>> {
+        self.stored_version_with(key, version, action, with_content, Context::new())
+    }
+
+    /// Like `stored_version`, with further condition keys.
+    pub(super) fn stored_version_with<'a>(
+        &'a self,
+        key: &'a ObjectKey,
+        version: Option<NamedVersion>,
+        action: Action,
+        with_content: bool,
+        conditions: Context,
+    ) -> BoxFuture<'a, Result<Indexed<ObjectVersion>, ApiError>> {
         Box::pin(async move {
             for _ in self.engine.read_attempts() {
                 let object = self
-                    .authorized_version(key, version, action, with_content)
+                    .authorized_version_with(key, version, action, with_content, &conditions)
                     .await?;
                 if !is_at_source(&object.value) {
                     return Ok(object);

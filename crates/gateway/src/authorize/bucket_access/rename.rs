@@ -33,13 +33,23 @@ impl BucketAccess {
         self.authorize(check).await.map(drop)
     }
 
+    /// Looks up a rename's source, and authorizes reading it.
+    ///
+    /// # Errors
+    /// Those of `stored_version`.
+    pub(crate) async fn rename_source(&self, key: &ObjectKey) -> Result<ObjectVersion, ApiError> {
+        let read = Operation::GetObject.row().action;
+        let found = self.stored_version_with(key, None, read, false, self.copy_conditions(key));
+        Ok(found.await?.value)
+    }
+
     /// Checks that no other reading of a rename's source names an object.
     ///
     /// # Errors
     /// `InvalidArgument`, or the metadata is unavailable.
     pub(crate) async fn check_unambiguous(&self, others: &[ObjectKey]) -> Result<(), ApiError> {
         for key in others {
-            match self.look_up(key, None, false).await {
+            match self.look_up(key, None, false, None).await {
                 Ok(_) => {
                     let message = "The rename source fits two objects. Write it as KEY, or as BUCKET/KEY if the key starts with a slash or the bucket's name.";
                     return Err(S3Error::with_message(Code::InvalidArgument, message).into());
@@ -69,7 +79,9 @@ impl BucketAccess {
         };
         if !source.settings.tags.is_empty() {
             let read = Operation::GetObjectTagging.row().action;
-            self.authorize(self.check_on(read, source, None)).await?;
+            let check = self.check_on(read, source, None);
+            self.authorize(check.with_conditions(&self.copy_conditions(&source.key)))
+                .await?;
             self.authorize_setting(setting(Operation::PutObjectTagging), is_included)
                 .await?;
         }
@@ -88,7 +100,16 @@ impl BucketAccess {
         Ok(())
     }
 
-    /// Returns the check for an upload with the settings of `source`. Several sets of headers have that effect,
+    /// Returns the condition keys that each decision about a copy of `source` has.
+    fn copy_conditions(&self, source: &ObjectKey) -> Context {
+        let path = format!("{}/{}", self.entry().name, source.as_str());
+        let mut conditions = Context::new();
+        conditions.add_text("s3:x-amz-copy-source", &path);
+        conditions.add("s3:ObjectCreationOperation", Value::Flag(true));
+        conditions
+    }
+
+    /// Returns the check for a copy with the settings of `source`. Several sets of headers have that effect,
     /// and an allowed one is preferred.
     fn renaming_write(
         &self,
@@ -96,10 +117,8 @@ impl BucketAccess {
         source: &ObjectVersion,
         headers: &HeaderMap,
     ) -> PermissionCheck {
-        let mut write = PermissionCheck::on_object(Operation::RenameObject.row().action, key);
-        write
-            .conditions
-            .add("s3:ObjectCreationOperation", Value::Flag(true));
+        let mut write = PermissionCheck::on_object(Operation::RenameObject.row().action, key)
+            .with_conditions(&self.copy_conditions(&source.key));
         // Only the forms that protect the target satisfy a policy that requires conditional writes.
         if let Some(etag) = text(headers, "if-match").filter(|etag| etag != "*") {
             write.conditions.add_text("s3:if-match", &etag);
@@ -118,6 +137,11 @@ impl BucketAccess {
         let is_canned = |upload: &Context| !upload.get("s3:x-amz-acl").is_empty();
         if source.settings.acl.is_some() && uploads.iter().any(is_canned) {
             uploads.retain(is_canned);
+        }
+        // A copy keeps the metadata with this directive, and without any.
+        for mut upload in uploads.clone() {
+            upload.add_text("s3:x-amz-metadata-directive", "COPY");
+            uploads.push(upload);
         }
         let mut check = write.clone();
         for upload in &uploads {

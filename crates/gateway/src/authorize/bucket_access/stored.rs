@@ -47,7 +47,7 @@ impl BucketAccess {
         // Policies may depend on the object's tags, and ACLs belong to the object.
         let has_policies = self.rules().settings.policy.is_some() || self.caller.has_policies();
         if has_policies || !self.decide(&check).0.is_allowed() {
-            check.object = Some(match self.look_up(key, version, false).await {
+            check.object = Some(match self.look_up(key, version, false, None).await {
                 Ok(object) => ObjectAttributes::of_version(&object.value, &self.rules().owner),
                 Err(error) if matches!(error.code(), Code::NoSuchKey | Code::NoSuchVersion) => {
                     ObjectAttributes::private(&self.new_object_owner())
@@ -89,7 +89,8 @@ impl BucketAccess {
         let check = PermissionCheck::on_object(action, key)
             .with_version(version)
             .with_conditions(conditions);
-        match self.look_up(key, version, with_content).await {
+        let found = self.look_up(key, version, with_content, Some(&check)).await;
+        match found {
             Ok(object) => {
                 let check = check.with_object(&object.value, &self.rules().owner);
                 self.authorize(check).await?;
@@ -145,9 +146,7 @@ impl BucketAccess {
         {
             return denied;
         }
-        let mut list = PermissionCheck::on_bucket(LIST_BUCKET);
-        list.conditions.add_text("s3:prefix", key.as_str());
-        match self.authorize(list).await {
+        match self.authorize(listing_of(key)).await {
             Ok(_) => missing,
             Err(error) => match self.decide(&check).0 {
                 // The error must be the same as if the object existed.
@@ -158,4 +157,11 @@ impl BucketAccess {
             },
         }
     }
+}
+
+/// Returns the permission that reveals whether a key exists.
+pub(super) fn listing_of(key: &ObjectKey) -> PermissionCheck {
+    let mut list = PermissionCheck::on_bucket(LIST_BUCKET);
+    list.conditions.add_text("s3:prefix", key.as_str());
+    list
 }

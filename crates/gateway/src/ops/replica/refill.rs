@@ -80,7 +80,7 @@ async fn replace(
         (None, encrypted_len(stored.len))
     } else {
         let opening = gateway.open_data_key(
-            access.caller(),
+            access,
             &version.headers,
             None,
             CustomerKeyUse::Version,
