@@ -191,9 +191,7 @@ impl Gateway {
             let action = object.map_or(REPLICATE_DELETE, |_| REPLICATE_OBJECT);
             access.authorize_remote(action, destination, key)?;
         }
-        object.map_or(Ok(()), |object| {
-            self.authorize_source_key(&access, object)
-        })
+        object.map_or(Ok(()), |object| self.authorize_source_key(&access, object))
     }
 
     /// Returns the identity that the role or the author of a bucket's rules has now.

@@ -82,9 +82,7 @@ async fn examine(
     server.check_rights(bucket).await?;
     let (obstacle, here) = match settings::stored(engine, &name).await {
         Ok(here) => (local_obstacle(engine, &here).await?, Some(here)),
-        Err(QueryError::Refused(Refusal::NoSuchBucket)) => {
-            (None, None)
-        }
+        Err(QueryError::Refused(Refusal::NoSuchBucket)) => (None, None),
         Err(error) => return Err(error.into()),
     };
     let mut plan = settings::preview(engine, server, &name, here.as_ref()).await?;

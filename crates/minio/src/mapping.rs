@@ -142,7 +142,9 @@ pub fn policy(
     let mut policy: ManagedPolicy = stored_or_new(transaction, name)?;
     let (document, original) = (translate(text)?, Some(text.to_owned()));
     let current = policy.version(policy.default_version);
-    if current.is_some_and(|version| version.effective_document() == document && version.original == original) {
+    if current.is_some_and(|version| {
+        version.effective_document() == document && version.original == original
+    }) {
         return Ok(policy);
     }
     if policy.versions.len() >= Limits::POLICY_VERSIONS {

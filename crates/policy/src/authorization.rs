@@ -43,7 +43,8 @@ pub use decision::{AllowReason, Decision, DenyReason, PolicyStatement};
 pub use disclosure::{disclose, disclose_action};
 pub use replication::{is_granted_by_name, trusts_service};
 pub use services::{
-    TrustCaller, TrustRequest, decide_action, decide_action_for_object, decide_topic, decide_trust, may_operate,
+    TrustCaller, TrustRequest, decide_action, decide_action_for_object, decide_topic, decide_trust,
+    may_operate,
 };
 
 use own_access::{OwnAccess, ResourceGrant};

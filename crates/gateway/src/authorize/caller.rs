@@ -7,7 +7,8 @@ use std::sync::{Arc, LazyLock};
 
 use cairn_policy::acl::CannedAcl;
 use cairn_policy::authorization::{
-    Decision, Request as IamRequest, StepBudget, decide_action_for_object, decide_within, disclose_action,
+    Decision, Request as IamRequest, StepBudget, decide_action_for_object, decide_within,
+    disclose_action,
 };
 use cairn_policy::context::Context;
 use cairn_policy::policy::Policy;

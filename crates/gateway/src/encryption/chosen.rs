@@ -47,13 +47,7 @@ impl ChosenEncryption {
     ) -> Result<Self, ApiError> {
         let is_inline = len.is_some_and(|len| gateway.engine.is_inline(len));
         let cached = access.rules();
-        let chosen = Self::generate(
-            &gateway.keys,
-            access,
-            requested,
-            &cached.encryption,
-        )
-        .await;
+        let chosen = Self::generate(&gateway.keys, access, requested, &cached.encryption).await;
         if matches!(&chosen, Ok(chosen) if chosen.sealed.is_some() || is_inline) {
             return chosen;
         }
@@ -61,13 +55,7 @@ impl ChosenEncryption {
         if current.encryption == cached.encryption {
             return chosen;
         }
-        Self::generate(
-            &gateway.keys,
-            access,
-            requested,
-            &current.encryption,
-        )
-        .await
+        Self::generate(&gateway.keys, access, requested, &current.encryption).await
     }
 
     /// Returns the sealed data key for `ObjectHeaders::encryption`.

@@ -23,7 +23,11 @@ const REVEALING: [(DocumentKind, &str, &str); 4] = [
 pub(super) fn review(translation: &mut Translation<'_>, owner: &CanonicalId) {
     let here = translation.here;
     let bucket = translation.bucket;
-    if here.acl.as_ref().is_some_and(|acl| acl.grants_to_others(owner)) {
+    if here
+        .acl
+        .as_ref()
+        .is_some_and(|acl| acl.grants_to_others(owner))
+    {
         if here.documents.contains_key(&DocumentKind::Import) {
             // The start has reset the ACL, so somebody has set this one with the import in view.
             note_kept(translation, "ACL", "get-bucket-acl");

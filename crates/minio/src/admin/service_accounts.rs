@@ -151,7 +151,10 @@ fn edit<'u>(scope: &Scope<'_>, user: &'u mut User, id: &str) -> Result<&'u KeyTe
 }
 
 fn require_issuing(scope: &Scope<'_>, user: &User) -> Result<()> {
-    if user.is_root_stand_in() && !scope.is_root() && !scope.own_user().is_some_and(User::is_root_stand_in) {
+    if user.is_root_stand_in()
+        && !scope.is_root()
+        && !scope.own_user().is_some_and(User::is_root_stand_in)
+    {
         return Err(error::not_permitted());
     }
     scope.require_on_keys("iam:CreateAccessKey", user)

@@ -137,8 +137,14 @@ impl Store<'_, '_> {
     fn policy(&mut self, text: &str) -> Result<Outcome, Abort> {
         let policy = mapping::policy(self.transaction, &self.step.name, text)?;
         // The original texts are not compared, because MinIO orders their lists at random.
-        let document =
-            |policy: &ManagedPolicy| Some(policy.version(policy.default_version)?.effective_document().into_owned());
+        let document = |policy: &ManagedPolicy| {
+            Some(
+                policy
+                    .version(policy.default_version)?
+                    .effective_document()
+                    .into_owned(),
+            )
+        };
         if self.stored(&policy).and_then(document) == document(&policy) {
             return Ok(Outcome::Unchanged);
         }

@@ -79,12 +79,8 @@ async fn replace(
         }
         (None, encrypted_len(stored.len))
     } else {
-        let opening = gateway.open_data_key(
-            access,
-            &version.headers,
-            None,
-            CustomerKeyUse::Version,
-        );
+        let opening =
+            gateway.open_data_key(access, &version.headers, None, CustomerKeyUse::Version);
         (opening.await?, stored.len)
     };
     let declared = context.body_declaration()?;
