@@ -10,6 +10,7 @@
 //!
 //! The leader of each data group takes the first step. The census finds the unreferenced blobs, and passes them to
 //! the [`Collector`] once per interval. Only removed placement groups, which no census covers, are searched here.
+//! Repair passes those with damage early, without the first step.
 //!
 //! Age is judged by the clock of the blob's group. Nothing happens while the collector is switched off, as it
 //! is after a restore of the metadata: blobs that were committed after the backup look like orphans.
@@ -82,6 +83,24 @@ impl Collector {
 
     pub(crate) async fn begin_round(&self) -> Round<'_> {
         Round::begin(&self.workers, self.config.collect_age).await
+    }
+
+    /// Removes the unreferenced ones among `damaged` whatever their age, unless the collector is off. A write that
+    /// has not committed its blob yet then fails.
+    pub(crate) async fn remove_damaged(
+        &self,
+        disk: DiskId,
+        group: GroupId,
+        damaged: &[BlobId],
+    ) -> Result<(), CollectError> {
+        if !may_collect(&self.workers) {
+            return Err(CollectError::Off);
+        }
+        let mut remover = ShardRemover::new(self.workers.clock.clone());
+        for page in damaged.chunks(PAGE) {
+            remove_orphans(&self.workers, &mut remover, Some(disk), group, page).await?;
+        }
+        Ok(())
     }
 
     pub(crate) fn end_round(&self) {

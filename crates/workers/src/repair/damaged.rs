@@ -1,9 +1,12 @@
 //! Rewrites the shards in which reads or the scrub have found damage.
+//!
+//! A blob that nothing refers to has no committed root, so its shards cannot be rewritten. The collector removes
+//! it instead, because its damage would count against the disk until the blob is old enough for an orphan.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
-use cairn_runtime::Backoff;
+use cairn_runtime::{Backoff, polling};
 use cairn_types::id::{BlobId, DiskId};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -18,6 +21,22 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Maximum number of blobs that are repaired together.
 const PAGE_LEN: usize = 500;
 
+/// Time in which a write may still commit a damaged blob, which is then repaired. A later commit is refused.
+const COMMIT_GRACE: Duration = Duration::from_secs(20);
+
+/// Damaged blobs that nothing refers to, with the times at which that was first seen, on the monotonic clock.
+type Unreferenced = BTreeMap<BlobId, Duration>;
+
+/// Result of an attempt to repair a disk.
+#[derive(Debug, Default)]
+struct Outcome {
+    /// Number of shards that were restored.
+    restored: usize,
+    /// Number of shards of the damaged blobs that are still not intact.
+    lacking: usize,
+    unreferenced: Unreferenced,
+}
+
 /// Repair of the damage on one disk. Times are on the monotonic clock.
 #[derive(Debug, Default)]
 struct DiskRepair {
@@ -29,6 +48,7 @@ struct DiskRepair {
     /// Time of the next attempt in any case.
     retry_at: Duration,
     backoff: Backoff,
+    unreferenced: Unreferenced,
 }
 
 /// Repairs the damage that the nodes report, forever. Each disk is handled on its own.
@@ -44,12 +64,15 @@ pub(super) async fn run(term: &Term<'_>) {
             let is_due = now >= repair.ready_at && (is_new || now >= repair.retry_at);
             if is_due && !repair.is_running {
                 (repair.is_running, repair.damaged_cells) = (true, damaged_cells);
-                running.push(attempt(term, disk, is_new));
+                let unreferenced = std::mem::take(&mut repair.unreferenced);
+                running.push(attempt(term, disk, is_new, unreferenced));
             }
         }
         tokio::select! {
-            Some((disk, fruitless)) = running.next() => {
-                repairs.entry(disk).or_default().finish(fruitless, term.now());
+            Some((disk, fruitless, unreferenced)) = running.next() => {
+                let repair = repairs.entry(disk).or_default();
+                repair.unreferenced = unreferenced;
+                repair.finish(fruitless, term.now());
             }
             () = tokio::time::sleep(CHECK_INTERVAL) => {}
         }
@@ -68,35 +91,74 @@ impl DiskRepair {
     }
 }
 
-/// Tries to repair a disk. Returns the disk, and the duration of the attempt if it has restored nothing.
-async fn attempt(term: &Term<'_>, disk: DiskId, is_new: bool) -> (DiskId, Option<Duration>) {
+/// Tries to repair a disk. Returns the disk, the duration of the attempt if it has restored nothing, and the
+/// successor of `known`.
+async fn attempt(
+    term: &Term<'_>,
+    disk: DiskId,
+    is_new: bool,
+    known: Unreferenced,
+) -> (DiskId, Option<Duration>, Unreferenced) {
     let started = term.now();
-    let (restored, lacking) = repair_disk(term, disk).await.unwrap_or_else(|error| {
-        tracing::debug!(%error, %disk, "failed to repair damaged shards");
-        (0, 0)
-    });
-    if restored > 0 {
-        tracing::info!(%disk, shards = restored, "rewrote damaged shards");
+    let outcome = match repair_disk(term, disk, &known).await {
+        Ok(outcome) => outcome,
+        Err(error) => {
+            tracing::debug!(%error, %disk, "failed to repair damaged shards");
+            return (disk, Some(term.since(started)), known);
+        }
+    };
+    if outcome.restored > 0 {
+        tracing::info!(%disk, shards = outcome.restored, "rewrote damaged shards");
     }
-    if is_new && lacking > 0 {
+    if is_new && outcome.lacking > 0 {
         term.census.request();
     }
-    (disk, (restored == 0).then(|| term.since(started)))
+    remove_overdue(term, disk, &outcome.unreferenced).await;
+    let fruitless = (outcome.restored == 0).then(|| term.since(started));
+    (disk, fruitless, outcome.unreferenced)
 }
 
-/// Returns the numbers of shards of the damaged blobs that were restored, and that are still not intact.
-async fn repair_disk(term: &Term<'_>, disk: DiskId) -> Result<(usize, usize), StepError> {
+async fn repair_disk(
+    term: &Term<'_>,
+    disk: DiskId,
+    known: &Unreferenced,
+) -> Result<Outcome, StepError> {
     let damaged = term.shards.list_damaged(disk).await?;
     let blobs: Vec<BlobId> = damaged.into_iter().map(|(blob, _)| blob).collect();
     let is_selected = |member| member == disk;
-    let (mut restored, mut lacking) = (0, 0);
+    let mut outcome = Outcome::default();
     for (group, blobs) in by_data_group(blobs) {
         for page in blobs.chunks(PAGE_LEN) {
             let entries = term.blobs.entries(group, page).await?;
+            let referenced: BTreeSet<BlobId> = entries.iter().map(|one| one.extent.blob).collect();
+            for blob in page {
+                if !referenced.contains(blob) {
+                    let since = known.get(blob).copied().unwrap_or_else(|| term.now());
+                    outcome.unreferenced.insert(*blob, since);
+                }
+            }
             let (_, restoration) = survey_and_restore(term, entries, &is_selected).await?;
-            restored += restoration.restored;
-            lacking += restoration.lacking.len();
+            outcome.restored += restoration.restored;
+            outcome.lacking += restoration.lacking.len();
         }
     }
-    Ok((restored, lacking))
+    Ok(outcome)
+}
+
+/// Passes the blobs to the collector whose grace has ended.
+async fn remove_overdue(term: &Term<'_>, disk: DiskId, unreferenced: &Unreferenced) {
+    let Some(collector) = term.collector else {
+        return;
+    };
+    let grace = polling::scaled(COMMIT_GRACE);
+    let overdue = by_data_group(
+        (unreferenced.iter())
+            .filter(|(_, since)| term.since(**since) >= grace)
+            .map(|(blob, _)| *blob),
+    );
+    for (group, blobs) in overdue {
+        if let Err(error) = collector.remove_damaged(disk, group, &blobs).await {
+            tracing::debug!(%error, %disk, "failed to remove damaged orphans");
+        }
+    }
 }
