@@ -12,9 +12,10 @@
 use std::time::Duration;
 
 use cairn_census::reports::Obstacle;
+use cairn_client::topology::Layout;
 use cairn_client::{Blobs, MetaClient};
 use cairn_runtime::Mutex;
-use cairn_types::id::{BlobId, Epoch, GroupId};
+use cairn_types::id::{BlobId, GroupId};
 use cairn_types::namespace::data::FreedBlob;
 
 /// Time for which a move waits for a backup that has not failed. A change of the topology is shipped at once.
@@ -72,17 +73,33 @@ pub(crate) async fn releasable(blobs: &Blobs, group: GroupId, page: &[FreedBlob]
     released.map(|freed| freed.blob).collect()
 }
 
-/// Waits until the backup has the topology of `epoch`, if a backup is configured.
+/// Returns the next step for an operator whose work waits for the backup.
+pub(crate) async fn advice(blobs: &Blobs, layout: &Layout) -> &'static str {
+    if layout.controls().is_quiet
+        && let Ok(Some(backup)) = blobs.backup().await
+        && !backup.is_on_disks
+    {
+        "a quiet store writes nothing to backup.url; if this is the real one, run `cairn admin promote`"
+    } else {
+        "see `cairn admin backup`"
+    }
+}
+
+/// Waits until the backup has the topology of `layout`, if a backup is configured.
 ///
 /// # Errors
-/// When the backup fails or is late.
-pub(crate) async fn await_topology(blobs: &Blobs, epoch: Epoch) -> Result<(), Obstacle> {
+/// When the backup fails, is late or is held back.
+pub(crate) async fn await_topology(blobs: &Blobs, layout: &Layout) -> Result<(), Obstacle> {
+    let epoch = layout.topology().epoch;
     let shipping = async {
         loop {
             match blobs.backup().await {
                 Ok(None) => return true,
                 Ok(Some(backup)) if backup.saved_topology_epoch >= epoch.get() => return true,
                 Ok(Some(backup)) if !backup.log_error.is_empty() => return false,
+                Ok(Some(backup)) if layout.controls().is_quiet && !backup.is_on_disks => {
+                    return false;
+                }
                 Ok(Some(_)) | Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
             }
         }
@@ -91,7 +108,10 @@ pub(crate) async fn await_topology(blobs: &Blobs, epoch: Epoch) -> Result<(), Ob
         Ok(true) => Ok(()),
         Ok(false) | Err(_) => Err(Obstacle {
             reason: "a move cannot finish until the backup of the metadata has it".to_owned(),
-            advice: "see `cairn admin backup`, and keep the old disks until then".to_owned(),
+            advice: format!(
+                "{}, and keep the old disks until then",
+                advice(blobs, layout).await
+            ),
         }),
     }
 }

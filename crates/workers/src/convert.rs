@@ -48,7 +48,7 @@ const PASS_RETRY_INTERVAL: Duration = Duration::from_mins(5);
 const MAX_NOTE_LEN: usize = 300;
 
 /// Note of a conversion that may replace no more blobs for now.
-const BACKUP_NOTE: &str = "waiting for the backup of the metadata: see `cairn admin backup`";
+const BACKUP_NOTE: &str = "waiting for the backup of the metadata";
 
 /// Position before all blobs.
 const START: BlobId = BlobId::from_bits(0);
@@ -328,7 +328,8 @@ impl Converter {
             let (mut entries, after) = conversion::page(&blobs, layout, &is_selected, from).await?;
             entries.retain(|entry| job.covers(entry) && destinations.is_due(entry));
             if !entries.is_empty() && !backup::has_room(&self.meta).await {
-                BACKUP_NOTE.clone_into(&mut job.note);
+                let advice = backup::advice(&blobs, layout).await;
+                job.note = format!("{BACKUP_NOTE}: {advice}");
                 return Ok((RoundResult::Idle, Some(from)));
             }
             // The time starts after the first query, so that a round makes progress however slow that is.

@@ -197,6 +197,14 @@ fn objects_that_were_converted_or_drained_while_the_backup_was_away_survive_a_re
     cluster.run(&["up"]);
     assert_readable(&runtime, &cluster, &kept);
 
+    let drain = json(&cluster, &["drain", "storage-1"], 0);
+    assert!(drain["warnings"].to_string().contains("promote"), "{drain}");
+    await_output("status", "`cairn admin promote`, and keep the old disks");
+    assert_refused(
+        &cluster.admin(&["add-groups", "--total=3"]),
+        "cairn admin promote",
+    );
+
     assert_eq!(json(&cluster, &["collector", "on"], 0)["is_quiet"], false);
     json(&cluster, &["convert", "--all", "--wait"], 0);
     json(&cluster, &["drain", "storage-1", "--wait"], 0);

@@ -6,7 +6,8 @@ use cairn_types::id::GroupId;
 use cairn_types::namespace::{DATA_GROUPS_VERSION, MAX_DATA_GROUPS, MaintenanceMutation};
 use serde::{Deserialize, Serialize};
 
-use super::{Admin, clock};
+use super::{Admin, backup, clock};
+use crate::inspect::history::NO_BACKUP_WHILE_QUIET;
 use crate::inspect::query_meta_nodes;
 use crate::model::error::ChangeError;
 
@@ -74,6 +75,11 @@ pub(crate) async fn run(admin: &Admin, request: AddGroups) -> Result<AddedGroups
         return Err(ChangeError::refused(
             "the system clock has made a step: see `cairn admin clock` first",
         ));
+    }
+    if added > 0 && backup::is_held_back(manager).await {
+        return Err(ChangeError::Refused(format!(
+            "new groups wait for the backup, and {NO_BACKUP_WHILE_QUIET}"
+        )));
     }
     if added > 0 && !is_dry_run {
         let metadata = query_meta_nodes(&manager.meta, &layout).await;

@@ -85,6 +85,15 @@ async fn of_metadata(manager: &ClusterManager) -> Backup {
     with_scope(manager, Backup::of(&metadata))
 }
 
+/// Returns whether the metadata is not backed up because the store is quiet. Moves and new groups then wait.
+pub(crate) async fn is_held_back(manager: &ClusterManager) -> bool {
+    if !manager.topology.current().controls().is_quiet {
+        return false;
+    }
+    let backup = of_metadata(manager).await;
+    backup.location.is_some() && !backup.is_on_disks
+}
+
 /// Points out that this is not the backup of everything, which the same commands make with `backup.url`.
 fn with_scope(manager: &ClusterManager, mut backup: Backup) -> Backup {
     if manager

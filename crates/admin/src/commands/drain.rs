@@ -8,7 +8,8 @@ use cairn_client::topology::Layout;
 use cairn_types::id::DiskId;
 use serde::{Deserialize, Serialize};
 
-use super::Admin;
+use super::{Admin, backup};
+use crate::inspect::history::NO_BACKUP_WHILE_QUIET;
 pub use crate::manage::outlook::Move;
 use crate::manage::outlook::{Outlook, groups_on, node_name};
 use crate::model::error::ChangeError;
@@ -53,7 +54,7 @@ pub struct DrainStatus {
     /// Forecast of the moves that have not begun; empty except at the start. The coordinator may choose other
     /// disks.
     pub moves: Vec<Move>,
-    /// Ways in which the cluster is less safe after the drain.
+    /// Ways in which the cluster is less safe after the drain, and reasons why the drain will wait.
     pub warnings: Vec<String>,
     /// Whether repair, which performs the moves, is paused.
     pub is_paused: bool,
@@ -95,6 +96,10 @@ pub(crate) async fn run(admin: &Admin, request: DrainRequest) -> Result<DrainSta
         status.moves = outlook.describe(&own.copied().collect::<Vec<_>>());
         status.warnings = warnings(&outlook.layout, &moves);
         status.warnings.extend(narrowing);
+        if status.placement_groups > 0 && backup::is_held_back(manager).await {
+            let warning = format!("the drain waits for the backup, and {NO_BACKUP_WHILE_QUIET}");
+            status.warnings.push(warning);
+        }
         if request.action == DrainAction::DryRun {
             let groups = counted(status.placement_groups, "placement group");
             let size = Size(status.bytes);

@@ -107,9 +107,7 @@ impl FencedMoves {
         if self.0.values().all(is_exempt) {
             return None;
         }
-        let obstacle = backup::await_topology(&term.blobs, layout.topology().epoch)
-            .await
-            .err()?;
+        let obstacle = backup::await_topology(&term.blobs, layout).await.err()?;
         self.0.retain(|_, fenced| is_exempt(fenced));
         Some(obstacle)
     }
