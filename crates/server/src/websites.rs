@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::Result;
+use cairn_admin::SelfChecks;
 use cairn_config::Config;
 use cairn_gateway::listen::{self, ConnectionSlots, Listener, ListenerKind};
 use cairn_gateway::{Gateway, Websites};
@@ -13,12 +14,17 @@ use crate::gateway::trusted_proxies;
 use crate::{certificate, clients};
 
 /// Binds the configured addresses. A task in `tasks` follows the changes of the certificates.
-pub(crate) async fn bind(config: &Config, tasks: &Tasks) -> Result<Vec<Listener>> {
+pub(crate) async fn bind(
+    config: &Config,
+    checks: &SelfChecks,
+    tasks: &Tasks,
+) -> Result<Vec<Listener>> {
     let [plain, secure] = config.website.addresses()?;
     let tls = match secure {
-        Some(_) => {
-            Some(certificate::directory::load(&config.website.certificate_directory, tasks).await?)
-        }
+        Some(_) => Some(
+            certificate::directory::load(&config.website.certificate_directory, checks, tasks)
+                .await?,
+        ),
         None => None,
     };
     let mut listeners = Vec::new();

@@ -48,6 +48,23 @@ pub(super) fn check(
     findings
 }
 
+/// Returns a warning for the last 30 days of a certificate, and a problem for the last 7. For a short lifetime, the
+/// limits are a quarter and a tenth of it, because cert-manager and Certbot renew when a third is left.
+pub(super) fn certificate_finding(
+    certificate: &ReportedCertificate,
+    now: Timestamp,
+) -> Option<FindingKind> {
+    let lifetime = certificate.not_after.saturating_sub(certificate.not_before);
+    let left = certificate.not_after.saturating_sub(now.as_secs());
+    if left <= (lifetime / 10).min(7 * DAY_SECONDS) {
+        Some(FindingKind::CertificateExpiring)
+    } else if left <= (lifetime / 4).min(30 * DAY_SECONDS) {
+        Some(FindingKind::CertificateRenewalDue)
+    } else {
+        None
+    }
+}
+
 impl CheckedProcess<'_> {
     fn check_restart(&self) -> Option<Finding> {
         let obstacle = &self.report.restart_obstacle;
@@ -59,22 +76,13 @@ impl CheckedProcess<'_> {
         })
     }
 
-    /// Reports the last 30 days of a certificate, the last 7 as a problem. For a short lifetime, the limits are a
-    /// quarter and a tenth of it, because cert-manager and Certbot renew when a third is left.
     fn check_certificate(
         &self,
         certificate: &ReportedCertificate,
         now: Timestamp,
     ) -> Option<Finding> {
-        let lifetime = certificate.not_after.saturating_sub(certificate.not_before);
+        let kind = certificate_finding(certificate, now)?;
         let left = certificate.not_after.saturating_sub(now.as_secs());
-        let kind = if left <= (lifetime / 10).min(7 * DAY_SECONDS) {
-            FindingKind::CertificateExpiring
-        } else if left <= (lifetime / 4).min(30 * DAY_SECONDS) {
-            FindingKind::CertificateRenewalDue
-        } else {
-            return None;
-        };
         let end = if left == 0 {
             let end_ms = certificate.not_after.saturating_mul(1000);
             format!("expired at {}", Time(end_ms))
@@ -96,6 +104,11 @@ impl CheckedProcess<'_> {
                  `cairn admin ca issue --directory CA_DIRECTORY --role {} --node {name}`",
                 role.name()
             ),
+            _ if setting.starts_with("website.") => {
+                "renew it, for example with `certbot renew`, or delete its folder if the website is gone; no restart \
+                 is needed"
+                    .to_owned()
+            }
             _ => "renew it, for example with `certbot renew`, and replace its two files; no restart is needed"
                 .to_owned(),
         }

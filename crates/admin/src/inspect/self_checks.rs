@@ -5,6 +5,9 @@ use std::sync::Arc;
 
 use cairn_client::reports::{ProcessReport, ReportedCertificate};
 use cairn_runtime::Mutex;
+use cairn_types::time::Timestamp;
+
+use super::reported::certificate_finding;
 
 /// Maximum length of `ProcessReport::restart_obstacle` in bytes.
 const OBSTACLE_LEN_MAX: usize = 400;
@@ -20,6 +23,7 @@ pub type AbandonedUploads = BTreeMap<String, u64>;
 struct CheckResults {
     obstacles: BTreeMap<&'static str, String>,
     certificates: BTreeMap<String, ReportedCertificate>,
+    website_certificate: Option<ReportedCertificate>,
     abandoned_uploads: AbandonedUploads,
 }
 
@@ -43,6 +47,16 @@ impl SelfChecks {
         self.0.lock().certificates.insert(setting, certificate);
     }
 
+    /// Records the most urgent of the websites' certificates, if any needs a renewal. A report has room for only one.
+    pub fn set_website_certificates(&self, certificates: Vec<ReportedCertificate>, now: Timestamp) {
+        let due = certificates.into_iter().filter_map(|certificate| {
+            let is_warning = certificate_finding(&certificate, now)?.is_warning();
+            Some(((is_warning, certificate.not_after), certificate))
+        });
+        let most_urgent = due.min_by_key(|(urgency, _)| *urgency);
+        self.0.lock().website_certificate = most_urgent.map(|(_, certificate)| certificate);
+    }
+
     /// Records the result of a search for abandoned uploads.
     pub fn set_abandoned_uploads(&self, uploads: AbandonedUploads) {
         self.0.lock().abandoned_uploads = uploads;
@@ -53,9 +67,11 @@ impl SelfChecks {
     pub fn add_to(&self, report: ProcessReport) -> ProcessReport {
         let results = self.0.lock();
         let obstacle = results.obstacles.values().next();
+        let certificates = results.certificates.values();
+        let certificates = certificates.chain(&results.website_certificate);
         ProcessReport {
             restart_obstacle: obstacle.cloned().unwrap_or_default(),
-            certificates: results.certificates.values().cloned().collect(),
+            certificates: certificates.cloned().collect(),
             ..report
         }
     }

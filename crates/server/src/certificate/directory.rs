@@ -1,16 +1,20 @@
 //! Certificates of websites: one in each folder of a directory. A bad one affects no other.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use cairn_admin::SelfChecks;
+use cairn_client::reports::ReportedCertificate;
 use cairn_gateway::{Certificate, Tls};
+use cairn_rpc::tls::Validity;
 use cairn_runtime::{SystemClock, Tasks, polling};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
+use x509_parser::extensions::GeneralName;
 
 use super::watch::read_all;
 
@@ -23,20 +27,29 @@ const FILE_NAMES: [[&str; 2]; 4] = [
 ];
 const FOLDERS_MAX: usize = 1000;
 const SCAN_INTERVAL: Duration = Duration::from_secs(2);
-const EXPIRY_WARNING_SECONDS: u64 = 14 * 86_400;
+
+/// Maximum length of a folder's name in the status, in bytes. The report of a process must stay short.
+const REPORTED_NAME_LEN_MAX: usize = 48;
 
 #[derive(Default)]
 struct Folder {
-    /// Last usable certificate, with its expiry in seconds since 1970.
-    certificate: Option<(Certificate, u64)>,
+    /// Last usable certificate.
+    certificate: Option<LoadedCertificate>,
     /// Files of that certificate.
     contents: Option<[Vec<u8>; 2]>,
     /// Last logged problem.
     problem: Option<String>,
 }
 
-/// Loads the certificates. A task in `tasks` follows the changes of the directory.
-pub(crate) async fn load(directory: &Path, tasks: &Tasks) -> Result<Arc<Tls>> {
+struct LoadedCertificate {
+    served: Certificate,
+    /// Host names in lowercase, some of which may begin with `*.`.
+    names: Vec<String>,
+    reported: ReportedCertificate,
+}
+
+/// Loads the certificates. A task in `tasks` follows the changes of the directory, and passes them to `checks`.
+pub(crate) async fn load(directory: &Path, checks: &SelfChecks, tasks: &Tasks) -> Result<Arc<Tls>> {
     let (directory, mut folders) = (directory.to_owned(), BTreeMap::new());
     let tls = Arc::new(Tls::by_host_name(Vec::new()));
     scan(&directory, &mut folders, &tls)
@@ -54,9 +67,11 @@ pub(crate) async fn load(directory: &Path, tasks: &Tasks) -> Result<Arc<Tls>> {
         );
     }
     let served = Arc::clone(&tls);
+    let checks = checks.clone();
     tasks.spawn("watch certificates of websites", async move {
         let mut problem = None;
         loop {
+            checks.set_website_certificates(in_use(&folders), SystemClock::shared().now());
             polling::pause(SCAN_INTERVAL).await;
             warn_once(
                 &directory,
@@ -90,24 +105,40 @@ async fn scan(directory: &Path, folders: &mut BTreeMap<PathBuf, Folder>, tls: &T
         let folder = folders.entry(path.clone()).or_default();
         let loaded = folder.reload(&path).await;
         has_changed |= matches!(loaded, Ok(true));
-        warn_once(
-            &path,
-            loaded.and_then(|_| folder.check_expiry()),
-            &mut folder.problem,
-        );
+        warn_once(&path, loaded.map(drop), &mut folder.problem);
     }
     if has_changed {
-        let mut all: Vec<_> = folders
-            .values()
-            .filter_map(|folder| folder.certificate.clone())
-            .collect();
-        // A forgotten certificate must not hide its successor.
-        all.sort_by_key(|(_, expiry)| Reverse(*expiry));
-        tls.replace_with(Tls::by_host_name(
-            all.into_iter().map(|(one, _)| one).collect(),
-        ));
+        let all = by_precedence(folders).into_iter();
+        let served = all.map(|one| one.served.clone());
+        tls.replace_with(Tls::by_host_name(served.collect()));
     }
     Ok(())
+}
+
+/// Returns the certificates, the one that expires last first. So a forgotten one does not hide its successor.
+fn by_precedence(folders: &BTreeMap<PathBuf, Folder>) -> Vec<&LoadedCertificate> {
+    let all = folders.values().filter_map(|one| one.certificate.as_ref());
+    let mut all: Vec<_> = all.collect();
+    all.sort_by_key(|one| Reverse(one.reported.not_after));
+    all
+}
+
+/// Returns the certificates that visitors get for at least one host name.
+fn in_use(folders: &BTreeMap<PathBuf, Folder>) -> Vec<ReportedCertificate> {
+    let mut covered: BTreeSet<&str> = BTreeSet::new();
+    let mut used = Vec::new();
+    for certificate in by_precedence(folders) {
+        let is_covered = |name: &String| {
+            let wildcard = name.split_once('.').map(|(_, rest)| format!("*.{rest}"));
+            covered.contains(name.as_str())
+                || wildcard.is_some_and(|wildcard| covered.contains(wildcard.as_str()))
+        };
+        if !certificate.names.iter().all(is_covered) {
+            used.push(certificate.reported.clone());
+        }
+        covered.extend(certificate.names.iter().map(String::as_str));
+    }
+    used
 }
 
 impl Folder {
@@ -125,27 +156,22 @@ impl Folder {
             .subject_alternative_name()?
             .context("the certificate has no subjectAltName, so it is valid for no host name")?;
         tracing::info!(?path, names = ?names.value.general_names, "loaded a certificate for websites");
-        let expiry = first
-            .validity()
-            .not_after
-            .timestamp()
-            .try_into()
-            .unwrap_or(0);
-        self.certificate = Some((certificate, expiry));
+        let names = names.value.general_names.iter();
+        let names = names.filter_map(|name| match name {
+            GeneralName::DNSName(name) => Some(name.to_ascii_lowercase()),
+            _ => None,
+        });
+        let validity = Validity::of(&der).context("the certificate has no period of validity")?;
+        let mut folder = path.file_name().unwrap_or_default().display().to_string();
+        folder.truncate(folder.floor_char_boundary(REPORTED_NAME_LEN_MAX));
+        let setting = format!("website.certificate_directory/{folder}");
+        self.certificate = Some(LoadedCertificate {
+            served: certificate,
+            names: names.collect(),
+            reported: super::reported(&setting, validity),
+        });
         self.contents = Some(contents);
         Ok(true)
-    }
-
-    fn check_expiry(&self) -> Result<()> {
-        let now = SystemClock::shared().now().as_secs();
-        if let Some((_, expiry)) = self.certificate {
-            ensure!(expiry > now, "the certificate has expired");
-            ensure!(
-                expiry - now > EXPIRY_WARNING_SECONDS,
-                "the certificate expires within 14 days"
-            );
-        }
-        Ok(())
     }
 }
 

@@ -88,7 +88,7 @@ async fn serve_until_stopped(
     if let (Some(pages), Some(tls)) = (&frontend.pages, &tls) {
         pages.use_certificate(tls);
     }
-    let sites = websites::bind(&plan.config, &frontend.s3_tasks).await?;
+    let sites = websites::bind(&plan.config, &plan.checks, &frontend.s3_tasks).await?;
     let mut directories = prepare_directories(&plan.config, plan.kept_history.as_deref())?;
     (directories.memory, directories.accepts_outdated) =
         (plan.memory.clone(), plan.accepts_outdated);

@@ -52,7 +52,7 @@ pub(super) async fn serve(
     let config = &process.config;
     let own_address = config.active_storage.address()?;
     let [frontend, consumers, clients] = [(); 3].map(|()| context.tasks.child());
-    let sites = websites::bind(config, &frontend).await?;
+    let sites = websites::bind(config, &process.checks, &frontend).await?;
     let limit = ConnectionLimit::new(
         config.s3.max_connections,
         own_address.iter().len() + sites.len(),

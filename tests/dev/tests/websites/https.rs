@@ -4,6 +4,7 @@ use std::fs;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::{ports, wait};
@@ -37,21 +38,22 @@ fn visit(
 #[test]
 fn certificates_are_chosen_by_name_and_follow_their_folders() {
     let (directory, address) = (Scratch::new("website-certificates"), ports::free());
-    let issue = |folder: &str, name: &str| {
+    let issue = |folder: &str, name: &str, days: u64| {
         let (folder, key) = (
             directory.path().join(folder),
             rcgen::KeyPair::generate().unwrap(),
         );
-        let certificate = rcgen::CertificateParams::new([name.to_owned()])
-            .unwrap()
-            .self_signed(&key)
-            .unwrap();
+        let mut parameters = rcgen::CertificateParams::new([name.to_owned()]).unwrap();
+        let end = SystemTime::UNIX_EPOCH.elapsed().unwrap() + Duration::from_hours(24 * days + 1);
+        parameters.not_after = rcgen::date_time_ymd(1970, 1, 1) + end;
+        let certificate = parameters.self_signed(&key).unwrap();
         fs::create_dir_all(&folder).unwrap();
         fs::write(folder.join("tls.crt"), certificate.pem()).unwrap();
         fs::write(folder.join("tls.key"), key.serialize_pem()).unwrap();
         certificate
     };
-    let wildcard = issue("a", "*.sites.example");
+    let wildcard = issue("a", "*.sites.example", 90);
+    issue("forgotten", "bucket.sites.example", 1);
     let site = Site::start(
         "website-https",
         &[
@@ -75,12 +77,18 @@ fn certificates_are_chosen_by_name_and_follow_their_folders() {
     assert!(visit(address, "own.example", &wildcard).is_err());
     fs::write(directory.path().join("a/tls.key"), "damaged").unwrap();
     // A new certificate, and its renewal.
-    for _ in 0..2 {
-        let own = issue("b", "own.example");
+    for (days, is_due) in [(20, true), (90, false)] {
+        let own = issue("b", "own.example", days);
         assert_eq!(
             wait::poll(TIMEOUT, || visit(address, "own.example", &own).ok()).unwrap(),
             "404"
         );
+        let finding = "website.certificate_directory/b of the server expires in 20 days";
+        let is_reported_rightly = || {
+            let status = site.server.admin_status();
+            status.contains(finding) == is_due && !status.contains("forgotten")
+        };
+        assert!(wait::until(TIMEOUT, is_reported_rightly));
     }
     assert_eq!(
         visit(address, "bucket.sites.example", &wildcard).unwrap(),
