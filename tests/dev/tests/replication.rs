@@ -5,6 +5,7 @@ mod expiration;
 mod foreign;
 mod import;
 mod outages;
+mod quiet;
 mod refill;
 mod repair;
 mod rights;
@@ -70,9 +71,11 @@ impl Site {
     fn start(mut self, peer: SocketAddr) -> Self {
         let secret = self.scratch.path().join("secret");
         fs::write(&secret, SECRET_KEY).unwrap();
+        if self.options.subcommand == "dev" {
+            self.options = self.options.env("CAIRN_DEV_TEST_CONTROLS", "on");
+        }
         self.options = self
             .options
-            .env("CAIRN_DEV_TEST_CONTROLS", "on")
             .env(
                 "CAIRN_REPLICATION_REMOTES_PEER_ENDPOINT",
                 &format!("http://{peer}"),

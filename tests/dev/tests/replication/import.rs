@@ -18,7 +18,11 @@ use crate::fixture::{BUCKET, MIB};
 
 impl Site {
     /// Imports the bucket of `source`, and returns the output.
-    fn start_import(&self, source: &Self, [access_key, secret_key]: [&str; 2]) -> String {
+    pub(super) fn start_import(
+        &self,
+        source: &Self,
+        [access_key, secret_key]: [&str; 2],
+    ) -> String {
         let url = format!("http://{}", source.options.s3);
         let keys = [
             ("IMPORT_ACCESS_KEY", access_key),
@@ -33,7 +37,7 @@ impl Site {
 
     /// Runs a command that must succeed, and returns the state of the bucket's import.
     #[track_caller]
-    fn import(&self, command: &str) -> Value {
+    pub(super) fn import(&self, command: &str) -> Value {
         let line = format!("import {command} {BUCKET} --json");
         let output = self.server().admin(&line.split(' ').collect::<Vec<_>>());
         assert!(
