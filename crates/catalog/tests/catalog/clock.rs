@@ -16,8 +16,8 @@ use crate::group::{
 use crate::locks::{LOCKED, REMOVED, delete, put, set_retention, with_lock};
 
 const MINUTE: i64 = 60_000;
-const HOUR: i64 = 60 * MINUTE;
-const DAY: i64 = 24 * HOUR;
+pub(crate) const HOUR: i64 = 60 * MINUTE;
+pub(crate) const DAY: i64 = 24 * HOUR;
 const YEAR: i64 = 365 * DAY;
 
 /// Start of 2030.
@@ -29,19 +29,19 @@ fn shifted(time: Timestamp, millis: i64) -> Timestamp {
 
 impl Group {
     /// Lets time pass, and applies a command.
-    fn run(&mut self, millis: i64) {
+    pub(crate) fn run(&mut self, millis: i64) {
         self.uptime.as_mut().unwrap().elapsed_ms += millis.unsigned_abs();
         self.step(millis);
     }
 
     /// Changes the system clock, and applies a command.
-    fn step(&mut self, millis: i64) {
+    pub(crate) fn step(&mut self, millis: i64) {
         self.now = shifted(self.now, millis);
         self.mutate(DataMutation::RunCleanup).unwrap();
     }
 
     /// Starts another proposer, whose system clock differs by `millis`.
-    fn restart(&mut self, millis: i64) {
+    pub(crate) fn restart(&mut self, millis: i64) {
         self.serial += 1;
         self.uptime = Some(Uptime {
             started: shifted(self.now, millis - i64::try_from(self.serial % 999).unwrap()),
@@ -50,7 +50,7 @@ impl Group {
         self.step(millis);
     }
 
-    fn confirm(&mut self, was_behind: bool) -> MutationResult {
+    pub(crate) fn confirm(&mut self, was_behind: bool) -> MutationResult {
         let today = shifted(self.now, -HOUR);
         self.mutate(DataMutation::ConfirmClock { today, was_behind })
     }

@@ -87,6 +87,8 @@ pub(crate) struct Group {
     pub(crate) apply_version: u32,
     /// Source of request ids, blob ids and random bits.
     pub(crate) serial: u128,
+    /// Commands so far, if they are recorded.
+    pub(crate) log: Option<Vec<Command>>,
 }
 
 impl Group {
@@ -98,6 +100,7 @@ impl Group {
             uptime: None,
             apply_version: 1,
             serial: 0,
+            log: None,
         }
     }
 
@@ -123,7 +126,7 @@ impl Group {
             let next = cairn_catalog::next_clock(&self.store, GROUP, self.now, uptime);
             next.ok().map(|next| next.time)
         });
-        Command {
+        let command = Command {
             apply_version: self.apply_version,
             request: MutationRequest {
                 request: RequestId::new(self.serial),
@@ -135,7 +138,11 @@ impl Group {
             proposed: self.now,
             uptime: self.uptime,
             random: self.serial << 64 | self.serial,
+        };
+        if let Some(log) = &mut self.log {
+            log.push(command.clone());
         }
+        command
     }
 
     pub(crate) fn mutate(&mut self, mutation: DataMutation) -> MutationResult {

@@ -32,7 +32,7 @@ fn id(order: u64, name: &str) -> VersionId {
     VersionId::new(Order::new(order), 7).with_foreign(ForeignId::parse(name))
 }
 
-fn imported(version: VersionId) -> Box<ReplicationState> {
+pub(crate) fn imported(version: VersionId) -> Box<ReplicationState> {
     let imported = Some(Replica {
         version,
         last_modified: Timestamp::from_millis(1_000),

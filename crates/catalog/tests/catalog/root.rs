@@ -17,7 +17,7 @@ use crate::group::{Group, conflict, malformed};
 
 const DATA_GROUPS: u16 = 3;
 
-fn genesis() -> RootMutation {
+pub(crate) fn genesis() -> RootMutation {
     RootMutation::Genesis {
         cluster: ClusterId::new(7),
         data_group_count: DATA_GROUPS,
