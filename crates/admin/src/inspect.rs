@@ -11,6 +11,7 @@ mod keys;
 mod memo;
 pub(crate) mod meta_scrub;
 pub(crate) mod metadata;
+mod physical_disks;
 mod processes;
 mod redundancy;
 mod reported;
@@ -156,6 +157,7 @@ impl Inspector {
                     &self.margins,
                 ))
                 .await;
+                status.findings.extend(physical_disks::check_nodes(&status));
             }
             Ok(Err(_)) | Err(_) => redundancy::add_unknown(&mut status),
         }
@@ -230,6 +232,7 @@ impl Inspector {
         findings.extend(self.check_write_quorum(layout));
         findings.extend(write_probes::check(&own, list.as_ref(), &findings));
         findings.extend(master_key.into_iter().chain(root_keys));
+        unchecked::remove_explained(&mut findings);
         let active_format = active_format.ok().and_then(Result::ok);
         let format = active_format.map(|active| processes::format(active, list.as_ref()));
         findings.extend(format.as_ref().and_then(processes::check_format));

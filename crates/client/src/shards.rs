@@ -36,6 +36,7 @@ use crate::outages::OutageLog;
 use crate::peers::{CONNECTIONS_MAX, Peers};
 use crate::topology::{Layout, TopologyCache};
 
+pub use cairn_rpc::proto::storage::SharedDisk;
 pub use compute::{CellRange, DecodedCells, Decoding, EncryptedPiece, ReducedCells, ShardAddress};
 pub use disks::{
     AddDiskError, AddedDisk, DiskLatency, Latency, ScrubProgress, slow_among, slow_disks,
@@ -125,6 +126,8 @@ pub struct NodeDescription {
     pub disks: Vec<DiskSummary>,
     /// Configured directories that have no readable disk label, as pairs of path and reason.
     pub unlabelled: Vec<(String, String)>,
+    /// Disks that would fail together with another one of the node.
+    pub shared_disks: Vec<SharedDisk>,
     all_in_service: bool,
     /// Whether the node is about to stop, so that writes should avoid it.
     is_stopping: bool,
@@ -435,6 +438,7 @@ impl ShardClient {
             Ok(NodeDescription {
                 disks: labelled.map(disk_summary).collect::<Result<_, _>>()?,
                 unlabelled,
+                shared_disks: reply.shared_disks,
                 all_in_service,
                 is_stopping: reply.is_stopping,
                 read_grace: reply.read_grace_ms.map(Duration::from_millis),

@@ -355,6 +355,7 @@ impl proto::storage_server::Storage for StorageService {
             disks,
             read_grace_ms: Some(read_grace_ms.unwrap_or(u64::MAX)),
             is_stopping: self.storage.intake().is_stopping(),
+            shared_disks: self.storage.shared_disks(),
         }))
     }
 }

@@ -6,6 +6,7 @@ use std::sync::{Arc, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use cairn_client::TopologyCache;
+use cairn_client::shards::SharedDisk;
 use cairn_runtime::{Metrics, Mutex, SharedClock, Tasks};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{ClusterId, DiskId, NodeId};
@@ -188,6 +189,7 @@ struct NodeDisks {
     list: tokio::sync::Mutex<DiskList>,
     /// Disks that were missing at the start and are replaced in other directories, while their own are unknown.
     replaced_elsewhere: Mutex<BTreeSet<DiskId>>,
+    shared_disks: Mutex<Vec<SharedDisk>>,
 }
 
 impl Storage {
@@ -229,6 +231,7 @@ impl Storage {
             slots: Mutex::new(opener.open_all()?),
             topology: OnceLock::new(),
             replaced_elsewhere: Mutex::default(),
+            shared_disks: Mutex::default(),
             list: tokio::sync::Mutex::new(opener.config.disk_list.clone()),
             opener,
         };
@@ -260,6 +263,15 @@ impl Storage {
         if let Some(Ok(shards)) = self.find_slot_at(path).map(|slot| slot.shards()) {
             shards.leave_free(bytes);
         }
+    }
+
+    /// Records the disks that would fail together, for the description of the node.
+    pub fn set_shared_disks(&self, disks: Vec<SharedDisk>) {
+        *self.disks.shared_disks.lock() = disks;
+    }
+
+    pub(crate) fn shared_disks(&self) -> Vec<SharedDisk> {
+        self.disks.shared_disks.lock().clone()
     }
 
     /// Whether the label or the index of a disk is still being read.

@@ -5,8 +5,10 @@ use std::fs;
 use std::time::SystemTime;
 
 use cairn_cluster_tests::cluster::Cluster;
+use cairn_dev_tests::wait;
+use serde_json::Value;
 
-use crate::fixture::{create_buckets, first_client, runtime, start_cluster};
+use crate::fixture::{TIMEOUT, create_buckets, first_client, runtime, start_cluster};
 
 /// Number of test objects. Each is one blob, with a shard on every disk.
 const OBJECTS: u64 = 6;
@@ -44,6 +46,23 @@ fn missing_disk_is_replaced_by_the_command_or_at_a_start() {
     start_with_replace_lost(&cluster);
     wait_until_rebuilt(&cluster);
     cluster.finish(&["failed to open a disk"]);
+}
+
+#[test]
+fn directories_on_one_physical_disk_count_once_where_that_matters() {
+    let size = ["--meta=3", "--gateways=1", "--storage=1", "--disks=2"];
+    let cluster = start_cluster("shared-disk", &[&size[..], &["--profile=1+1"]].concat());
+    let status = || String::from_utf8(cluster.admin(&["status"]).stdout).unwrap();
+    let is_reported = || {
+        let status = status();
+        status.contains("1 disk, or 0 nodes, but of no physical disk")
+            && status.contains("of storage node storage-1 are not all on separate physical disks")
+    };
+    assert!(wait::until(TIMEOUT, is_reported), "{}", status());
+    let report: Value =
+        serde_json::from_slice(&cluster.admin(&["status", "--json"]).stdout).unwrap();
+    assert_eq!(report["disks"][0]["sharing"]["space_sharers"], 2);
+    cluster.finish(&[]);
 }
 
 #[test]

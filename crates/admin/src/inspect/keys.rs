@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use crate::model::units::{name_order, span};
 
 use super::metadata::MetadataReport;
-use super::{Inspector, backup};
+use super::{Inspector, backup, unchecked};
 use crate::Monitor;
 use crate::master_key::{
     Backups, ClusterKeyList, KeyHolders, UnreadableKeys, UnusedKeys, master_keys_of, secret_counts,
@@ -139,6 +139,7 @@ impl KeyChecks {
                     .iter()
                     .filter_map(|id| self.check_lost(*id, &cluster_keys)),
             );
+            findings.extend((!is_current).then(unchecked::master_keys));
         }
         (holders.statuses(&counts, is_current), findings)
     }

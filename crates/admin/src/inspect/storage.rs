@@ -10,7 +10,7 @@ use super::inventory::{DiskState, GroupSummary, Inventory};
 use super::{server, space};
 use crate::model::status::{
     DirectoryStatus, DiskStatus, Finding, FindingKind, NodeRole, NodeState, NodeStatus, PoolStatus,
-    ServerStatus,
+    ServerStatus, Sharing,
 };
 use crate::model::units::counted;
 
@@ -210,7 +210,21 @@ impl<'a> StorageReport<'a> {
             weight_percent: Some(condition.weight_percent),
             condition_reason: condition.reason,
             class: disk.class.clone(),
+            sharing: summary.and_then(|summary| self.sharing(disk, &summary.path)),
         });
+    }
+
+    fn sharing(&self, disk: &Disk, path: &str) -> Option<Sharing> {
+        let node = self.inventory.layout.node(disk.node)?;
+        let description = self.inventory.report(node).as_ref().ok()?;
+        let shared = description
+            .shared_disks
+            .iter()
+            .find(|one| one.path == path)?;
+        Some(Sharing {
+            physical_disk: shared.physical_disk,
+            space_sharers: shared.space_sharers,
+        })
     }
 
     fn describe_missing(&self, node: &str, disk: &Disk, loss: &str) -> String {

@@ -11,10 +11,11 @@ use futures::future::join_all;
 use tokio::time::timeout;
 
 use super::memo::Memo;
+use super::physical_disks::{self, PhysicalDisks};
 use crate::model::status::{ClusterStatus, GroupStatus, NodeState, STATUS_TIMEOUT, Survival};
 
-/// Numbers of disks, nodes and zones that can be lost; `None` if too many are lost already.
-type Margin = Option<[usize; 3]>;
+/// Numbers of disks, physical disks, nodes and zones that can be lost; `None` if too many are lost already.
+type Margin = Option<[usize; 4]>;
 
 /// Last margins of the placement groups.
 pub(super) type MarginMemo = Memo<MarginInputs, GroupMargins>;
@@ -23,6 +24,7 @@ pub(super) type MarginMemo = Memo<MarginInputs, GroupMargins>;
 #[derive(PartialEq, Eq)]
 pub(super) struct MarginInputs {
     serving: BTreeSet<DiskId>,
+    physical_disks: PhysicalDisks,
     /// Disks with damaged or lost cells, which the last census may not show.
     damaged: BTreeSet<DiskId>,
     /// Largest number of shards that a blob lacks, by the ids of the groups in which the census found losses.
@@ -57,6 +59,7 @@ pub(super) async fn count(
     let damaged = status.disks.iter().filter(|disk| disk.damaged_cells > 0);
     let inputs = MarginInputs {
         serving,
+        physical_disks: PhysicalDisks::of(status),
         damaged: damaged
             .filter_map(|disk| DiskId::parse(&disk.disk).ok())
             .collect(),
@@ -77,9 +80,9 @@ pub(super) async fn count(
     // Both outcomes leave the unchecked groups in the list.
     let _ = timeout(STATUS_TIMEOUT / 2, checking).await;
     let margin = doubtful.iter().fold(margin, |margin, (own, _)| {
-        weaker(margin, own.or(Some([0; 3])))
+        weaker(margin, own.or(Some([0; 4])))
     });
-    let [disks, nodes, zones] = margin.unwrap_or_default();
+    let [disks, physical_disks, nodes, zones] = margin.unwrap_or_default();
     let names: BTreeSet<_> = topology
         .nodes
         .iter()
@@ -89,7 +92,7 @@ pub(super) async fn count(
         disks,
         nodes: status.server.is_none().then_some(nodes),
         zones: (names.len() > 1).then(|| zones.min(names.len() - 1)),
-        has_shared_disk: (status.server.iter()).any(|server| !server.on_shared_disks().is_empty()),
+        physical_disks: (physical_disks < disks).then_some(physical_disks),
         is_exceeded: margin.is_none(),
         storable_bytes: room_bytes(status, profile),
     })
@@ -173,7 +176,7 @@ pub(crate) fn storable_bytes(mut free: Vec<u64>, profile: Profile) -> u64 {
 
 fn group_margins(layout: &Layout, inputs: &MarginInputs) -> GroupMargins {
     let pools = layout.written_pools();
-    let (mut written, mut doubtful) = (Some([usize::MAX; 3]), Vec::new());
+    let (mut written, mut doubtful) = (Some([usize::MAX; 4]), Vec::new());
     for group in &layout.topology().placement_groups {
         let mut lost = inputs.most_lost.get(&group.id.get()).copied().unwrap_or(0);
         if inputs.has_uncounted_loss {
@@ -214,6 +217,7 @@ fn data_margin(
     counted_loss: usize,
 ) -> Margin {
     let (mut nodes, mut zones, mut lost) = (BTreeMap::new(), BTreeMap::new(), 0);
+    let mut physical_disks = BTreeMap::new();
     let mut damaged = 0;
     for (member, shard) in group.members.iter().zip(0..=u8::MAX) {
         // Until a move has ended, old blobs may be only on its source, and new ones are only on the member.
@@ -223,6 +227,10 @@ fn data_margin(
             continue;
         }
         damaged += usize::from(holders().any(|disk| inputs.damaged.contains(disk)));
+        let below = holders().map(|disk| inputs.physical_disks.below(*disk));
+        for physical_disk in below.collect::<BTreeSet<_>>() {
+            *physical_disks.entry(physical_disk).or_default() += 1;
+        }
         let owners: BTreeMap<_, _> = holders()
             .filter_map(|disk| layout.node_of(*disk))
             .map(|node| (node.id, &node.location.zone))
@@ -240,6 +248,7 @@ fn data_margin(
     let spare = spare.min(parity.saturating_sub(lost + damaged));
     Some([
         spare,
+        domains_within(physical_disks.into_values(), spare),
         domains_within(nodes.into_values(), spare),
         domains_within(zones.into_values(), spare),
     ])
@@ -275,16 +284,18 @@ fn metadata_margin(status: &ClusterStatus) -> Margin {
         Some(server) => server.spare_directories(&BTreeSet::new()).unwrap_or(0),
         None => status.groups.iter().map(spare_voters).min()??,
     };
-    Some([spare, spare, usize::MAX])
+    let physical = status.server.as_ref().map_or(spare, |server| {
+        domains_within(physical_disks::copies(server), spare)
+    });
+    Some([spare, physical, spare, usize::MAX])
 }
 
 fn weaker(one: Margin, other: Margin) -> Margin {
-    let ([disks, nodes, zones], other) = one.zip(other)?;
-    Some([
-        disks.min(other[0]),
-        nodes.min(other[1]),
-        zones.min(other[2]),
-    ])
+    let mut weakest = one?;
+    for (own, other) in weakest.iter_mut().zip(other?) {
+        *own = other.min(*own);
+    }
+    Some(weakest)
 }
 
 async fn is_empty(blobs: &Blobs, layout: &Layout, group: PlacementGroupId) -> bool {
@@ -328,6 +339,26 @@ mod tests {
             }
             status.server = Some(server);
             assert_eq!(room_bytes(&status, Profile::new(2, 2).unwrap()), storable);
+        }
+    }
+
+    #[test]
+    fn copies_of_the_metadata_on_one_physical_disk_are_lost_together() {
+        for (file_systems, physical) in [([1, 2, 3, 4], 2), ([1, 1, 2, 2], 1), ([1, 1, 1, 2], 0)] {
+            let directories = file_systems.map(|file_system| DirectoryStatus {
+                file_system: Some(file_system),
+                has_metadata: true,
+                has_master_key: true,
+                ..DirectoryStatus::default()
+            });
+            let mut status = example();
+            status.server = Some(ServerStatus {
+                directories: directories.into(),
+                metadata_copies_needed: 2,
+                is_for_real_data: true,
+                ..ServerStatus::default()
+            });
+            assert_eq!(metadata_margin(&status).unwrap()[..2], [2, physical]);
         }
     }
 

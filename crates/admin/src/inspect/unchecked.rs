@@ -20,6 +20,19 @@ pub(super) fn check_feeds(status: &ClusterStatus) -> Option<Finding> {
         .then(|| FindingKind::CheckPending.about("feeds", message))
 }
 
+/// Reports that the master keys were compared only with the secrets that were read earlier.
+pub(super) fn master_keys() -> Finding {
+    let message = "the master keys were not checked, because the metadata did not respond in time: repeat the command";
+    FindingKind::CheckPending.about("master-keys", message)
+}
+
+/// Removes the findings about pending checks if a problem explains them.
+pub(super) fn remove_explained(findings: &mut Vec<Finding>) {
+    if has_problem(findings) {
+        findings.retain(|finding| FindingKind::of(finding) != Some(FindingKind::CheckPending));
+    }
+}
+
 /// Whether a problem is known. It explains missing responses, and keeps the status from being healthy.
 fn has_problem(findings: &[Finding]) -> bool {
     findings.iter().any(|finding| !finding.warning)

@@ -68,6 +68,23 @@ impl Medium {
     pub fn fails_with(&self, other: &Self) -> bool {
         self.shares_space_with(other) || self.disks.iter().any(|disk| other.disks.contains(disk))
     }
+
+    /// Returns a number for each medium. Those that fail together, directly or through others, get the same one.
+    pub fn number_physical_disks(media: &[Self]) -> Vec<usize> {
+        let mut numbers: Vec<usize> = Vec::new();
+        for (own, medium) in media.iter().enumerate() {
+            let earlier = media.iter().zip(&numbers);
+            let linked = earlier.filter(|(other, _)| other.fails_with(medium));
+            let linked: BTreeSet<usize> = linked.map(|(_, number)| *number).collect();
+            for number in &mut numbers {
+                if linked.contains(number) {
+                    *number = own;
+                }
+            }
+            numbers.push(own);
+        }
+        numbers
+    }
 }
 
 impl<'a> Mount<'a> {
@@ -237,6 +254,15 @@ mod tests {
         ] {
             assert_eq!(medium(id).disks.join(" "), disks, "{id}");
         }
+    }
+
+    #[test]
+    fn medium_on_two_disks_links_the_media_of_both() {
+        let media = [&["a"][..], &["b"], &["c"], &["a", "c"], &[], &[]].map(|disks| Medium {
+            disks: disks.iter().map(|&disk| disk.to_owned()).collect(),
+            ..Medium::default()
+        });
+        assert_eq!(Medium::number_physical_disks(&media), [3, 1, 3, 3, 4, 5]);
     }
 
     #[test]

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 pub use finding::{Finding, FindingKind};
 pub use full_backup::FullBackup;
-pub use safety::{DirectoryStatus, ServerStatus, Survival};
+pub use safety::{DirectoryStatus, ServerStatus, Sharing, Survival};
 
 /// Timeout for each response of a group or a node while a status is collected.
 pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -343,6 +343,9 @@ pub struct DiskStatus {
     /// Class of the disk; empty for the default class.
     #[serde(default)]
     pub class: String,
+    /// Relation to the other disks of a cluster's node; `None` if none of them is on the same physical disk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sharing: Option<Sharing>,
 }
 
 /// Storage pool.
@@ -382,6 +385,14 @@ impl fmt::Display for NodeState {
             Self::Up => "up",
             Self::Down => "down",
         })
+    }
+}
+
+impl ClusterStatus {
+    /// Returns whether a warning names a check that is still to be made. Such a status is not called healthy.
+    pub fn is_incomplete(&self) -> bool {
+        let mut kinds = self.findings.iter().filter_map(FindingKind::of);
+        kinds.any(|kind| matches!(kind, FindingKind::CheckPending | FindingKind::CensusMissing))
     }
 }
 

@@ -176,7 +176,7 @@ pub(super) fn headlines(status: &ClusterStatus) -> Vec<(String, String)> {
         lines.push((key, format!("{level}: {}", finding.message)));
     }
     let verdict = match status.problems.len() {
-        0 => "healthy".to_owned(),
+        0 => verdict_without_problems(status).to_owned(),
         problems => counted(problems as u64, "problem"),
     };
     lines.push(("verdict".to_owned(), verdict));
@@ -371,7 +371,16 @@ fn disks_line(status: &ClusterStatus) -> String {
     }
 }
 
-/// Writes warnings and problems, at most `limit` of each kind, or `healthy`.
+/// Scripts search for the word `healthy`, so no other verdict contains it.
+fn verdict_without_problems(status: &ClusterStatus) -> &'static str {
+    if status.is_incomplete() {
+        "no problem found, but not everything is checked yet"
+    } else {
+        "healthy"
+    }
+}
+
+/// Writes warnings and problems, at most `limit` of each kind, and the verdict if there is no problem.
 fn write_findings<'a>(
     status: &ClusterStatus,
     f: &mut fmt::Formatter<'_>,
@@ -384,7 +393,7 @@ fn write_findings<'a>(
         writeln!(f, "warning: {line}")?;
     }
     if status.problems.is_empty() {
-        return write!(f, "healthy");
+        return f.write_str(verdict_without_problems(status));
     }
     write!(f, "problems:")?;
     // Servers of earlier releases send no findings.
@@ -417,6 +426,22 @@ mod tests {
         assert!(repair_line(&repair).starts_with("repair: waiting until 1970-01-01T00:20:00Z"));
         repair.seconds_left = Some(180);
         assert!(repair_line(&repair).contains("done in about 3 min"));
+    }
+
+    #[test]
+    fn status_with_a_check_that_is_still_to_be_made_is_not_called_healthy() {
+        let mut status = example();
+        status.problems.clear();
+        for (kind, is_healthy) in [
+            (FindingKind::DiskSlow, true),
+            (FindingKind::CheckPending, false),
+            (FindingKind::CensusMissing, false),
+        ] {
+            status.findings = vec![kind.about("", "")];
+            assert_eq!(status.text().contains("healthy"), is_healthy, "{kind:?}");
+            let (_, verdict) = headlines(&status).pop().unwrap();
+            assert_eq!(verdict == "healthy", is_healthy, "{kind:?}");
+        }
     }
 
     #[test]

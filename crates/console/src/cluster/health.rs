@@ -79,12 +79,7 @@ impl HealthPage<'_> {
     fn survival(&self) -> Option<(String, &'static str)> {
         let survives = self.status.survives?;
         let mut sentences = vec![text::health::survives_disks(survives.disks)];
-        let is_doubtful = survives.has_shared_disk && survives.disks > 0;
-        sentences.extend(
-            is_doubtful
-                .then(text::health::shared_disk)
-                .map(String::from),
-        );
+        sentences.extend(survives.physical_disks.map(text::health::physical_disks));
         sentences.extend(survives.nodes.map(text::health::survives_nodes));
         sentences.extend(survives.zones.map(text::health::survives_zones));
         sentences.push(text::health::storable(format::size(
@@ -92,7 +87,7 @@ impl HealthPage<'_> {
         )));
         Some((
             sentences.join(" "),
-            if survives.disks == 0 || is_doubtful {
+            if survives.disks == 0 || survives.physical_disks.is_some() {
                 "warn"
             } else {
                 "info"

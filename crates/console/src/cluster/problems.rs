@@ -124,6 +124,7 @@ pub(super) fn headline(status: &ClusterStatus) -> Headline {
     let mut problems = all.iter().filter(|one| one.guide.rank != Rank::Warning);
     let Some(first) = problems.next() else {
         let sentence = match all.len() {
+            _ if status.is_incomplete() => text::health::incomplete().to_owned(),
             0 => text::health::healthy().to_owned(),
             warnings => text::health::healthy_with_warnings(warnings),
         };

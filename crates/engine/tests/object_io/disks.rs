@@ -414,7 +414,7 @@ impl Storage for Disks {
             read_grace_ms: state
                 .read_grace
                 .map(|grace| u64::try_from(grace.as_millis()).unwrap()),
-            is_stopping: false,
+            ..DescribeResponse::default()
         }))
     }
 }

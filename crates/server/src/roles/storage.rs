@@ -82,8 +82,8 @@ pub(super) async fn serve(process: Process, mount: Mount, signals: &mut Signals)
     let work = Work::Storage(storage.intake().clone());
     clients.spawn_essential("prepare stop", process.stop.run(work, Some(neighbors)));
     clients.spawn_essential("enter service", enter_service(Arc::clone(&storage), turns));
-    let warning = shared_disks::keep_warning(Arc::clone(&storage));
-    clients.spawn_essential("find shared disks", warning);
+    let finding = shared_disks::keep_reporting(Arc::clone(&storage));
+    clients.spawn_essential("find shared disks", finding);
     clients.spawn_essential("keep registered", keep_registered(running));
     let stop = signals.stop_requested().await;
     if let Ok(signal) = &stop {

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::server::Server;
@@ -110,11 +111,40 @@ fn promise_names_its_limit_if_directories_share_a_disk() {
     let (_scratch, options) = serve(2);
     let server = Server::start(&options);
     wait_until_safe(&server, 1);
-    let limit = "survives the loss of 1 disk, but this does not hold for physical disks";
+    let limit = "survives the loss of 1 disk, but of no physical disk";
     assert!(server.admin(&["status"]).stdout.starts_with(limit));
 
     let [one, other] = [0, 1].map(|at| options.disks[at].to_str().unwrap());
     let prediction = server.admin(&["what-if", "lose", one]).stdout;
     assert!(prediction.contains(limit), "{prediction}");
     assert!(prediction.contains(&format!("also affect {other},")));
+}
+
+#[test]
+fn lost_shard_of_a_deleted_object_does_not_count_against_its_disk_for_long() {
+    let (scratch, options) = serve(2);
+    let server = start_with_objects(&options);
+    write(&server, "deleted");
+    assert!(server.terminate(TIMEOUT).success());
+    let shards = options.disks[1].join("disk");
+    let old = scratch.path().join("old");
+    let copying = Command::new("cp").arg("-aT").args([&shards, &old]).status();
+    assert!(copying.unwrap().success());
+    let server = Server::start(&options);
+    let delete = Request::key("DELETE", BUCKET, "deleted-100000");
+    assert_eq!(server.root().send(delete).status, 204);
+    wait_for_status(&server, |status| status["groups"][1]["freed_blobs"] == 0);
+    assert!(server.terminate(TIMEOUT).success());
+
+    // The old copy has a shard that nothing refers to.
+    fs::remove_dir_all(&shards).unwrap();
+    fs::rename(&old, &shards).unwrap();
+    remove_segments(&options.disks[1]);
+    let server = Server::start(&options);
+    let is_removed = || server.log().contains("condemned unreferenced blobs");
+    assert!(wait::until(TIMEOUT, is_removed), "{}", server.log_tail());
+    wait_until_safe(&server, 1);
+    server.kill();
+    fs::remove_dir_all(&options.disks[0]).unwrap();
+    assert!(has(&Server::start(&options), "first"));
 }

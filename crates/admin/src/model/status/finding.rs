@@ -9,7 +9,7 @@ pub struct Finding {
     pub kind: String,
     /// Group, node, disk or pool that the finding is about; empty if it is about the whole cluster.
     pub subject: String,
-    /// `true` for a warning, which leaves the cluster healthy; `false` for a problem.
+    /// `true` for a warning, which leaves the exit code at 0; `false` for a problem.
     pub warning: bool,
     /// One-line description of what is wrong, usually with the action to take.
     pub message: String,
@@ -146,7 +146,7 @@ kinds! {
     ClockCatchingUp = "clock-catching-up", WARNING;
     /// An import holds a removal of many copies until an operator decides.
     ImportHeld = "import-held", PROBLEM;
-    /// Directories of a single server are on one physical disk.
+    /// Directories of a single server or of a storage node are on one physical disk.
     DisksShared = "disks-shared", WARNING;
     /// A disk is much slower than its peers.
     DiskSlow = "disk-slow", WARNING;

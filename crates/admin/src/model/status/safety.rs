@@ -18,13 +18,22 @@ pub struct Survival {
     pub nodes: Option<usize>,
     /// Number of zones of the storage nodes; `None` if there is only one.
     pub zones: Option<usize>,
-    /// Whether directories of `cairn serve` share a physical disk. `disks` counts each directory nevertheless.
+    /// Number of physical disks, if it is below `disks`, which counts each directory as a disk.
     #[serde(default)]
-    pub has_shared_disk: bool,
+    pub physical_disks: Option<usize>,
     /// Whether some objects are unreadable already.
     pub is_exceeded: bool,
     /// Estimate of the bytes of further large objects that fit, after parity. Narrow blobs take more space.
     pub storable_bytes: u64,
+}
+
+/// Relation of a disk to those of the same storage node that are on the same physical disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sharing {
+    /// Number that these disks have in common. It has a meaning only within their node.
+    pub physical_disk: u32,
+    /// Number of disks that report the same free space, including this one.
+    pub space_sharers: u32,
 }
 
 /// Single server, in which one process runs all roles.
@@ -88,13 +97,14 @@ pub struct DirectoryStatus {
 }
 
 impl ClusterStatus {
-    /// Returns the free bytes of a disk. Directories of a single server divide the space of a shared file system.
+    /// Returns the free bytes of a disk. Directories divide the space of a shared file system.
     pub fn free_share(&self, disk: &DiskStatus) -> u64 {
-        let sharing = self.server.as_ref().and_then(|server| {
+        let of_server = self.server.as_ref().and_then(|server| {
             let directory = server.directory_of(DiskId::parse(&disk.disk).ok()?)?;
-            Some(server.sharing(directory))
+            Some(server.sharing(directory) as u64)
         });
-        disk.available_bytes / sharing.unwrap_or(1) as u64
+        let of_node = disk.sharing.map(|sharing| sharing.space_sharers.into());
+        disk.available_bytes / of_server.or(of_node).unwrap_or(1).max(1)
     }
 }
 
@@ -182,6 +192,20 @@ impl ServerStatus {
         let own = directory.medium();
         let others = self.directories.iter().filter(move |one| one.path != *path);
         others.filter(move |one| one.medium().fails_with(&own))
+    }
+
+    /// Returns each directory with a number for its physical disk. Those of `cairn dev` count as separate.
+    pub(crate) fn by_physical_disk(&self) -> impl Iterator<Item = (usize, &DirectoryStatus)> {
+        let mut media = vec![Medium::default(); self.directories.len()];
+        if self.is_for_real_data {
+            media = self
+                .directories
+                .iter()
+                .map(DirectoryStatus::medium)
+                .collect();
+        }
+        let numbers = Medium::number_physical_disks(&media);
+        numbers.into_iter().zip(&self.directories)
     }
 
     /// Returns the directories of `cairn serve` that share a physical disk with another one of the same kind.

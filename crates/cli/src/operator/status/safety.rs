@@ -23,12 +23,14 @@ pub(crate) fn survival_lines(survives: &Survival) -> [String; 2] {
         .iter()
         .filter_map(|(count, noun)| Some(counted((*count)? as u64, noun)));
     let losses = counts.collect::<Vec<_>>().join(", or ");
-    let remark = if survives.is_exceeded {
-        "; some objects are unreadable now"
-    } else if survives.has_shared_disk && survives.disks > 0 {
-        ", but this does not hold for physical disks: some directories share one"
-    } else {
-        ""
+    let remark = match survives.physical_disks {
+        _ if survives.is_exceeded => "; some objects are unreadable now".to_owned(),
+        None => String::new(),
+        Some(0) => ", but of no physical disk, because directories share one".to_owned(),
+        Some(count) => format!(
+            ", but only of {}, because directories share one",
+            counted(count as u64, "physical disk")
+        ),
     };
     [
         format!("survives the loss of {losses}{remark}"),

@@ -1,47 +1,49 @@
-//! Warning about directories of a storage node that are on one physical disk. The cluster counts each as a disk.
+//! Finds the directories of a storage node that are on one physical disk, for the status.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_admin::Medium;
+use cairn_client::shards::SharedDisk;
 use cairn_runtime::{polling, threads};
 use cairn_storage::Storage;
 
 /// Interval at which the node's list of disks is checked for changes.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Logs the warning now, and after each change of the disks.
-pub(super) async fn keep_warning(storage: Arc<Storage>) {
+/// Passes the shared disks to `storage` now, and after each change of its disks.
+pub(super) async fn keep_reporting(storage: Arc<Storage>) {
     let mut known = Vec::new();
     loop {
         let disks = storage.disks();
-        if disks.len() > 1 && disks != known {
+        if disks != known {
             let paths: Vec<_> = disks.iter().map(|disk| disk.path.clone()).collect();
-            let shared = threads::spawn_blocking(move || shared_among(&paths)).await;
-            if let Ok(shared) = shared
-                && !shared.is_empty()
-            {
-                tracing::warn!(
-                    directories = shared.join(", "),
-                    "directories share a physical disk, so the cluster may survive the loss of fewer disks than its status shows: give each its own disk"
-                );
+            if let Ok(shared) = threads::spawn_blocking(move || shared_among(&paths)).await {
+                storage.set_shared_disks(shared);
+                known = disks;
             }
         }
-        known = disks;
         polling::pause(CHECK_INTERVAL).await;
     }
 }
 
 /// Returns the directories that would fail together with another one. Blocks.
-fn shared_among(paths: &[PathBuf]) -> Vec<String> {
-    let media = paths
-        .iter()
-        .filter_map(|path| Some((path, Medium::of(path)?)));
-    let media: Vec<_> = media.collect();
-    let shared = media.iter().filter(|(path, medium)| {
-        let mut others = media.iter().filter(|(other, _)| other != path);
-        others.any(|(_, other)| other.fails_with(medium))
-    });
-    shared.map(|(path, _)| path.display().to_string()).collect()
+fn shared_among(paths: &[PathBuf]) -> Vec<SharedDisk> {
+    let media = paths.iter().map(|path| Medium::of(path));
+    let media: Vec<_> = media.map(Option::unwrap_or_default).collect();
+    let numbers = Medium::number_physical_disks(&media);
+    let narrow = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
+    let mut shared = Vec::new();
+    for ((path, medium), number) in paths.iter().zip(&media).zip(&numbers) {
+        if numbers.iter().filter(|other| *other == number).count() > 1 {
+            let sharers = media.iter().filter(|other| other.shares_space_with(medium));
+            shared.push(SharedDisk {
+                path: path.display().to_string(),
+                physical_disk: narrow(*number),
+                space_sharers: narrow(sharers.count()),
+            });
+        }
+    }
+    shared
 }
