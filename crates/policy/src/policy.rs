@@ -9,6 +9,8 @@
 mod condition;
 mod error;
 mod json;
+mod mistakes;
+mod names;
 mod network;
 mod operator;
 mod pattern;
@@ -30,6 +32,7 @@ use crate::resource::Resource;
 
 pub use error::PolicyError;
 pub use json::compact;
+pub use mistakes::Mistake;
 pub use pattern::matches_wildcards;
 pub use principal::NamedPrincipal;
 pub(crate) use usable::check_context_key;
@@ -153,20 +156,28 @@ impl Policy {
                 "Version" => version = Some(value),
                 "Id" => id = Some(value),
                 "Statement" => statement = Some(value),
-                _ => return Err(PolicyError::UnknownField(name.chars().take(64).collect())),
+                _ => {
+                    return Err(PolicyError::unknown_field(
+                        name,
+                        &["Version", "Id", "Statement"],
+                    ));
+                }
             }
         }
         let id = match id {
             None => None,
             Some(Json::Text(text)) => Some(text.clone()),
-            Some(_) => return Err(PolicyError::Syntax),
+            Some(other) => return Err(PolicyError::wrong_form("Id", other, "a text in quotes")),
         };
         // The default version is 2008-10-17, in which `${…}` is plain text.
         let has_variables = match version {
             None => false,
             Some(Json::Text(text)) if text == "2008-10-17" => false,
             Some(Json::Text(text)) if text == "2012-10-17" => true,
-            Some(_) => return Err(PolicyError::Version),
+            Some(other) => {
+                let wanted = r#""2012-10-17", the version of the policy language"#;
+                return Err(PolicyError::Version.must_be("Version", other, wanted));
+            }
         };
         let statements = match statement {
             None => return Err(PolicyError::Missing("Statement")),
@@ -178,7 +189,11 @@ impl Policy {
         }
         let mut statements = statements
             .iter()
-            .map(|statement| Statement::parse(statement, has_variables, attachment))
+            .enumerate()
+            .map(|(index, statement)| {
+                let parsed = Statement::parse(statement, has_variables, attachment);
+                parsed.map_err(|error| error.in_statement(index))
+            })
             .collect::<Result<Vec<_>, _>>()?;
         if !is_of_bucket {
             check_sids(&statements)?;
@@ -342,14 +357,16 @@ impl fmt::Display for StatementName {
 
 fn check_sids(statements: &[Statement]) -> Result<(), PolicyError> {
     let mut seen = std::collections::HashSet::new();
-    let mut sids = statements
-        .iter()
-        .filter_map(|statement| statement.sid.as_deref());
-    if sids.all(|sid| sid.is_empty() || seen.insert(sid)) {
-        Ok(())
-    } else {
-        Err(PolicyError::DuplicateSid)
+    for (index, statement) in statements.iter().enumerate() {
+        let sid = statement.sid.as_deref().unwrap_or_default();
+        if !sid.is_empty() && !seen.insert(sid) {
+            let detail = format!("an earlier statement has the Sid {}", error::quoted(sid));
+            return Err(PolicyError::DuplicateSid
+                .because(detail)
+                .in_statement(index));
+        }
     }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -147,6 +147,26 @@ impl S3Error {
         self
     }
 
+    /// Appends a place in a document, the hint and the rejected value to the message, which is all that most
+    /// clients show.
+    #[must_use]
+    pub(crate) fn explained(self, place: Option<String>) -> Self {
+        let detail = |wanted: &str| self.details.iter().find(|(name, _)| *name == wanted);
+        let argument = detail("ArgumentName").zip(detail("ArgumentValue"));
+        let value = argument.map(|((_, name), (_, value))| format!("{name} is {value:?}"));
+        let hint = self.hint.as_deref().map(str::to_owned);
+        let parts: Vec<String> = [place, hint, value].into_iter().flatten().collect();
+        if parts.is_empty() {
+            return self;
+        }
+        let message = format!(
+            "{}. {}.",
+            self.message.trim_end_matches('.'),
+            parts.join(": ")
+        );
+        self.replace_message(message)
+    }
+
     /// Returns the error code.
     pub const fn code(&self) -> Code {
         self.code

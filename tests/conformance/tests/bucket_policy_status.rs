@@ -79,11 +79,8 @@ fn invalid_policy_is_rejected_with_reason() {
             (400, "MalformedPolicy".to_owned()),
             "{policy}"
         );
-        assert_eq!(
-            xml::text(&response.body, "Message").as_deref(),
-            Some(message),
-            "{policy}"
-        );
+        let found = xml::text(&response.body, "Message").unwrap_or_default();
+        assert!(found.starts_with(message), "{policy}: {found}");
     }
     let long = format!("{{\"Id\": \"{}\"}}", "x".repeat(30_000));
     assert_eq!(

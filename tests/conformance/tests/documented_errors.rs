@@ -113,7 +113,16 @@ fn check(cases: Vec<ErrorCase>) {
         let has_no_body = case.request.method == "HEAD";
         let response = endpoint().exchange(case.request);
         let text = |element| xml::text(&response.body, element).unwrap_or_default();
-        let found = (response.status, text("Code"), text("Message"));
+        let mut message = text("Message");
+        // For these documents, Cairn appends the place and the cure to AWS's message.
+        if matches!(
+            case.operation,
+            "PutBucketPolicy" | "PutBucketLifecycleConfiguration"
+        ) && message.starts_with(&format!("{}. ", case.message))
+        {
+            message.truncate(case.message.len());
+        }
+        let found = (response.status, text("Code"), message);
         let expected = if has_no_body {
             (case.status, String::new(), String::new())
         } else {

@@ -86,7 +86,8 @@ fn without_unusable_grants(
     };
     let mut kept = Vec::new();
     for (statement, number) in statements.into_iter().zip(1..) {
-        match parse(&with(statement.clone()), translation.bucket, true) {
+        let parsed = parse(&with(statement.clone()), translation.bucket, true);
+        match parsed.map_err(PolicyError::without_position) {
             Ok(_) => kept.push(statement),
             Err(error)
                 if statement

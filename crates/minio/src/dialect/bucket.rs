@@ -112,7 +112,9 @@ fn translate_statement(
                     name: bucket,
                     is_lax: false,
                 },
-            ) {
+            )
+            .map_err(PolicyError::into_reason)
+            {
                 Err(PolicyError::Action) => {
                     changes.differs(format!(
                         "removed {action}, which a bucket policy cannot name on Cairn"

@@ -57,25 +57,33 @@ impl Condition {
     /// needs no list.
     pub(super) fn parse_all(block: &Json, has_variables: bool) -> Result<Vec<Self>, PolicyError> {
         let Json::Object(operators) = block else {
-            return Err(PolicyError::Syntax);
+            let wanted = r#"an object such as {"StringEquals": {"KEY": "VALUE"}}"#;
+            return Err(PolicyError::wrong_form("Condition", block, wanted));
         };
         let mut conditions = Vec::new();
         for (name, keys) in operators {
-            let operator = Operator::parse(name)
-                .ok_or_else(|| PolicyError::ConditionType(name.chars().take(64).collect()))?;
+            let operator = Operator::parse(name).ok_or_else(|| {
+                PolicyError::ConditionType(format!("{name:.64}")).because(Operator::advice(name))
+            })?;
             let Json::Object(keys) = keys else {
-                return Err(PolicyError::Syntax);
+                let wanted = r#"an object such as {"KEY": "VALUE"}"#;
+                return Err(PolicyError::wrong_form(name, keys, wanted));
             };
             for (key, values) in keys {
                 let values = match values {
                     Json::List(values) => values.as_slice(),
                     value => std::slice::from_ref(value),
                 };
-                let parse_operand = |value: &Json| match value {
-                    Json::Text(text) | Json::Bare(text) => {
-                        Operand::parse(text, operator, has_variables)
-                    }
-                    Json::Null | Json::List(_) | Json::Object(_) => Err(PolicyError::Syntax),
+                let parse_operand = |value: &Json| {
+                    let parsed = match value {
+                        Json::Text(text) | Json::Bare(text) => {
+                            Operand::parse(text, operator, has_variables)
+                        }
+                        Json::Null | Json::List(_) | Json::Object(_) => Err(PolicyError::Syntax),
+                    };
+                    let wanted = operator.comparison.form();
+                    parsed
+                        .map_err(|error| error.must_be(&format!("{key} in {name}"), value, wanted))
                 };
                 conditions.push(Self {
                     operator,
@@ -91,6 +99,11 @@ impl Condition {
     /// Returns the name of the key, as returned by `normalize_key`.
     pub(super) fn key(&self) -> &str {
         &self.key
+    }
+
+    /// Whether the operator is one such as `StringNotEquals`.
+    pub(super) const fn is_negated(&self) -> bool {
+        self.operator.is_negated
     }
 
     /// Returns the tested key and the keys that the values use as variables.

@@ -1,5 +1,7 @@
 //! Errors of policy documents.
 
+use super::json::Json;
+use super::names;
 use super::usable::{GLOBAL_KEYS, IDENTITY_KEYS, SOURCE_KEYS};
 
 const PRINCIPAL_HINT: &str =
@@ -9,10 +11,20 @@ const PRINCIPAL_HINT: &str =
 /// is S3's `MalformedPolicy`. For an identity policy, it is IAM's `MalformedPolicyDocument`.
 ///
 /// Source: responses of S3 and IAM, as quoted by users of their clients. Cases without a known response use
-/// the message of the most similar case. If AWS's message does not show where the mistake is, details are
-/// appended.
+/// the message of the most similar case. AWS's message comes first; the place, the value and the wanted form
+/// follow.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PolicyError {
+    /// Another error with its details. [`Self::into_reason`] removes them.
+    #[error("{}", explanation(.reason, *.statement, .detail))]
+    Explained {
+        /// Error without details.
+        reason: Box<PolicyError>,
+        /// Position of the statement, from 0.
+        statement: Option<usize>,
+        /// Value that was found and form that is wanted. May be empty.
+        detail: String,
+    },
     /// The document is too large: over 20 KiB (in IAM, 128 KiB) excluding the white space between its elements,
     /// or over 1 MiB in total.
     #[error("Policy exceeds the maximum allowed document size.")]
@@ -90,7 +102,8 @@ pub enum PolicyError {
     ConditionType(String),
     /// The condition key does not exist, or never has a value.
     #[error(
-        "Policy has an invalid condition key: {0} is unknown or not supported. The global keys are {keys}, {identity_keys}, {source_keys}.",
+        "Policy has an invalid condition key: {0} is unknown or not supported{ending} The global keys are {keys}, {identity_keys}, {source_keys}.",
+        ending = key_proposal(.0),
         keys = GLOBAL_KEYS.join(", "),
         identity_keys = IDENTITY_KEYS.join(", "),
         source_keys = SOURCE_KEYS.join(", ")
@@ -105,4 +118,105 @@ pub enum PolicyError {
     /// A number, date, boolean or base64 text is malformed.
     #[error("Invalid value in Conditions for operator {0}")]
     ConditionValue(&'static str),
+}
+
+impl PolicyError {
+    /// Returns the error without its details, so that its variant can be matched.
+    #[must_use]
+    pub fn into_reason(self) -> Self {
+        match self {
+            Self::Explained { reason, .. } => *reason,
+            other => other,
+        }
+    }
+
+    /// Removes the position of the statement, for a caller that has parsed the statement alone.
+    #[must_use]
+    pub fn without_position(mut self) -> Self {
+        if let Self::Explained { statement, .. } = &mut self {
+            *statement = None;
+        }
+        self
+    }
+
+    /// Creates a `Syntax` error for an element whose value has the wrong form.
+    pub(super) fn wrong_form(element: &str, found: &Json, wanted: &str) -> Self {
+        Self::Syntax.must_be(element, found, wanted)
+    }
+
+    /// Creates the error for an element that is not among the `known` ones.
+    pub(super) fn unknown_field(name: &str, known: &[&str]) -> Self {
+        let detail = match names::closest(name, known.iter().copied()) {
+            Some(meant) => format!("Did you mean {meant}?"),
+            None => format!("The fields are {}", known.join(", ")),
+        };
+        Self::UnknownField(format!("{name:.64}")).because(detail)
+    }
+
+    /// Adds the value of an element, and the wanted form.
+    pub(super) fn must_be(self, element: &str, found: &Json, wanted: &str) -> Self {
+        let found = match found {
+            Json::Null => "null".to_owned(),
+            Json::Text(text) => quoted(text),
+            Json::Bare(text) => text.clone(),
+            Json::List(_) => "a list".to_owned(),
+            Json::Object(_) => "an object".to_owned(),
+        };
+        self.because(format!("{element:.200} must be {wanted}, not {found}"))
+    }
+
+    pub(super) fn because(self, detail: impl Into<String>) -> Self {
+        Self::Explained {
+            reason: Box::new(self.into_reason()),
+            statement: None,
+            detail: detail.into(),
+        }
+    }
+
+    pub(super) fn in_statement(self, index: usize) -> Self {
+        let (reason, detail) = match self {
+            Self::Explained { reason, detail, .. } => (reason, detail),
+            other => (Box::new(other), String::new()),
+        };
+        Self::Explained {
+            reason,
+            statement: Some(index),
+            detail,
+        }
+    }
+}
+
+/// Returns the path of a statement in its document.
+pub(super) fn place(index: usize) -> String {
+    format!("Statement[{index}]")
+}
+
+/// Returns the start of a text in quotes, with invisible characters escaped.
+pub(super) fn quoted(text: &str) -> String {
+    format!("{:?}", text.chars().take(128).collect::<String>())
+}
+
+/// Ends a text with a full stop, unless it ends a sentence already.
+pub(super) fn sentence(text: &str) -> String {
+    let stop = if text.ends_with(['.', '?', '!']) {
+        ""
+    } else {
+        "."
+    };
+    format!("{text}{stop}")
+}
+
+fn explanation(reason: &PolicyError, statement: Option<usize>, detail: &str) -> String {
+    let reason = sentence(&reason.to_string());
+    match (statement.map(place), detail) {
+        (None, "") => reason,
+        (Some(place), "") => format!("{reason} See {place}."),
+        (None, _) => format!("{reason} {}", sentence(detail)),
+        (Some(place), _) => format!("{reason} {place}: {}", sentence(detail)),
+    }
+}
+
+fn key_proposal(key: &str) -> String {
+    let meant = names::unknown_key(key).and_then(|unknown| unknown.meant);
+    sentence(&names::proposal(meant.as_deref()))
 }

@@ -2,6 +2,8 @@
 
 use std::cmp::Ordering;
 
+use super::names;
+
 /// Comparison between a value of the request and a value of the policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Comparison {
@@ -128,7 +130,35 @@ const OPERATORS: &[(&str, Comparison, bool)] = &[
     ("Null", Comparison::Null, false),
 ];
 
+impl Comparison {
+    /// Returns the form of the values in a policy, as a part of a message.
+    pub(super) const fn form(self) -> &'static str {
+        match self {
+            Self::StringEquals | Self::StringEqualsIgnoreCase | Self::StringLike | Self::Arn => {
+                "a text in quotes, or a list of texts"
+            }
+            Self::Numeric(_) => "a number such as 10 or 1.2",
+            Self::Date(_) => "a time such as 2030-01-31T12:00:00Z, or a date such as 2030-01-31",
+            Self::Bool | Self::Null => "true or false",
+            Self::Binary => "a text in base64",
+            Self::IpAddress => "an address such as 192.0.2.7, or a range such as 192.0.2.0/24",
+        }
+    }
+}
+
 impl Operator {
+    /// Returns advice for a name that [`Self::parse`] rejects.
+    pub(super) fn advice(written: &str) -> String {
+        let suffixed = written.rsplit(':').next().unwrap_or_default();
+        let base = suffixed.strip_suffix("IfExists").unwrap_or(suffixed);
+        match names::closest(base, OPERATORS.iter().map(|(name, ..)| *name)) {
+            Some(meant) if meant != base => format!("Did you mean {meant}?"),
+            _ => "An operator is a name such as StringEquals, Bool or IpAddress. Except for Null, it may begin \
+                  with ForAllValues: or ForAnyValue:, and end with IfExists"
+                .to_owned(),
+        }
+    }
+
     /// Parses an operator, such as `StringEquals` or `ForAnyValue:StringLikeIfExists`. `Null` accepts neither
     /// a quantifier nor `IfExists`.
     pub(super) fn parse(written: &str) -> Option<Self> {

@@ -4,7 +4,7 @@ use crate::arn::{self, AccountNumber, DEFAULT_ACCOUNT};
 use crate::identity::CanonicalId;
 use crate::requester::{PrincipalMatch, Requester};
 
-use super::error::PolicyError;
+use super::error::{PolicyError, quoted};
 use super::json::Json;
 
 /// Principal named in a `Principal` or `NotPrincipal` element.
@@ -30,11 +30,14 @@ impl NamedPrincipal {
     ///
     /// Source: AWS, "AWS JSON policy elements: Principal".
     pub(super) fn parse_all(value: &Json) -> Result<Vec<Self>, PolicyError> {
+        const FORM: &str = r#""*" or an object such as {"AWS": "ARN"}"#;
         let kinds = match value {
             Json::Text(text) if text == "*" => return Ok(vec![Self::Everyone]),
             Json::Object(kinds) => kinds,
-            Json::Text(_) => return Err(PolicyError::Principal),
-            Json::Null | Json::Bare(_) | Json::List(_) => return Err(PolicyError::Syntax),
+            Json::Text(_) => return Err(PolicyError::Principal.must_be("Principal", value, FORM)),
+            Json::Null | Json::Bare(_) | Json::List(_) => {
+                return Err(PolicyError::wrong_form("Principal", value, FORM));
+            }
         };
         let mut names = Vec::new();
         for (kind, value) in kinds {
@@ -44,9 +47,10 @@ impl NamedPrincipal {
             };
             for text in texts {
                 let Json::Text(text) = text else {
-                    return Err(PolicyError::Syntax);
+                    let element = format!("Principal.{kind}");
+                    return Err(PolicyError::wrong_form(&element, text, "a text in quotes"));
                 };
-                names.push(Self::parse(kind, text).ok_or(PolicyError::Principal)?);
+                names.push(Self::parse(kind, text).ok_or_else(|| invalid(kind, text))?);
             }
         }
         if names.is_empty() {
@@ -136,6 +140,21 @@ impl NamedPrincipal {
     }
 }
 
+/// Returns the error for a principal that is malformed.
+fn invalid(kind: &str, text: &str) -> PolicyError {
+    let wanted = match kind {
+        "AWS" => "an account's number, nor the ARN of a user or role without wildcards",
+        "CanonicalUser" => "a canonical id",
+        "Service" => "a service such as logging.s3.amazonaws.com",
+        "Federated" => "an identity provider",
+        _ => {
+            let kinds = "AWS, CanonicalUser, Service or Federated";
+            return PolicyError::Principal.because(format!("{} is not {kinds}", quoted(kind)));
+        }
+    };
+    PolicyError::Principal.because(format!("{} is not {wanted}", quoted(text)))
+}
+
 /// Whether the text is a name without wildcards, variables, white space or control characters.
 fn is_plain(text: &str) -> bool {
     let is_special = |letter: char| {
@@ -154,7 +173,7 @@ mod tests {
         let Ok(Json::Object(fields)) = Json::parse(document.as_bytes()) else {
             panic!("{document}");
         };
-        NamedPrincipal::parse_all(&fields[0].1)
+        NamedPrincipal::parse_all(&fields[0].1).map_err(PolicyError::into_reason)
     }
 
     #[test]

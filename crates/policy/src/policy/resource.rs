@@ -3,11 +3,12 @@
 use cairn_types::name::BucketName;
 
 use crate::arn::{self, Convention, DEFAULT_ACCOUNT};
-use crate::context::KeySource;
+use crate::context::{Context, KeySource};
 use crate::resource::{Resource, ResourceKind};
 
 use super::error::PolicyError;
 use super::pattern::{Case, Pattern, PatternSyntax, split_arn};
+use super::vocabulary::Target;
 
 /// Pattern of a `Resource` or `NotResource` element. Each field of the ARN is matched separately, so a
 /// wildcard can match a colon only within the last field.
@@ -129,6 +130,34 @@ impl ResourcePattern {
             Self::Arn { path, .. } => Some(path),
         };
         path.into_iter().flat_map(Pattern::variables)
+    }
+
+    /// Whether the pattern may match a resource of this kind. Unlike [`Self::can_match`], which follows the rules of
+    /// S3, this is `false` only if no request can match.
+    pub(super) fn may_match(&self, target: Target) -> bool {
+        let Self::Arn { head, path } = self else {
+            return true;
+        };
+        let [partition, service, region, _] = &**head;
+        let is_variable = |pattern: &Pattern| pattern.variables().next().is_some();
+        let fits = |pattern: &Pattern, text: &str| {
+            is_variable(pattern)
+                || pattern.matches(text, &Context::new(), Case::Sensitive) == Some(true)
+        };
+        let is_s3 = PARTITIONS.iter().any(|name| fits(partition, name))
+            && fits(service, "s3")
+            && fits(region, "");
+        let source = path.source();
+        match target {
+            Target::Bucket => is_s3 && (is_variable(path) || !source.contains('/')),
+            Target::Object => {
+                let names_key = |(bucket, key): (&str, &str)| !bucket.is_empty() && !key.is_empty();
+                is_s3 && (!path.is_constant() || source.split_once('/').is_some_and(names_key))
+            }
+            Target::AllBuckets => is_s3 && fits(path, "*"),
+            Target::OtherService => service.source() != "s3",
+            Target::Unknown => true,
+        }
     }
 
     /// Whether the pattern can match a resource of this kind.

@@ -5,12 +5,25 @@ use crate::requester::{PrincipalMatch, Requester};
 use crate::resource::ResourceKind;
 
 use super::condition::Condition;
-use super::error::PolicyError;
+use super::error::{PolicyError, quoted};
 use super::json::Json;
 use super::pattern::{Case, Pattern, PatternSyntax};
 use super::principal::NamedPrincipal;
 use super::resource::{ResourcePattern, ResourceScope};
-use super::{Attachment, PolicyRequest, vocabulary};
+use super::{Attachment, PolicyRequest, names, vocabulary};
+
+/// Names of the elements of a statement.
+const FIELDS: [&str; 9] = [
+    "Sid",
+    "Effect",
+    "Principal",
+    "NotPrincipal",
+    "Action",
+    "NotAction",
+    "Resource",
+    "NotResource",
+    "Condition",
+];
 
 /// Effect of a statement that applies to a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,8 +38,8 @@ pub(super) struct Statement {
     pub(super) sid: Option<String>,
     pub(super) effect: Effect,
     pub(super) principals: Principals,
-    actions: Selection<Pattern>,
-    resources: Selection<ResourcePattern>,
+    pub(super) actions: Selection<Pattern>,
+    pub(super) resources: Selection<ResourcePattern>,
     pub(super) conditions: Vec<Condition>,
 }
 
@@ -42,7 +55,7 @@ pub(super) enum Principals {
 /// Values that a statement selects: either those listed (as in `Action`), or all except those listed (as in
 /// `NotAction`).
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Selection<T> {
+pub(super) enum Selection<T> {
     Only(Vec<T>),
     AllExcept(Vec<T>),
 }
@@ -62,7 +75,7 @@ struct Fields<'a> {
 }
 
 impl<T> Selection<T> {
-    fn listed(&self) -> &[T] {
+    pub(super) fn listed(&self) -> &[T] {
         let (Self::Only(values) | Self::AllExcept(values)) = self;
         values
     }
@@ -71,7 +84,8 @@ impl<T> Selection<T> {
 impl<'a> Fields<'a> {
     fn parse(statement: &'a Json) -> Result<Self, PolicyError> {
         let Json::Object(elements) = statement else {
-            return Err(PolicyError::Syntax);
+            let wanted = "an object with Effect, Action and Resource";
+            return Err(PolicyError::wrong_form("a statement", statement, wanted));
         };
         let mut fields = Self::default();
         for (name, value) in elements {
@@ -85,7 +99,7 @@ impl<'a> Fields<'a> {
                 "Resource" => &mut fields.resource,
                 "NotResource" => &mut fields.not_resource,
                 "Condition" => &mut fields.condition,
-                _ => return Err(PolicyError::UnknownField(name.chars().take(64).collect())),
+                _ => return Err(PolicyError::unknown_field(name, &FIELDS)),
             };
             *field = Some(value);
         }
@@ -156,7 +170,7 @@ impl Statement {
         let sid = match fields.sid {
             None => None,
             Some(Json::Text(text)) => Some(text.clone()),
-            Some(_) => return Err(PolicyError::Syntax),
+            Some(other) => return Err(PolicyError::wrong_form("Sid", other, "a text in quotes")),
         };
         let effect = parse_effect(fields.effect)?;
         let principals = parse_principals(&fields, effect, attachment)?;
@@ -211,17 +225,26 @@ impl Statement {
         };
         for pattern in patterns {
             let actions = vocabulary::actions(pattern);
+            let source = pattern.source();
             let applicable: Vec<&str> = actions
-                .into_iter()
-                .filter_map(|(action, kind)| has_resource(kind).then_some(action))
+                .iter()
+                .filter_map(|(action, kind)| has_resource(*kind).then_some(*action))
                 .collect();
             if applicable.is_empty() {
-                return Err(PolicyError::ActionWithoutResource);
+                let target = match actions.first() {
+                    Some((_, ResourceKind::Bucket)) => vocabulary::Target::Bucket,
+                    _ => vocabulary::Target::Object,
+                };
+                let detail = format!("{source:.128} fits no Resource here; {}", target.advice());
+                return Err(PolicyError::ActionWithoutResource.because(detail));
             }
             for condition in &self.conditions {
                 let mut actions = applicable.iter();
                 if !actions.any(|action| vocabulary::has_key(action, condition.key())) {
-                    return Err(PolicyError::ConditionWithoutAction);
+                    let key = &condition.written_key;
+                    return Err(PolicyError::ConditionWithoutAction.because(format!(
+                        "requests for {source:.128} never have {key:.128}; give the action a statement of its own"
+                    )));
                 }
             }
         }
@@ -368,15 +391,14 @@ fn is_object_tag(key: &str) -> bool {
 }
 
 fn parse_effect(value: Option<&Json>) -> Result<Effect, PolicyError> {
-    match value {
-        None => Err(PolicyError::Missing("Effect")),
-        Some(Json::Text(text)) => match text.as_str() {
-            "Allow" => Ok(Effect::Allow),
-            "Deny" => Ok(Effect::Deny),
-            _ => Err(PolicyError::Effect(text.chars().take(64).collect())),
-        },
-        Some(_) => Err(PolicyError::Syntax),
-    }
+    let value = value.ok_or(PolicyError::Missing("Effect"))?;
+    let error = match value {
+        Json::Text(text) if text == "Allow" => return Ok(Effect::Allow),
+        Json::Text(text) if text == "Deny" => return Ok(Effect::Deny),
+        Json::Text(text) => PolicyError::Effect(format!("{text:.64}")),
+        _ => PolicyError::Syntax,
+    };
+    Err(error.must_be("Effect", value, r#""Allow" or "Deny""#))
 }
 
 fn parse_principals(
@@ -404,8 +426,28 @@ fn parse_principals(
             Effect::Allow => Err(PolicyError::AllowNotPrincipal),
         },
         (None, None) => Err(PolicyError::Missing("Principal")),
-        (Some(_), Some(_)) => Err(PolicyError::Syntax),
+        (Some(_), Some(_)) => Err(both("Principal")),
     }
+}
+
+/// Returns the error for a statement with an element and its negation.
+fn both(element: &str) -> PolicyError {
+    PolicyError::Syntax.because(format!("use either {element} or Not{element}, not both"))
+}
+
+/// Returns the error for an action that is malformed, or that this kind of policy cannot name.
+fn invalid_action(text: &str, attachment: Attachment<'_>) -> PolicyError {
+    let unknown = names::action(text)
+        .is_none()
+        .then(|| names::unknown_action(text));
+    let meant = unknown.flatten().and_then(|unknown| unknown.meant);
+    let wanted = match attachment {
+        Attachment::Bucket { .. } => "action on a bucket or its objects",
+        Attachment::Topic => "action of SNS",
+        _ => "action of the form SERVICE:NAME",
+    };
+    let proposal = names::proposal(meant.as_deref());
+    PolicyError::Action.because(format!("{} is no {wanted}{proposal}", quoted(text)))
 }
 
 /// Parses `Action` or `NotAction`: `*`, or the prefix of a service, a colon, and a name with wildcards.
@@ -421,7 +463,9 @@ fn parse_actions(
         let pattern = Pattern::parse(text, syntax);
         let (service, name) = match text {
             "*" => return Ok(pattern),
-            _ => text.split_once(':').ok_or(PolicyError::Action)?,
+            _ => text
+                .split_once(':')
+                .ok_or_else(|| invalid_action(text, attachment))?,
         };
         let is_plain = |letter: char| letter.is_ascii_alphanumeric() || letter == '-';
         let is_action = !service.is_empty()
@@ -433,14 +477,15 @@ fn parse_actions(
         let is_known = match attachment {
             Attachment::Bucket { .. } => !vocabulary::actions(&pattern).is_empty(),
             Attachment::Trust if !service.eq_ignore_ascii_case("sts") => {
-                return Err(PolicyError::ActionInTrustPolicy);
+                let detail = format!("{} does not begin with sts:", quoted(text));
+                return Err(PolicyError::ActionInTrustPolicy.because(detail));
             }
             Attachment::Topic => service.eq_ignore_ascii_case("sns"),
             Attachment::Identity | Attachment::LaxIdentity | Attachment::Trust => true,
         };
         (is_action && is_known)
             .then_some(pattern)
-            .ok_or(PolicyError::Action)
+            .ok_or_else(|| invalid_action(text, attachment))
     };
     parse_list(("Action", fields.action), fields.not_action, parse)
 }
@@ -468,7 +513,14 @@ fn parse_resources(
     let parse = |text: &str| {
         ResourcePattern::parse(text, syntax, scope).map_err(|error| match scope {
             ResourceScope::Any => PolicyError::NoArn(text.chars().take(128).collect()),
-            _ => error,
+            ResourceScope::AnyOfS3 => error.because(format!(
+                "{} does not begin with arn:aws:s3:::",
+                quoted(text)
+            )),
+            ResourceScope::Bucket(name) => error.because(format!(
+                "Resource must be arn:aws:s3:::{name} or begin with arn:aws:s3:::{name}/, not {}",
+                quoted(text)
+            )),
         })
     };
     parse_list(("Resource", fields.resource), fields.not_resource, parse)
@@ -484,7 +536,7 @@ fn parse_list<T>(
     let value = match (element, negation) {
         (Some(value), None) | (None, Some(value)) => value,
         (None, None) => return Err(PolicyError::Missing(name)),
-        (Some(_), Some(_)) => return Err(PolicyError::Syntax),
+        (Some(_), Some(_)) => return Err(both(name)),
     };
     let values = match value {
         Json::List(values) => values.as_slice(),
@@ -495,7 +547,11 @@ fn parse_list<T>(
     }
     let parse_one = |value: &Json| match value {
         Json::Text(text) => parse(text),
-        _ => Err(PolicyError::Syntax),
+        other => Err(PolicyError::wrong_form(
+            name,
+            other,
+            "a text in quotes, or a list of texts",
+        )),
     };
     let mut parsed = values
         .iter()

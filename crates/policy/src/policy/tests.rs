@@ -12,6 +12,7 @@ const BUCKET: &str = "photos";
 
 fn parse_as(document: &str, attachment: Attachment<'_>) -> Result<Policy, PolicyError> {
     Policy::parse(document.replace('\'', "\"").as_bytes(), attachment)
+        .map_err(PolicyError::into_reason)
 }
 
 /// Parses a bucket policy that is written with single quotes.
@@ -302,6 +303,88 @@ fn malformed_statements_are_rejected_with_the_messages_of_aws() {
             "{statement}: {error}"
         );
     }
+}
+
+#[test]
+fn errors_name_the_place_the_value_and_the_wanted_form() {
+    let name = &BucketName::parse(BUCKET).unwrap();
+    let message = |document: String| {
+        let text = document.replace('\'', "\"");
+        let parsed = Policy::parse(
+            text.as_bytes(),
+            Attachment::Bucket {
+                name,
+                is_lax: false,
+            },
+        );
+        parsed
+            .and_then(|policy| policy.check_keys())
+            .unwrap_err()
+            .to_string()
+    };
+    let date = "'Condition': {'DateLessThan': {'aws:CurrentTime': '2031-05-06 07:00:00Z'}}";
+    for (element, text, detail) in [
+        (
+            "Sid",
+            "'Sid': null",
+            "Sid must be a text in quotes, not null.",
+        ),
+        ("Sid", "'sid': 'a'", "Did you mean Sid?"),
+        (
+            "Effect",
+            "'Effect': 'allow'",
+            r#""Allow" or "Deny", not "allow""#,
+        ),
+        ("Effect", "", "Missing required field Effect. See"),
+        (
+            "Principal",
+            "'Principal': {'AWS': 'ann'}",
+            r#""ann" is not an"#,
+        ),
+        (
+            "Action",
+            "'Action': 's3:GetObjects'",
+            "did you mean s3:GetObject?",
+        ),
+        (
+            "Action",
+            "'Action': 'GetObject'",
+            "did you mean s3:GetObject?",
+        ),
+        ("Action", "'Action': 's3:ListBucket'", "it needs a bucket"),
+        (
+            "Resource",
+            "'Resource': 'photos/*'",
+            "arn:aws:s3:::photos/, not",
+        ),
+        (
+            "Condition",
+            date,
+            r#"2030-01-31, not "2031-05-06 07:00:00Z""#,
+        ),
+        (
+            "Condition",
+            "'Condition': {'Boool': {}}",
+            "Did you mean Bool?",
+        ),
+        (
+            "Condition",
+            "'Condition': {'Null': {'aws:Referrer': true}}",
+            "mean aws:Referer? The",
+        ),
+    ] {
+        let statement = statement_with(element, text);
+        let found = message(format!("{{'Statement': [{READ}, {statement}]}}"));
+        assert!(
+            found.contains("Statement[1]") && found.contains(detail),
+            "{found}"
+        );
+    }
+    let found = message(format!("{{'Version': '2027-01-01', 'Statement': {READ}}}"));
+    assert!(
+        found.contains(r#"version string. Version must be "2012-10-17""#),
+        "{found}"
+    );
 }
 
 #[test]
@@ -654,7 +737,10 @@ fn lax_grant_without_a_resource_grants_nothing_and_needs_format_8() {
         let text = format!(r#"{{"Statement":{statement}}}"#);
         Policy::parse(text.as_bytes(), Attachment::Bucket { name, is_lax: true })
     };
-    assert_eq!(lax("Deny"), Err(PolicyError::Missing("Resource")));
+    assert_eq!(
+        lax("Deny").unwrap_err().into_reason(),
+        PolicyError::Missing("Resource")
+    );
     let policy = lax("Allow").unwrap();
     let request = PolicyRequest {
         requester: &Requester::Anonymous,

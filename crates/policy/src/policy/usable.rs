@@ -87,11 +87,12 @@ impl Policy {
     /// # Errors
     /// `ConditionKey` with the first key that never has a value.
     pub fn check_keys(&self) -> Result<(), PolicyError> {
-        let mut keys = self.statements.iter().flat_map(Statement::keys);
-        match keys.find(|key| !is_supported(key)) {
-            Some(key) => Err(PolicyError::ConditionKey(key.to_owned())),
-            None => Ok(()),
+        for (index, statement) in self.statements.iter().enumerate() {
+            if let Some(key) = statement.keys().find(|key| !is_supported(key)) {
+                return Err(PolicyError::ConditionKey(key.to_owned()).in_statement(index));
+            }
         }
+        Ok(())
     }
 
     /// Checks that each principal matches at least one of `users`, which are pairs of id and tenant.
@@ -176,7 +177,7 @@ fn needs_identity_format(principal: &NamedPrincipal) -> bool {
     }
 }
 
-fn is_among(key: &str, names: &[&str]) -> bool {
+pub(super) fn is_among(key: &str, names: &[&str]) -> bool {
     names.iter().any(
         |name| match (name.strip_suffix("/KEY"), key.split_once('/')) {
             (Some(name), Some((prefix, tag))) => {
@@ -187,7 +188,7 @@ fn is_among(key: &str, names: &[&str]) -> bool {
     )
 }
 
-fn is_supported(key: &str) -> bool {
+pub(super) fn is_supported(key: &str) -> bool {
     let key = normalize_key(key);
     if key.starts_with("aws:") {
         return is_among(&key, &GLOBAL_KEYS)

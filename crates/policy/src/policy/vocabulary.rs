@@ -317,6 +317,49 @@ pub(crate) fn s3_action_applies_to(name: &str, resource: Resource<'_>) -> bool {
     names.contains(&name)
 }
 
+/// Kind of resource on which an action is decided.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Target {
+    Bucket,
+    Object,
+    AllBuckets,
+    /// Resource of another service than S3.
+    OtherService,
+    /// Any resource: the action is not Cairn's, or its resource varies.
+    Unknown,
+}
+
+impl Target {
+    pub(super) const ALL: [Self; 5] = [
+        Self::Bucket,
+        Self::Object,
+        Self::AllBuckets,
+        Self::OtherService,
+        Self::Unknown,
+    ];
+
+    /// Returns the resource that an action needs, as a part of a message.
+    pub(super) const fn advice(self) -> &'static str {
+        match self {
+            Self::Bucket => "it needs a bucket, such as arn:aws:s3:::BUCKET",
+            Self::Object => "it needs objects, such as arn:aws:s3:::BUCKET/*",
+            Self::AllBuckets | Self::Unknown => "it needs \"*\"",
+            Self::OtherService => "it needs \"*\" or an ARN of its own service",
+        }
+    }
+}
+
+/// Returns the kind of resource of an action, by its full name in the usual case.
+pub(super) fn target(action: &str) -> Target {
+    match action.split_once(':') {
+        Some(("s3", name)) if OBJECT_ACTIONS.contains(&name) => Target::Object,
+        Some(("s3", name)) if BUCKET_ACTIONS.contains(&name) => Target::Bucket,
+        Some(("s3", name)) if SERVICE_ACTIONS.contains(&name) => Target::AllBuckets,
+        Some(("s3" | "admin", _)) | None => Target::Unknown,
+        Some(_) => Target::OtherService,
+    }
+}
+
 /// Returns the actions that a pattern such as `s3:Get*` or `*` matches, with the kind of their resource.
 pub(super) fn actions(pattern: &Pattern) -> Vec<(&'static str, ResourceKind)> {
     let context = Context::new();

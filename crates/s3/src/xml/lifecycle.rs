@@ -6,15 +6,18 @@ mod read;
 mod tests;
 mod write;
 
+use std::collections::HashSet;
+
 use cairn_lifecycle::{Configuration, Deadline, Direction, MinimumSize};
 use cairn_types::tag::Tags;
 use cairn_types::time::Timestamp;
 
+use crate::code::Code;
 use crate::date::format_http_date;
 use crate::dialect::Dialect;
 use crate::error::S3Error;
 use crate::uri;
-use crate::xml::reader::{Element, malformed};
+use crate::xml::reader::{Element, known_children, malformed};
 
 pub use write::write_lifecycle;
 
@@ -36,25 +39,36 @@ const ELEMENT_LIMIT: usize = RULE_LIMIT * 100;
 ///
 /// # Errors
 /// `MissingRequestBodyError`, `MalformedXML`, `InvalidArgument` for values out of range, `InvalidRequest` for
-/// contradictions and exceeded limits.
+/// contradictions and exceeded limits. After AWS's message come the rule, if there are several, the value and the
+/// wanted form.
 pub fn parse_lifecycle(
     document: &[u8],
     minimum_size: Option<&str>,
     dialect: Dialect,
     random: u128,
 ) -> Result<Configuration, S3Error> {
-    let root = Element::parse_body(document, "LifecycleConfiguration", ELEMENT_LIMIT)?;
-    let elements = root.children(&["Rule"])?;
+    if document.is_empty() {
+        return Err(Code::MissingRequestBodyError.into());
+    }
+    let root = Element::parse(document, "LifecycleConfiguration", ELEMENT_LIMIT).map_err(|_| {
+        malformed("The body must be one LifecycleConfiguration, as XML in UTF-8").explained(None)
+    })?;
+    let elements = known_children(&root, &["Rule"]).map_err(|error| error.explained(None))?;
     if elements.is_empty() {
-        return Err(malformed("the configuration needs at least one Rule"));
+        return Err(malformed("The configuration needs at least one Rule").explained(None));
     }
     if elements.len() > RULE_LIMIT {
         return Err(S3Error::invalid_request(format!(
             "The number of lifecycle rules must not exceed the allowed limit of {RULE_LIMIT} rules."
         )));
     }
-    let rules = elements.iter().zip(0..);
-    let rules = rules.map(|(rule, index)| read::rule(rule, dialect, random.wrapping_add(index)));
+    let mut ids = HashSet::new();
+    let rules = elements.iter().zip(0..).map(|(element, index)| {
+        let rule = read::rule(element, dialect, random.wrapping_add(index));
+        let checked = rule.and_then(|rule| check::rule(&rule, &mut ids, dialect).map(|()| rule));
+        checked
+            .map_err(|error| error.explained((elements.len() > 1).then(|| place(element, index))))
+    });
     let configuration = Configuration {
         rules: rules.collect::<Result<_, _>>()?,
         minimum_size: parse_minimum_size(minimum_size, dialect)?,
@@ -64,7 +78,7 @@ pub fn parse_lifecycle(
             Direction::Any
         },
     };
-    check::rules(&configuration.rules, dialect)?;
+    check::together(&configuration.rules, dialect).map_err(|error| error.explained(None))?;
     configuration.to_document().map_err(|error| {
         S3Error::invalid_request("The IDs, prefixes and tags of the lifecycle rules are too long.")
             .hint(&error.to_string())
@@ -101,6 +115,14 @@ pub fn abort_headers(
     initiated: Timestamp,
 ) -> Option<(String, String)> {
     configuration.abort(key, initiated).map(header_values)
+}
+
+/// Names a rule by its position, counted from 1, and its id.
+fn place(rule: &Element, index: u128) -> String {
+    match rule.find("ID") {
+        Some(id) => format!("Rule {} ({:?})", index + 1, format!("{id:.64}")),
+        None => format!("Rule {}", index + 1),
+    }
 }
 
 fn header_values(deadline: Deadline<'_>) -> (String, String) {

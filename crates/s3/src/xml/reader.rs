@@ -50,8 +50,13 @@ pub(crate) fn known_children<'a>(
     allowed: &[&str],
 ) -> Result<&'a [Element], S3Error> {
     parent.children(allowed).map_err(|_| {
-        let (parent, allowed) = (parent.name(), allowed.join(", "));
-        malformed(&format!("{parent} can only contain {allowed}"))
+        let mut names = parent.children.iter().map(Element::name);
+        let found = names.find(|name| !allowed.contains(name)).unwrap_or("text");
+        let allowed = allowed.join(", ");
+        malformed(&format!(
+            "{} can only contain {allowed}, not {found}",
+            parent.name
+        ))
     })
 }
 

@@ -10,6 +10,7 @@ use crate::context::Context;
 fn parse(block: &str) -> Result<Vec<Condition>, PolicyError> {
     let block = block.replace('\'', "\"");
     Condition::parse_all(&Json::parse(block.as_bytes()).unwrap(), true)
+        .map_err(PolicyError::into_reason)
 }
 
 fn is_met(block: &str, context: &Context) -> bool {

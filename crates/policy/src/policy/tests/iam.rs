@@ -26,7 +26,9 @@ fn trust_policy_has_principals_and_actions_of_sts_only() {
             Attachment::Trust,
         );
         assert_eq!(
-            parsed.and_then(|policy| policy.check_principals([])),
+            parsed
+                .map_err(PolicyError::into_reason)
+                .and_then(|policy| policy.check_principals([])),
             expected
         );
     }

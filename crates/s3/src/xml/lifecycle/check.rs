@@ -29,22 +29,26 @@ struct Timeline {
     expiration: Option<Trigger>,
 }
 
-/// Checks all rules of a configuration. An error about one rule names it by its position.
-pub(super) fn rules(rules: &[Rule], dialect: Dialect) -> Result<(), S3Error> {
-    let mut ids = HashSet::new();
-    for (rule, number) in rules.iter().zip(1..) {
-        if rule.id.chars().count() > ID_LIMIT {
-            let message = format!("ID length should not exceed allowed limit of {ID_LIMIT}");
-            return Err(S3Error::invalid_argument("ID", &rule.id, message));
-        }
-        if !ids.insert(&rule.id) {
-            let message = "Rule ID must be unique. Found same ID for more than one rule";
-            return Err(S3Error::invalid_argument("ID", &rule.id, message));
-        }
-        filter(&rule.filter)
-            .and_then(|()| actions(rule, dialect))
-            .map_err(|error| error.hint(&format!("rule {number}")))?;
+/// Checks one rule, and adds its id to the `ids` of the earlier ones.
+pub(super) fn rule(
+    rule: &Rule,
+    ids: &mut HashSet<String>,
+    dialect: Dialect,
+) -> Result<(), S3Error> {
+    if rule.id.chars().count() > ID_LIMIT {
+        let message = format!("ID length should not exceed allowed limit of {ID_LIMIT}");
+        return Err(S3Error::invalid_argument("ID", &rule.id, message));
     }
+    if !ids.insert(rule.id.clone()) {
+        let message = "Rule ID must be unique. Found same ID for more than one rule";
+        return Err(S3Error::invalid_argument("ID", &rule.id, message));
+    }
+    filter(&rule.filter)?;
+    actions(rule, dialect)
+}
+
+/// Checks that the rules of a configuration do not contradict each other.
+pub(super) fn together(rules: &[Rule], dialect: Dialect) -> Result<(), S3Error> {
     if dialect.restricts_lifecycle_rules_without_filter() && rules.iter().any(has_own_prefix) {
         first_api_version(rules)?;
     }
@@ -108,13 +112,13 @@ fn first_api_version(rules: &[Rule]) -> Result<(), S3Error> {
         if rule.filter.form != FilterForm::Rule {
             let error =
                 S3Error::invalid_request("Filter element can only be used in Lifecycle V2.");
-            return Err(error.hint("move the Prefix of every rule into a Filter"));
+            return Err(error.hint("Move the Prefix of every rule into a Filter"));
         }
         let ages = rule.noncurrent_transitions.iter().map(|step| step.when);
         let mut ages = ages.chain(rule.noncurrent_expiration);
         if ages.any(|age| age.newer_versions.is_some()) {
             let message = "NewerNoncurrentVersions element can only be used in Lifecycle V2.";
-            return Err(S3Error::invalid_request(message).hint("move the Prefix into a Filter"));
+            return Err(S3Error::invalid_request(message).hint("Move the Prefix into a Filter"));
         }
         prefixes.extend(action_names(rule).map(|action| (action, rule.filter.prefix())));
     }

@@ -15,6 +15,9 @@ const SIZE_LIMIT: u64 = 1000 << 40;
 /// Largest value of `NewerNoncurrentVersions`, as on AWS.
 const NEWER_VERSIONS_LIMIT: u32 = 100;
 
+/// Elements that can occur several times in their parent.
+const REPEATABLE: [&str; 3] = ["Tag", "Transition", "NoncurrentVersionTransition"];
+
 const LARGER: &str = "ObjectSizeGreaterThan";
 const SMALLER: &str = "ObjectSizeLessThan";
 const NEWER: &str = "NewerNoncurrentVersions";
@@ -22,7 +25,7 @@ const MARKER: &str = "ExpiredObjectDeleteMarker";
 
 /// Parses a `Rule`. A missing or empty id is replaced by `default_id`.
 pub(super) fn rule(element: &Element, dialect: Dialect, default_id: u128) -> Result<Rule, S3Error> {
-    let children = known_children(
+    let children = children_of(
         element,
         &[
             "ID",
@@ -48,25 +51,38 @@ pub(super) fn rule(element: &Element, dialect: Dialect, default_id: u128) -> Res
         (rule.expiration, rule.removes_expired_markers) = expiration(action)?;
     }
     for action in named("Transition") {
-        known_children(action, &["Days", "Date", "StorageClass"])?;
+        children_of(action, &["Days", "Date", "StorageClass"])?;
         // MinIO's clients omit `Days` if it is 0.
         let when = trigger(action, 0)?.unwrap_or(Trigger::Days(0));
         rule.transitions.push(transition(action, when, dialect)?);
     }
     if let Some(action) = element.optional_child("NoncurrentVersionExpiration")? {
-        known_children(action, &["NoncurrentDays", NEWER])?;
+        children_of(action, &["NoncurrentDays", NEWER])?;
         rule.noncurrent_expiration = Some(noncurrent_age(action, 1)?);
     }
     for action in named("NoncurrentVersionTransition") {
-        known_children(action, &["NoncurrentDays", NEWER, "StorageClass"])?;
+        children_of(action, &["NoncurrentDays", NEWER, "StorageClass"])?;
         let transition = transition(action, noncurrent_age(action, 0)?, dialect)?;
         rule.noncurrent_transitions.push(transition);
     }
     if let Some(action) = element.optional_child("AbortIncompleteMultipartUpload")? {
-        known_children(action, &["DaysAfterInitiation"])?;
+        children_of(action, &["DaysAfterInitiation"])?;
         rule.abort_upload_days = Some(required_count(action, "DaysAfterInitiation", 1)?);
     }
     Ok(rule)
+}
+
+/// Returns the children of an element, after checking their names, and that only lists repeat.
+fn children_of<'a>(parent: &'a Element, allowed: &[&str]) -> Result<&'a [Element], S3Error> {
+    let children = known_children(parent, allowed)?;
+    let mut single = allowed.iter().filter(|name| !REPEATABLE.contains(name));
+    match single.find(|name| parent.optional_child(name).is_err()) {
+        Some(name) => Err(malformed(&format!(
+            "{} can have only one {name}",
+            parent.name()
+        ))),
+        None => Ok(children),
+    }
 }
 
 fn filter(rule: &Element, dialect: Dialect) -> Result<Filter, S3Error> {
@@ -82,7 +98,7 @@ fn filter(rule: &Element, dialect: Dialect) -> Result<Filter, S3Error> {
     if prefix.is_some() {
         return Err(malformed("a Rule cannot have both Prefix and Filter"));
     }
-    let children = known_children(element, &["Prefix", "Tag", LARGER, SMALLER, "And"])?;
+    let children = children_of(element, &["Prefix", "Tag", LARGER, SMALLER, "And"])?;
     if children.len() > 1 && !dialect.combines_sibling_lifecycle_filters() {
         return Err(malformed("several conditions must be inside And"));
     }
@@ -90,7 +106,7 @@ fn filter(rule: &Element, dialect: Dialect) -> Result<Filter, S3Error> {
     add_conditions(&mut filter, element, children)?;
     let and = element.optional_child("And")?;
     if let Some(and) = and {
-        let children = known_children(and, &["Prefix", "Tag", LARGER, SMALLER])?;
+        let children = children_of(and, &["Prefix", "Tag", LARGER, SMALLER])?;
         add_conditions(&mut filter, and, children)?;
     }
     if and.is_some() || children.len() > 1 {
@@ -113,11 +129,10 @@ fn add_conditions(
         }
     }
     for tag in children.iter().filter(|child| child.name() == "Tag") {
-        tag.children(&["Key", "Value"])?;
+        children_of(tag, &["Key", "Value"])?;
+        let key = tag.optional("Key")?.ok_or_else(|| missing(tag, "a Key"))?;
         let value = tag.optional("Value")?.unwrap_or_default();
-        filter
-            .tags
-            .push((tag.required("Key")?.to_owned(), value.to_owned()));
+        filter.tags.push((key.to_owned(), value.to_owned()));
     }
     filter.larger_than = filter.larger_than.max(size(parent, LARGER, 0)?);
     let upper_bounds = [filter.smaller_than, size(parent, SMALLER, 1)?];
@@ -127,7 +142,7 @@ fn add_conditions(
 
 /// Parses an `Expiration` into its time and the value of `ExpiredObjectDeleteMarker`.
 fn expiration(action: &Element) -> Result<(Option<Trigger>, Option<bool>), S3Error> {
-    known_children(action, &["Days", "Date", MARKER])?;
+    children_of(action, &["Days", "Date", MARKER])?;
     let removes_markers = match action.optional(MARKER)?.map(str::trim) {
         None => None,
         Some("true" | "1") => Some(true),

@@ -223,3 +223,32 @@ fn headers_have_the_next_midnight_and_an_encoded_id() {
     assert_eq!(date, "Thu, 23 Jan 2014 00:00:00 GMT");
     assert_eq!(abort_headers(&rules, "other", created), None);
 }
+
+#[test]
+fn message_names_the_rule_the_value_and_the_wanted_form() {
+    let good = rule("<Filter/>", EXPIRE);
+    let second = rule("<ID>logs</ID><Filter/>", EXPIRE);
+    for (from, to, detail) in [
+        (
+            "Enabled",
+            "ENABLED",
+            r#"Status must be Enabled or Disabled, not "ENABLED"."#,
+        ),
+        ("400", "0", r#"Days is "0"."#),
+        ("400", "1y", r#"Days must be an integer, not "1y"."#),
+        ("Days", "Day", "ExpiredObjectDeleteMarker, not Day."),
+        (
+            "<Filter/>",
+            "<Filter/><Filter/>",
+            "Rule can have only one Filter.",
+        ),
+        ("<Filter/>", "<Filter><Tag/></Filter>", "Tag needs a Key."),
+    ] {
+        let rules = good.clone() + &second.replace(from, to);
+        let document = element("LifecycleConfiguration", &rules);
+        let error = parse_lifecycle(document.as_bytes(), None, Dialect::Aws, 0).unwrap_err();
+        let message = error.message();
+        assert!(message.contains(r#". Rule 2 ("logs"): "#), "{message}");
+        assert!(message.ends_with(detail), "{message}");
+    }
+}
