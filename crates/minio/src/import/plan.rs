@@ -16,8 +16,8 @@ use crate::dialect::{self, Translation};
 const EXTERNAL_CLAIMS: [&str; 4] = ["aud", "iss", "roleArn", "sub"];
 
 /// Part of MinIO's console that `admin:` actions do not open on Cairn.
-const CONSOLE_LIMITS: &str = "differs: in the console, admin actions cover users, groups, policies, keys and \
-    quotas; the server's health needs cairn:ViewCluster, and its settings are in its configuration file";
+const CONSOLE_LIMITS: &str = "differs: the console shows the server's health only with cairn:ViewCluster, has none of \
+    the server's settings, and leaves changing a password and disabling a group to `mc admin`";
 
 /// Choices of the operator.
 #[derive(Debug, Default)]
