@@ -52,6 +52,8 @@ pub struct Directory {
     boundaries: Counters,
     /// Stored bytes of each account's entities.
     account_bytes: Counters,
+    /// Length of the names and values of all records.
+    total_bytes: usize,
 }
 
 /// Uses of a managed policy in one account.
@@ -243,6 +245,10 @@ impl Directory {
 
     pub(crate) fn account_bytes(&self, account: &str) -> usize {
         self.account_bytes.get(account)
+    }
+
+    pub(crate) const fn total_bytes(&self) -> usize {
+        self.total_bytes
     }
 }
 

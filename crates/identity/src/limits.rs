@@ -16,6 +16,12 @@ const KEYS_WITH_TERMS: usize = 1_000;
 /// Total length of a holder's inline policies that no setting can raise.
 const INLINE_LEN_MAX: usize = 1024 * 1024;
 
+/// Groups and attached policies that revocations can add beyond the limits.
+const RESERVE_COUNT: usize = 10;
+
+/// Length of inline and trust policies that revocations can add beyond the limits.
+const RESERVE_LEN: usize = 8_192;
+
 /// Adjustable limits; by default those of AWS. Lengths count the characters of documents without white space
 /// between tokens. A lowered limit only prevents growth.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -89,6 +95,30 @@ impl Limits {
     pub const THUMBPRINTS: usize = 5;
     /// Topics per account.
     pub const TOPICS: usize = 1_000;
+
+    /// Returns limits that identities from MinIO commonly stay within.
+    pub(crate) fn widened(self) -> Self {
+        Self {
+            attached_policies: self.attached_policies.max(100),
+            groups_per_user: self.groups_per_user.max(100),
+            managed_policy_len: self.managed_policy_len.max(64 * 1024),
+            ..self
+        }
+    }
+
+    /// Returns the limits of a change that only takes access away.
+    pub(crate) fn for_revocations(self) -> Self {
+        let widened = self.widened();
+        Self {
+            attached_policies: widened.attached_policies.saturating_add(RESERVE_COUNT),
+            groups_per_user: widened.groups_per_user.saturating_add(RESERVE_COUNT),
+            user_inline_len: self.user_inline_len.saturating_add(RESERVE_LEN),
+            group_inline_len: self.group_inline_len.saturating_add(RESERVE_LEN),
+            role_inline_len: self.role_inline_len.saturating_add(RESERVE_LEN),
+            trust_policy_len: self.trust_policy_len.saturating_add(RESERVE_LEN),
+            ..self
+        }
+    }
 
     /// Checks that an account may have `count` entities of a kind.
     pub(crate) fn check_count(&self, kind: Kind, count: usize) -> Result<(), IdentityError> {

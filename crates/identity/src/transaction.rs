@@ -6,12 +6,13 @@
 
 mod accounts;
 mod keys;
+mod room;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cairn_types::namespace::AccountMutation;
-use cairn_types::namespace::identity::{IdentityTransaction, RecordKey, VALUE_LEN_MAX};
+use cairn_types::namespace::identity::{IdentityTransaction, RecordKey};
 use cairn_types::time::Timestamp;
 use prost::Message;
 
@@ -20,7 +21,6 @@ use crate::record::{AccountHead, LastUses, RecordName, id, min_format};
 use crate::vacant_name::VacantName;
 use crate::{
     DEFAULT_ACCOUNT, Directory, Entity, IdentityConfig, IdentityError, Limits, Record, UserKind,
-    limits,
 };
 
 /// Change that is being prepared. Its reads and checks do not see its own writes, so it should put each
@@ -84,10 +84,7 @@ impl<'a> Transaction<'a> {
 
     /// Raises the limits that identities from MinIO commonly exceed.
     pub fn widen_limits(&mut self) {
-        let limits = &mut self.limits;
-        limits.attached_policies = limits.attached_policies.max(100);
-        limits.groups_per_user = limits.groups_per_user.max(100);
-        limits.managed_policy_len = limits.managed_policy_len.max(64 * 1024);
+        self.limits = self.limits.widened();
     }
 
     /// Returns an empty record with a new id, for `put`.
@@ -117,7 +114,7 @@ impl<'a> Transaction<'a> {
         if old == Some(&record) {
             return Ok(());
         }
-        limits.check_growth(old.unwrap_or(&R::default()), &record)?;
+        self.check_quotas(old, &record)?;
         if let Some((old, user)) = old.and_then(R::as_user).zip(record.as_user()) {
             self.forget_removed_keys(old, user)?;
             if old.kind() != UserKind::Iam {
@@ -230,13 +227,7 @@ impl<'a> Transaction<'a> {
 
     fn store<R: Record>(&mut self, old: Option<&R>, record: &R) -> Result<(), IdentityError> {
         let (account, key) = (&record.entity().account, self.directory.record_key(record)?);
-        let ((_, old_len), len) = (self.directory.stored(&key), record.encoded_len());
-        limits::check(("BytesPerEntity", len, VALUE_LEN_MAX))?;
-        // A suspension takes two bytes, and must also work in a full account.
-        if len > old_len && !record.as_user().is_some_and(|user| user.is_suspended) {
-            let total = self.directory.account_bytes(account) + len - old_len;
-            limits::check(("BytesPerAccount", total, self.config.limits.account_bytes))?;
-        }
+        self.check_room(&key, old, record)?;
         if old.is_none_or(|old| {
             full_name(old) != full_name(record) || references(old).ne(references(record))
         }) {

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use cairn_types::id::Epoch;
 use cairn_types::namespace::identity::{
     BATCH_BYTES_MAX, IdentityTransaction, NAME_LEN_MAX, RecordChange, RecordKey, TOTAL_BYTES_MAX,
-    TRANSACTION_ITEMS_MAX, VALUE_LEN_MAX,
+    TOTAL_RESERVE_BYTES, TRANSACTION_ITEMS_MAX, VALUE_LEN_MAX, VALUE_RESERVE_LEN,
 };
-use cairn_types::namespace::{AccountRefusal, Refusal, RootReply};
+use cairn_types::namespace::{AccountRefusal, IDENTITY_RESERVE_VERSION, Refusal, RootReply};
 
 use super::context::{CommandContext, subtract};
 use super::limits::require;
@@ -24,7 +24,8 @@ pub(super) fn commit<S: Store>(
     transaction: &IdentityTransaction,
 ) -> Result<RootReply, Error> {
     let cluster = topology::cluster(context)?;
-    check_limits(transaction)?;
+    let (value_len_max, total_len_max) = size_limits(context.apply_version());
+    check_limits(transaction, value_len_max)?;
     check_conditions(context, transaction)?;
     let mut totals = context.get(&key::identity::totals())?.unwrap_or_default();
     for (record, value) in &transaction.writes {
@@ -46,14 +47,25 @@ pub(super) fn commit<S: Store>(
         let revision = append(context, &mut totals, record, Some(value.clone()));
         context.put(key::identity::record(record), &revision);
     }
-    if totals.total_len > TOTAL_BYTES_MAX {
+    if totals.total_len > total_len_max {
         return Err(Refusal::from(AccountRefusal::RecordsFull).into());
     }
     context.put(key::identity::totals(), &totals);
     Ok(RootReply::Identity(identity_version(context.rows())?))
 }
 
-fn check_limits(transaction: &IdentityTransaction) -> Result<(), Refusal> {
+/// Returns the maximum length of a value, and that of all records together.
+const fn size_limits(apply_version: u32) -> (usize, u64) {
+    if apply_version < IDENTITY_RESERVE_VERSION {
+        return (VALUE_LEN_MAX, TOTAL_BYTES_MAX);
+    }
+    (
+        VALUE_LEN_MAX + VALUE_RESERVE_LEN,
+        TOTAL_BYTES_MAX + TOTAL_RESERVE_BYTES,
+    )
+}
+
+fn check_limits(transaction: &IdentityTransaction, value_len_max: usize) -> Result<(), Refusal> {
     let counts = [
         transaction.conditions.len(),
         transaction.accounts.len(),
@@ -71,7 +83,7 @@ fn check_limits(transaction: &IdentityTransaction) -> Result<(), Refusal> {
         require(is_valid, "the name of a record must have 1 to 512 bytes")?;
         let value_len = value.as_ref().map_or(0, Bytes::len);
         require(
-            value_len <= VALUE_LEN_MAX,
+            value_len <= value_len_max,
             "a record can have at most 256 KiB",
         )?;
         len += record.name.len() + value_len;

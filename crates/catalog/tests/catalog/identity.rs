@@ -10,10 +10,10 @@ use cairn_types::account::Account;
 use cairn_types::id::Epoch;
 use cairn_types::namespace::identity::{
     ACCOUNT_CHANGES_KEPT, DELETIONS_KEPT, IdentityTransaction, IdentityVersion, NAME_LEN_MAX,
-    RecordChanges, RecordKey, TOTAL_BYTES_MAX, VALUE_LEN_MAX,
+    RecordChanges, RecordKey, TOTAL_BYTES_MAX, VALUE_LEN_MAX, VALUE_RESERVE_LEN,
 };
 use cairn_types::namespace::{
-    AccountMutation, AccountRefusal, IDENTITY_VERSION, Refusal, RootMutation, RootQuery, RootReply,
+    AccountMutation, AccountRefusal, IDENTITY_RESERVE_VERSION, IDENTITY_VERSION, Refusal, RootMutation, RootQuery, RootReply,
     RootView,
 };
 use proptest::collection::{btree_map, vec};
@@ -120,6 +120,11 @@ fn transactions_and_pages_have_limits() {
     let pages = [IdentityVersion::default(), first, second].map(|after| changes(&group, after));
     let shapes = pages.map(|page| (page.changes.len(), page.truncated));
     assert_eq!(shapes, [(3, true), (1_000, true), (1_000, false)]);
+
+    group.apply_version = IDENTITY_RESERVE_VERSION;
+    let len_max = VALUE_LEN_MAX + VALUE_RESERVE_LEN;
+    write(&mut group, ["long"], Some(len_max)).unwrap();
+    assert_eq!(write(&mut group, ["long"], Some(len_max + 1)), Err(malformed()));
 }
 
 #[test]

@@ -106,7 +106,7 @@ impl Check {
                 }
             }
             Self::TagKeys => {
-                for key in tags::requested_keys(scope)? {
+                for key in scope.params.tag_keys()? {
                     context.add_text("aws:TagKeys", key);
                 }
             }

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use cairn_identity::{Limits, Tag, Transaction};
+use cairn_identity::{Tag, Transaction};
 use cairn_policy::context::fold_case;
 use cairn_s3::xml::writer::XmlWriter;
 
@@ -12,7 +12,7 @@ use super::Result;
 use super::entities::{self, Resource};
 use super::pager::Pager;
 use super::scope::Scope;
-use crate::query::{ErrorCode, QueryError, Rule, write_list};
+use crate::query::{ErrorCode, QueryError, write_list};
 
 pub(super) fn add<R: Resource>(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
     scope.params.require_list("Tags")?;
@@ -23,7 +23,7 @@ pub(super) fn add<R: Resource>(scope: &Scope<'_>, transaction: &mut Transaction<
 
 pub(super) fn remove<R: Resource>(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
     scope.params.require_list("TagKeys")?;
-    let keys = requested_keys(scope)?.into_iter().map(fold_case).collect();
+    let keys = scope.params.tag_keys()?.into_iter().map(fold_case).collect();
     entities::edit(scope, transaction, |record: &mut R| {
         remove_keys(record, &keys);
         Ok(())
@@ -57,10 +57,6 @@ pub(super) fn add_requested<R: Resource>(scope: &Scope<'_>, record: &mut R) -> R
 pub(super) fn requested(scope: &Scope<'_>) -> Result<Vec<Tag>> {
     let tag = |(key, value)| Tag::new(key, value);
     Ok(scope.params.tags()?.into_iter().map(tag).collect())
-}
-
-pub(super) fn requested_keys<'a>(scope: &Scope<'a>) -> Result<Vec<&'a str>> {
-    scope.params.list("TagKeys", Limits::TAGS, Rule::TAG_KEY)
 }
 
 pub(super) fn write<'a>(xml: &mut XmlWriter, tags: impl IntoIterator<Item = &'a Tag>) {

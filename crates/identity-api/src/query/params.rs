@@ -5,6 +5,7 @@ use std::fmt;
 use std::ops::RangeInclusive;
 
 use cairn_identity::Limits;
+use cairn_policy::context::fold_case;
 use percent_encoding::percent_decode;
 
 use super::{ErrorCode, QueryError, Rule};
@@ -182,12 +183,7 @@ impl Params {
         let tag = |member: &String| {
             let name = format!("{member}.Key");
             let key = self.required(&name, Rule::TAG_KEY)?;
-            if key.to_ascii_lowercase().starts_with("aws:") {
-                return Err(QueryError::invalid(
-                    &name,
-                    "not start with the reserved prefix aws:",
-                ));
-            }
+            refuse_reserved_tag(&name, key)?;
             Ok((
                 key,
                 self.required(&format!("{member}.Value"), Rule::TAG_VALUE)?,
@@ -198,12 +194,30 @@ impl Params {
             .map(tag)
             .collect()
     }
+
+    /// Returns the keys in the list `TagKeys`.
+    pub(crate) fn tag_keys(&self) -> Result<Vec<&str>, QueryError> {
+        let keys = self.list("TagKeys", Limits::TAGS, Rule::TAG_KEY)?;
+        for key in &keys {
+            refuse_reserved_tag("TagKeys", key)?;
+        }
+        Ok(keys)
+    }
 }
 
 impl fmt::Debug for Params {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_set().entries(self.0.keys()).finish()
     }
+}
+
+/// Rejects the key of a tag that only the server sets and removes.
+fn refuse_reserved_tag(parameter: &str, key: &str) -> Result<(), QueryError> {
+    if fold_case(key).starts_with("aws:") {
+        let rule = "not start with the reserved prefix aws:";
+        return Err(QueryError::invalid(parameter, rule));
+    }
+    Ok(())
 }
 
 fn malformed(message: &'static str) -> QueryError {

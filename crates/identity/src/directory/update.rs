@@ -35,6 +35,9 @@ impl IdentitySnapshot for Directory {
         } in changes
         {
             let is_present = self.apply_record(&key, value.as_deref());
+            if let Some((_, old_len)) = self.stored.get(&key) {
+                self.total_bytes -= key.name.len() + old_len;
+            }
             let Some(value) = value else {
                 self.stored.remove_mut(&key);
                 continue;
@@ -42,6 +45,7 @@ impl IdentitySnapshot for Directory {
             if !is_present {
                 tracing::error!(owner = %key.owner, record = %key.name, "failed to decode an identity record");
             }
+            self.total_bytes += key.name.len() + value.len();
             self.stored.insert_mut(key, (revision, value.len()));
         }
     }
@@ -84,6 +88,7 @@ impl Directory {
             attachments: Counters::default(),
             boundaries: Counters::default(),
             account_bytes: Counters::default(),
+            total_bytes: 0,
         }
     }
 

@@ -89,7 +89,8 @@ impl Transaction<'_> {
             self.change_account(AccountMutation::PutKey { account, key })?;
         }
         let added = additions(user);
-        if added == additions(old) {
+        let added_before = additions(old);
+        if added == added_before {
             return Ok(());
         }
         if old.kind() == UserKind::AccountRoot {
@@ -102,7 +103,7 @@ impl Transaction<'_> {
             return Err(unreadable());
         }
         self.is_serial = true;
-        self.store(Some(old), &added)
+        self.store(Some(&added_before), &added)
     }
 }
 

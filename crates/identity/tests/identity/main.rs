@@ -6,4 +6,5 @@ mod changes;
 mod cluster;
 mod golden;
 mod permissions;
+mod room;
 mod sessions;

@@ -381,3 +381,6 @@ const fn is_from_version_2(algorithm: ChecksumAlgorithm) -> bool {
         | ChecksumAlgorithm::XxHash128 => true,
     }
 }
+
+/// Apply version from which identity records have a reserve for revocations beyond their limits.
+pub const IDENTITY_RESERVE_VERSION: u32 = 10;

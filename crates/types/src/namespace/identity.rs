@@ -15,8 +15,11 @@ use crate::id::Epoch;
 /// Maximum length of a record's name in bytes.
 pub const NAME_LEN_MAX: usize = 512;
 
-/// Maximum length of a record's value in bytes.
+/// Maximum length of a record's value in bytes, without its reserve.
 pub const VALUE_LEN_MAX: usize = 256 * 1024;
+
+/// Bytes beyond [`VALUE_LEN_MAX`] that the root group accepts. Gateways keep them for revocations.
+pub const VALUE_RESERVE_LEN: usize = 64 * 1024;
 
 /// Maximum number of conditions, of writes, and of account changes in a transaction.
 pub const TRANSACTION_ITEMS_MAX: usize = 1_000;
@@ -26,6 +29,9 @@ pub const BATCH_BYTES_MAX: usize = 1024 * 1024;
 
 /// Maximum total length of all names and values. There is a limit because every gateway has a copy.
 pub const TOTAL_BYTES_MAX: u64 = 512 * 1024 * 1024;
+
+/// Bytes beyond [`TOTAL_BYTES_MAX`] that the root group accepts. Gateways keep them for revocations.
+pub const TOTAL_RESERVE_BYTES: u64 = 64 * 1024 * 1024;
 
 /// Number of recent deletions of records that the root group lists.
 pub const DELETIONS_KEPT: u64 = 10_000;

@@ -17,6 +17,16 @@ fn set_tags(tags: &str) -> Request {
 }
 
 #[test]
+fn reserved_tag_cannot_be_removed() {
+    let account = Account::start(&[]);
+    let root = &account.root;
+    for (key, status) in [("team", 200), ("aws:minio", 400), ("AWS:minio", 400)] {
+        let parameters = [("UserName", "ann"), ("TagKeys.member.1", key)];
+        assert_eq!(root.iam("UntagUser", &parameters).status, status, "{key}");
+    }
+}
+
+#[test]
 fn changed_bucket_tags_decide_the_next_request() {
     let account = Account::start(&[]);
     for key in ["aws:ResourceTag/team", "s3:BucketTag/team"] {
