@@ -107,5 +107,5 @@ def test_downloads_are_limited_and_free_their_slots(start_server: Callable[..., 
     s3.create_bucket(Bucket="large")
     s3.put_object(Bucket="large", Key="object", Body=bytes(BLOCKING_LEN))
     with ExitStack() as stack:
-        assert [stack.enter_context(visitor.open("GET", target)).status for _ in range(9)] == [200] * 8 + [429]
+        assert [stack.enter_context(visitor.open("GET", target)).status for _ in range(11)] == [200] * 10 + [429]
     wait_until(lambda: visitor.send("HEAD", target).status == 200, "a slot is free")

@@ -20,7 +20,7 @@ mod restore;
 mod rights;
 mod selection;
 
-pub(crate) use archive::{Archive, ArchiveSlots};
+pub(crate) use archive::{Archive, archive_slots};
 pub(crate) use item::Item;
 pub(crate) use location::Folder;
 pub(crate) use rights::Rights;

@@ -9,13 +9,14 @@ use cairn_gateway::Gateway;
 use cairn_identity::IdentityService;
 use cairn_request_log::AuditLog;
 use cairn_runtime::SharedClock;
+use cairn_runtime::slots::{Shares, Slots};
 
 use crate::Config;
-use crate::objects::ArchiveSlots;
-use crate::preview::ParquetSlots;
+use crate::objects::archive_slots;
+use crate::preview::parquet_slots;
 use crate::seal::Sealer;
 use crate::session::SignOuts;
-use crate::sign_in::{Failures, PendingForms};
+use crate::sign_in::{FORMS_PER_CLIENT_MAX, Failures};
 
 /// Parts of the process that pages use.
 pub struct Services {
@@ -44,9 +45,9 @@ pub struct Pages {
     pub(crate) sealer: Sealer,
     pub(crate) sign_outs: SignOuts,
     pub(crate) failures: Failures,
-    pub(crate) pending_forms: PendingForms,
-    pub(crate) archive_slots: ArchiveSlots,
-    pub(crate) parquet_slots: ParquetSlots,
+    pub(crate) pending_forms: Shares,
+    pub(crate) archive_slots: Slots,
+    pub(crate) parquet_slots: Slots,
 }
 
 impl Pages {
@@ -60,9 +61,9 @@ impl Pages {
             sealer,
             sign_outs: SignOuts::new(&services.meta),
             failures: Failures::new(&services.clock),
-            pending_forms: PendingForms::default(),
-            archive_slots: ArchiveSlots::default(),
-            parquet_slots: ParquetSlots::default(),
+            pending_forms: Shares::new(FORMS_PER_CLIENT_MAX),
+            archive_slots: archive_slots(),
+            parquet_slots: parquet_slots(),
             config,
             services,
         })

@@ -12,7 +12,7 @@ use http::Method;
 
 pub use self::decoder::decode_parquet;
 pub use self::parquet::PARQUET_COMMAND;
-pub(crate) use self::parquet::ParquetSlots;
+pub(crate) use self::parquet::parquet_slots;
 use crate::{
     Context, Link, PageError, Response, Route, S3Request, URL_LIFETIME, format, response, routes,
     text,

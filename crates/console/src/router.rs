@@ -8,6 +8,7 @@ use askama::Template;
 use bytes::Bytes;
 use cairn_admin::listener::{PageBody, page_body};
 use cairn_gateway::Browser;
+use cairn_runtime::slots::Claimant;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::{Method, Request, StatusCode};
@@ -109,12 +110,16 @@ async fn dispatch(
     let route = route.ok_or_else(|| PageError::not_found(text::error::no_page()))?;
     if route.is_post {
         let form = if context.is_signed_in() {
-            receive(body, BODY_LEN_MAX).await?
+            let form = receive(body, BODY_LEN_MAX).await?;
+            // The browser may have held the form back until its person had lost a right.
+            admit(context, audience).await?;
+            form
         } else {
-            let _pending = context
-                .state()
-                .pending_forms
-                .admit(context.browser.address())?;
+            let client = Claimant::client(context.browser.address());
+            let pending = context.state().pending_forms.try_take(&client);
+            let _pending = pending.ok_or_else(|| {
+                PageError::new(StatusCode::TOO_MANY_REQUESTS, text::sign_in::crowded())
+            })?;
             receive(body, SIGN_IN_BODY_LEN_MAX).await?
         };
         context.read_form(&form)?;

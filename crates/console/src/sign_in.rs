@@ -1,7 +1,6 @@
 //! Signing in and out.
 
 mod failures;
-mod pending_forms;
 mod single_sign_on;
 
 use std::sync::Arc;
@@ -20,7 +19,10 @@ use crate::seal::random_token;
 use crate::session::{self, Session, SessionKey};
 use crate::{Context, Link, PageError, Response, Route, response, routes, text};
 pub(crate) use failures::Failures;
-pub(crate) use pending_forms::PendingForms;
+
+/// Forms that one client sends at a time without a session. Each holds a connection until its body has arrived. The
+/// limit is below half of the smallest number of connections, because idle ones may have the other half.
+pub(crate) const FORMS_PER_CLIENT_MAX: u32 = 6;
 
 pub(crate) const ROUTES: &[Route] = routes![
     GET "sign-in" Anybody => page,

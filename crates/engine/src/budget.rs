@@ -13,7 +13,7 @@ pub use reads::{GrantedRead, ReadBudget};
 
 /// Bytes per permit of the semaphore. A reservation has at most 2³² permits, so with one byte per permit it
 /// could not exceed 4 GiB.
-const UNIT: usize = 1024;
+pub(crate) const UNIT: usize = 1024;
 
 /// Memory budget from which callers reserve bytes. Callers that have to wait are served in order of arrival.
 /// Clones share the budget.
@@ -148,6 +148,12 @@ impl Reservation {
     /// Returns the number of reserved bytes.
     pub fn len_bytes(&self) -> usize {
         self.permit.num_permits() * UNIT
+    }
+
+    /// Attaches the matching units of a caller's share, so that both are released together.
+    pub(crate) fn within_share(mut self, units: OwnedSemaphorePermit) -> Self {
+        self.cap = Some(units);
+        self
     }
 
     /// Attaches `cap`, the matching reservation in the limiting budget, so that both are released together.

@@ -25,6 +25,7 @@ use std::time::Duration;
 use cairn_client::shards::Decoding;
 use cairn_compute::{DecodeError, Encoding, LengthError, Operation, Output, Reduction};
 use cairn_crypto::DataKey;
+use cairn_runtime::slots::Claimant;
 use cairn_runtime::{LowPriorityPool, Metrics};
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::namespace::root::BucketEntry;
@@ -73,6 +74,8 @@ pub struct ReduceRequest {
     pub encoding: Encoding,
     /// Data key of the version, if it is encrypted.
     pub key: Option<DataKey>,
+    /// Caller whose share of the memory the reduction uses.
+    pub claimant: Claimant,
 }
 
 /// Result of a reduction.
@@ -127,6 +130,7 @@ struct Run {
     shared: Arc<SharedEngine>,
     cost: Arc<CostMeter>,
     access: NodeAccess,
+    claimant: Arc<Claimant>,
 }
 
 /// Ability of storage nodes to read an array.
@@ -179,6 +183,7 @@ impl Engine {
                 shared: Arc::clone(&self.shared),
                 cost: Arc::default(),
                 access,
+                claimant: Arc::new(request.claimant.clone()),
             };
             // Boxed because this future is large.
             let computed = Box::pin(self.compute(&run, bucket, version, request)).await;
@@ -211,6 +216,7 @@ impl Engine {
             reduction,
             encoding,
             key,
+            ..
         } = request;
         let form = ReadForm::clear(version, key.as_ref())?;
         let stored_len = range.end.saturating_sub(range.start);
@@ -236,6 +242,12 @@ impl Engine {
 impl Run {
     fn reductions(&self) -> &Reductions {
         &self.shared.reductions
+    }
+
+    /// Reserves the working memory of the reduction.
+    async fn reserve(&self, needed: u64) -> Result<Reservation, ReduceError> {
+        let memory = &self.reductions().memory;
+        memory.reserve(&self.claimant, needed).await
     }
 
     /// Starts `work` on a task of its own, so that it proceeds while the caller waits for something else.

@@ -5,14 +5,15 @@ mod directory;
 mod tests;
 
 use std::convert::Infallible;
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_runtime::slots::{Claimant, Slots, network};
 use cairn_runtime::{Secret, SharedClock};
 use futures::future::BoxFuture;
 use quick_cache::sync::Cache;
-use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
+use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{sleep, timeout};
 
 use crate::{ConfigError, LdapConfig, Throttle};
@@ -20,6 +21,9 @@ use directory::Directory;
 
 /// Maximum number of concurrent logins, and also of concurrent checks of sessions.
 const CONNECTIONS_MAX: usize = 16;
+
+/// Maximum number of concurrent logins of one client.
+const LOGINS_PER_CLIENT_MAX: u32 = 4;
 
 /// Maximum wait for one of the connections.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -72,7 +76,7 @@ pub enum LoginError {
 pub struct Ldap {
     directory: Directory,
     clock: SharedClock,
-    logins: Semaphore,
+    logins: Slots,
     /// Separate from `logins`, so that anonymous clients cannot hold up existing sessions.
     checks: Semaphore,
     /// Failures by client and user name. A limit by name alone would let anybody lock a user out.
@@ -105,7 +109,7 @@ impl Ldap {
     pub(crate) fn new(config: LdapConfig, clock: SharedClock) -> Result<Self, ConfigError> {
         Ok(Self {
             directory: Directory::new(config)?,
-            logins: Semaphore::new(CONNECTIONS_MAX),
+            logins: Slots::new(CONNECTIONS_MAX, LOGINS_PER_CLIENT_MAX),
             checks: Semaphore::new(CONNECTIONS_MAX),
             user_failures: Throttle::new(5, Duration::from_mins(1), Arc::clone(&clock)),
             client_failures: Throttle::new(50, Duration::from_secs(2), Arc::clone(&clock)),
@@ -169,7 +173,7 @@ impl Ldap {
             let is_due = now >= check.result().next_check;
             if is_due {
                 let lookup = async {
-                    let _permit = acquire(&self.checks).await?;
+                    let _permit = in_time(self.checks.acquire()).await?;
                     self.directory.find(name, None).await
                 };
                 let found = Box::pin(lookup).await;
@@ -194,8 +198,8 @@ impl Ldap {
         let Ok(turn) = self
             .turns
             .get_or_insert_with(&key, || Ok::<_, Infallible>(Arc::new(Semaphore::new(1))));
-        let _turn = acquire(&turn).await?;
-        let _permit = acquire(&self.logins).await?;
+        let _turn = in_time(turn.acquire()).await?;
+        let _slot = in_time(self.logins.take(&Claimant::Client(client))).await?;
         if !self.user_failures.permits(&key) || !self.client_failures.permits(client) {
             return Err(LoginError::Throttled);
         }
@@ -278,18 +282,7 @@ impl CheckResult {
     }
 }
 
-async fn acquire(connections: &Semaphore) -> Result<SemaphorePermit<'_>, LoginError> {
-    let permit = timeout(QUEUE_TIMEOUT, connections.acquire()).await;
-    permit
-        .ok()
-        .and_then(Result::ok)
-        .ok_or(LoginError::Throttled)
-}
-
-/// Returns an IPv4 address, or the /64 of an IPv6 address, all of which one client can use.
-fn network(client: IpAddr) -> IpAddr {
-    match client.to_canonical() {
-        IpAddr::V6(address) => Ipv6Addr::from_bits((address.to_bits() >> 64) << 64).into(),
-        address @ IpAddr::V4(_) => address,
-    }
+async fn in_time<T>(waiting: impl Future<Output = T>) -> Result<T, LoginError> {
+    let taken = timeout(QUEUE_TIMEOUT, waiting).await;
+    taken.map_err(|_| LoginError::Throttled)
 }

@@ -20,6 +20,7 @@ mod reduce;
 mod route;
 
 use std::net::SocketAddr;
+use std::pin::pin;
 
 use cairn_compute::Operation;
 use cairn_s3::encryption::CustomerKey;
@@ -114,7 +115,7 @@ impl Gateway {
     ) -> Result<Response<ResponseBody>, ActiveStorageError> {
         route::check_head(parts)?;
         let received = self.receive_authenticated(parts, body, origin);
-        let (verified, json, memory) = received.await?;
+        let (authenticated, json, memory) = received.await?;
         let parsing = self.process_document(json, move |json| Document::parse(json, operation));
         let document = parsing.await?;
         drop(memory);
@@ -123,14 +124,16 @@ impl Gateway {
         let url = ObjectUrl::parse(&document.url, &self.addressing, &own_endpoints)?;
         note::resource(&url.route);
         let engine = RequestEngine::new(&self.engine, &self.clock);
-        let authorizing = self.authorize_read(&verified, parts, &url, origin, &engine);
+        let authorizing = self.authorize_read(authenticated, parts, &url, origin, &engine);
         let access = authorizing.await?;
         self.check_key_transport(&parts.headers, origin)?;
         let customer = CustomerKey::parse(&parts.headers)?;
-        let reduced = reduce::reduce(self, &access, &url, &document, customer.as_ref()).await?;
+        let recheck = || self.recheck(access.caller(), Some(&access));
+        let reducing = reduce::reduce(self, &access, &url, &document, customer.as_ref());
+        let reduced = recheck().during(pin!(reducing)).await?;
         let mut response = cbor::response(reduced, document.layout, self.engine.cpu()).await;
         crate::bucket_headers::add_bucket_charge(response.headers_mut(), &access);
-        Ok(response)
+        Ok(response.map(|body| body.guarded(recheck)))
     }
 }
 

@@ -13,13 +13,16 @@ use cairn_s3::form::Fields;
 use cairn_s3::query::Query;
 use http::request::Parts;
 
-use crate::Gateway;
 use crate::api_error::{ApiError, UnavailableReason};
 use crate::in_process::InProcessCaller;
 use crate::request_log::note;
+use crate::{Gateway, Identities};
 
 /// Name of S3 in the record of a key's last use.
 pub(crate) const S3_SERVICE: &str = "s3";
+
+/// Verified request with its signer, which anonymous requests and those of replication lack.
+pub(crate) type Authenticated = (Verified, Option<Arc<Signer>>);
 
 impl Gateway {
     /// Authenticates the caller of a request by the signature in its headers or query. Without a signature,
@@ -28,12 +31,12 @@ impl Gateway {
         &self,
         parts: &Parts,
         query: &Query,
-    ) -> Result<Verified, ApiError> {
+    ) -> Result<Authenticated, ApiError> {
         let claim = self.authenticator.parse_claim(parts, query)?;
         if let Some(InProcessCaller(credential)) = parts.extensions.get() {
             let (credential, now) = (Some(credential.clone()), self.clock.now());
             let verified = self.authenticator.verify_claim(&claim, credential, now);
-            return Ok(verified.inspect(note::caller)?);
+            return Ok((verified.inspect(note::caller)?, None));
         }
         self.verify_claim(&claim).await
     }
@@ -42,20 +45,23 @@ impl Gateway {
     pub(crate) async fn verify_claim(
         &self,
         claim: &RequestClaim<'_>,
-    ) -> Result<Verified, ApiError> {
+    ) -> Result<Authenticated, ApiError> {
         let now = self.clock.now();
         let verify = |credential| self.authenticator.verify_claim(claim, credential, now);
         let (key, token) = (claim.access_key(), claim.session_token());
-        Ok(self.verify_signer(S3_SERVICE, key, token, verify).await?.0)
+        self.verify_signer(S3_SERVICE, key, token, verify).await
     }
 
     /// Authenticates the caller of a form upload by the signature in its fields. Without a signature, the
     /// caller is anonymous.
-    pub(crate) async fn authenticate_form(&self, fields: &Fields) -> Result<Verified, ApiError> {
+    pub(crate) async fn authenticate_form(
+        &self,
+        fields: &Fields,
+    ) -> Result<Authenticated, ApiError> {
         let claim = self.authenticator.parse_form_claim(fields)?;
         let verify = |credential| self.authenticator.verify_form_claim(&claim, credential);
         let (key, token) = (claim.access_key(), claim.session_token());
-        Ok(self.verify_signer(S3_SERVICE, key, token, verify).await?.0)
+        self.verify_signer(S3_SERVICE, key, token, verify).await
     }
 
     /// Looks up an access key with its session token, and calls `verify` with the credential, or with `None`
@@ -70,21 +76,19 @@ impl Gateway {
         access_key: Option<&str>,
         token: Option<&str>,
         verify: impl FnOnce(Option<Credential>) -> Result<Verified, S3Error>,
-    ) -> Result<(Verified, Option<Arc<Signer>>), ApiError> {
+    ) -> Result<Authenticated, ApiError> {
         let Some(access_key) = access_key else {
             return Ok((verify(None)?, None));
         };
         let signer = match self.identities.service.signer(access_key, token).await {
             Ok(signer) => signer,
             Err(LookupError::UnknownKey) => return Ok((verify(None)?, None)),
-            Err(LookupError::InvalidToken) => return Err(Code::InvalidToken.into()),
-            Err(LookupError::ExpiredToken) => return Err(Code::ExpiredToken.into()),
-            Err(LookupError::Failed(error)) => return Err(error.into()),
+            Err(error) => return Err(rejection(error)),
         };
         note::access_key(access_key);
         let verified = verify(Some(signer.credential.clone()))?;
         note::caller(&verified);
-        if !self.is_confirmed(&signer).await? {
+        if !self.identities.is_confirmed(&signer).await? {
             return Err(Code::InvalidToken.into());
         }
         self.identities.service.record_use(&signer, service);
@@ -102,12 +106,35 @@ impl Gateway {
         token: Option<&str>,
     ) -> Result<Option<Arc<Signer>>, ApiError> {
         match self.identities.service.signer(access_key, token).await {
-            Ok(signer) => Ok(self.is_confirmed(&signer).await?.then_some(signer)),
+            Ok(signer) => Ok(self
+                .identities
+                .is_confirmed(&signer)
+                .await?
+                .then_some(signer)),
             Err(
                 LookupError::UnknownKey | LookupError::InvalidToken | LookupError::ExpiredToken,
             ) => Ok(None),
             Err(LookupError::Failed(error)) => Err(error.into()),
         }
+    }
+}
+
+impl Identities {
+    /// Looks up the signer of a request that is still open, as for a new request.
+    ///
+    /// # Errors
+    /// `InvalidAccessKeyId`, `InvalidToken` or `ExpiredToken`; or the identities are unavailable.
+    pub(crate) async fn signer_again(&self, earlier: &Signer) -> Result<Arc<Signer>, ApiError> {
+        let signer = self
+            .service
+            .signer_again(earlier)
+            .await
+            .map_err(rejection)?;
+        // The outage of a provider must not hide a change of the session's policies.
+        if matches!(self.is_confirmed(&signer).await, Ok(false)) {
+            return Err(Code::InvalidToken.into());
+        }
+        Ok(signer)
     }
 
     /// Returns `false` if the signer is a session whose identity provider no longer admits its user.
@@ -116,7 +143,7 @@ impl Gateway {
             return Ok(true);
         }
         // Boxed, so that a call of the provider does not enlarge the future of every request.
-        match Box::pin(self.identities.api.confirm_session(signer)).await {
+        match Box::pin(self.api.confirm_session(signer)).await {
             Ok(()) => Ok(true),
             Err(SessionCheckError::Ended) => Ok(false),
             Err(SessionCheckError::Unavailable) => {
@@ -127,5 +154,14 @@ impl Gateway {
                 ))
             }
         }
+    }
+}
+
+fn rejection(error: LookupError) -> ApiError {
+    match error {
+        LookupError::UnknownKey => Code::InvalidAccessKeyId.into(),
+        LookupError::InvalidToken => Code::InvalidToken.into(),
+        LookupError::ExpiredToken => Code::ExpiredToken.into(),
+        LookupError::Failed(error) => error.into(),
     }
 }

@@ -46,7 +46,7 @@ use crate::identities::account_of_owner;
 use crate::request_engine::RequestEngine;
 use crate::request_log::note;
 use crate::rules::{BucketRules, RulesCache};
-pub(crate) use bucket_access::{BucketAccess, SettingsRetries, upload_key};
+pub(crate) use bucket_access::{BucketAccess, KeyUse, SettingsRetries, upload_key};
 pub(crate) use caller::RequestCaller;
 pub use explain::explain;
 pub(crate) use permission_check::PermissionCheck;

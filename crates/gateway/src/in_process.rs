@@ -11,6 +11,7 @@ use cairn_policy::authorization::trusts_service;
 use cairn_policy::context::Value;
 use cairn_policy::{CanonicalId, Credential, Identity, SecretKey, Subject};
 use cairn_replication::{Actor, CopyError, LocalGateway, Sender, Transfer};
+use cairn_runtime::polling;
 use cairn_s3::code::Code;
 use cairn_s3::route::RequestTarget;
 use cairn_types::name::{BucketName, ObjectKey};
@@ -30,6 +31,7 @@ use crate::authorize::context::{RequestEnvironment, environment_conditions};
 use crate::authorize::{BucketAccess, RequestCaller};
 use crate::body_drain::DrainedBody;
 use crate::origin::Encryption;
+use crate::recheck::RECHECK_INTERVAL;
 use crate::request_body::UnreadFlag;
 use crate::request_engine::RequestEngine;
 use crate::{Gateway, TrustedProxies, listen};
@@ -114,6 +116,23 @@ impl LocalGateway for Gateway {
             })
         })
     }
+
+    fn revocation<'a>(
+        &'a self,
+        sender: &'a Sender,
+        transfer: Transfer<'a>,
+    ) -> BoxFuture<'a, CopyError> {
+        Box::pin(async move {
+            loop {
+                polling::pause(RECHECK_INTERVAL).await;
+                match self.authorize(sender, Some(transfer)).await {
+                    Err(error @ CopyError::Refused(_)) => return error,
+                    Err(error) if self.has_lost_actor(sender).await => return error,
+                    _ => {}
+                }
+            }
+        })
+    }
 }
 
 impl Gateway {
@@ -194,6 +213,15 @@ impl Gateway {
         object.map_or(Ok(()), |object| self.authorize_source_key(&access, object))
     }
 
+    /// Whether the role or the author of a bucket's rules can certainly no longer act.
+    async fn has_lost_actor(&self, sender: &Sender) -> bool {
+        let Some(actor) = &sender.actor else {
+            return false;
+        };
+        let identity = self.actor_identity(actor, &sender.bucket).await;
+        identity.is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied)
+    }
+
     /// Returns the identity that the role or the author of a bucket's rules has now.
     async fn actor_identity(
         &self,
@@ -210,7 +238,7 @@ impl Gateway {
                 } else {
                     "check their destination"
                 };
-                io::Error::other(format!(
+                io::Error::new(io::ErrorKind::PermissionDenied, format!(
                     "the rules act as {arn}, which is deleted or suspended: {first}, then store them again. \
                      Without a role, they get the rights of whoever stores them"
                 ))
@@ -220,9 +248,10 @@ impl Gateway {
                 .get(&role.id)
                 .is_some_and(|role| self.is_trusted_by(&directory, role, bucket))
         {
-            return Err(io::Error::other(format!(
-                "the role {arn} no longer trusts {S3_PRINCIPAL}"
-            )));
+            return Err(io::Error::new(
+                io::ErrorKind::PermissionDenied,
+                format!("the role {arn} no longer trusts {S3_PRINCIPAL}"),
+            ));
         }
         Ok(Arc::new(identity))
     }

@@ -43,6 +43,7 @@ mod pipeline;
 mod proxies;
 mod query_api;
 mod rate_limit;
+mod recheck;
 mod request_body;
 mod request_engine;
 mod request_id;
@@ -72,12 +73,12 @@ use cairn_lifecycle::Day;
 use cairn_replication::Remotes;
 use cairn_request_log::{AccessLogConfig, AccessLogs, AuditLog, RecentFailures};
 use cairn_runtime::metrics::{Counter, Gauge};
+use cairn_runtime::slots::Slots;
 use cairn_runtime::{Metrics, SharedClock, timer_now};
 use cairn_s3::auth::Authenticator;
 use cairn_s3::code::Code;
 use cairn_s3::dialect::Dialect;
 use cairn_s3::route::Addressing;
-use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 pub use active_storage::ActiveStorageConfig;
@@ -176,14 +177,16 @@ pub struct Gateway {
     engine: Engine,
     authorizer: Arc<Authorizer>,
     limits: RateLimiter,
-    identities: Identities,
+    identities: Arc<Identities>,
     keys: Keys,
     remotes: Remotes,
     notifier: Notifier,
-    /// Permits for long polls on change feeds.
-    feed_watches: Arc<Semaphore>,
-    /// Permits for MinIO's streams of events.
-    event_streams: Arc<Semaphore>,
+    /// Slots for long polls on change feeds.
+    feed_watches: Arc<Slots>,
+    /// Slots for MinIO's streams of events.
+    event_streams: Slots,
+    /// Slots for calls of IAM and SNS.
+    identity_calls: Slots,
     /// `None` if a setting turns MinIO's APIs off.
     minio: Option<cairn_minio::admin::AdminApi>,
     /// Highest metadata format that was found to be active.
@@ -214,7 +217,7 @@ impl Gateway {
         clock: SharedClock,
         metrics: Metrics,
     ) -> Self {
-        let identities = services.identities;
+        let identities = Arc::new(services.identities);
         let addressing =
             Addressing::new(config.domains.iter().cloned()).with_dialect(config.dialect);
         let limits = RateLimiter::new(engine.buckets().meta().clone(), metrics.clone());
@@ -242,8 +245,9 @@ impl Gateway {
             keys: services.keys,
             remotes: services.remotes,
             notifier: services.notifier,
-            feed_watches: Arc::new(Semaphore::new(ops::change_feed::WATCHES_MAX)),
-            event_streams: Arc::new(Semaphore::new(ops::event_stream::STREAMS_MAX)),
+            feed_watches: Arc::new(ops::change_feed::watch_slots()),
+            event_streams: ops::event_stream::slots(),
+            identity_calls: query_api::slots(),
             minio: None,
             known_format: AtomicU32::new(0),
             authenticator: authenticator(&config, &addressing),

@@ -52,6 +52,7 @@ mod unconfigured;
 mod upload_part;
 mod upload_part_copy;
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -90,6 +91,7 @@ use crate::faults::Fault;
 use crate::faults::cut::UploadCut;
 use crate::faults::late_listing::LateListing;
 use crate::pipeline::delayed_error_element;
+use crate::recheck::Recheck;
 use crate::request_body::RequestBody;
 use crate::request_engine::RequestEngine;
 use crate::request_id::HttpRequestId;
@@ -315,6 +317,13 @@ impl<'a> OperationContext<'a> {
         self.authorized.bucket_access()
     }
 
+    /// Returns the repeated authorization, for a step of the request that can take long.
+    pub(crate) fn recheck(&self) -> Recheck {
+        let authorized = self.authorized;
+        self.gateway
+            .recheck(&authorized.caller, authorized.bucket.as_ref())
+    }
+
     /// Returns a delegation of the caller's permissions, for work that happens after the request.
     ///
     /// # Errors
@@ -384,14 +393,14 @@ impl<'a> OperationContext<'a> {
             BodyKind::Document(len_max) => len_max,
             BodyKind::None | BodyKind::Object => 0,
         };
-        let received = document_body::receive(
+        let receiving = document_body::receive(
             self.gateway,
             &self.gateway.documents,
             body,
             declaration.len(),
             len_max,
-        )
-        .await;
+        );
+        let received = self.recheck().during(pin!(receiving)).await;
         self.request_engine.restart_deadline();
         let (body, _memory) = received?;
         let body = self.verified_body(document_body::frames(body), declaration, None);

@@ -194,19 +194,19 @@ impl Gateway {
             return self.preflight(parts, &route, engine).await;
         }
 
-        let (verified, payload) = if route.operation == Operation::PostObject {
-            let (verified, form) = post_object::open(self, parts, &mut route, body).await?;
+        let ((verified, signer), payload) = if route.operation == Operation::PostObject {
+            let (authenticated, form) = post_object::open(self, parts, &mut route, body).await?;
             note::resource(&route);
             engine.restart_deadline();
-            (verified, RequestPayload::Form(form))
+            (authenticated, RequestPayload::Form(form))
         } else {
-            let verified = self.authenticate(parts, &route.query).await?;
-            (verified, RequestPayload::Body(body))
+            let authenticated = self.authenticate(parts, &route.query).await?;
+            (authenticated, RequestPayload::Body(body))
         };
         if !row.is_implemented {
             // Anonymous callers do not learn which operations are implemented.
-            let signer = verified.identity().ok_or(Code::AccessDenied);
-            return Err(signer.map_or_else(ApiError::from, |_| ops::not_implemented(row.operation)));
+            let known = verified.identity().ok_or(Code::AccessDenied);
+            return Err(known.map_or_else(ApiError::from, |_| ops::not_implemented(row.operation)));
         }
         if let RequestPayload::Body(_) = payload {
             // Query parameters are turned into headers only after the signature is verified, because the
@@ -217,7 +217,9 @@ impl Gateway {
         }
 
         let caller = RequestCaller::new(&verified, parts, &route, self.environment(origin));
-        let caller = caller.with_request(request_id, row.operation);
+        let caller = caller
+            .with_signer(signer)
+            .with_request(request_id, row.operation);
         let dev = &mut record.dev;
         dev.prepare(self, parts, (row.operation, &route), &caller, engine)
             .await?;
@@ -244,7 +246,7 @@ impl Gateway {
         let mut response = response.map_err(|error| error.with_resource(&route))?;
         bucket_headers::add_charge(&mut response, &authorized);
         minio::adjust_status(self, row.operation, &parts.headers, response.status_mut());
-        Ok(response)
+        Ok(response.map(|body| body.guarded(|| context.recheck())))
     }
 
     /// Runs the checks whose results only an authorized caller may see.

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cairn_identity::Signer;
 use cairn_identity_api::{ApiAction, BODY_LEN_MAX, Call, Params, Service};
+use cairn_runtime::slots::{Slot, Slots};
 use cairn_s3::auth::Authenticator;
 use cairn_s3::body::PayloadForm;
 use cairn_s3::code::Code;
@@ -42,6 +43,17 @@ const CROSS_ORIGIN_ACTION: &str = "AssumeRoleWithWebIdentity";
 
 /// Maximum length of the body for an action that needs no signature. A web token has at most 20,000 bytes.
 const UNSIGNED_BODY_LEN_MAX: usize = 64 * 1024;
+
+/// Maximum number of calls of IAM and SNS that run at a time.
+const CALLS_MAX: usize = 128;
+
+/// Maximum number of these calls of one user. Changes queue for each other, so a revocation waits behind them.
+const CALLS_PER_USER_MAX: u32 = 8;
+
+/// Creates the slots for calls of IAM and SNS.
+pub(crate) fn slots() -> Slots {
+    Slots::new(CALLS_MAX, CALLS_PER_USER_MAX)
+}
 
 /// Verifiers of signatures for IAM, SNS and STS. Each accepts Version 4 for its own service, in any region.
 #[derive(Debug)]
@@ -132,12 +144,18 @@ impl Gateway {
             return Err(ApiError::from(Code::MaxMessageLengthExceeded).into());
         }
         // Short calls release the budget, because they may wait for a key, a provider or other changes.
-        let _memory = (body.len() > UNSIGNED_BODY_LEN_MAX).then_some(memory);
+        let memory = (body.len() > UNSIGNED_BODY_LEN_MAX).then_some(memory);
         // Some SDKs sign even the other actions, with whatever credentials they have. AWS ignores that too.
         let signer = if action.needs_signature() {
             self.query_signer(action.service(), parts, body).await?
         } else {
             None
+        };
+        let _slot = match &signer {
+            Some(signer) if action.service() != Service::Sts => {
+                Some(self.identity_call_slot(signer, memory.is_some()).await?)
+            }
+            _ => None,
         };
         let environment = self.environment(origin);
         let call = Call {
@@ -150,6 +168,20 @@ impl Gateway {
         };
         let response = self.identities.api.handle(&call).await?;
         Ok(response.map(ResponseBody::full))
+    }
+
+    /// Waits for a slot. A call that `holds_memory` of the shared budget is rejected instead.
+    async fn identity_call_slot(
+        &self,
+        signer: &Signer,
+        holds_memory: bool,
+    ) -> Result<Slot, ApiError> {
+        let claimant = signer.claimant();
+        match self.identity_calls.try_take(&claimant) {
+            Some(slot) => Ok(slot),
+            None if holds_memory => Err(ApiError::slow_down()),
+            None => Ok(self.identity_calls.take(&claimant).await),
+        }
     }
 
     /// Verifies that the signature is for `service` and covers `body`. Returns `None` without a signature.

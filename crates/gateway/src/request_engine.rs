@@ -39,6 +39,11 @@ impl RequestEngine {
         engine
     }
 
+    /// Returns an engine whose deadline starts now, and is not shared with this one.
+    pub(crate) fn with_own_deadline(&self) -> Self {
+        Self::new(&self.engine, &self.clock)
+    }
+
     /// Returns an engine whose metadata calls end at the current deadline.
     pub(crate) fn get(&self) -> Engine {
         self.engine.with_deadline(self.deadline())

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures::Stream;
 use http_body::{Body, Frame, SizeHint};
 
+use crate::recheck::Recheck;
 use crate::request_log::Recording;
 use crate::request_metrics::RequestMetrics;
 
@@ -61,6 +62,19 @@ impl ResponseBody {
         stream: impl Stream<Item = Result<Bytes, StreamError>> + Send + 'static,
     ) -> Self {
         Content::Unsized(Some(Box::pin(stream))).into()
+    }
+
+    /// Lets a download fail once its request is denied. Streams of unknown length recheck their requests themselves.
+    #[must_use]
+    pub(crate) fn guarded(mut self, recheck: impl FnOnce() -> Recheck) -> Self {
+        self.content = match self.content {
+            Content::Sized { stream, left } => Content::Sized {
+                stream: Box::pin(recheck().guard(stream)),
+                left,
+            },
+            other => other,
+        };
+        self
     }
 
     /// Attaches the request's metrics, so that the bytes of this body are counted as they are sent.

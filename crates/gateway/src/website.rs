@@ -130,7 +130,7 @@ impl Gateway {
         if let Some(response) = self.config.websites.redirect_to_https(url) {
             return Ok(response.map(ResponseBody::full));
         }
-        let verified = self.authenticate(&parts, &route.query).await?;
+        let (verified, _) = self.authenticate(&parts, &route.query).await?;
         let caller = RequestCaller::new(&verified, &parts, &route, self.environment(origin))
             .with_request(request_id, route.operation);
         let authorized = self
@@ -154,7 +154,7 @@ impl Gateway {
                 .boxed()
                 .await;
         }
-        Ok(response)
+        Ok(response.map(|body| body.guarded(|| context.recheck())))
     }
 }
 

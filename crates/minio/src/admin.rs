@@ -23,13 +23,13 @@ use cairn_identity::{
 };
 use cairn_policy::Action;
 use cairn_policy::context::Context;
+use cairn_runtime::slots::{Slot, Slots};
 use cairn_s3::date::format_iso8601;
 use cairn_s3::query::Query;
 use cairn_types::time::Timestamp;
 use futures::future::BoxFuture;
 use http::{HeaderValue, Response, StatusCode, header};
 use serde_json::Value;
-use tokio::sync::Semaphore;
 
 use crate::{dialect, mapping};
 pub use cluster::DescribeServers;
@@ -46,6 +46,9 @@ pub const BODY_LEN_MAX: usize = 262_272;
 /// Maximum number of authorized calls that run or wait for a key derivation.
 const CALLS_MAX: usize = 128;
 
+/// Maximum number of these calls of one user.
+const CALLS_PER_USER_MAX: u32 = 32;
+
 type Result<T = Reply> = std::result::Result<T, AdminError>;
 
 /// Handler of all calls.
@@ -55,7 +58,7 @@ pub struct AdminApi {
     describe_servers: DescribeServers,
     is_always_on: bool,
     envelopes: Envelopes,
-    calls: Semaphore,
+    calls: Slots,
 }
 
 /// Request whose signature is verified and covers its body.
@@ -102,7 +105,7 @@ impl AdminApi {
             describe_servers,
             is_always_on,
             envelopes: Envelopes::new(),
-            calls: Semaphore::new(CALLS_MAX),
+            calls: Slots::new(CALLS_MAX, CALLS_PER_USER_MAX),
         }
     }
 
@@ -125,7 +128,10 @@ impl AdminApi {
             input::note_query(call);
             let directory = self.identities.latest().await?;
             Scope::authorize(&self.identities, call, &directory, &Input::default())?;
-            let _running = self.calls.try_acquire().map_err(|_| error::busy())?;
+            // A call keeps its slot for the reply, which must not be refused after a change.
+            let is_encrypted = !call.is_local
+                && matches!(call.action.body, table::Body::Encrypted | table::Body::Key);
+            let slot = is_encrypted.then(|| self.take_slot(call)).transpose()?;
             let input = self.read_input(call, &directory).await?;
             let reply = match call.action.handler {
                 Handler::Read(read) => read(&Scope::authorize(
@@ -147,8 +153,8 @@ impl AdminApi {
                     response(StatusCode::OK, document.to_string().into())
                 }
                 Reply::Encrypted(document) => {
-                    let secret = &call.signer.credential.secret;
-                    let sealed = self.envelopes.seal(secret, document.to_string()).await;
+                    let _slot = slot.map_or_else(|| self.take_slot(call), Ok)?;
+                    let sealed = self.envelopes.seal(call.signer, document.to_string()).await;
                     Response::new(sealed.into())
                 }
                 Reply::Prepared => return Err(error::busy()),
@@ -169,14 +175,18 @@ impl AdminApi {
             .is_ok_and(|scope| effect.is_none_or(|(action, arn)| scope.reaches(action, arn)))
     }
 
+    fn take_slot(&self, call: &Call<'_>) -> Result<Slot> {
+        let slot = self.calls.try_take(&call.signer.claimant());
+        slot.ok_or_else(error::busy)
+    }
+
     async fn read_input(&self, call: &Call<'_>, directory: &Directory) -> Result<Input> {
         let mut input = match call.action.body {
             table::Body::Unparsed => return Ok(Input::default()),
             table::Body::Plain => Input::parse(&call.body)?,
             table::Body::Encrypted | table::Body::Key if call.is_local => Input::parse(&call.body)?,
             table::Body::Encrypted | table::Body::Key => {
-                let secret = &call.signer.credential.secret;
-                let plain = self.envelopes.open(secret, call.body.clone()).await;
+                let plain = self.envelopes.open(call.signer, call.body.clone()).await;
                 Input::parse(&plain.ok_or_else(|| {
                     error::malformed("The body is not encrypted with the caller's secret key.")
                 })?)?

@@ -61,6 +61,14 @@ pub trait LocalGateway: Send + Sync {
         sender: &'a Sender,
         transfer: Option<Transfer<'a>>,
     ) -> BoxFuture<'a, Result<(), CopyError>>;
+
+    /// Waits until the sender has lost the right to a transfer, and returns the error of `authorize`. An outage
+    /// does not end the wait. Cancel safe.
+    fn revocation<'a>(
+        &'a self,
+        sender: &'a Sender,
+        transfer: Transfer<'a>,
+    ) -> BoxFuture<'a, CopyError>;
 }
 
 /// Services that replication uses.

@@ -155,6 +155,25 @@ impl Link {
         gateway.authorize(&self.sender, Some(transfer)).await
     }
 
+    /// Runs the transfer of a version, and cancels it when the sender loses the right to it.
+    pub(crate) async fn while_authorized<T>(
+        &self,
+        key: &ObjectKey,
+        object: Option<&ObjectVersion>,
+        work: impl Future<Output = Result<T, CopyError>> + Unpin,
+    ) -> Result<T, CopyError> {
+        let transfer = Transfer {
+            destination: &self.destination,
+            key,
+            object,
+        };
+        tokio::select! {
+            biased;
+            result = work => result,
+            error = self.source.services.local.revocation(&self.sender, transfer) => Err(error),
+        }
+    }
+
     /// Returns the id that a version has at the destination, if it is known.
     pub(crate) fn remote_id(&self, version: VersionId, copy: Option<&CopyState>) -> Option<String> {
         if self.capabilities.is_native {

@@ -21,6 +21,7 @@ pub mod process;
 pub mod random;
 pub mod secret;
 pub mod simulator;
+pub mod slots;
 pub mod tasks;
 pub mod text;
 pub mod threads;

@@ -8,6 +8,7 @@ mod key_terms;
 mod keys;
 mod owners;
 mod renames;
+mod revocation;
 mod tags;
 
 use cairn_dev_tests::caller::Caller;

@@ -13,8 +13,8 @@ use cairn_types::namespace::identity::{
     RecordChanges, RecordKey, TOTAL_BYTES_MAX, VALUE_LEN_MAX, VALUE_RESERVE_LEN,
 };
 use cairn_types::namespace::{
-    AccountMutation, AccountRefusal, IDENTITY_RESERVE_VERSION, IDENTITY_VERSION, Refusal, RootMutation, RootQuery, RootReply,
-    RootView,
+    AccountMutation, AccountRefusal, IDENTITY_RESERVE_VERSION, IDENTITY_VERSION, Refusal,
+    RootMutation, RootQuery, RootReply, RootView,
 };
 use proptest::collection::{btree_map, vec};
 use proptest::option;
@@ -124,7 +124,10 @@ fn transactions_and_pages_have_limits() {
     group.apply_version = IDENTITY_RESERVE_VERSION;
     let len_max = VALUE_LEN_MAX + VALUE_RESERVE_LEN;
     write(&mut group, ["long"], Some(len_max)).unwrap();
-    assert_eq!(write(&mut group, ["long"], Some(len_max + 1)), Err(malformed()));
+    assert_eq!(
+        write(&mut group, ["long"], Some(len_max + 1)),
+        Err(malformed())
+    );
 }
 
 #[test]

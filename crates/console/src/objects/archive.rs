@@ -13,6 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_admin::listener::PageBody;
 use cairn_gateway::ResponseBody;
+use cairn_runtime::slots::{Slot, Slots};
 use cairn_types::name::BucketName;
 use flate2::Crc;
 use futures::future::try_join_all;
@@ -20,7 +21,6 @@ use futures::stream;
 use http::{HeaderValue, Method, StatusCode, header};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::{Body, Frame};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::coop::consume_budget;
 
 use self::names::Names;
@@ -39,15 +39,13 @@ const MEMBERS_MAX: usize = 100_000;
 const KEYS_LEN_MAX: usize = 16 << 20;
 /// Archives that a process sends at a time: half of the fewest connections that browsers get.
 const ARCHIVES_MAX: usize = 8;
+const ARCHIVES_PER_USER_MAX: u32 = 2;
 /// Objects that are tried before the response begins, while a page can still show the reason for a failure.
 const PROBES_MAX: usize = 200;
 const PARALLEL_PROBES: usize = 16;
 /// Attempts to open an object while the cluster is unavailable or a rate limit applies.
 const ATTEMPTS_MAX: usize = 20;
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-
-/// Limit on the archives in progress.
-pub(crate) struct ArchiveSlots(Arc<Semaphore>);
 
 /// Contents of a ZIP file. A response carries them as an extension, which the router turns into its body.
 pub(crate) struct Archive {
@@ -56,7 +54,7 @@ pub(crate) struct Archive {
     members: Vec<(String, Member)>,
     /// Records after the directory.
     end: Bytes,
-    _slot: OwnedSemaphorePermit,
+    _slot: Slot,
 }
 
 /// Position in an archive that is being sent.
@@ -82,14 +80,12 @@ pub(super) async fn download(context: &Context) -> Result<Response, PageError> {
             with_versions: false,
         }]
     };
-    let slot = Arc::clone(&context.state().archive_slots.0)
-        .try_acquire_owned()
-        .map_err(|_| {
-            PageError::new(
-                StatusCode::TOO_MANY_REQUESTS,
-                text::archive::busy(ARCHIVES_MAX),
-            )
-        })?;
+    let claimant = context.session()?.signer.claimant();
+    let slot = context.state().archive_slots.try_take(&claimant);
+    let slot = slot.ok_or_else(|| {
+        let message = text::archive::busy(ARCHIVES_MAX, ARCHIVES_PER_USER_MAX);
+        PageError::new(StatusCode::TOO_MANY_REQUESTS, message)
+    })?;
     let entries = list(context, folder, &items).await?;
     check_readable(context, &folder.bucket, &entries).await?;
     let (mut names, mut members) = (Names::default(), Vec::with_capacity(entries.len()));
@@ -131,10 +127,9 @@ pub(super) async fn download(context: &Context) -> Result<Response, PageError> {
     Ok(response)
 }
 
-impl Default for ArchiveSlots {
-    fn default() -> Self {
-        Self(Arc::new(Semaphore::new(ARCHIVES_MAX)))
-    }
+/// Creates the slots for archives in progress.
+pub(crate) fn archive_slots() -> Slots {
+    Slots::new(ARCHIVES_MAX, ARCHIVES_PER_USER_MAX)
 }
 
 impl Archive {

@@ -6,10 +6,10 @@
 use std::process::Stdio;
 use std::time::Duration;
 
+use cairn_runtime::slots::Slots;
 use http::{Method, StatusCode};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, Command};
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::object_request;
@@ -27,14 +27,9 @@ const MAX_TOTAL_READ_LEN: u64 = 256 << 20;
 /// Limit on all messages of one decoder together.
 const MAX_OUTPUT_LEN: u64 = 8 << 20;
 
-/// Permits for decoders. A gateway runs one at a time, which bounds their memory.
-#[derive(Debug)]
-pub(crate) struct ParquetSlots(Semaphore);
-
-impl Default for ParquetSlots {
-    fn default() -> Self {
-        Self(Semaphore::new(1))
-    }
+/// Creates the slots for decoders. Users take turns with one, which bounds the memory.
+pub(crate) fn parquet_slots() -> Slots {
+    Slots::new(1, 1)
 }
 
 pub(super) async fn head(context: &Context) -> Result<Response, PageError> {
@@ -44,8 +39,9 @@ pub(super) async fn head(context: &Context) -> Result<Response, PageError> {
     let etag = stored.header("etag").unwrap_or_default();
     let request = object_request(context, Method::GET)?.header("if-match", etag);
 
-    let slots = &context.state().parquet_slots.0;
-    let Ok(Ok(_slot)) = timeout(QUEUE_TIMEOUT, slots.acquire()).await else {
+    let claimant = context.session()?.signer.claimant();
+    let waiting = context.state().parquet_slots.take(&claimant);
+    let Ok(_slot) = timeout(QUEUE_TIMEOUT, waiting).await else {
         return Err(PageError::new(
             StatusCode::SERVICE_UNAVAILABLE,
             text::preview::parquet_busy(),

@@ -1,11 +1,12 @@
 //! Limits on failed sign-ins. They count by client, so that nobody can lock a person out from elsewhere.
 
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_federation::Throttle;
 use cairn_runtime::SharedClock;
+use cairn_runtime::slots::network;
 use http::StatusCode;
 
 use crate::{PageError, text};
@@ -40,13 +41,5 @@ impl Failures {
         let client = client.map(network);
         self.by_client.record(client);
         self.by_client_and_name.record((client, name));
-    }
-}
-
-/// Drops the half of an IPv6 address that a client can choose.
-pub(super) fn network(address: IpAddr) -> IpAddr {
-    match address.to_canonical() {
-        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
-        address @ IpAddr::V4(_) => address,
     }
 }

@@ -106,7 +106,7 @@ async fn with_code(context: &Context, provider: &str, seed: &str) -> Result<Sess
     let (failures, client) = (&context.state().failures, context.browser.address());
     failures.check(client, seed)?;
     let verified = flow
-        .finish(context.services().federation.oidc(), &attempt, code)
+        .finish(context.services().federation.oidc(), &attempt, code, client)
         .await;
     let (token, person) = verified.inspect_err(|_| failures.record(client, seed))?;
     let name = session_name(&person);

@@ -140,7 +140,7 @@ async fn decode_on_node(
         NodeAccess::Withheld => return Ok(None),
     };
     // The output exists as a message and as a value.
-    let memory = run.reductions().memory.reserve(2 * output_len).await?;
+    let memory = run.reserve(2 * output_len).await?;
     let reply = tokio::time::timeout(CALL_TIMEOUT, call).await;
     let reply = match reply.unwrap_or_else(|_| Err(ShardError::late(disk))) {
         Ok(reply) => reply,
@@ -195,7 +195,7 @@ async fn decode_here(
     decoding: &Decoding,
 ) -> Result<(Output, Reservation), ReduceError> {
     let reductions = run.reductions();
-    let memory = reductions.memory.reserve(memory_len(decoding)).await?;
+    let memory = run.reserve(memory_len(decoding)).await?;
     let mut decoder = Decoder::start(&reductions.pool, decoding).await?;
     // Decoding one stripe may take seconds, so its bytes must not occupy the shared buffers.
     let (queue, mut reads) = mpsc::channel::<PendingRead>(1);

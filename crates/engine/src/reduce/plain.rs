@@ -60,7 +60,7 @@ pub(super) async fn reduce(
     let needed = reduction
         .memory_len()
         .saturating_add(partials_len(&reduction));
-    let memory = reductions.memory.reserve(needed).await?;
+    let memory = run.reserve(needed).await?;
     let (pool, output_len) = (&reductions.pool, output_len(&reduction).unwrap_or(u64::MAX));
     let starting = reduction.clone();
     let start = move || match starting.result_without_data() {

@@ -9,6 +9,7 @@ use cairn_compute::{
     Output, Reducer, Reduction, ReductionSpec, Slice,
 };
 use cairn_engine::{ReadError, ReduceCost, ReduceError, ReduceRequest, Reduced};
+use cairn_runtime::slots::Claimant;
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::namespace::data::extents;
 use cairn_types::object::Content;
@@ -34,6 +35,7 @@ fn request(spec: ReductionSpec, range: Range<usize>) -> ReduceRequest {
         reduction: Reduction::new(spec).unwrap(),
         encoding: Encoding::default(),
         key: None,
+        claimant: Claimant::Operator,
     }
 }
 

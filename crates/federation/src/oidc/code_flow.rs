@@ -1,11 +1,13 @@
 //! Sign-in of a browser: the authorization code flow of OIDC, with PKCE (RFC 7636).
 
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
+use cairn_runtime::slots::{Claimant, Slots};
 use cairn_runtime::{Secret, SharedClock, error_chain, threads};
 use form_urlencoded::{Serializer, byte_serialize};
 use futures::future::BoxFuture;
@@ -13,7 +15,7 @@ use http::{HeaderValue, Method, StatusCode, Uri, header};
 use ring::digest::{SHA256, digest};
 use serde_json::Value;
 use threads::spawn_blocking;
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use super::key_source::{DOCUMENT_LEN_MAX, KeySource, is_set, read};
@@ -30,6 +32,9 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Maximum number of concurrent requests to a token endpoint.
 const REQUESTS_MAX: usize = 16;
+
+/// Maximum number of these requests for one browser's address.
+const REQUESTS_PER_CLIENT_MAX: u32 = 4;
 
 /// Reason why a sign-in at a provider failed. No message contains a code or a token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -68,7 +73,7 @@ pub struct CodeFlow {
     clock: SharedClock,
     /// Result of the last discovery, and the monotonic time until which it is used.
     discovery: Mutex<(Result<Endpoints, CodeFlowError>, Duration)>,
-    requests: Semaphore,
+    requests: Slots,
 }
 
 #[derive(Clone)]
@@ -116,7 +121,7 @@ impl CodeFlow {
             source: source.clone(),
             clock: Arc::clone(clock),
             discovery: Mutex::new((Err(CodeFlowError::Provider), Duration::ZERO)),
-            requests: Semaphore::new(REQUESTS_MAX),
+            requests: Slots::new(REQUESTS_MAX, REQUESTS_PER_CLIENT_MAX),
         }))
     }
 
@@ -168,6 +173,7 @@ impl CodeFlow {
         oidc: &'a Oidc,
         attempt: &'a Attempt<'a>,
         code: &'a str,
+        browser: Option<IpAddr>,
     ) -> BoxFuture<'a, Result<(Secret<String>, WebIdentity), CodeFlowError>> {
         Box::pin(async move {
             let config = &self.source.config;
@@ -177,7 +183,11 @@ impl CodeFlow {
                 ("redirect_uri", attempt.redirect_uri),
                 ("code_verifier", &attempt.derive("verifier")),
             ]);
-            let request = self.request_token(self.endpoints().await?.token, body);
+            let url = self.endpoints().await?.token;
+            let request = async {
+                let _slot = self.requests.take(&Claimant::client(browser)).await;
+                self.request_token(url, body).await
+            };
             let token = self.limited("redeem the code", request).await?;
             let client = std::slice::from_ref(&config.client_id);
             let provider = Provider {
@@ -232,7 +242,6 @@ impl CodeFlow {
     }
 
     async fn request_token(&self, url: Uri, mut body: String) -> io::Result<String> {
-        let _permit = self.requests.acquire().await;
         let source = self.source.clone();
         let prepare = move || {
             let (client, mut request) = source.prepare(&url)?;

@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use cairn_engine::budget::Reservation;
-use cairn_s3::auth::{BasicClaim, SignatureVersion, Verified, session_token};
+use cairn_s3::auth::{BasicClaim, SignatureVersion, session_token};
 use cairn_s3::body::{BodyDeclaration, PayloadForm, VerifiedBody};
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
@@ -20,7 +20,7 @@ use sha2::{Digest, Sha256};
 
 use super::error::ActiveStorageError;
 use crate::api_error::ApiError;
-use crate::authenticate::S3_SERVICE;
+use crate::authenticate::{Authenticated, S3_SERVICE};
 use crate::origin::{Encryption, Origin};
 use crate::request_body::RequestBody;
 use crate::{Gateway, document_body};
@@ -51,12 +51,12 @@ impl Gateway {
         parts: &Parts,
         body: RequestBody,
         origin: Origin,
-    ) -> Result<(Verified, Bytes, Reservation), ActiveStorageError> {
+    ) -> Result<(Authenticated, Bytes, Reservation), ActiveStorageError> {
         let sent_len = body.size_hint().exact();
         let receiving = document_body::receive(self, &self.documents, body, sent_len, BODY_LEN_MAX);
         let (body, memory) = receiving.await?;
-        let verified = self.verify_caller(parts, &body, origin).await;
-        let verified = verified.map_err(ActiveStorageError::unauthenticated)?;
+        let caller = self.verify_caller(parts, &body, origin).await;
+        let (verified, signer) = caller.map_err(ActiveStorageError::unauthenticated)?;
         unsupported::refuse(parts, &Query::default())?;
 
         let dialect = self.config.dialect;
@@ -64,7 +64,7 @@ impl Gateway {
             BodyDeclaration::parse(Operation::GetObject, &parts.headers, &verified, dialect)?;
         let mut body = VerifiedBody::new(document_body::frames(body), declaration, &verified, None);
         let json = body.read_document(BODY_LEN_MAX).await;
-        Ok((verified, json.map_err(S3Error::from)?, memory))
+        Ok(((verified, signer), json.map_err(S3Error::from)?, memory))
     }
 
     async fn verify_caller(
@@ -72,7 +72,7 @@ impl Gateway {
         parts: &Parts,
         body: &Bytes,
         origin: Origin,
-    ) -> Result<Verified, ApiError> {
+    ) -> Result<Authenticated, ApiError> {
         if parts.uri.query().is_some_and(|query| !query.is_empty()) {
             return Err(S3Error::with_message(Code::AccessDenied, PRESIGNED_IS_REFUSED).into());
         }
@@ -84,15 +84,15 @@ impl Gateway {
                 session_token(&parts.headers, &query)?,
             );
             let verify = |credential| claim.verify(credential);
-            return Ok(self.verify_signer(S3_SERVICE, key, token, verify).await?.0);
+            return self.verify_signer(S3_SERVICE, key, token, verify).await;
         }
-        let verified = self.verify_signature(parts, body).await?;
+        let (verified, signer) = self.verify_signature(parts, body).await?;
         let payload = verified.payload();
         let covers_body = matches!(payload, PayloadForm::Signed(_)) || payload.has_signed_chunks();
         if verified.identity().is_some() && !covers_body {
             self.require_tls(origin, UNSIGNED_BODY_NEEDS_TLS)?;
         }
-        Ok(verified)
+        Ok((verified, signer))
     }
 
     /// Rejects credentials that an eavesdropper could use for other objects, unless the settings allow them.
@@ -106,7 +106,11 @@ impl Gateway {
     }
 
     /// Verifies a signature in the headers. Without one, the caller is anonymous.
-    async fn verify_signature(&self, parts: &Parts, body: &Bytes) -> Result<Verified, ApiError> {
+    async fn verify_signature(
+        &self,
+        parts: &Parts,
+        body: &Bytes,
+    ) -> Result<Authenticated, ApiError> {
         let headers = &parts.headers;
         let mut body_sha256 = None;
         if headers.contains_key(AUTHORIZATION) && !headers.contains_key("x-amz-content-sha256") {
@@ -115,12 +119,12 @@ impl Gateway {
         }
         let query = Query::default();
         let claim = (self.authenticator).parse_claim_with_body(parts, &query, body_sha256)?;
-        let verified = self.verify_claim(&claim).await?;
+        let (verified, signer) = self.verify_claim(&claim).await?;
         let version = verified.signature_method().map(|method| method.version);
         if version == Some(SignatureVersion::Two) {
             let message = "Signature Version 2 does not cover the body. Sign with Version 4.";
             return Err(S3Error::with_message(Code::InvalidRequest, message).into());
         }
-        Ok(verified)
+        Ok((verified, signer))
     }
 }

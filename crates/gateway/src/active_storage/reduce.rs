@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use cairn_engine::{ReadError, ReduceError, ReduceRequest, Reduced};
-use cairn_s3::auth::Verified;
 use cairn_s3::code::Code;
 use cairn_s3::encryption::CustomerKey;
 use cairn_types::name::ObjectKey;
@@ -15,6 +14,7 @@ use super::error::ActiveStorageError;
 use super::object_url::ObjectUrl;
 use crate::Gateway;
 use crate::api_error::ApiError;
+use crate::authenticate::Authenticated;
 use crate::authorize::{BucketAccess, RequestCaller};
 use crate::cold_tier::check_readable;
 use crate::origin::Origin;
@@ -29,14 +29,15 @@ impl Gateway {
     /// See `Authorizer::authorize`.
     pub(super) async fn authorize_read(
         &self,
-        verified: &Verified,
+        (verified, signer): Authenticated,
         parts: &Parts,
         url: &ObjectUrl,
         origin: Origin,
         engine: &RequestEngine,
     ) -> Result<Arc<BucketAccess>, ApiError> {
         let route = &url.route;
-        let caller = RequestCaller::new(verified, parts, route, self.environment(origin));
+        let caller = RequestCaller::new(&verified, parts, route, self.environment(origin))
+            .with_signer(signer);
         let authorized = self.authorizer.authorize(caller, parts, route, engine);
         let authorized = authorized
             .await
@@ -69,6 +70,7 @@ pub(super) async fn reduce(
             reduction: document.reduction.clone(),
             encoding: document.encoding.clone(),
             key,
+            claimant: access.caller().claimant(),
         };
         let (engine, bucket) = (access.engine().get(), access.entry());
         match engine.reduce(&bucket, &version, request).await {

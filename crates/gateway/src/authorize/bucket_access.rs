@@ -1,6 +1,7 @@
 //! Permission checks for one request on one bucket. Tracks the bucket's rules and the permissions granted so
 //! far, and provides the settings guard.
 
+mod again;
 mod effective;
 mod import;
 mod key_use;
@@ -44,9 +45,18 @@ use crate::api_error::{ApiError, UnavailableReason};
 use crate::request_engine::RequestEngine;
 use crate::rules::BucketRules;
 use effective::Write;
+pub(crate) use key_use::KeyUse;
 
 /// Maximum number of times that one metadata call is retried after the bucket's settings have changed.
 const SETTINGS_RETRIES_MAX: usize = 8;
+
+/// Actions that take access to a bucket away. They work also while others use up the bucket's rate.
+const REVOKING_ACTIONS: [&str; 4] = [
+    "s3:PutBucketPolicy",
+    "s3:DeleteBucketPolicy",
+    "s3:PutBucketAcl",
+    "s3:PutBucketPublicAccessBlock",
+];
 
 /// Permission checker for one request on one bucket.
 ///
@@ -64,6 +74,7 @@ pub(crate) struct BucketAccess {
     is_charged: AtomicBool,
 }
 
+#[derive(Clone)]
 struct AccessState {
     entry: Arc<BucketEntry>,
     rules: Arc<BucketRules>,
@@ -73,6 +84,10 @@ struct AccessState {
     granted: Vec<PermissionCheck>,
     /// Condition keys from the bucket's default encryption or from the upload, which override those of the headers.
     effective: Option<Arc<Context>>,
+    /// Bucket that a copy reads from.
+    copy_source: Option<Arc<BucketAccess>>,
+    /// Permissions on KMS keys granted so far, each with the access to an object that it serves.
+    key_uses: Vec<(KeyUse, Option<PermissionCheck>)>,
 }
 
 /// Retry counter for a metadata call that is refused because the bucket's settings have changed.
@@ -112,6 +127,8 @@ impl BucketAccess {
                 is_fresh,
                 granted: Vec::new(),
                 effective: None,
+                copy_source: None,
+                key_uses: Vec::new(),
             }),
         }
     }
@@ -232,7 +249,9 @@ impl BucketAccess {
         tracing::debug!(action = %check.action, %decision, "authorization decided");
         match decision {
             Decision::Allow(grant) => {
-                self.charge_once().await?;
+                if !REVOKING_ACTIONS.contains(&check.action.as_str()) {
+                    self.charge_once().await?;
+                }
                 self.state.lock().granted.push(check);
                 Ok(grant)
             }
@@ -587,7 +606,8 @@ impl BucketAccess {
                 conditions.to_mut().add_text("aws:TagKeys", key);
             }
         }
-        let requester = self.caller.requester();
+        let identity = self.caller.current_identity();
+        let requester = identity.as_deref().into();
         evaluate(
             &check.request(&requester, &entry.name, &rules, &conditions),
             is_fresh,

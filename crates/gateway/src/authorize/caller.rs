@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
 
+use cairn_identity::Signer;
 use cairn_policy::acl::CannedAcl;
 use cairn_policy::authorization::{
     Decision, Request as IamRequest, StepBudget, decide_action_for_object, decide_within,
@@ -14,13 +15,17 @@ use cairn_policy::context::Context;
 use cairn_policy::policy::Policy;
 use cairn_policy::requester::Requester;
 use cairn_policy::{Action, CanonicalId, Identity, Resource, Subject};
+use cairn_runtime::slots::Claimant;
+use cairn_runtime::{Mutex, timer_now};
 use cairn_s3::auth::Verified;
 use cairn_s3::body::PayloadForm;
 use cairn_s3::operations::Operation;
 use cairn_s3::route::{RequestTarget, Route};
 use cairn_types::namespace::feed::{ChangeKind, Origin};
+use cairn_types::time::Timestamp;
 use http::HeaderValue;
 use http::request::Parts;
+use tokio::time::Instant;
 
 use super::context::{self, RequestEnvironment};
 use super::denial::{access_denied, denied};
@@ -38,6 +43,11 @@ const YIELD_STEPS: usize = 100_000;
 pub(crate) struct RequestCaller {
     /// User or session that signed the request; `None` for an anonymous caller.
     pub(super) identity: Option<Arc<Identity>>,
+    /// Key or session of `identity`; `None` also for background work.
+    pub(crate) signer: Option<Arc<Signer>>,
+    pub(crate) authenticated_at: Instant,
+    /// Replaces `identity` and the time of the request in all decisions, once the request has been rechecked.
+    renewal: Mutex<Option<Renewal>>,
     region: Arc<str>,
     /// Canned ACL in the headers. If it is `bucket-owner-full-control` and the bucket's object ownership is
     /// `BucketOwnerPreferred`, a new object belongs to the bucket owner.
@@ -59,6 +69,13 @@ pub(crate) struct RequestCaller {
     /// Values of the policy condition keys for this request. They are collected on demand, because most policies
     /// have no conditions.
     conditions: LazyLock<Context, Box<dyn FnOnce() -> Context + Send>>,
+}
+
+/// Result of the latest look-up of a caller whose request stays open.
+#[derive(Debug)]
+struct Renewal {
+    identity: Option<Arc<Identity>>,
+    now: Timestamp,
 }
 
 impl RequestCaller {
@@ -104,6 +121,9 @@ impl RequestCaller {
             may_change: !parts.method.is_safe(),
             is_replication: parts.extensions.get::<InProcessCaller>().is_some(),
             client,
+            signer: None,
+            authenticated_at: timer_now(),
+            renewal: Mutex::default(),
             request: None,
             target: route.target.clone(),
             budget: StepBudget::default(),
@@ -127,6 +147,9 @@ impl RequestCaller {
         context::add_usual_signature(&mut conditions);
         Self {
             identity: Some(identity),
+            signer: None,
+            authenticated_at: timer_now(),
+            renewal: Mutex::default(),
             region: environment.region.into(),
             canned_acl: None,
             accepts_charges: false,
@@ -146,6 +169,32 @@ impl RequestCaller {
     pub(crate) const fn with_request(mut self, id: HttpRequestId, operation: Operation) -> Self {
         self.request = Some((id, operation));
         self
+    }
+
+    /// Adds the key or session that has signed the request.
+    pub(crate) fn with_signer(mut self, signer: Option<Arc<Signer>>) -> Self {
+        self.signer = signer;
+        self
+    }
+
+    /// Returns the holder of the caller's share of bounded pools.
+    pub(crate) fn claimant(&self) -> Claimant {
+        let signer = self.signer.as_deref();
+        signer.map_or(Claimant::Anonymous, Signer::claimant)
+    }
+
+    /// Makes all further decisions use this identity and this time.
+    pub(crate) fn renew(&self, identity: Option<Arc<Identity>>, now: Timestamp) {
+        *self.renewal.lock() = Some(Renewal { identity, now });
+        self.budget.refill();
+    }
+
+    /// Returns the identity with the latest known policies; `None` for an anonymous caller.
+    pub(crate) fn current_identity(&self) -> Option<Arc<Identity>> {
+        match &*self.renewal.lock() {
+            Some(renewal) => renewal.identity.clone(),
+            None => self.identity.clone(),
+        }
     }
 
     /// Returns the condition keys of the request, for the policy of a resource outside S3.
@@ -198,7 +247,8 @@ impl RequestCaller {
 
     /// Whether the caller has an identity policy, a boundary or a session policy.
     pub(super) fn has_policies(&self) -> bool {
-        self.identity.as_deref().is_some_and(Identity::has_policies)
+        self.current_identity()
+            .is_some_and(|identity| identity.has_policies())
     }
 
     /// Returns the region of the server.
@@ -251,8 +301,9 @@ impl RequestCaller {
         resource: Resource<'_>,
         conditions: &Context,
     ) -> Result<(), ApiError> {
+        let identity = self.current_identity();
         let request = IamRequest {
-            requester: &self.requester(),
+            requester: &identity.as_deref().into(),
             action,
             resource,
             bucket: None,
@@ -292,7 +343,7 @@ impl RequestCaller {
         mut further: Context,
         object_access: Option<&IamRequest<'_>>,
     ) -> Result<(), ApiError> {
-        let Some(identity) = &self.identity else {
+        let Some(identity) = &self.current_identity() else {
             return Ok(());
         };
         further.add_text("kms:CallerAccount", identity.account().as_str());
@@ -332,10 +383,14 @@ impl RequestCaller {
         bucket_policy: Option<&Policy>,
         further: &'a Context,
     ) -> Cow<'a, Context> {
-        if !self.needs_context(bucket_policy) {
+        let renewed_at = self.renewal.lock().as_ref().map(|renewal| renewal.now);
+        if renewed_at.is_none() && !self.needs_context(bucket_policy) {
             return Cow::Borrowed(further);
         }
         let mut conditions = Cow::Borrowed(&*self.conditions);
+        if let Some(now) = renewed_at {
+            conditions.to_mut().overlay(&context::time_conditions(now));
+        }
         if *further != Context::new() {
             conditions.to_mut().overlay(further);
         }

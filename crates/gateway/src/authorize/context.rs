@@ -199,9 +199,8 @@ pub(crate) fn environment_conditions(
     headers: &HeaderMap,
     environment: RequestEnvironment<'_>,
 ) -> Context {
-    let mut context = Context::new();
+    let mut context = time_conditions(environment.now);
     add_mapped_headers(&mut context, headers, &CLIENT_HEADERS);
-    let now = environment.now;
     if let Some(client) = environment.client {
         context.add("aws:SourceIp", Value::Address(client));
     }
@@ -212,6 +211,12 @@ pub(crate) fn environment_conditions(
     }
     context.add_text("aws:RequestedRegion", environment.region);
     context.add("aws:ViaAWSService", Value::Flag(false));
+    context
+}
+
+/// Returns the condition keys for the current time.
+pub(super) fn time_conditions(now: Timestamp) -> Context {
+    let mut context = Context::new();
     context.add("aws:CurrentTime", Value::Time(now));
     let seconds = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
     context.add("aws:EpochTime", Value::Number(seconds));

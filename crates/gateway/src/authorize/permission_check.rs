@@ -5,6 +5,7 @@ use cairn_policy::authorization::{ObjectFacts, Request as IamRequest};
 use cairn_policy::context::Context;
 use cairn_policy::requester::Requester;
 use cairn_policy::{Action, CanonicalId, Resource};
+use cairn_types::id::VersionId;
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::object::ObjectVersion;
 use cairn_types::version::NamedVersion;
@@ -31,6 +32,8 @@ pub(crate) struct ObjectAttributes {
     owner: CanonicalId,
     acl: Acl,
     tags: Vec<(String, String)>,
+    /// Id and name of the stored version, if there is one.
+    pub(super) version: Option<(VersionId, NamedVersion)>,
 }
 
 impl PermissionCheck {
@@ -113,6 +116,10 @@ impl ObjectAttributes {
             tags: tags
                 .map(|(key, value)| (key.to_owned(), value.to_owned()))
                 .collect(),
+            version: Some((
+                version.version,
+                NamedVersion::of(version.version, version.is_null),
+            )),
         }
     }
 
@@ -123,6 +130,7 @@ impl ObjectAttributes {
             owner: owner.clone(),
             acl: Acl::private(owner),
             tags: Vec::new(),
+            version: None,
         }
     }
 

@@ -14,7 +14,7 @@ use cairn_types::object::{ObjectHeaders, ObjectVersion};
 
 use crate::Gateway;
 use crate::api_error::ApiError;
-use crate::authorize::{BucketAccess, RequestCaller};
+use crate::authorize::{BucketAccess, KeyUse, RequestCaller};
 
 /// Action for creating an object or an upload.
 pub(super) const GENERATE_DATA_KEY: Action = Action::new("kms:GenerateDataKey");
@@ -141,10 +141,13 @@ fn authorize_for(
     conditions.add_encryption_context(&protected.to_string(), &kms.context);
     // Like `aws/s3` on AWS, the built-in key is open to all who are not explicitly denied.
     let needs_grant = name != DEFAULT_KEY;
-    let arn = key_arn(caller.region(), name);
-    access.with_object_access(source, |object_access| {
-        caller.authorize_kms(action, &arn, needs_grant, conditions, object_access)
-    })
+    let key_use = KeyUse {
+        action,
+        key_arn: key_arn(caller.region(), name),
+        needs_grant,
+        conditions,
+    };
+    access.authorize_key_use(source, key_use)
 }
 
 /// Returns the name of the key with an id. The empty id stands for the default key.

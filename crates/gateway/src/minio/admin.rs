@@ -143,7 +143,7 @@ impl Gateway {
             return Err(S3Error::with_message(Code::AccessDenied, message).into());
         };
         let sent_len = body.size_hint().exact();
-        let (body, _memory) =
+        let (body, memory) =
             document_body::receive(self, &self.query_forms, body, sent_len, BODY_LEN_MAX).await?;
         if body.len() > BODY_LEN_MAX {
             return Err(S3Error::from(Code::MaxMessageLengthExceeded).into());
@@ -152,6 +152,10 @@ impl Gateway {
         if self.process_document(body.clone(), hash).await != expected {
             return Err(S3Error::from(Code::XAmzContentSHA256Mismatch).into());
         }
+        // Calls that wait are limited by their slots, and must not keep the memory from other users.
+        drop(memory);
+        // The client may have held the body back.
+        let signer = self.identities.signer_again(&signer).await?;
         let environment = self.environment(origin);
         let call = Call {
             action,

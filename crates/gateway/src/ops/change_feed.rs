@@ -6,6 +6,7 @@ use std::time::Duration;
 use cairn_client::Awaited;
 use cairn_engine::Engine;
 use cairn_policy::Action;
+use cairn_runtime::slots::Slots;
 use cairn_s3::change_feed::{ChangesStart, ListChangesInput, feed_status, parse_feed_limits};
 use cairn_s3::code::Code;
 use cairn_s3::operations::Operation;
@@ -22,11 +23,14 @@ use crate::request_body::RequestBody;
 use crate::response_body::ResponseBody;
 
 /// Maximum number of long polls that wait at a metadata node. Each occupies a stream of a connection that all
-/// requests share. Further ones sleep for `RECHECK_INTERVAL` instead.
-pub(crate) const WATCHES_MAX: usize = 128;
+/// requests share. Further ones sleep for `POLL_INTERVAL` instead.
+const WATCHES_MAX: usize = 128;
+
+/// Maximum number of these long polls of one user.
+const WATCHES_PER_USER_MAX: u32 = 64;
 
 /// Time after which a long poll notices a drain of the gateway, or a change of the bucket's settings.
-pub(super) const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Minimum time between the reads of a long poll whose prefix matches none of the new changes.
 pub(super) const SKIP_INTERVAL: Duration = Duration::from_millis(50);
@@ -36,6 +40,11 @@ const SCAN_LEN: u32 = 1000;
 
 /// Action that only `NotAction` and wide wildcards cover.
 const UNKNOWN_ACTION: Action = Action::new("s3:UnknownAction");
+
+/// Creates the slots for long polls that wait at a metadata node.
+pub(crate) fn watch_slots() -> Slots {
+    Slots::new(WATCHES_MAX, WATCHES_PER_USER_MAX)
+}
 
 /// Returns the next changes. If there are none, waits for the requested time. A request without the parameter
 /// `changes` is for MinIO's stream of events.
@@ -51,6 +60,8 @@ pub(super) async fn list(context: OperationContext<'_>) -> OperationResult {
     } else {
         SCAN_LEN
     };
+    let claimant = access.caller().claimant();
+    let mut recheck = context.recheck();
     loop {
         let (after, limit) = match input.start {
             ChangesStart::Oldest => (0, page_len),
@@ -58,6 +69,7 @@ pub(super) async fn list(context: OperationContext<'_>) -> OperationResult {
             ChangesStart::After(position) => (position.sequence, page_len),
         };
         let page = read(access, after, limit).await?;
+        recheck.confirm_if_due().await?;
         // A denial of all actions but some is not aimed at events, and need not except MinIO's action.
         if access.denies(LISTEN) && !access.denies(UNKNOWN_ACTION) {
             return Err(Code::AccessDenied.into());
@@ -73,9 +85,9 @@ pub(super) async fn list(context: OperationContext<'_>) -> OperationResult {
         let pause = left.min(if has_skipped {
             SKIP_INTERVAL
         } else {
-            RECHECK_INTERVAL
+            POLL_INTERVAL
         });
-        if !has_skipped && let Ok(_permit) = gateway.feed_watches.try_acquire() {
+        if !has_skipped && let Some(_slot) = gateway.feed_watches.try_take(&claimant) {
             let awaited = Awaited::Entry(feed_of(&bucket), list.next.sequence);
             let feeds = gateway.engine.buckets().feeds();
             feeds.wait(bucket.group_of(""), awaited, pause).await;

@@ -1,6 +1,7 @@
 //! `CopyObject`.
 
 use std::ops::Range;
+use std::pin::pin;
 use std::sync::Arc;
 
 use cairn_client::Indexed;
@@ -18,7 +19,7 @@ use cairn_types::encryption::EncryptionMode;
 use cairn_types::namespace::data::Committed;
 use cairn_types::object::{Content, ObjectHeaders, ObjectVersion};
 use cairn_types::version::{NamedVersion, Versioning};
-use futures::FutureExt;
+use futures::{FutureExt, TryFutureExt};
 use http::HeaderMap;
 
 use super::commit::{NewObject, commit, commit_shared};
@@ -56,6 +57,7 @@ pub(super) async fn find_source(
     let (authorizer, caller) = (&context.gateway.authorizer, &context.authorized.caller);
     let access = authorizer.bucket_access(caller, &source.bucket, context.request_engine);
     let access = access.await.map_err(with_source)?;
+    context.bucket_access()?.set_copy_source(&access);
     note::copy_source(&access, source, None);
     check_expected_source_owner(&context.parts.headers, &access.owner_ids(&access.entry()))?;
     access.check_payer().await.map_err(with_source)?;
@@ -170,8 +172,10 @@ async fn begin(context: OperationContext<'_>) -> Result<Option<(Work, HeaderMap)
         return Ok(None);
     };
     let body = CopyBody::new(bytes, algorithm, context.engine().cpu().clone());
+    let recheck = context.recheck();
     let work = async move {
-        let staged = access.engine().stage(&target, len, body, &options).await?;
+        let staging = access.engine().stage(&target, len, body, &options);
+        let staged = recheck.during(pin!(staging.err_into::<ApiError>())).await?;
         let stored = commit(&access, &mut object, staged).await?;
         Ok(completed(&access.rules(), &object, &stored))
     };

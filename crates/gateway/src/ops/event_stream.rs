@@ -9,8 +9,8 @@ use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 use cairn_client::Awaited;
 use cairn_events::stream_line;
-use cairn_identity::{IdentityService, Signer};
 use cairn_policy::Action;
+use cairn_runtime::slots::{Claimant, Slot, Slots};
 use cairn_runtime::timer_now;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
@@ -20,20 +20,20 @@ use cairn_types::namespace::feed::{FeedLimits, Payload};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::settings::SettingChange;
 use http::{HeaderValue, Response};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
-use super::change_feed::{RECHECK_INTERVAL, SKIP_INTERVAL, feed_of, read};
+use super::change_feed::{POLL_INTERVAL, SKIP_INTERVAL, feed_of, read};
 use super::{OperationContext, OperationResult, bucket_settings};
 use crate::api_error::ApiError;
 use crate::authorize::{BucketAccess, PermissionCheck};
+use crate::recheck::Recheck;
 use crate::response_body::ResponseBody;
 
 /// Maximum number of open streams of a gateway.
-pub(crate) const STREAMS_MAX: usize = 256;
+const STREAMS_MAX: usize = 256;
 
-/// Maximum duration of a stream, because conditions on the time are evaluated for its start.
-const STREAM_TIMEOUT: Duration = Duration::from_hours(12);
+/// Maximum number of these streams of one user.
+const STREAMS_PER_USER_MAX: u32 = 64;
 
 /// Retention of a feed that a stream has turned on.
 const RETENTION_SECONDS: u32 = 600;
@@ -54,13 +54,17 @@ struct EventStream {
     after: u64,
     /// Whether records name the writer and its address, which the right to list does not reveal.
     shows_origins: bool,
-    identities: IdentityService,
-    signer: Option<Arc<Signer>>,
+    recheck: Recheck,
+    claimant: Claimant,
     ping_interval: Duration,
-    deadline: Instant,
     draining_since: Arc<ArcSwapOption<Instant>>,
-    feed_watches: Arc<Semaphore>,
-    _permit: OwnedSemaphorePermit,
+    feed_watches: Arc<Slots>,
+    _slot: Slot,
+}
+
+/// Creates the slots for open streams.
+pub(crate) fn slots() -> Slots {
+    Slots::new(STREAMS_MAX, STREAMS_PER_USER_MAX)
 }
 
 /// Streams the changes from now on. Turns the bucket's feed on if the caller may do that.
@@ -75,8 +79,6 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     }
     let rule = Rule::of_stream(query)?;
     let ping_seconds = query.get("ping").and_then(|text| text.parse().ok());
-    let permit = Arc::clone(&gateway.event_streams).try_acquire_owned();
-    let permit = permit.map_err(|_| ApiError::slow_down())?;
     let configuring = PermissionCheck::on_bucket(Operation::PutBucketChangeFeed.row().action);
     let may_configure = match access.authorize(configuring).await {
         Err(error) if error.code() != Code::AccessDenied => return Err(error),
@@ -93,26 +95,20 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
         }
         page => page?,
     };
-    let claim = gateway.authenticator.parse_claim(context.parts, query)?;
-    let signer = match claim.access_key() {
-        Some(key) => {
-            Some((gateway.signer(key, claim.session_token()).await?).ok_or(Code::AccessDenied)?)
-        }
-        None => None,
-    };
+    let claimant = access.caller().claimant();
+    let slot = gateway.event_streams.try_take(&claimant);
     let stream = EventStream {
         access: Arc::clone(access),
         bucket: access.entry(),
         rule,
         after: page.head.sequence,
         shows_origins: may_configure,
-        identities: gateway.identities.service.clone(),
-        signer,
+        recheck: context.recheck(),
+        claimant,
         ping_interval: Duration::from_secs(ping_seconds.unwrap_or(1_u64).clamp(1, 20)),
-        deadline: timer_now() + STREAM_TIMEOUT,
         draining_since: Arc::clone(&gateway.draining_since),
         feed_watches: Arc::clone(&gateway.feed_watches),
-        _permit: permit,
+        _slot: slot.ok_or_else(ApiError::slow_down)?,
     };
     let lines = futures::stream::unfold(stream, |mut stream| async move {
         Some((Ok(stream.next_lines().await?), stream))
@@ -146,12 +142,17 @@ impl EventStream {
     /// Waits for events, or for the time of a keep-alive. Returns `None` at the end of the stream.
     async fn next_lines(&mut self) -> Option<Bytes> {
         let ping_at = timer_now() + self.ping_interval;
-        while self.draining_since.load().is_none() && timer_now() < self.deadline {
+        while self.draining_since.load().is_none() {
             self.access.engine().restart_deadline();
             let page = read(&self.access, self.after, PAGE_LEN).await.ok()?;
             let is_continuous = self.access.entry().bucket == self.bucket.bucket
                 && (page.tail.sequence..=page.head.sequence).contains(&self.after);
-            if !is_continuous || !self.is_caller_unchanged().await {
+            if page.entries.is_empty() {
+                self.recheck.confirm_if_due().await.ok()?;
+            } else {
+                self.recheck.confirm().await.ok()?;
+            }
+            if !is_continuous || self.access.denies(LISTEN) {
                 return None;
             }
             let (has_entries, mut lines) = (!page.entries.is_empty(), Vec::new());
@@ -181,26 +182,14 @@ impl EventStream {
         None
     }
 
-    /// Whether the key or session is still valid, with the identity that was authorized.
-    async fn is_caller_unchanged(&self) -> bool {
-        let Some((signer, authorized)) = self.signer.as_ref().zip(self.access.caller().identity())
-        else {
-            return true;
-        };
-        self.identities.current().await.is_ok_and(|directory| {
-            let current = self.identities.confirm(&directory, signer);
-            current.is_ok_and(|identity| std::ptr::eq(Arc::as_ptr(&identity), authorized))
-        })
-    }
-
-    async fn wait(&self) {
-        let Ok(_permit) = self.feed_watches.try_acquire() else {
-            return tokio::time::sleep(RECHECK_INTERVAL).await;
+    async fn wait(&mut self) {
+        let Some(_slot) = self.feed_watches.try_take(&self.claimant) else {
+            return tokio::time::sleep(POLL_INTERVAL).await;
         };
         let awaited = Awaited::Entry(feed_of(&self.bucket), self.after);
         let feeds = self.access.engine().get().buckets().feeds();
         feeds
-            .wait(self.bucket.group_of(""), awaited, RECHECK_INTERVAL)
+            .wait(self.bucket.group_of(""), awaited, POLL_INTERVAL)
             .await;
     }
 }

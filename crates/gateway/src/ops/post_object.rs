@@ -1,6 +1,5 @@
 //! `PostObject`: upload of an object with an HTML form.
 
-use cairn_s3::auth::Verified;
 use cairn_s3::code::Code;
 use cairn_s3::form::{
     FormFile, LengthRange, PostPolicy, PostResponse, PostUpload, boundary, read_form,
@@ -15,6 +14,7 @@ use http::request::Parts;
 use super::{OperationContext, OperationResult, put_object, with_index};
 use crate::Gateway;
 use crate::api_error::ApiError;
+use crate::authenticate::Authenticated;
 use crate::request_body::RequestBody;
 use crate::request_url::request_url;
 use crate::upload_body::UploadBodyError;
@@ -35,7 +35,7 @@ pub(crate) async fn open(
     parts: &mut Parts,
     route: &mut Route,
     body: RequestBody,
-) -> Result<(Verified, Form), ApiError> {
+) -> Result<(Authenticated, Form), ApiError> {
     let content_type = parts.headers.get(header::CONTENT_TYPE);
     let content_type = content_type.and_then(|value| value.to_str().ok());
     let boundary = boundary(content_type.unwrap_or_default())?;
@@ -43,7 +43,7 @@ pub(crate) async fn open(
     let (fields, file) = read.map_err(UploadBodyError::from)?;
     let upload = PostUpload::parse(&fields, gateway.config.dialect)?;
     let bucket = route.target.bucket().ok_or(Code::InvalidBucketName)?;
-    let verified = gateway.authenticate_form(&fields).await?;
+    let authenticated = gateway.authenticate_form(&fields).await?;
     let range = match fields.get("policy") {
         Some(policy) => {
             let now = gateway.clock.now();
@@ -74,7 +74,7 @@ pub(crate) async fn open(
         response: upload.response,
         file: file.within(range),
     };
-    Ok((verified, form))
+    Ok((authenticated, form))
 }
 
 /// Stores the file of a form like the body of a `PutObject`. The form's fields determine whether the response

@@ -1,11 +1,14 @@
 //! `PutObject`.
 
+use std::pin::pin;
+
 use bytes::Bytes;
 use cairn_client::Indexed;
 use cairn_s3::input::PutObjectInput;
 use cairn_s3::output::object_stored;
 use cairn_types::checksum::ChecksumAlgorithm;
 use cairn_types::namespace::data::Committed;
+use futures::TryFutureExt;
 use http::Response;
 use http_body::Body;
 
@@ -42,8 +45,13 @@ where
     let options = encryption.stage_options(input.headers.storage_class);
     let target = context.target(&input.key)?;
     let source = context.verified_body(body, input.body, Some(ChecksumAlgorithm::DEFAULT));
-    let staged = context.request_engine.stage(&target, len, source, &options);
-    let staged = staged.await?;
+    let staging = pin!(
+        context
+            .request_engine
+            .stage(&target, len, source, &options)
+            .err_into::<ApiError>()
+    );
+    let staged = context.recheck().during(staging).await?;
     let mut object = NewObject {
         key: input.key,
         headers: input.headers,

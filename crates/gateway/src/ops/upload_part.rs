@@ -1,10 +1,14 @@
 //! `UploadPart`.
 
+use std::pin::pin;
+
 use cairn_s3::input::UploadPartInput;
 use cairn_s3::output::part_stored;
+use futures::TryFutureExt;
 
 use super::commit::commit_part;
 use super::{OperationContext, OperationResult, quota, with_index};
+use crate::api_error::ApiError;
 use crate::request_body::RequestBody;
 use crate::request_log::note;
 
@@ -31,8 +35,13 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
         source = source.with_default_checksum();
     }
     let target = context.target(&input.target.key)?;
-    let staged = context.request_engine.stage(&target, len, source, &options);
-    let staged = staged.await?;
+    let staging = pin!(
+        context
+            .request_engine
+            .stage(&target, len, source, &options)
+            .err_into::<ApiError>()
+    );
+    let staged = context.recheck().during(staging).await?;
     let stored = commit_part(access, &input.target, input.number, staged).await?;
     if let Some(len) = len {
         note::object_len(len);

@@ -1,6 +1,7 @@
 //! `UploadPartCopy`.
 
 use std::ops::Range;
+use std::pin::pin;
 use std::sync::Arc;
 
 use cairn_engine::{CopySource, ReadError};
@@ -9,6 +10,7 @@ use cairn_s3::error::S3Error;
 use cairn_s3::input::UploadPartCopyInput;
 use cairn_s3::output::part_copied;
 use cairn_types::checksum::ChecksumAlgorithm;
+use futures::TryFutureExt;
 use http::HeaderMap;
 
 use super::commit::commit_part;
@@ -44,8 +46,10 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let cpu = context.engine().cpu().clone();
     let algorithm = info.checksum.map(|(algorithm, _)| algorithm);
     let body = CopyBody::new(bytes, algorithm.unwrap_or(ChecksumAlgorithm::DEFAULT), cpu);
+    let recheck = context.recheck();
     let work = async move {
-        let staged = access.engine().stage(&target, len, body, &options).await?;
+        let staging = access.engine().stage(&target, len, body, &options);
+        let staged = recheck.during(pin!(staging.err_into::<ApiError>())).await?;
         let copied = commit_part(&access, &input.target, input.number, staged).await?;
         let part = &copied.value;
         let checksum = part.checksum.as_ref().filter(|_| algorithm.is_some());

@@ -23,7 +23,12 @@ pub(super) fn add<R: Resource>(scope: &Scope<'_>, transaction: &mut Transaction<
 
 pub(super) fn remove<R: Resource>(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
     scope.params.require_list("TagKeys")?;
-    let keys = scope.params.tag_keys()?.into_iter().map(fold_case).collect();
+    let keys = scope
+        .params
+        .tag_keys()?
+        .into_iter()
+        .map(fold_case)
+        .collect();
     entities::edit(scope, transaction, |record: &mut R| {
         remove_keys(record, &keys);
         Ok(())

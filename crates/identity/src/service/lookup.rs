@@ -42,6 +42,21 @@ impl IdentityService {
         }
     }
 
+    /// Looks up the key or session of an earlier request, as for a new request. Cancel safe.
+    ///
+    /// # Errors
+    /// Those of `signer`; `UnknownKey` also if the access key has got another secret or holder.
+    pub async fn signer_again(&self, earlier: &Signer) -> Result<Arc<Signer>, LookupError> {
+        let signer = if let Some(token) = earlier.basis.token() {
+            self.signer(&token.access_key, Some(&token.text)).await?
+        } else {
+            let access_key = earlier.access_key().ok_or(LookupError::UnknownKey)?;
+            self.signer(access_key, None).await?
+        };
+        let is_same = signer.basis.origin().key == earlier.basis.origin().key;
+        is_same.then_some(signer).ok_or(LookupError::UnknownKey)
+    }
+
     /// Returns the identity that a signer has in `directory`.
     ///
     /// # Errors
@@ -118,6 +133,7 @@ impl IdentityService {
             (None, Some(text)) => {
                 let (content, key_version) = Token::open(keys, access_key, text).await?;
                 Some(OpenedToken {
+                    access_key: access_key.to_owned(),
                     text: text.to_owned(),
                     content,
                     key_version,

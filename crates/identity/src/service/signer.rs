@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use cairn_policy::Credential;
+use cairn_runtime::slots::Claimant;
 use cairn_types::time::Timestamp;
 
 use crate::resolve::Dependency;
@@ -33,6 +34,7 @@ pub(super) enum Basis {
 
 #[derive(Clone)]
 pub(super) struct OpenedToken {
+    pub(super) access_key: String,
     pub(super) text: String,
     pub(super) content: Token,
     /// Version of the identity key that has sealed the token.
@@ -114,6 +116,25 @@ impl Signer {
     /// Returns the parameters of the session; `None` for a long-term key.
     pub fn session(&self) -> Option<&SessionDetails> {
         self.basis.token().map(|token| &token.content.details)
+    }
+
+    /// Returns the holder of the signer's share of bounded pools: the person at the start of the chain of sessions.
+    /// The root user's limited sessions may be in anybody's hands, so they do not count as the operator.
+    pub fn claimant(&self) -> Claimant {
+        let identity = &self.credential.identity;
+        if identity.acts_for_cluster_root() && !identity.has_policies() {
+            return Claimant::Operator;
+        }
+        let origin = self.basis.origin();
+        let user = origin.key.as_ref().and_then(|key| key.user_id.clone());
+        let login = || {
+            let login = origin.federation.as_ref()?;
+            Some(format!("{} {}", login.provider, login.subject))
+        };
+        Claimant::User(
+            user.or_else(login)
+                .unwrap_or_else(|| identity.subject_arn().to_string()),
+        )
     }
 
     /// Whether this signer was resolved from exactly this token, or from none.

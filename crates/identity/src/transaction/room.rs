@@ -76,7 +76,10 @@ impl Transaction<'_> {
         }
         limits::check(("BytesPerEntity", len, len_max))?;
         if R::KIND == Kind::Policy {
-            let limit = self.limits.account_bytes.saturating_add(POLICY_RESERVE_BYTES);
+            let limit = self
+                .limits
+                .account_bytes
+                .saturating_add(POLICY_RESERVE_BYTES);
             limits::check(("BytesPerAccount", account_len, limit))?;
         }
         if len > VALUE_LEN_MAX {

@@ -39,15 +39,27 @@ async fn full_user_in_a_full_account_can_lose_access_but_gain_nothing() {
     let changes: [(Change<'_>, bool); 7] = [
         (&inline(ALLOW), false),
         (&inline(DENY), true),
-        (&|user| user.permissions.attached.push(denial.entity.id.clone()), true),
-        (&|user| user.permissions.boundary = Some(denial.entity.id.clone()), true),
-        (&|user| user.key_terms = [("user".to_owned(), ended.clone())].into(), true),
+        (
+            &|user| user.permissions.attached.push(denial.entity.id.clone()),
+            true,
+        ),
+        (
+            &|user| user.permissions.boundary = Some(denial.entity.id.clone()),
+            true,
+        ),
+        (
+            &|user| user.key_terms = [("user".to_owned(), ended.clone())].into(),
+            true,
+        ),
         (&|user| user.is_suspended = true, true),
         (&|user| user.entity.tags.push(Tag::default()), false),
     ];
     for (index, (change, fits)) in changes.into_iter().enumerate() {
         let result = edit(&service, &user, change).await;
         let is_refused = matches!(result, Err(IdentityError::LimitExceeded { .. }));
-        assert!(if fits { result.is_ok() } else { is_refused }, "{index}: {result:?}");
+        assert!(
+            if fits { result.is_ok() } else { is_refused },
+            "{index}: {result:?}"
+        );
     }
 }

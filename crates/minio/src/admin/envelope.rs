@@ -5,15 +5,15 @@
 //! fragment, followed by the tag of an empty message with the number 0.
 
 use std::num::NonZeroU32;
-use std::sync::Arc;
 
 use argon2::{Argon2, Block, Params, Version};
 use bytes::Bytes;
+use cairn_identity::Signer;
 use cairn_policy::SecretKey;
+use cairn_runtime::slots::Slots;
 use cairn_runtime::{random, threads};
 use ring::aead::{AES_256_GCM, Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use ring::pbkdf2::{self, PBKDF2_HMAC_SHA256};
-use tokio::sync::Semaphore;
 
 const FRAGMENT_LEN: usize = 16 * 1024;
 const TAG_LEN: usize = 16;
@@ -26,8 +26,8 @@ const PBKDF2_AES: u8 = 2;
 const ARGON2_MEMORY_KIB: u32 = 64 * 1024;
 const PBKDF2_ROUNDS: NonZeroU32 = NonZeroU32::new(8192).expect("not zero");
 
-/// Encryption on a blocking thread, of one body at a time: Argon2 takes a core and 64 MiB.
-pub(super) struct Envelopes(Arc<Semaphore>);
+/// Encryption on a blocking thread. Users take turns with one body at a time: Argon2 takes a core and 64 MiB.
+pub(super) struct Envelopes(Slots);
 
 struct Cipher {
     key: LessSafeKey,
@@ -36,28 +36,34 @@ struct Cipher {
 
 impl Envelopes {
     pub(super) fn new() -> Self {
-        Self(Arc::new(Semaphore::new(1)))
+        Self(Slots::new(1, 1))
     }
 
     /// Returns `None` if the body is damaged or has another password.
-    pub(super) async fn open(&self, password: &SecretKey, sealed: Bytes) -> Option<Vec<u8>> {
-        let password = password.clone();
-        self.run(move || open(&password, &sealed)).await
+    pub(super) async fn open(&self, caller: &Signer, sealed: Bytes) -> Option<Vec<u8>> {
+        self.run(caller, move |password| open(password, &sealed))
+            .await
     }
 
     /// Encrypts a document that is not empty.
-    pub(super) async fn seal(&self, password: &SecretKey, document: String) -> Vec<u8> {
-        let password = password.clone();
-        let sealed = self.run(move || seal(&password, document.as_bytes())).await;
-        sealed.expect("the algorithm and all lengths are valid")
+    pub(super) async fn seal(&self, caller: &Signer, document: String) -> Vec<u8> {
+        let sealing = self.run(caller, move |password| seal(password, document.as_bytes()));
+        sealing
+            .await
+            .expect("the algorithm and all lengths are valid")
     }
 
-    async fn run(&self, job: impl FnOnce() -> Option<Vec<u8>> + Send + 'static) -> Option<Vec<u8>> {
-        let permit = Arc::clone(&self.0).acquire_owned().await.ok()?;
+    async fn run(
+        &self,
+        caller: &Signer,
+        job: impl FnOnce(&SecretKey) -> Option<Vec<u8>> + Send + 'static,
+    ) -> Option<Vec<u8>> {
+        let slot = self.0.take(&caller.claimant()).await;
+        let password = caller.credential.secret.clone();
         let running = threads::spawn_blocking(move || {
-            // The job holds the permit, because it goes on after the client has disconnected.
-            let _permit = permit;
-            job()
+            // The job holds the slot, because it goes on after the client has disconnected.
+            let _slot = slot;
+            job(&password)
         });
         running.await.ok()?
     }

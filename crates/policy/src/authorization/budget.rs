@@ -29,6 +29,11 @@ impl StepBudget {
         self.0.fetch_add(count * ITEM_STEPS, Ordering::Relaxed);
     }
 
+    /// Restores the steps of a new request, for a request that is decided again.
+    pub fn refill(&self) {
+        self.0.fetch_max(REQUEST_STEPS, Ordering::Relaxed);
+    }
+
     /// Returns the number of unused steps.
     pub fn left(&self) -> usize {
         self.0.load(Ordering::Relaxed)

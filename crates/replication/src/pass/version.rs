@@ -173,9 +173,16 @@ impl Pass {
             (Need::Check | Need::Proof | Need::Creation, _) => true,
         };
         if is_absent && self.link.capabilities.is_native {
-            self.create(version, rule).await?;
+            let creating = self.create(version, rule).boxed();
+            self.link
+                .while_authorized(&version.key, object, creating)
+                .await?;
         } else if is_absent {
-            *remote_id = self.create_foreign(version, rule).await?;
+            let creating = self.create_foreign(version, rule).boxed();
+            *remote_id = self
+                .link
+                .while_authorized(&version.key, object, creating)
+                .await?;
         }
         let (Some(object), Some(id)) = (object, remote_id) else {
             return Ok(());

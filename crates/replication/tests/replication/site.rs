@@ -51,6 +51,10 @@ pub(crate) struct Site {
 struct NoGateway;
 
 impl LocalGateway for NoGateway {
+    fn revocation<'a>(&'a self, _: &'a Sender, _: Transfer<'a>) -> BoxFuture<'a, CopyError> {
+        Box::pin(std::future::pending())
+    }
+
     fn serve_as(
         self: Arc<Self>,
         _: Sender,

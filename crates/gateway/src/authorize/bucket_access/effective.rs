@@ -19,6 +19,7 @@ use crate::authorize::upload_conditions::{
 };
 
 /// Write whose condition keys are not all in its headers.
+#[derive(Clone)]
 pub(super) enum Write {
     /// Creation of an object or an upload.
     Creation,
@@ -39,10 +40,13 @@ impl BucketAccess {
     /// Derives `AccessState::effective` from the rules in use, if a policy refers to such keys.
     pub(super) async fn derive_conditions(&self) -> Result<(), ApiError> {
         let rules = self.rules();
-        let (policy, identity) = (rules.as_iam_bucket().policy, self.caller.identity.as_ref());
+        let policy = rules.as_iam_bucket().policy;
+        let identity = self.caller.current_identity();
         let uses = |keys: &[&str]| {
             policy.is_some_and(|policy| policy.uses_any_key(keys))
-                || identity.is_some_and(|identity| identity.uses_any_key(keys))
+                || identity
+                    .as_ref()
+                    .is_some_and(|identity| identity.uses_any_key(keys))
         };
         let key_arn = |id: &str| self.caller.kms_key_arn(&self.authorizer.keys, id);
         match self.write.get() {

@@ -1,20 +1,35 @@
 //! Access to an object on whose behalf a request uses a KMS key.
 
+use cairn_policy::Action;
 use cairn_policy::authorization::Request as IamRequest;
+use cairn_policy::context::Context;
 use cairn_s3::operations::Operation;
 use cairn_types::object::ObjectVersion;
 
 use super::BucketAccess;
+use crate::api_error::ApiError;
 use crate::authorize::PermissionCheck;
 
+/// Use of a KMS key. The fields are the arguments of `RequestCaller::authorize_kms`.
+#[derive(Clone)]
+pub(crate) struct KeyUse {
+    pub(crate) action: Action,
+    pub(crate) key_arn: String,
+    pub(crate) needs_grant: bool,
+    pub(crate) conditions: Context,
+}
+
 impl BucketAccess {
-    /// Calls `evaluate` with the inputs of the decision that has allowed the access to `source`, or without one to
-    /// the object that the request addresses. A source for which no permission is recorded counts as being read.
-    pub(crate) fn with_object_access<T>(
+    /// Authorizes the use of a key on behalf of the decision that has allowed the access to `source`, or without one
+    /// to the object that the request addresses. A source for which no permission is recorded counts as being read.
+    ///
+    /// # Errors
+    /// `AccessDenied`.
+    pub(crate) fn authorize_key_use(
         &self,
         source: Option<&ObjectVersion>,
-        evaluate: impl FnOnce(Option<&IamRequest<'_>>) -> T,
-    ) -> T {
+        key_use: KeyUse,
+    ) -> Result<(), ApiError> {
         let key = source.map(|one| &one.key).or(self.caller.target.key());
         // The permission for the operation itself precedes those for its settings. Only a rename deletes first.
         let is_access = |check: &&PermissionCheck| {
@@ -22,9 +37,36 @@ impl BucketAccess {
         };
         let granted = self.state.lock().granted.iter().find(is_access).cloned();
         let read = || Some(self.check_on(Operation::GetObject.row().action, source?, None));
-        match granted.or_else(read) {
-            Some(check) => self.with_request(&check, |request, _| evaluate(Some(request))),
-            None => evaluate(None),
+        let access = granted.or_else(read);
+        self.decide_key_use(&key_use, access.as_ref())?;
+        self.state.lock().key_uses.push((key_use, access));
+        Ok(())
+    }
+
+    /// Repeats the decisions of `authorize_key_use` that have allowed something.
+    pub(super) fn reauthorize_keys(&self) -> Result<(), ApiError> {
+        let uses = self.state.lock().key_uses.clone();
+        uses.iter()
+            .try_for_each(|(key_use, access)| self.decide_key_use(key_use, access.as_ref()))
+    }
+
+    fn decide_key_use(
+        &self,
+        key_use: &KeyUse,
+        access: Option<&PermissionCheck>,
+    ) -> Result<(), ApiError> {
+        let decide = |request: Option<&IamRequest<'_>>| {
+            self.caller.authorize_kms(
+                key_use.action,
+                &key_use.key_arn,
+                key_use.needs_grant,
+                key_use.conditions.clone(),
+                request,
+            )
+        };
+        match access {
+            Some(check) => self.with_request(check, |request, _| decide(Some(request))),
+            None => decide(None),
         }
     }
 }

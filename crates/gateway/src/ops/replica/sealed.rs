@@ -291,11 +291,10 @@ impl SealedRequest<'_> {
             part,
         };
         let source = context.verified_body(body, declared, None);
-        let mut staged = context
-            .gateway
-            .engine
-            .stage_encrypted(target, len, source, &options)
-            .await?;
+        let engine = &context.gateway.engine;
+        let staging = engine.stage_encrypted(target, len, source, &options);
+        let staging = std::pin::pin!(staging.map(|staged| staged.map_err(ApiError::from)));
+        let mut staged = context.recheck().during(staging).await?;
         context.request_engine.restart_deadline();
         let checksum = self.sent.checksum.clone().map(|checksum| ObjectChecksum {
             checksum,

@@ -1,0 +1,236 @@
+//! Decides again about requests that stay open, so that a revocation ends them.
+//!
+//! A request that ends within `RECHECK_INTERVAL` causes no look-up here. Only a definite denial ends a request:
+//! while the metadata or an identity provider is unavailable, the last decision stands.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_runtime::{SharedClock, polling, timer_now};
+use cairn_s3::code::Code;
+use futures::future::BoxFuture;
+use futures::{FutureExt, Stream, TryStreamExt};
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+use crate::api_error::ApiError;
+use crate::authorize::{BucketAccess, RequestCaller};
+use crate::response_body::StreamError;
+use crate::{Gateway, Identities};
+
+/// Time between two decisions. With the time for a decision, it gives the 5 seconds that the manual promises.
+pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_secs(3);
+
+/// Time for which a request pauses for a decision. Without a pause, a client that reads rarely could make each
+/// decision run into its deadline, which looks like an outage.
+const DECISION_GRACE: Duration = Duration::from_secs(1);
+
+/// Repeated authorization of one request.
+pub(crate) struct Recheck {
+    request: OpenRequest,
+    /// Start of the latest decision.
+    decided_at: Instant,
+    running: Option<BoxFuture<'static, Result<(), ApiError>>>,
+}
+
+/// Inputs of a decision.
+#[derive(Clone)]
+struct OpenRequest {
+    identities: Arc<Identities>,
+    clock: SharedClock,
+    caller: Arc<RequestCaller>,
+    access: Option<Arc<BucketAccess>>,
+}
+
+impl Gateway {
+    /// Returns the repeated authorization of a request, whose `access` is `None` if it addresses no bucket.
+    pub(crate) fn recheck(
+        &self,
+        caller: &Arc<RequestCaller>,
+        access: Option<&Arc<BucketAccess>>,
+    ) -> Recheck {
+        Recheck {
+            request: OpenRequest {
+                identities: Arc::clone(&self.identities),
+                clock: Arc::clone(&self.clock),
+                caller: Arc::clone(caller),
+                access: access.cloned(),
+            },
+            decided_at: caller.authenticated_at,
+            running: None,
+        }
+    }
+}
+
+impl Recheck {
+    /// Runs `work`, which must be cancel safe and must not commit anything.
+    ///
+    /// # Errors
+    /// That of `work`, or the denial of the request.
+    pub(crate) async fn during<T, E: From<ApiError>>(
+        mut self,
+        mut work: impl Future<Output = Result<T, E>> + Unpin,
+    ) -> Result<T, E> {
+        let value = loop {
+            tokio::select! {
+                biased;
+                result = &mut work => break result?,
+                decided = self.next_decision() => decided?,
+            }
+        };
+        self.confirm_if_due().await?;
+        Ok(value)
+    }
+
+    /// Returns a stream that fails instead of passing on further bytes once the request is denied.
+    pub(crate) fn guard(
+        self,
+        bytes: impl Stream<Item = Result<Bytes, StreamError>> + Unpin + Send + 'static,
+    ) -> impl Stream<Item = Result<Bytes, StreamError>> + Send + 'static {
+        futures::stream::try_unfold((self, bytes), |(mut recheck, mut bytes)| async move {
+            let Some(chunk) = bytes.try_next().await? else {
+                return Ok(None);
+            };
+            match recheck.confirm_if_due().await {
+                Ok(()) => Ok(Some((chunk, (recheck, bytes)))),
+                Err(denial) => Err(StreamError(denial.s3_error.message().into())),
+            }
+        })
+    }
+
+    /// Decides again if the interval has passed. Cancel safe.
+    ///
+    /// # Errors
+    /// The request is denied.
+    pub(crate) async fn confirm_if_due(&mut self) -> Result<(), ApiError> {
+        if self.running.is_none() && timer_now() < self.due() {
+            return Ok(());
+        }
+        self.confirm().await
+    }
+
+    /// Decides again now. Cancel safe.
+    ///
+    /// # Errors
+    /// The request is denied.
+    pub(crate) async fn confirm(&mut self) -> Result<(), ApiError> {
+        self.start();
+        let decided = timeout_at(self.decided_at + DECISION_GRACE, self.finish()).await;
+        decided.unwrap_or(Ok(()))
+    }
+
+    async fn next_decision(&mut self) -> Result<(), ApiError> {
+        if self.running.is_none() {
+            sleep_until(self.due()).await;
+            self.start();
+        }
+        self.finish().await
+    }
+
+    fn due(&self) -> Instant {
+        self.decided_at + polling::scaled(RECHECK_INTERVAL)
+    }
+
+    fn start(&mut self) {
+        if self.running.is_none() {
+            self.decided_at = timer_now();
+            self.running = Some(self.request.clone().decide().boxed());
+        }
+    }
+
+    async fn finish(&mut self) -> Result<(), ApiError> {
+        let Some(running) = &mut self.running else {
+            return Ok(());
+        };
+        let decided = running.await;
+        self.running = None;
+        decided.inspect_err(|denial| {
+            let reason = denial.s3_error.message();
+            tracing::debug!(reason, "ended a request whose right has ended");
+        })
+    }
+}
+
+impl OpenRequest {
+    /// Fails only with a denial.
+    async fn decide(self) -> Result<(), ApiError> {
+        let mut identity = self.caller.current_identity();
+        if let Some(earlier) = &self.caller.signer {
+            let found = self.identities.signer_again(earlier).await;
+            if let Some(signer) = unless_unavailable(found)? {
+                identity = Some(Arc::clone(&signer.credential.identity));
+            }
+        }
+        self.caller.renew(identity, self.clock.now());
+        let source = self.access.as_ref().and_then(|access| access.copy_source());
+        for access in self.access.iter().chain(&source) {
+            unless_unavailable(access.decide_again().await)?;
+        }
+        Ok(())
+    }
+}
+
+/// Passes a denial on, and turns any other failure into `None`.
+fn unless_unavailable<T>(result: Result<T, ApiError>) -> Result<Option<T>, ApiError> {
+    match result {
+        Err(error) if !is_denial(&error) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+fn is_denial(error: &ApiError) -> bool {
+    matches!(
+        error.code(),
+        Code::AccessDenied
+            | Code::MethodNotAllowed
+            | Code::InvalidAccessKeyId
+            | Code::InvalidToken
+            | Code::ExpiredToken
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use cairn_policy::Identity;
+    use cairn_runtime::SystemClock;
+    use cairn_s3::route::RequestTarget;
+
+    use super::*;
+    use crate::test_gateway;
+
+    /// Returns a recheck that is in the middle of a decision.
+    fn deciding(decision: impl Future<Output = Result<(), ApiError>> + Send + 'static) -> Recheck {
+        let gateway = test_gateway::without_metadata(&SystemClock::shared());
+        let root = Identity::root(gateway.identities.root_id().clone());
+        let environment = gateway.own_environment();
+        let caller =
+            RequestCaller::of_background_work(Arc::new(root), RequestTarget::Service, environment);
+        Recheck {
+            running: Some(decision.boxed()),
+            ..gateway.recheck(&Arc::new(caller), None)
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn decision_that_hangs_delays_a_download_only_once() {
+        let chunks = futures::stream::iter([(); 9].map(|()| Ok(Bytes::from_static(b"x"))));
+        let start = timer_now();
+        let guarded = deciding(std::future::pending()).guard(chunks);
+        assert_eq!(guarded.try_collect::<Vec<_>>().await.unwrap().len(), 9);
+        assert!(timer_now() - start < 2 * DECISION_GRACE);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn denial_ends_work_and_an_outage_does_not() {
+        for (code, is_ended) in [
+            (Code::AccessDenied, true),
+            (Code::ServiceUnavailable, false),
+        ] {
+            let decision = async move { unless_unavailable::<()>(Err(code.into())).map(drop) };
+            let work = pin!(tokio::time::sleep(Duration::from_mins(1)).map(Ok::<(), ApiError>));
+            assert_eq!(deciding(decision).during(work).await.is_err(), is_ended);
+        }
+    }
+}
