@@ -247,6 +247,13 @@ impl Folder {
         Ok((blocking(|| decode(name, &content))?, content.len() as u64))
     }
 
+    /// Whether a file exists. Transfers the file, which costs less than a listing of the log.
+    pub(super) async fn has(&self, name: &str) -> Result<bool, BackupError> {
+        let content = self.store.get(name).await;
+        let content = content.map_err(|error| failed(self.store.as_ref(), "read", name, error))?;
+        Ok(content.is_some())
+    }
+
     pub(super) async fn delete(&self, name: &str) -> Result<(), BackupError> {
         let deleted = self.store.delete(name).await;
         deleted.map_err(|error| failed(self.store.as_ref(), "delete", name, error))

@@ -26,6 +26,8 @@ struct StreamEnd {
     /// Number of shipped entries, indexed by group.
     lens: Vec<u64>,
     unbroken_from: u64,
+    /// Name of the last segment.
+    segment: String,
 }
 
 struct Shipper {
@@ -147,6 +149,9 @@ impl Shipper {
         if !is_leader {
             return Ok(());
         }
+        if !self.backup.is_on_disks() {
+            self.check_end(&folder).await?;
+        }
         if self.end.is_none() {
             self.end = self.find_end(&folder).await?;
         }
@@ -165,6 +170,21 @@ impl Shipper {
             progress.status.shipped_lens = cut.groups.iter().map(|(len, _)| *len).collect();
             progress.shipped = cut.coverage;
         });
+        Ok(())
+    }
+
+    /// Forgets the end of the stream if its last segment is gone, as after the place was put back to an older copy. The
+    /// next segment would otherwise follow a gap.
+    async fn check_end(&mut self, folder: &Folder) -> Result<(), BackupError> {
+        if let Some(end) = &self.end
+            && !folder.has(&end.segment).await?
+        {
+            tracing::warn!(
+                "the newest files of the metadata's backup are gone; writing them again"
+            );
+            self.end = None;
+            self.backup.update(BackupProgress::forget_files);
+        }
         Ok(())
     }
 
@@ -194,6 +214,7 @@ impl Shipper {
         Ok(Some(StreamEnd {
             lens: lens_after(&last),
             unbroken_from: last.unbroken_from,
+            segment: name,
         }))
     }
 
@@ -285,6 +306,7 @@ impl Shipper {
             let len = folder.write(&name, &segment).await?;
             self.backup.count_written("log", len);
             end.lens = lens;
+            end.segment = name;
         }
         Ok(true)
     }
@@ -309,6 +331,7 @@ impl Shipper {
         self.end = Some(StreamEnd {
             lens: lens_after(&segment),
             unbroken_from: cut.sum(),
+            segment: name,
         });
         Ok(())
     }

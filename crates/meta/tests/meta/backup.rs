@@ -8,9 +8,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_meta::{BackupConfig, BackupStore, MetaConfig};
+use cairn_meta::{BackupConfig, BackupStore, MetaConfig, Restore, RestoreTarget};
 use cairn_rpc::proto::meta::{BackupStatus, StatusRequest, TransferLeaderRequest};
 use cairn_runtime::Mutex;
+use cairn_types::time::Timestamp;
 use futures::future::join_all;
 use tokio::sync::RwLock;
 
@@ -228,4 +229,46 @@ async fn backup_with_a_gap_covers_nothing_until_it_has_a_new_snapshot() {
     assert_eq!(coverage().await, (false, 0));
     drop(gate);
     eventually("it is current", async || coverage().await == (true, 2)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn place_that_was_put_back_to_an_older_copy_gets_the_lost_changes_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let net = Net::default();
+    let place = Arc::new(Place::default());
+    let node = start_cluster(dir.path(), &[1], &net, &place)
+        .await
+        .remove(0);
+    let await_current = async || {
+        let now_ms = view(&node).await.now_ms;
+        eventually("it is current", async || {
+            view(&node).await.restorable_ms > now_ms
+        })
+        .await;
+    };
+    eventually("it is verified", async || view(&node).await.verified_ms > 0).await;
+    let old = place.files.lock().clone();
+    RetryingClient::new(&net, &[1])
+        .put("later", "content")
+        .await;
+    await_current().await;
+
+    *place.files.lock() = old;
+    await_current().await;
+    let target = RestoreTarget {
+        dir: dir.path().join("restored"),
+        name: "restored".to_owned(),
+        address: String::new(),
+        root_user: |_| String::new(),
+        now: Timestamp::default(),
+    };
+    std::fs::create_dir(&target.dir).unwrap();
+    let restore = Restore::from_backup(&place.copy(), None, &target)
+        .await
+        .unwrap();
+    let data = usize::from(DATA);
+    assert_eq!(
+        restore.report().last_indexes[data],
+        node.meta.status().unwrap()[data].applied_index
+    );
 }
