@@ -4,6 +4,7 @@
 //! `serve.meta_directories`, or else in as many data directories as `replica_count` returns.
 
 mod discovery;
+mod doubt;
 mod histories;
 mod lineage;
 mod merging;
@@ -26,6 +27,7 @@ use cairn_types::id::{ClusterId, NodeId};
 use rustix::io::Errno;
 
 use discovery::Contents;
+pub(crate) use discovery::other_store;
 use histories::Histories;
 pub(crate) use histories::check_one_history;
 use records::Copies;

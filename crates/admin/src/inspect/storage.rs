@@ -230,10 +230,14 @@ impl<'a> StorageReport<'a> {
     fn describe_missing(&self, node: &str, disk: &Disk, loss: &str) -> String {
         let id = disk.id;
         if let Some((path, reason)) = self.unlabelled_place(disk) {
+            let arguments = match self.directory_of(id) {
+                Some(_) => path.to_owned(),
+                None => format!("{id} --path {path}"),
+            };
             return format!(
                 "{path} is out of service ({reason}); {loss}: put disk/label back from a copy and restart the server; \
                  otherwise mount an empty disk there, run `mkdir -p {path}` as the server's user, and then \
-                 `cairn admin replace-disk {id} --path {path}`"
+                 `cairn admin replace-disk {arguments}`"
             );
         }
         let advice = self.directory_of(id).map_or_else(
@@ -243,18 +247,23 @@ impl<'a> StorageReport<'a> {
         format!("{} is missing; {loss}: {advice}", self.name_of(id, node))
     }
 
-    /// For a missing disk of a single server whose directory is unknown, returns a directory without a readable
-    /// label, and the reason.
+    /// For a missing disk of a single server, returns a directory without a readable label that may hold the disk, and
+    /// the reason.
     fn unlabelled_place(&self, disk: &Disk) -> Option<(&'a str, &'a str)> {
         let inventory = self.inventory;
         let server = self.server?;
-        if inventory.state(disk.id) != DiskState::Missing || self.directory_of(disk.id).is_some() {
+        if inventory.state(disk.id) != DiskState::Missing {
             return None;
         }
         let description = inventory.report(inventory.layout.node(disk.node)?);
         let mut unlabelled = description.as_ref().ok()?.unlabelled.iter();
         unlabelled.find_map(|(path, reason)| {
-            let directory = server.find(path).filter(|one| one.disk.is_none())?;
+            let directory = server
+                .find(path)
+                .filter(|one| match self.directory_of(disk.id) {
+                    Some(own) => own.path == one.path && own.is_present,
+                    None => one.disk.is_none(),
+                })?;
             let reason = reason.strip_prefix(&format!("{path}: ")).unwrap_or(reason);
             Some((directory.path.as_str(), reason))
         })

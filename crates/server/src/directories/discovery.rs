@@ -153,8 +153,9 @@ pub(super) fn add_unconfigured(found: &mut Vec<Contents>, state: Option<&Path>) 
     // An added directory may have a newer roster, which names further ones.
     loop {
         let named = found.get(..configured).unwrap_or_default();
-        let is_copy_elsewhere =
-            |roster: &Roster| origin::has_moved(roster, named) && origin::are_copies(roster, named);
+        let is_copy_elsewhere = |roster: &Roster| {
+            origin::has_moved(roster, named) && origin::are_copies(roster, named, state)
+        };
         let is_new =
             |listed: &&Directory| found.iter().all(|one| one.directory.path != listed.path);
         let path = Histories::among(found, state).rosters().find_map(|roster| {
@@ -211,6 +212,19 @@ pub(super) fn add_from_witness(found: &mut Vec<Contents>, state: &Path) -> Resul
         former.unwrap_or_default().display()
     );
     Ok(())
+}
+
+/// Returns a directory of a store for real data that the state directory records, other than `own`. Blocks.
+pub(crate) fn other_store(state: &Path, own: ClusterId) -> Option<PathBuf> {
+    let mut real = Roster::all_witnesses(state).filter(|witness| witness.has_own_keys);
+    real.find_map(|witness| {
+        let is_there = |listed: &Directory| {
+            let found = Contents::at(&listed.path, listed.is_for_metadata).cluster;
+            found.is_some_and(|id| id != own && id.to_string() == witness.cluster)
+        };
+        let listed = witness.directories.iter().find(|listed| is_there(listed))?;
+        Some(listed.path.clone())
+    })
 }
 
 fn added(roster: &Roster) -> impl Iterator<Item = &Directory> {

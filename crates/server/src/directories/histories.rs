@@ -13,6 +13,7 @@ use cairn_runtime::Mutex;
 use cairn_storage::config::Admission;
 
 use super::discovery::Contents;
+use super::origin::is_late_copy;
 use super::roster::{self, Roster};
 use super::{DISK, canonical};
 use crate::replicas::move_aside;
@@ -24,7 +25,7 @@ pub(super) enum Relation {
     Included,
     /// The directory is from before an operator accepted outdated replicas.
     Superseded,
-    /// The directory has changes of its own, which an operator has given up.
+    /// The directory may have changes of its own, which an operator has given up, or which its original still has.
     GivenUp,
     /// The directory has gone on separately.
     Diverged,
@@ -74,6 +75,14 @@ impl Relation {
             Self::Included
         }
     }
+
+    /// Like `of`, for the roster of a directory whose files may show that it is a copy. Blocks.
+    fn at(directory: &Path, found: &Roster, own: &Roster) -> Self {
+        match Self::of(found, own) {
+            Self::Diverged if is_late_copy(directory, found, own) => Self::GivenUp,
+            relation => relation,
+        }
+    }
 }
 
 /// Compares rosters of which one is from a release without steps.
@@ -90,7 +99,7 @@ impl Fork {
     /// Returns the times of the history in a directory, if it has diverged from `own`. Blocks.
     pub(super) fn find(directory: &Path, own: &Roster) -> Option<Self> {
         let found = Roster::read(directory).filter(|found| found.cluster == own.cluster)?;
-        (Relation::of(&found, own) == Relation::Diverged).then(|| Self {
+        (Relation::at(directory, &found, own) == Relation::Diverged).then(|| Self {
             parted_ms: own.lineage.parted_ms(&found.lineage),
             used_ms: used_ms(directory),
         })
@@ -136,7 +145,11 @@ impl<'a> Histories<'a> {
         }
         if let [newest] = sides[..] {
             // This machine's directories may have had changes since their last step, which the newest lack.
-            let overtaken = |side: &&Side<'a>| side.is_own && !side.covers(&newest);
+            let overtaken = |side: &&Side<'a>| {
+                side.is_own
+                    && !side.covers(&newest)
+                    && !is_late_copy(side.path, side.roster, newest.roster)
+            };
             let is_doubtful = |own: &&Side<'a>| {
                 let count = all.iter().filter(overtaken).count();
                 own.roster.era != newest.roster.era || (!newest.is_own && 2 * count >= all.len())
@@ -225,9 +238,9 @@ impl<'a> Histories<'a> {
 }
 
 impl Side<'_> {
-    /// Whether the other side's directories can join this history.
+    /// Whether the other side's directories can join this history. Blocks.
     fn covers(&self, other: &Self) -> bool {
-        Relation::of(other.roster, self.roster) != Relation::Diverged
+        Relation::at(other.path, other.roster, self.roster) != Relation::Diverged
     }
 
     /// Describes both histories. Blocks.
@@ -285,7 +298,7 @@ pub(super) fn set_given_up_aside(directory: &Path, own: &Roster) -> io::Result<(
     let disk = directory.join(DISK);
     let meta = directory.join("meta");
     let replica = cairn_meta::node_of(&meta).ok().flatten();
-    match Relation::of(&found, own) {
+    match Relation::at(directory, &found, own) {
         Relation::GivenUp => {}
         Relation::Superseded if replica.is_none_or(|node| !own.holders.contains(&node.get())) => {}
         _ => return Ok(()),
@@ -304,12 +317,12 @@ pub(super) fn set_given_up_aside(directory: &Path, own: &Roster) -> io::Result<(
     // The roster goes last, so that the next start completes an interrupted move.
     fs::rename(directory.join(roster::FILE), aside.join(roster::FILE))?;
     fs::File::open(directory)?.sync_all()?;
-    tracing::warn!(aside = %aside.display(), "set aside a copy of the metadata that --accept-outdated has given up");
+    tracing::warn!(aside = %aside.display(), "set aside a copy of the metadata from another history of the store");
     Ok(())
 }
 
 /// Whether this machine's witness shows the same state as a roster. Blocks.
-fn is_witnessed(roster: &Roster, state: &Path) -> bool {
+pub(super) fn is_witnessed(roster: &Roster, state: &Path) -> bool {
     roster.read_witness(state).is_some_and(|witness| {
         let includes = |own, found| Relation::of(found, own) == Relation::Included;
         includes(roster, &witness)

@@ -33,6 +33,8 @@ pub(crate) struct Lineage {
     settled: Option<Step>,
     /// First step of a copied store. The original may have gone on without a step, so none before this one counts.
     copied: Option<Step>,
+    /// Steps that the original had taken when the store was copied.
+    inherited: Vec<Step>,
     /// Steps of other histories that an operator has given up.
     given_up: Vec<Step>,
 }
@@ -53,7 +55,9 @@ impl Lineage {
     /// directory may have got just before it went away.
     pub(super) fn settle(&mut self, received: &BTreeSet<Step>) {
         self.settled = self.steps.last().copied();
-        self.steps.drain(..self.position(self.copied));
+        if let first @ 1.. = self.position(self.copied) {
+            self.inherited = self.steps.drain(..first).collect();
+        }
         let mut excess = self.steps.len().saturating_sub(STEPS_MAX);
         let mut follows_received = false;
         self.steps.retain(|step| {
@@ -72,6 +76,14 @@ impl Lineage {
     /// Whether the store has gone on as a copy of another one.
     pub(super) fn is_copy(&self) -> bool {
         self.is_settled() && self.copied.is_some() && self.copied == self.steps.first().copied()
+    }
+
+    /// Whether `other` has taken no step since this store was copied from it.
+    pub(super) fn is_copy_of(&self, other: &Self) -> bool {
+        match other.settled {
+            Some(step) => self.inherited.contains(&step),
+            None => self.is_copy(),
+        }
     }
 
     pub(super) fn contains(&self, step: Step) -> bool {
@@ -183,5 +195,6 @@ mod tests {
         let copy = after(&unsettled);
         assert!(copy.is_copy() && copy.continues(&unsettled));
         assert!(!copy.continues(&original) && !original.continues(&copy));
+        assert!(after(&copy).is_copy_of(&original) && !copy.is_copy_of(&after(&original)));
     }
 }

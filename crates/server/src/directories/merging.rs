@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, bail, ensure};
 
 use super::discovery::Contents;
-use super::origin;
 use super::roster::{self, Directory, Presence, Roster};
+use super::{has_entries, origin};
 
-/// Maximum number of entries of a new directory that are searched for a store.
-const SEARCHED_ENTRIES_MAX: usize = 1000;
+/// Maximum number of entries of a directory that are searched for a store.
+pub(super) const SEARCHED_ENTRIES_MAX: usize = 1000;
 
 /// Rule by which a directory stands for an entry of the roster.
 type Match<'a> = &'a dyn Fn(&Directory, &Directory) -> bool;
@@ -27,6 +27,7 @@ pub(super) fn merge(
 ) -> Result<Vec<Directory>> {
     let has_moved = origin::has_moved(roster, found);
     let mut merged: Vec<_> = found.iter().map(|one| one.directory.clone()).collect();
+    recognize_unlabelled(roster, &mut merged);
     let mut lost = lost_entries(roster, &merged);
     for directory in merged.iter_mut().filter(|one| one.is_present()) {
         if let Some(listed) = roster.entry_of(directory) {
@@ -82,6 +83,27 @@ pub(super) fn check_apart_from_stores(path: &Path) -> Result<()> {
         );
     }
     Ok(())
+}
+
+/// Gives each disk whose label is damaged or gone the id that the roster has for its replica, or else for its path, so
+/// that the status and the commands can name the disk by its directory. Blocks.
+fn recognize_unlabelled(roster: &Roster, found: &mut [Directory]) {
+    let unseen = roster
+        .directories
+        .iter()
+        .filter(|listed| !listed.is_removed && found.iter().all(|one| one.disk != listed.disk));
+    for listed in unseen.collect::<Vec<_>>() {
+        let is_its_place = |one: &&mut Directory| {
+            let entry = roster.entry_of(one);
+            one.is_present()
+                && one.disk.is_none()
+                && entry.map_or(one.path == listed.path, |entry| entry == listed)
+                && has_entries(&one.disk_path())
+        };
+        if let Some(directory) = found.iter_mut().find(is_its_place) {
+            directory.disk.clone_from(&listed.disk);
+        }
+    }
 }
 
 /// Returns the entries whose media are in none of the present directories.

@@ -10,7 +10,9 @@ use rustix::fs::{AtFlags, CWD, StatxFlags};
 use serde::{Deserialize, Serialize};
 
 use super::discovery::Contents;
-use super::roster::{Directory, Roster};
+use super::histories::is_witnessed;
+use super::merging::SEARCHED_ENTRIES_MAX;
+use super::roster::{Directory, Presence, Roster};
 
 /// Types of the file systems on which a file keeps its inode through remounts: ext4, XFS, Btrfs, ZFS, F2FS, bcachefs
 /// and tmpfs. Others, such as FUSE, overlay, CIFS and FAT, may not.
@@ -30,6 +32,8 @@ pub(crate) struct Inode {
     number: u64,
     /// Time of its creation in seconds since 1970 and nanoseconds, if the file system records that.
     birth: Option<(i64, u32)>,
+    /// Id of its file system. On some, it changes with the number of the device, so it never shows a copy.
+    file_system: Option<u64>,
 }
 
 impl Inode {
@@ -47,6 +51,7 @@ impl Inode {
         STABLE_FILE_SYSTEMS.contains(&kind).then_some(Self {
             number: found.stx_ino,
             birth: has_birth.then_some((found.stx_btime.tv_sec, found.stx_btime.tv_nsec)),
+            file_system: file_system_of(&path),
         })
     }
 
@@ -59,10 +64,36 @@ impl Inode {
     }
 }
 
-/// Whether the roster lists some of the present directories, and all of those are copies. Blocks.
-pub(super) fn are_copies(roster: &Roster, found: &[Contents]) -> bool {
-    let mut known = with_entries(roster, found).peekable();
-    known.peek().is_some() && known.all(|(directory, listed)| is_copy(directory, listed))
+/// Whether the roster lists some of the present directories, and all of those are copies. They count as moved instead
+/// if their originals have been deleted, and the witness in `state` shows that no server has used those since. Blocks.
+pub(super) fn are_copies(roster: &Roster, found: &[Contents], state: Option<&Path>) -> bool {
+    let known = || with_entries(roster, found);
+    let are_moved = || {
+        state.is_some_and(|state| is_witnessed(roster, state))
+            && known().all(|(_, listed)| is_deleted(listed))
+    };
+    known().next().is_some()
+        && known().all(|(directory, listed)| is_copy(directory, listed))
+        && !are_moved()
+}
+
+/// Whether the directory at `path`, with the roster `found`, was copied like those of the store `own`, but has been
+/// absent from all its starts. The original of that directory has the same roster, and must stay out. Blocks.
+pub(super) fn is_late_copy(path: &Path, found: &Roster, own: &Roster) -> bool {
+    let is_awaited = |entry: &&Directory| entry.step.is_none_or(|step| !own.lineage.contains(step));
+    let is_copied_here = |entry: &Directory| {
+        let here = Directory {
+            path: path.to_owned(),
+            ..entry.clone()
+        };
+        let here = here.read_again().filter(|here| here.is_same_as(entry));
+        here.is_some_and(|here| {
+            let listed = found.entry_of(&here);
+            listed.is_some_and(|listed| is_copy(&here, listed))
+        })
+    };
+    let mut awaited = own.directories.iter().filter(is_awaited);
+    own.lineage.is_copy_of(&found.lineage) && found.era <= own.era && awaited.any(is_copied_here)
 }
 
 /// Whether a directory of the roster is found at another path.
@@ -93,6 +124,34 @@ fn is_copy(directory: &Directory, listed: &Directory) -> bool {
     former.is_same_as(listed)
         && has_listed_inode(&former) != Some(false)
         && !is_same_directory(&former.path, &directory.path)
+}
+
+/// Whether a directory has been deleted from a file system that is still mounted, as `mv` to another one does. Blocks.
+fn is_deleted(listed: &Directory) -> bool {
+    let Some(inode) = listed.inode.filter(|inode| inode.file_system.is_some()) else {
+        return false;
+    };
+    let is_renamed_to = |entry: fs::DirEntry| {
+        let sibling = Directory {
+            path: entry.path(),
+            ..listed.clone()
+        };
+        Inode::of(&sibling).is_some_and(|found| found.is_same_as(inode))
+    };
+    let is_renamed = |parent| {
+        let entries = fs::read_dir(parent).into_iter().flatten().flatten();
+        entries.take(SEARCHED_ENTRIES_MAX).any(is_renamed_to)
+    };
+    let former = Contents::at(&listed.path, listed.is_for_metadata).directory;
+    former.presence == Presence::Missing
+        && !former.has_label()
+        && listed.path.ancestors().find_map(file_system_of) == inode.file_system
+        && !listed.path.parent().is_some_and(is_renamed)
+}
+
+/// Returns the id of the file system of an existing path, if it has one. Blocks.
+fn file_system_of(path: &Path) -> Option<u64> {
+    Some(rustix::fs::statvfs(path).ok()?.f_fsid).filter(|id| *id != 0)
 }
 
 /// Whether two paths lead to one directory, as with a bind mount.

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use cairn_config::Config;
 use cairn_runtime::{SystemClock, random, threads};
 use cairn_storage::config::Admission;
@@ -16,6 +16,7 @@ use tokio::sync::Mutex;
 
 use super::Directories;
 use super::discovery::Contents;
+use super::doubt::{Doubt, is_old_copy, partial_copy};
 use super::histories::{Fork, SharedRoster, set_given_up_aside};
 use super::origin;
 use super::roster::{Directory, NewHistory, Presence, Roster};
@@ -63,7 +64,7 @@ impl Copies {
     pub(super) fn new(config: &Config, roster: &mut Roster, found: &[Contents]) -> Self {
         let state = config.state_directory();
         let has_moved = origin::has_moved(roster, found);
-        let is_copy = origin::are_copies(roster, found);
+        let is_copy = origin::are_copies(roster, found, state.as_deref());
         let witness = state.as_ref().and_then(|state| roster.read_witness(state));
         // A witness does not count if it has missed a step, or if it describes the original in another place.
         let witness = witness.filter(|witness| {
@@ -131,7 +132,8 @@ impl Directories {
         now: Timestamp,
     ) -> Result<()> {
         let ids: BTreeSet<u64> = running.iter().map(|node| node.get()).collect();
-        let Some(doubt) = doubt(&self.roster, self.copies.witness.as_ref(), &ids, is_half) else {
+        let witness = self.copies.witness.as_ref();
+        let Some(doubt) = Doubt::find(&self.roster, witness, &ids, is_half) else {
             // The replicas have the changes of all steps, even if their directories have failed to store some.
             if let Some(witness) = &self.copies.witness
                 && witness.lineage.continues(&self.roster.lineage)
@@ -147,8 +149,7 @@ impl Directories {
             .unwrap_or_else(|| "other directories".to_owned());
         ensure!(
             self.accepts_outdated,
-            "{doubt} {missing}: make that available again. If it is lost for good, start once with --accept-outdated, \
-             which gives up all changes that only it has"
+            doubt.message(&missing, self.copies.is_new_copy)
         );
         tracing::warn!(
             missing,
@@ -166,6 +167,15 @@ impl Directories {
         self.roster.due_history = Some(NewHistory::AcceptedOutdated);
         self.copies.last_step = None;
         Ok(())
+    }
+
+    /// Fails if the `running` replicas, which are too few, are those of a copy that lacks directories. The usual advice
+    /// would send the operator to the directories of the original.
+    pub(crate) fn refuse_partial_copy(&self, running: &BTreeSet<NodeId>) -> Result<()> {
+        match self.missing(running) {
+            Some(missing) if self.copies.is_new_copy => bail!(partial_copy(&missing)),
+            _ => Ok(()),
+        }
     }
 
     /// Records that the next changes reach only the `running` replicas.
@@ -236,10 +246,8 @@ impl Directories {
             self.copies.newest = self.roster.encode();
         }
         self.copies.shared.0.lock().clone_from(&self.roster);
-        let (roster, known) = (
-            Arc::new(self.roster.clone()),
-            self.copies.generations.clone(),
-        );
+        let roster = Arc::new(self.roster.clone());
+        let known = self.copies.generations.clone();
         let is_due =
             |one: &Directory| one.is_present() && known.get(&one.path) != Some(&roster.generation);
         let copy = Arc::clone(&roster);
@@ -399,44 +407,4 @@ fn look_at(listed: &Directory, roster: &Roster) -> Option<Directory> {
     // A directory whose label is lost is still known by its replica.
     found.disk.clone_from(&listed.disk);
     Some(found)
-}
-
-/// Whether even the newest roster lacks a step that one of the present directories once had.
-fn is_old_copy(roster: &Roster, witness: &Roster) -> bool {
-    let present = roster.directories.iter().filter(|one| one.is_present());
-    let mut received = present.filter_map(|one| witness.entry_of(one)?.step);
-    !roster.lineage.continues(&witness.lineage)
-        && received.any(|step| !roster.lineage.contains(step))
-}
-
-/// Returns the reason to doubt that the `running` replicas have all changes, worded to precede the missing directories.
-fn doubt(
-    roster: &Roster,
-    witness: Option<&Roster>,
-    running: &BTreeSet<u64>,
-    is_half: bool,
-) -> Option<&'static str> {
-    let excludes =
-        |copy: &Roster| is_half && !copy.holders.is_empty() && copy.holders.is_disjoint(running);
-    if excludes(roster)
-        || witness.is_some_and(|witness| {
-            witness.era > roster.era || excludes(witness) || is_old_copy(roster, witness)
-        })
-    {
-        return Some(
-            "the metadata in these directories is outdated, because the server went on without them on",
-        );
-    }
-    // A majority shares a directory with any half that has gone on alone, and so has the roster of that half.
-    let known = || {
-        roster
-            .directories
-            .iter()
-            .filter(|one| !one.is_removed && one.has_label())
-    };
-    let is_majority = 2 * known().filter(|one| one.is_present()).count() > known().count();
-    let has_gone_on = !roster.holders.is_empty() && roster.holders.is_subset(running);
-    (is_half && witness.is_none() && !is_majority && !has_gone_on).then_some(
-        "serve.state_directory has no record of this store, so the server may have gone on without these directories on",
-    )
 }

@@ -146,6 +146,8 @@ impl Replicas {
             directories.store_roster().await?;
         } else if !unusable.is_empty() {
             return Err(no_majority(&unusable));
+        } else {
+            directories.refuse_partial_copy(&usable)?;
         }
         for Unusable { dir, remedy, error } in unusable {
             let (text, dir_text) = (format!("{error:#}"), dir.display());

@@ -64,10 +64,13 @@ fn advice_for_a_damaged_label_replaces_the_disk() {
     let server = Server::start(&options);
     let problems = run(&server, "status", 2)["problems"].to_string();
     assert!(!problems.contains("restart dev"), "{problems}");
-    let mut commands = problems.split('`');
-    let command = commands.find_map(|text| text.strip_prefix("cairn admin replace-disk "));
+    let command = format!("replace-disk {}", disk.display());
+    assert!(
+        problems.contains("label is damaged") && problems.contains(&command),
+        "{problems}"
+    );
     unmount(disk);
-    run(&server, &format!("replace-disk {}", command.unwrap()), 0);
+    run(&server, &command, 0);
     wait_until_safe(&server, 1);
 }
 
