@@ -72,6 +72,8 @@ pub struct Admin {
     pub master_keys: Option<MasterKeys>,
     /// Writes those keys to a file.
     pub master_key_saver: Option<keys::MasterKeySaver>,
+    /// `None` in a cluster, whose metadata nodes check the places.
+    pub place_checker: Option<history::PlaceChecker>,
     /// `None` in a process without a gateway.
     pub outbound: Option<Arc<Outbound>>,
 }

@@ -165,9 +165,9 @@ impl Inspector {
             status.feeds = Some(summary);
             status.findings.extend(findings);
         }
-        history::add(&mut status.findings, &history, layout.controls().is_quiet);
         let of_backup = full_backup::check(&status, now.as_millis());
         status.findings.extend(of_backup);
+        history::add(&mut status.findings, &history, layout.controls().is_quiet);
         status.findings.extend(unchecked::check_feeds(&status));
         status
             .findings

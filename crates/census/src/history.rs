@@ -29,7 +29,7 @@ pub struct History {
     pub cause: Option<Cause>,
     /// Time of the last promotion, possibly of an earlier history; 0 if there was none.
     pub promoted_ms: u64,
-    /// Shared places, by the sections of their settings: `backup` or `tiers.NAME`.
+    /// Shared places, by their settings: `backup`, `tiers.NAME` or `serve.state_directory`.
     pub places: BTreeMap<String, PlaceRecord>,
 }
 
@@ -40,6 +40,8 @@ pub enum Cause {
     Restored,
     /// `cairn admin restore-metadata`.
     RestoredMetadata,
+    /// `cairn salvage` that has lost changes, or has given up other copies.
+    Salvaged,
     /// A start with `--accept-outdated`.
     AcceptedOutdated,
     /// A start in directories that are copies.
@@ -60,6 +62,8 @@ pub struct PlaceRecord {
     pub promoted_ms: u64,
     /// History for which the store has left a note to its twin in the place.
     pub noted_ms: u64,
+    /// Description of the copy whose later promotion the store has found in the place.
+    pub successor: Option<String>,
     /// Reason why the store does not use the place freely.
     pub obstacle: Option<PlaceObstacle>,
 }
@@ -72,7 +76,7 @@ pub enum PlaceObstacle {
     Missing,
     /// Another copy of the same history has written the mark.
     Forked,
-    /// Another history was promoted, and has written the mark.
+    /// Another copy was promoted after this one.
     TakenOver,
     /// Another copy has found this store's mark, and has left a note.
     Noted,
@@ -160,6 +164,7 @@ impl Cause {
         match self {
             Self::Restored => "restored",
             Self::RestoredMetadata => "restored-metadata",
+            Self::Salvaged => "salvaged",
             Self::AcceptedOutdated => "accepted-outdated",
             Self::Copied => "copied",
             Self::Forked => "forked",
@@ -171,6 +176,7 @@ impl Cause {
         let all = [
             Self::Restored,
             Self::RestoredMetadata,
+            Self::Salvaged,
             Self::AcceptedOutdated,
             Self::Copied,
             Self::Forked,
@@ -192,8 +198,9 @@ impl PlaceRecord {
 }
 
 impl PlaceObstacle {
-    /// Returns the cause and the remedy for an operator. `name` and `location` are those of the place.
-    pub fn message(self, name: &str, location: &str) -> String {
+    /// Returns the cause and the remedy for an operator. `name` is that of the place.
+    pub fn message(self, name: &str, place: &PlaceRecord) -> String {
+        let location = &place.location;
         match self {
             Self::Missing => format!(
                 "{location} lacks the mark that this store left there, so nothing is written to it or deleted from it: \
@@ -204,8 +211,12 @@ impl PlaceObstacle {
                  one was put back to an earlier state: run `cairn admin promote` on the real one, and stop the other"
             ),
             Self::TakenOver => format!(
-                "another copy of this store was promoted and has taken over {location}: stop this one, or, if it is the \
-                 real one, run `cairn admin promote` here"
+                "{} was promoted, as {location} shows, so this one may lack later uploads: stop this one, or, if it is \
+                 the real one, run `cairn admin promote` here",
+                place
+                    .successor
+                    .as_deref()
+                    .unwrap_or("another copy of this store")
             ),
             Self::Noted => format!(
                 "another copy of this store was started with {location}, so nothing is deleted there: run \

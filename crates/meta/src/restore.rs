@@ -411,33 +411,37 @@ fn edit_rows(
         cairn_catalog::restore_feeds(&mut overlay, now).map_err(io::Error::other)?;
         tables.write(overlay.into_writes(), tables.applied())?;
     }
-    begin_history(root, now)?;
+    // Shards that the restored metadata does not refer to may be the only trace of lost objects.
+    maintain(
+        root,
+        MaintenanceMutation::SetControl(Control::CollectorOff(true)),
+    )?;
+    begin_history(root, "restored-metadata", now)?;
     Ok(restored)
 }
 
-/// Records the restore, and makes the store quiet, because its original may still run. Also switches the collector
-/// off: shards that the restored metadata does not refer to may be the only trace of lost objects.
-fn begin_history(root: &Tables, now: Timestamp) -> io::Result<()> {
-    let history = format!(
-        "{} {} restored-metadata",
-        now.as_millis(),
-        history_ms(root)?
-    );
+/// Begins a new history at `now`, which must be after the present one began, and keeps earlier replicas out. Makes the
+/// store quiet, because its original may still run. `cause` is a name from `cairn_census::history::Cause`.
+pub(crate) fn begin_history(root: &Tables, cause: &str, now: Timestamp) -> io::Result<()> {
+    let history = format!("{} {} {cause}", now.as_millis(), history_ms(root)?);
     let record = |name: &str, value: String| MaintenanceMutation::PutWorkRecord {
         name: name.to_owned(),
         value: Bytes::from(value),
     };
     let changes = [
-        MaintenanceMutation::SetControl(Control::CollectorOff(true)),
         MaintenanceMutation::SetControl(Control::Quiet(true)),
         record(RESTORE_RECORD, now.as_millis().to_string()),
         record(HISTORY_RECORD, history),
     ];
     let deletions = OUTDATED_RECORDS.map(|name| record(name, String::new()));
     for change in deletions.into_iter().chain(changes) {
-        execute(root, Mutation::Root(RootMutation::Maintenance(change)))?;
+        maintain(root, change)?;
     }
     Ok(())
+}
+
+fn maintain(root: &Tables, change: MaintenanceMutation) -> io::Result<()> {
+    execute(root, Mutation::Root(RootMutation::Maintenance(change))).map(drop)
 }
 
 /// Applies a mutation without a log entry. Other nodes get its effects with their first snapshot.

@@ -13,12 +13,14 @@ use std::sync::Arc;
 
 use cairn_types::id::{GroupId, NodeId};
 use cairn_types::namespace::{Query, RootQuery, RootView, View};
+use cairn_types::time::Timestamp;
 
-use crate::database::{Database, OpenMode};
+use crate::backup::replay::open_tables;
+use crate::database::{Database, OpenMode, Resources};
 use crate::label::{self, ClusterIdentity, Label, LabelError};
 use crate::space::Space;
 use crate::state::{ReadCounters, Tables};
-use crate::{damage, watermark};
+use crate::{damage, restore, watermark};
 
 /// Subdirectory of the draft.
 const DRAFT: &str = "salvage";
@@ -89,6 +91,22 @@ impl Salvage {
     /// Returns what was corrected and what is missing.
     pub fn report(&self) -> &SalvageReport {
         &self.report
+    }
+
+    /// Makes the draft begin a new history of the store, as a restore does, for a node that may have gone back in
+    /// time. Blocks.
+    ///
+    /// # Errors
+    /// When the draft cannot be read or written.
+    pub fn begin_history(&self, now: Timestamp) -> io::Result<()> {
+        let label = Label::read(self.draft_dir()).map_err(io::Error::other)?;
+        let cluster = label.and_then(|label| label.cluster);
+        let cluster = cluster.ok_or_else(|| io::Error::other("the node has no cluster"))?;
+        let groups = open_tables(self.draft_dir(), cluster.data_groups, Resources::default())?;
+        let root = groups.first().ok_or(io::ErrorKind::NotFound)?;
+        let former = Timestamp::from_millis(restore::history_ms(root)?);
+        restore::begin_history(root, "salvaged", now.max(former).plus_millis(1))?;
+        root.database().sync()
     }
 
     /// Puts the rebuilt node into use. Returns the subdirectory that has the original files. Blocks.

@@ -4,6 +4,7 @@ mod bucket;
 mod directory;
 pub(crate) mod everything;
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -85,9 +86,14 @@ impl Backup {
 pub(crate) fn configured_store(section: &BackupSection) -> Result<Option<Arc<dyn BackupStore>>> {
     Ok(match section.location()? {
         None => None,
-        Some(BackupLocation::Directory(path)) => Some(Arc::new(DirectoryStore::new(path))),
+        Some(BackupLocation::Directory(path)) => Some(directory_store(path)),
         Some(BackupLocation::Bucket(bucket)) => Some(bucket_store(&bucket)?),
     })
+}
+
+/// Returns the files below a directory, which is never created.
+pub(crate) fn directory_store(path: PathBuf) -> Arc<dyn BackupStore> {
+    Arc::new(DirectoryStore::new(path))
 }
 
 /// Returns the files of a bucket. Reads the files of keys and certificates. Blocks.

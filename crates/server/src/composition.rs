@@ -156,7 +156,13 @@ impl Roles {
         if replaces_lost {
             clients.renew_lost_keys(&services.keys, secrets).await;
         }
-        let admin = services.admin(config, monitor.with_self_checks(checks));
+        let mut admin = services.admin(config, monitor.with_self_checks(checks));
+        let places = remotes.places.clone();
+        places.connect(clients);
+        admin.place_checker = Some(Arc::new(move || {
+            let places = places.clone();
+            Box::pin(async move { places.check().await })
+        }));
         Ok((services, admin))
     }
 

@@ -2,6 +2,7 @@
 
 mod banner;
 pub(crate) mod ellipsis;
+mod empty_store;
 mod hand_over;
 mod init_directory;
 mod ports;

@@ -1,12 +1,15 @@
 //! Histories of a store, and the places that it may share with copies of itself.
 //!
-//! A restore, a copy and `--accept-outdated` each begin a new history, and make the store quiet until an operator
-//! promotes it. A clone of a whole machine shows only in the places that both use: `backup.url` and the cold tiers.
-//! Each of these is a `place` with a `mark`.
+//! A restore, a salvage, a copy and `--accept-outdated` each begin a new history, and make the store quiet until an
+//! operator promotes it. A clone of a whole machine shows only in the places that both use: `backup.url` and the cold
+//! tiers. Each of these is a `place` with a `mark`. A `promotion` makes the other copies quiet, through these places and
+//! through the state directory.
 
 mod mark;
 mod place;
+mod promotion;
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,10 +23,11 @@ use cairn_runtime::{Tasks, polling};
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{Control, MaintenanceMutation, QUIET_VERSION};
 use cairn_workers::{IsResponsible, TierAccess, TierGuard};
+use futures::future::join_all;
 
-use crate::backup::{bucket_store, configured_store};
+use crate::backup::{bucket_store, configured_store, directory_store};
 use crate::clients::Clients;
-use place::{Access, Kind, Place};
+use place::{Access, Kind, Place, Process};
 
 /// Longest wait for the metadata format with quiet stores, which a single server activates at its start.
 const FORMAT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -33,6 +37,9 @@ const FORMAT_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Interval at which a process checks whether it has come to lead the root group.
 const LEADER_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Time for which a start or an operator's command waits for the places.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Begins a new history, and makes the store quiet. A repeated call begins yet another one, which is harmless.
 pub(crate) async fn begin(clients: &Clients, cause: Cause) -> Result<()> {
@@ -76,6 +83,7 @@ pub(crate) async fn record_full_restore(clients: &Clients) -> Result<()> {
 pub(crate) struct Places {
     backup: Option<Arc<Place>>,
     tiers: Vec<Arc<Place>>,
+    state: Option<Arc<Place>>,
 }
 
 impl Places {
@@ -92,19 +100,32 @@ impl Places {
     }
 
     fn new(config: &Config, backup_kind: Kind) -> Result<Self> {
+        let first = config.dev.directories.first();
+        let first = first.and_then(|path| std::path::absolute(path).ok());
+        let process = Arc::new(Process {
+            name: server_name(first.as_deref()),
+            ..Process::default()
+        });
         let mut places = Self::default();
+        if let Some(path) = config.state_directory().filter(|_| config.is_for_real_data) {
+            let files = directory_store(path);
+            let location = files.location();
+            places.state = Some(Place::new(Kind::StateDirectory, location, files, &process));
+        }
         if let Some(files) = configured_store(&config.backup)? {
             let location = match config.backup.location()? {
                 Some(BackupLocation::Bucket(bucket)) => with_server(files.as_ref(), &bucket)?,
                 Some(BackupLocation::Directory(_)) | None => files.location(),
             };
-            places.backup = Some(Place::new(backup_kind, location, files));
+            places.backup = Some(Place::new(backup_kind, location, files, &process));
         }
         for (name, bucket) in &config.tiers {
             let files = bucket_store(bucket)?;
             let location = with_server(files.as_ref(), bucket)?;
             let kind = Kind::Tier(name.clone());
-            places.tiers.push(Place::new(kind, location, files));
+            places
+                .tiers
+                .push(Place::new(kind, location, files, &process));
         }
         Ok(places)
     }
@@ -133,6 +154,19 @@ impl Places {
         })
     }
 
+    /// Connects the places to the metadata. Repeated calls do nothing.
+    pub(crate) fn connect(&self, clients: &Clients) {
+        for place in self.all() {
+            place.connect(clients);
+        }
+    }
+
+    /// Checks all places now, and reacts to what they show. Leaves those that fail or are slow to the regular check.
+    pub(crate) async fn check(&self) {
+        let checks = join_all(self.all().map(|place| place.refusal(Access::Watch)));
+        drop(tokio::time::timeout(CHECK_TIMEOUT, checks).await);
+    }
+
     /// Connects the places to the metadata, and watches their marks while this process leads the root group.
     pub(crate) fn keep(&self, clients: &Clients, is_responsible: &IsResponsible, tasks: &Tasks) {
         if clients.topology.current().controls().is_quiet {
@@ -141,10 +175,9 @@ impl Places {
             );
         }
         let mut names = Vec::new();
-        let reaction = Arc::default();
-        for place in self.backup.iter().chain(&self.tiers) {
+        self.connect(clients);
+        for place in self.all() {
             names.push(place.name());
-            place.connect(clients, &reaction);
             let watching = Arc::clone(place).watch(Arc::clone(is_responsible));
             tasks.spawn_essential("watch a mark", watching);
         }
@@ -156,6 +189,19 @@ impl Places {
                 polling::pause(LEADER_INTERVAL).await;
             }
         });
+    }
+
+    fn all(&self) -> impl Iterator<Item = &Arc<Place>> {
+        self.state.iter().chain(&self.backup).chain(&self.tiers)
+    }
+}
+
+/// Returns the name that distinguishes copies of a store: the host, and a server's first directory. Blocks.
+pub(crate) fn server_name(first: Option<&Path>) -> String {
+    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    match first {
+        Some(first) => format!("{}:{}", host.trim(), first.display()),
+        None => host.trim().to_owned(),
     }
 }
 

@@ -20,6 +20,7 @@ mod master_key;
 mod meta_resources;
 mod minio;
 mod monitoring;
+mod objects;
 mod open_files;
 mod polling;
 mod processor;

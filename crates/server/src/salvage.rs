@@ -6,6 +6,13 @@ use std::path::Path;
 use anyhow::{Context, Result, anyhow, bail};
 use cairn_cli::arguments::SalvageArguments;
 use cairn_meta::{Salvage, SalvageReport};
+use cairn_runtime::SystemClock;
+
+/// Last lines after a salvage that has begun a new history.
+const QUIET: &str = "\
+The store may have gone back in time, so it is quiet: it expires nothing, and holds back replication,
+events, imports, cold tiers and backup.url. Check its objects, and then run `cairn admin promote`.
+";
 
 /// Rebuilds the metadata and installs the result. Requires `--accept-loss` if changes would be lost, and
 /// `--only-copy` if the node was one of several voters.
@@ -30,14 +37,20 @@ pub(crate) fn run(arguments: &SalvageArguments) -> Result<()> {
         );
     }
     let summary = summary(report);
+    let may_go_back = report.had_other_voters || loss(report).is_some();
+    if may_go_back {
+        let begun = salvage.begin_history(SystemClock::shared().now());
+        begun.with_context(|| format!("cannot salvage {}, which is unchanged", dir.display()))?;
+    }
     let aside = salvage
         .install()
         .with_context(|| format!("move the rebuilt files into {}", dir.display()))?;
     // The work is done, even if stdout is closed.
-    let _ = writeln!(
+    let _ = write!(
         io::stdout(),
-        "{summary}\nThe original files are in {}. Start the server again.",
-        aside.display()
+        "{summary}\nThe original files are in {}. Start the server again.\n{}",
+        aside.display(),
+        if may_go_back { QUIET } else { "" }
     );
     Ok(())
 }

@@ -139,6 +139,7 @@ impl Services {
             keys: self.keys.clone(),
             master_keys: self.master_keys.clone(),
             master_key_saver: self.master_key_saver.clone(),
+            place_checker: None,
             outbound: None,
         }
     }

@@ -201,7 +201,7 @@ fn lost_segment_causes_a_new_snapshot_which_replaces_the_old_one() {
 }
 
 #[test]
-fn backup_is_not_continued_from_metadata_that_has_lost_changes() {
+fn salvage_that_loses_changes_begins_a_quiet_history_with_its_own_backup() {
     let (_scratch, options, server) = start(1, &[]);
     InlineObjects::create(server.client(), 3);
     backup(&server, &["verify", "--wait"]);
@@ -222,8 +222,8 @@ fn backup_is_not_continued_from_metadata_that_has_lost_changes() {
     (3..20).for_each(|number| objects.put(number));
     stop(server);
     let server = Server::start(&options);
-    await_backup(&server, is_diverged);
-    backup(&server, &["now", "--wait"]);
+    assert!(server.admin_status().contains("its metadata was salvaged"));
+    await_backup(&server, |backup| backup["restorable_ms"].is_u64());
     stop(server);
     fs::remove_dir_all(&meta).unwrap();
     restore(&options.disks, 0, "Restored");

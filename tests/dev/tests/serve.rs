@@ -78,6 +78,12 @@ fn mount(disk: &Path) {
     fs::rename(disk.with_extension("away"), disk).unwrap();
 }
 
+/// Returns the first status, whatever it shows.
+#[track_caller]
+fn status_now(server: &Server) -> Value {
+    wait_for_status(server, |_| true)
+}
+
 #[track_caller]
 fn wait_for_status(server: &Server, holds: impl Fn(&Value) -> bool) -> Value {
     let status = wait::poll(TIMEOUT, || {

@@ -59,6 +59,25 @@ pub(crate) async fn show(admin: &Admin) -> Result<Backup, ChangeError> {
     Ok(backup)
 }
 
+/// Looks at the place again, and repeats a failed attempt, after an operator has removed an obstacle.
+pub(super) async fn resume(manager: &ClusterManager) {
+    if let Some(server) = &manager.server {
+        look_at_place(manager).await;
+        server.send_modify(|server| {
+            if let Some(full) = &mut server.backup {
+                full.repeat_failed(manager.meta.clock().now().as_millis());
+            }
+        });
+        return;
+    }
+    let backup = of_metadata(manager).await;
+    if !backup.is_on_disks && backup.log_error.is_some() {
+        let is_verify_only = true;
+        // Without the request, the writer tries again within its interval.
+        let _ = try_request(manager, BackupRequest { is_verify_only }).await;
+    }
+}
+
 /// Returns the state of the backup of everything after a new look at its place; `None` if there is no such backup.
 async fn look_at_place(manager: &ClusterManager) -> Option<FullBackup> {
     let server = manager.server.as_ref()?;
@@ -159,7 +178,7 @@ pub(crate) async fn request(admin: &Admin, body: BackupRequest) -> Result<Backup
         }
         server.send_modify(|server| {
             if let Some(full) = &mut server.backup {
-                full.requested_ms = clock.now().as_millis().max(full.requested_ms + 1);
+                full.request(clock.now().as_millis());
                 if body.is_verify_only {
                     full.check_requested_ms = full.requested_ms;
                 }

@@ -1,16 +1,18 @@
 //! `cairn admin promote`, which ends the quiet of a restored or copied store, and `cairn admin accept-place`.
 
+use std::sync::Arc;
+
 use cairn_census::history::{Cause, History, PlaceObstacle, PlaceRecord};
 use cairn_client::{Buckets, QueryError, Schedule, WorkRecords};
 use cairn_types::namespace::feed::ConsumerKind;
 use cairn_types::namespace::{Control, QUIET_VERSION, Refusal};
 use cairn_types::settings::DocumentKind;
 use cairn_types::storage_class::ClassTarget;
+use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 use super::{Admin, backup};
 use crate::inspect::feeds::{self, ConsumerStatus};
-use crate::manage::ClusterManager;
 use crate::model::error::ChangeError;
 
 /// Path of the endpoint that takes a [`PromoteRequest`] and returns a [`Promotion`].
@@ -21,6 +23,9 @@ pub const ACCEPT_PLACE_PATH: &str = "/admin/v1/accept-place";
 
 /// Number of buckets that are listed at a time.
 const PAGE_LEN: u32 = 1000;
+
+/// Function that makes a single server check its shared places now. Ends within seconds.
+pub type PlaceChecker = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// Statement of an operator that this store is the real one.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -103,22 +108,24 @@ pub(crate) async fn promote(
         backup: backup.location.filter(|_| !backup.is_on_disks),
     };
     if !request.is_dry_run {
-        end_quiet(manager).await?;
+        end_quiet(admin).await?;
     }
     Ok(promotion)
 }
 
 /// Promotes a store whose metadata was restored, unless that has happened or the metadata format does not allow it yet.
-pub(super) async fn finish_metadata_restore(manager: &ClusterManager) -> Result<(), ChangeError> {
+pub(super) async fn finish_metadata_restore(admin: &Admin) -> Result<(), ChangeError> {
+    let manager = &admin.manager;
     let history = History::load(&WorkRecords::new(manager.meta.clone())).await?;
     let is_waiting = history.cause == Some(Cause::RestoredMetadata) && !history.is_promoted();
     if is_waiting && manager.meta.apply_version().await? >= QUIET_VERSION {
-        end_quiet(manager).await?;
+        end_quiet(admin).await?;
     }
     Ok(())
 }
 
-async fn end_quiet(manager: &ClusterManager) -> Result<(), ChangeError> {
+async fn end_quiet(admin: &Admin) -> Result<(), ChangeError> {
+    let manager = &admin.manager;
     let records = WorkRecords::new(manager.meta.clone());
     let history = History::load(&records).await?;
     // The record comes first. Without it, the mark of the former owner would make the store quiet again.
@@ -128,7 +135,16 @@ async fn end_quiet(manager: &ClusterManager) -> Result<(), ChangeError> {
     manager.set_control(Control::Quiet(false)).await?;
     manager.topology.refresh().await?;
     tracing::info!(history = history.began_ms, "an operator promoted the store");
+    use_places_now(admin).await;
     Ok(())
+}
+
+/// Applies an operator's decision to the shared places at once, so that other copies and the next status see it.
+async fn use_places_now(admin: &Admin) {
+    if let Some(check) = &admin.place_checker {
+        check().await;
+    }
+    backup::resume(&admin.manager).await;
 }
 
 async fn lifecycle_buckets(buckets: &Buckets) -> Result<Vec<String>, QueryError> {
@@ -172,6 +188,7 @@ pub(crate) async fn accept_place(
     };
     accepted.store(&records, &place).await?;
     tracing::info!(place, "an operator accepted a place");
+    use_places_now(admin).await;
     Ok(AcceptedPlace {
         location: accepted.location,
     })

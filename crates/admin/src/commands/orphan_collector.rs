@@ -38,7 +38,7 @@ pub(crate) async fn switch(
     if before.is_on != wanted.is_on {
         // Scripts for earlier releases end a restore of the metadata with this switch.
         if wanted.is_on && before.is_quiet {
-            history::finish_metadata_restore(&admin.manager).await?;
+            history::finish_metadata_restore(admin).await?;
         }
         let control = Control::CollectorOff(!wanted.is_on);
         admin.manager.set_control(control).await?;

@@ -13,13 +13,6 @@ pub(super) fn check(status: &ClusterStatus, now_ms: u64) -> Vec<Finding> {
     };
     let backup = server.backup.iter();
     let mut findings: Vec<_> = backup.flat_map(|one| check_state(one, now_ms)).collect();
-    // A missing mark has a finding of its own, whose remedy need not be printed twice.
-    for finding in &mut findings {
-        let mut others = status.findings.iter();
-        if let Some(start) = others.find_map(|other| finding.message.strip_suffix(&other.message)) {
-            finding.message = start.trim_end_matches([':', ' ']).to_owned();
-        }
-    }
     // Where a failure has used up the redundancy, that failure is reported instead.
     let is_degraded =
         server.directories.len() > 1 && status.findings.iter().any(|one| !one.warning);

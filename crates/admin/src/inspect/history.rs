@@ -8,18 +8,25 @@ use crate::model::units::Time;
 /// Explanation for the backup of a quiet store.
 pub(crate) const NO_BACKUP_WHILE_QUIET: &str = "a quiet store writes nothing to backup.url: if this is the real one, run `cairn admin promote`";
 
-/// Adds the findings of `history` to all others, and removes those that only show that the store is quiet.
+/// Adds the findings of `history` to all others, and removes those that only follow from them.
 pub(super) fn add(findings: &mut Vec<Finding>, history: &History, is_quiet: bool) {
     for (name, place) in &history.places {
-        let kind = match place.obstacle {
+        let Some(obstacle) = place.obstacle else {
+            continue;
+        };
+        let kind = match obstacle {
             // A quiet store does not look at its places, so these may have ended.
-            Some(PlaceObstacle::Missing | PlaceObstacle::Noted) if is_quiet => continue,
-            Some(PlaceObstacle::Missing) => FindingKind::PlaceMissing,
-            Some(_) if place.promoted_ms == history.promoted_ms => FindingKind::OtherCopy,
+            PlaceObstacle::Missing | PlaceObstacle::Noted if is_quiet => continue,
+            PlaceObstacle::Missing => FindingKind::PlaceMissing,
+            _ if place.promoted_ms == history.promoted_ms => FindingKind::OtherCopy,
             _ => continue,
         };
-        let message = (place.obstacle).map(|obstacle| obstacle.message(name, &place.location));
-        findings.extend(message.map(|message| kind.about(name, message)));
+        let message = obstacle.message(name, place);
+        findings.retain(|finding| !finding.message.contains(&message));
+        if kind == FindingKind::PlaceMissing && name == "backup" {
+            findings.retain(|finding| !follows_from_missing_backup(finding));
+        }
+        findings.push(kind.about(name, message));
     }
     if is_quiet {
         findings.retain(|finding| !follows_from_quiet(finding));
@@ -44,6 +51,11 @@ pub(crate) fn follows_from_quiet(finding: &Finding) -> bool {
     }
 }
 
+/// Whether a finding is about a cluster's backup that is behind. Other findings of its kind have a subject.
+fn follows_from_missing_backup(finding: &Finding) -> bool {
+    FindingKind::of(finding) == Some(FindingKind::BackupStale) && finding.subject.is_empty()
+}
+
 fn reason(history: &History) -> String {
     let mut places = history.places.values();
     let is_taken_over = places.any(|place| place.obstacle == Some(PlaceObstacle::TakenOver));
@@ -51,6 +63,7 @@ fn reason(history: &History) -> String {
         _ if is_taken_over => return "another copy was promoted".to_owned(),
         Some(Cause::Restored) => "it was restored",
         Some(Cause::RestoredMetadata) => "its metadata was restored",
+        Some(Cause::Salvaged) => "its metadata was salvaged",
         Some(Cause::AcceptedOutdated) => "it was started with --accept-outdated",
         Some(Cause::Copied) => "it was started from copied directories",
         Some(Cause::Forked) => "it noticed another copy of itself",

@@ -35,6 +35,13 @@ pub(super) fn check(server: Option<&ServerStatus>, disks: &[DiskStatus]) -> Vec<
         findings.push(FindingKind::NotVoter.about("", message));
     }
     findings.extend(check_shared_disks(server));
+    findings.extend(server.other_store.iter().map(|other| {
+        let message = format!(
+            "this store is new and empty, but {other}: if you meant that store, stop the server, and correct its \
+             directories or run `cairn restore`; otherwise this warning ends with the first object"
+        );
+        FindingKind::EmptyStore.about("", message)
+    }));
     findings
 }
 

@@ -125,6 +125,7 @@ guides! {
     CensusMissing => census_missing, Warning, unknown_losses, Operator, "census";
     BackupFailing => backup_failing, Warning, old_backup, Resumes, "backup";
     BackupMissing => backup_missing, Warning, old_backup, Resumes, "backup";
+    EmptyStore => empty_store, Warning, wrong_store, Operator, "status";
     NoBackup => no_backup, Warning, only_copy, Operator, "backup";
     BackupHolding => backup_holding, Warning, old_copies, Resumes, "backup";
     CertificateRenewalDue => certificate_renewal_due, Warning, connections_refused, Operator, "status";

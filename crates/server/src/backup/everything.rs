@@ -23,7 +23,9 @@ use cairn_runtime::{Backoff, Metrics, SharedClock, millis, polling};
 use tokio::sync::watch;
 
 use crate::composition::Roles;
+use crate::history::server_name;
 use crate::master_key::Secrets;
+use crate::objects::count_objects;
 use crate::replicas::Replicas;
 use crate::restore::new_target;
 
@@ -83,16 +85,14 @@ impl Schedule {
                 ..FullBackup::default()
             });
         });
-        let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
         let first = machine.directories.data().next();
-        let first = first.map(|one| one.path.display().to_string());
         Some(Self {
             lookout: Lookout::new(section.location().ok().flatten()),
             store,
             keys: keys.clone(),
             retention: section.retention.get(),
             verify_period: section.verify_period.get(),
-            server_name: format!("{}:{}", host.trim(), first.unwrap_or_default()),
+            server_name: server_name(first.map(|one| one.path.as_path())),
             origin: Origin {
                 engine: roles.engine.clone(),
                 blobs: Blobs::new(clients.meta.clone()),
@@ -238,6 +238,7 @@ impl Schedule {
         needs.master_keys.extend(later.master_keys);
         needs.open_imports.extend(later.open_imports);
         point.dependencies = Some(needs);
+        point.objects = Some(count_objects(&self.meta).await?);
         let last = LastPoint::load(&self.meta).await?;
         let history = History::load(&WorkRecords::new(self.meta.clone())).await?;
         point.lineage = Lineage {

@@ -15,6 +15,13 @@ use super::Plan;
 /// Line that the MinIO module of Testcontainers for Java waits for, including its spaces.
 const STATUS: &str = "Status:         1 Online, 0 Offline.";
 
+/// Findings that the banner of `cairn serve` shows, because the operator may have started the wrong store.
+const NOTED_KINDS: [FindingKind; 3] = [
+    FindingKind::Quiet,
+    FindingKind::OtherCopy,
+    FindingKind::EmptyStore,
+];
+
 /// Prints the banner for a server that listens on `s3` and `console`. Blocks.
 pub(super) fn print(config: &Config, s3: SocketAddr, console: SocketAddr, expects_rustfs: bool) {
     let banner = text(config, s3, console, expects_rustfs);
@@ -64,9 +71,11 @@ pub(super) fn print_summary(plan: &Plan, console: SocketAddr, status: &ClusterSt
     );
     let missing = server.directories.iter().filter(|one| !one.is_present);
     lines.extend(missing.map(|one| format!("Missing: {}; see `cairn admin status`", one.path)));
-    let quiet =
-        (status.findings.iter()).filter(|one| FindingKind::of(one) == Some(FindingKind::Quiet));
-    lines.extend(quiet.map(|finding| format!("Note: {}", finding.message)));
+    let noted = status
+        .findings
+        .iter()
+        .filter(|one| FindingKind::of(one).is_some_and(|kind| NOTED_KINDS.contains(&kind)));
+    lines.extend(noted.map(|finding| format!("Note: {}", finding.message)));
     // The server runs even if its output is closed.
     let _ = writeln!(io::stdout(), "{}\nReady.", lines.join("\n"));
 }

@@ -24,7 +24,7 @@ use tokio::sync::watch;
 use super::init_directory::ScriptTarget;
 use super::ports::ReservedPort;
 use super::setup::Setup;
-use super::{Plan, banner, hand_over, reaper};
+use super::{Plan, banner, empty_store, hand_over, reaper};
 use crate::clients::{self, DRAIN_TIMEOUT, ProcessContext};
 use crate::composition::Roles;
 use crate::directories::{Directories, replica_count};
@@ -413,6 +413,13 @@ async fn start(
         roles
             .start_watching(&services, &admin, &plan.secrets)
             .await?;
+        if plan.config.is_for_real_data {
+            // A store that another copy has replaced is quiet before it expires or sends anything.
+            plan.remotes.places.check().await;
+            if let Err(error) = Box::pin(empty_store::warn(plan, &roles, is_new)).await {
+                tracing::debug!(%error, "failed to check whether the store is a mistaken one");
+            }
+        }
         check_key_owners(&services, &plan.config, &roles.consumer_tasks);
         roles.start_workers(&plan.config, &plan.secrets, &plan.remotes);
         anyhow::Ok((services, admin))

@@ -2,7 +2,8 @@
 //!
 //! A backup's mark lies in the folder of its history, so that different histories do not disturb each other. All
 //! histories use the same objects of a tier, so a tier has one mark, which a promotion takes over. A copy that finds the
-//! mark of its twin puts a note beside it, named like the mark with `-note`.
+//! mark of its twin puts a note beside it, named like the mark with `-note`. In the other places, a promotion leaves a
+//! file of its own. The state directory has only that file.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,6 +22,7 @@ use cairn_workers::IsResponsible;
 
 use super::LEADER_INTERVAL;
 use super::mark::{Author, Mark, OwnMarks};
+use super::promotion::Promotion;
 use crate::clients::Clients;
 
 /// Interval at which the leader of the root group reads the mark.
@@ -45,6 +47,8 @@ pub(super) enum Kind {
     MetadataBackup,
     /// Cold tier with this name.
     Tier(String),
+    /// State directory of a single server, which copies on the same machine share.
+    StateDirectory,
 }
 
 /// Purpose of a check of the mark.
@@ -60,9 +64,19 @@ pub(super) struct Place {
     kind: Kind,
     location: String,
     files: Arc<dyn BackupStore>,
+    process: Arc<Process>,
     connection: OnceLock<Connection>,
     /// Stays locked during a check.
     progress: tokio::sync::Mutex<Progress>,
+}
+
+/// Part that all places of a process share.
+#[derive(Default)]
+pub(super) struct Process {
+    /// Name by which other copies describe this one.
+    pub(super) name: String,
+    /// Held by the first place to meet another copy, so that only that place reacts.
+    pub(super) reaction: tokio::sync::Mutex<()>,
 }
 
 struct Connection {
@@ -70,8 +84,6 @@ struct Connection {
     records: WorkRecords,
     /// Monotonic time of its creation.
     since: Duration,
-    /// Lock that all places of the process share, so that only the first to meet another copy reacts to it.
-    reaction: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// Work of this process on a mark. Times are monotonic.
@@ -87,11 +99,17 @@ struct Progress {
 }
 
 impl Place {
-    pub(super) fn new(kind: Kind, location: String, files: Arc<dyn BackupStore>) -> Arc<Self> {
+    pub(super) fn new(
+        kind: Kind,
+        location: String,
+        files: Arc<dyn BackupStore>,
+        process: &Arc<Process>,
+    ) -> Arc<Self> {
         Arc::new(Self {
             kind,
             location,
             files,
+            process: Arc::clone(process),
             connection: OnceLock::new(),
             progress: tokio::sync::Mutex::default(),
         })
@@ -102,6 +120,7 @@ impl Place {
         match &self.kind {
             Kind::FullBackup | Kind::MetadataBackup => "backup".to_owned(),
             Kind::Tier(name) => format!("tiers.{name}"),
+            Kind::StateDirectory => "serve.state_directory".to_owned(),
         }
     }
 
@@ -109,12 +128,11 @@ impl Place {
         matches!(&self.kind, Kind::Tier(own) if own == name)
     }
 
-    pub(super) fn connect(&self, clients: &Clients, reaction: &Arc<tokio::sync::Mutex<()>>) {
+    pub(super) fn connect(&self, clients: &Clients) {
         self.connection.get_or_init(|| Connection {
             clients: clients.clone(),
             records: WorkRecords::new(clients.meta.clone()),
             since: clients.context.clock.monotonic(),
-            reaction: Arc::clone(reaction),
         });
     }
 
@@ -197,19 +215,32 @@ impl Place {
         let history = History::load(records).await?;
         progress.closed_folder = history
             .cause
-            .map(|_| self.path(connection, history.parent_ms, ""));
+            .and_then(|_| self.path(connection, history.parent_ms, ""));
         let stored = history.places.get(&name).cloned().unwrap_or_default();
         let mut record = stored.clone();
         if record.location != self.location {
             record.location.clone_from(&self.location);
-            (record.mark, record.obstacle) = (None, None);
+            record.mark = None;
+            record.obstacle = None;
         }
+        let takes_over = record.promoted_ms != history.promoted_ms;
         let renewing = self.renew(connection, progress, access, &history, &mut record);
-        let obstacle = renewing.await?;
+        let mut obstacle = renewing.await?;
+        if takes_over && obstacle.is_none() {
+            self.announce(connection, &history).await?;
+            record.promoted_ms = history.promoted_ms;
+            record.obstacle = None;
+            record.successor = None;
+        } else if !takes_over && access != Access::Write && obstacle != Some(PlaceObstacle::Forked)
+        {
+            record.successor = self.successor(connection, &history).await?;
+            obstacle =
+                (record.successor.as_ref()).map_or(obstacle, |_| Some(PlaceObstacle::TakenOver));
+        }
         // A write has not looked for a note.
         let keeps_note = access == Access::Write && record.obstacle == Some(PlaceObstacle::Noted);
         record.obstacle = obstacle.or(record.obstacle.filter(|_| keeps_note));
-        let _reaction = connection.reaction.lock().await;
+        let _reaction = self.process.reaction.lock().await;
         if obstacle.is_some() && clients.topology.refresh().await?.controls().is_quiet {
             return Ok(Some(QUIET.to_owned()));
         }
@@ -222,13 +253,46 @@ impl Place {
                 let quiet = MaintenanceMutation::SetControl(Control::Quiet(true));
                 clients.meta.maintain(quiet).await?;
                 clients.topology.refresh().await?;
+                let successor = record.successor.as_deref();
+                tracing::warn!(
+                    successor,
+                    place = self.location,
+                    "another copy of the store was promoted, so this one is quiet: see `cairn admin status`"
+                );
             }
             Some(PlaceObstacle::Missing | PlaceObstacle::Noted) | None => {}
         }
-        Ok(obstacle.map(|obstacle| obstacle.message(&name, &self.location)))
+        Ok(obstacle.map(|obstacle| obstacle.message(&name, &record)))
     }
 
-    /// Reads the mark, and replaces it if that is due and allowed. Updates `record`, except for its obstacle.
+    /// Leaves the store's promotion for the other copies. In a tier, the mark does that.
+    async fn announce(&self, connection: &Connection, history: &History) -> Result<()> {
+        let Some(path) = self.promotion_path(connection) else {
+            return Ok(());
+        };
+        let own = Promotion {
+            time_ms: history.promoted_ms,
+            server: self.process.name.clone(),
+        };
+        let written = own.write(self.files.as_ref(), &path).await;
+        written.context("record the promotion")
+    }
+
+    /// Describes the copy that was promoted after this one, if the place shows one.
+    async fn successor(
+        &self,
+        connection: &Connection,
+        history: &History,
+    ) -> Result<Option<String>> {
+        let Some(path) = self.promotion_path(connection) else {
+            return Ok(None);
+        };
+        let found = Promotion::read(self.files.as_ref(), &path).await?;
+        let later = found.filter(|found| found.time_ms > history.promoted_ms);
+        Ok(later.as_ref().map(Promotion::describe))
+    }
+
+    /// Reads the mark, and replaces it if that is due and allowed. Enters the mark's name in `record`.
     async fn renew(
         &self,
         connection: &Connection,
@@ -237,7 +301,9 @@ impl Place {
         history: &History,
         record: &mut PlaceRecord,
     ) -> Result<Option<PlaceObstacle>> {
-        let path = self.path(connection, history.began_ms, "mark");
+        let Some(path) = self.path(connection, history.began_ms, "mark") else {
+            return Ok(None);
+        };
         let note = format!("{path}-note");
         let content = self.files.get(&path).await?;
         if content.is_none() && self.has_lost(record).await? {
@@ -278,7 +344,8 @@ impl Place {
                 .await
             {
                 Ok(()) => {
-                    (progress.advanced_at, progress.unwritten) = (Some(now), None);
+                    progress.advanced_at = Some(now);
+                    progress.unwritten = None;
                     record.mark = Some(path);
                 }
                 Err(error) if takes_over => return Err(error).context("write the mark"),
@@ -288,11 +355,8 @@ impl Place {
         }
         let has_note =
             (takes_over || access != Access::Write) && self.files.get(&note).await?.is_some();
-        if takes_over {
-            if has_note {
-                self.files.delete(&note).await?;
-            }
-            (record.promoted_ms, record.obstacle) = (history.promoted_ms, None);
+        if takes_over && has_note {
+            self.files.delete(&note).await?;
         }
         Ok((has_note && !takes_over).then_some(PlaceObstacle::Noted))
     }
@@ -314,7 +378,9 @@ impl Place {
         if !is_forked || record.noted_ms == history.began_ms {
             return Ok(());
         }
-        let path = self.path(connection, history.parent_ms, "mark");
+        let Some(path) = self.path(connection, history.parent_ms, "mark") else {
+            return Ok(());
+        };
         // A directory without the mark may be an empty mount point.
         if matches!(self.kind, Kind::Tier(_)) || self.files.get(&path).await?.is_some() {
             self.files.put(&format!("{path}-note"), NOTE.into()).await?;
@@ -324,13 +390,25 @@ impl Place {
         Ok(())
     }
 
-    /// Returns the name of one of the store's own files, beside those of the backup or the tier.
-    fn path(&self, connection: &Connection, history_ms: u64, file: &str) -> String {
+    /// Returns the name of one of the history's own files, beside those of the backup or the tier; `None` if the place
+    /// has no mark.
+    fn path(&self, connection: &Connection, history_ms: u64, file: &str) -> Option<String> {
         let cluster = connection.clients.topology.current().topology().cluster;
         match &self.kind {
-            Kind::FullBackup => format!("{cluster}-{history_ms}/{file}"),
-            Kind::MetadataBackup => format!("{cluster}/{history_ms:013}/{file}"),
-            Kind::Tier(name) => format!("{file}-{cluster}-{name}"),
+            Kind::FullBackup => Some(format!("{cluster}-{history_ms}/{file}")),
+            Kind::MetadataBackup => Some(format!("{cluster}/{history_ms:013}/{file}")),
+            Kind::Tier(name) => Some(format!("{file}-{cluster}-{name}")),
+            Kind::StateDirectory => None,
+        }
+    }
+
+    /// Returns the name of the file with the last promotion, which all histories share; `None` in a tier.
+    fn promotion_path(&self, connection: &Connection) -> Option<String> {
+        let cluster = connection.clients.topology.current().topology().cluster;
+        match self.kind {
+            Kind::FullBackup | Kind::StateDirectory => Some(format!("promotion-{cluster}")),
+            Kind::MetadataBackup => Some(format!("{cluster}/promotion")),
+            Kind::Tier(_) => None,
         }
     }
 }

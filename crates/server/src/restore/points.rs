@@ -22,7 +22,12 @@ struct History {
     numbers: Vec<u64>,
     /// Number of the point that was written last, even if its file is gone; 0 if there never was one.
     last: u64,
+    /// Origin according to the newest readable point.
     lineage: Lineage,
+    /// Size and number of objects of that point.
+    size: Option<String>,
+    /// Whether that point is known to have no objects.
+    is_empty: bool,
 }
 
 impl Histories {
@@ -60,7 +65,7 @@ impl Histories {
             }
             let size = Size(inventory.len_bytes());
             let folder = history.archive.folder();
-            write!(text, "\n\n{}", history.title())?;
+            write!(text, "\n\n{}", self.title(history))?;
             write!(text, "\nIts folder {folder} takes {size}.")?;
             if history.last == 0 {
                 text.push_str(" It has no complete backup.");
@@ -102,7 +107,8 @@ impl Histories {
         Ok((history.archive.clone(), point))
     }
 
-    /// Returns the last point of the only history that no other one continues.
+    /// Returns the last point of the only history that no other one continues. If the place has folders of another
+    /// server, that point must have objects, because an empty store may come from mistyped directories.
     fn newest(&self) -> Result<(&History, u64)> {
         let is_continued = |history: &History| {
             let end = history.archive.id_of(history.last);
@@ -113,20 +119,50 @@ impl Histories {
         };
         let with_points = self.all.iter().filter(|history| history.last > 0);
         let ends: Vec<_> = with_points.filter(|one| !is_continued(one)).collect();
-        if let [only] = ends.as_slice() {
+        if let [only] = ends.as_slice()
+            && !(only.is_empty && self.has_several_servers())
+        {
             return Ok((*only, only.last));
         }
         let mut choice = String::new();
         for history in ends {
             let last = history.last;
-            let title = history.title();
-            write!(choice, "\n  --point {last}  {}  {title}", Time(last))?;
+            let size = history.size.as_deref().unwrap_or("unreadable");
+            let title = self.title(history);
+            write!(
+                choice,
+                "\n  --point {last}  {}  {size}  {title}",
+                Time(last)
+            )?;
         }
         bail!(
-            "{} has backups of several servers or histories, and the newest may be that of a mere copy: choose one of \
-             these last backups with --point, or an earlier one from --list{choice}",
+            "{} has backups of several servers or histories, and the newest may be that of a mere copy or of an empty \
+             store: choose one of these last backups with --point, or an earlier one from --list{choice}",
             self.place
         )
+    }
+
+    fn has_several_servers(&self) -> bool {
+        let mut clusters = self.all.iter().map(|history| history.archive.cluster);
+        let first = clusters.next();
+        clusters.any(|cluster| Some(cluster) != first)
+    }
+
+    /// Describes the server of a history, and its beginning if the server has several.
+    fn title(&self, history: &History) -> String {
+        let id = history.archive.cluster.to_string();
+        let server = match history.lineage.server.as_str() {
+            "" => format!("Server {id:.8}"),
+            name => format!("Server {id:.8} at {name}"),
+        };
+        let is_of_server = |other: &&History| other.archive.cluster == history.archive.cluster;
+        if history.archive.history_ms > 0 {
+            format!("{server}, {}.", history.beginning())
+        } else if self.all.iter().filter(is_of_server).count() > 1 {
+            format!("{server}, the original.")
+        } else {
+            format!("{server}.")
+        }
     }
 
     async fn find(&self, name: &str) -> Result<(&History, u64)> {
@@ -164,10 +200,10 @@ impl History {
     async fn read(archive: Archive) -> Result<Self, Error> {
         let numbers = Vec::from_iter(archive.numbers().await?);
         let recorded = archive.checks().await?.newest_point;
-        let mut lineage = Lineage::default();
+        let mut newest = None;
         for &number in numbers.iter().rev() {
             if let Ok(point) = archive.point(number).await {
-                lineage = point.lineage;
+                newest = Some(point);
                 break;
             }
         }
@@ -175,23 +211,20 @@ impl History {
             last: numbers.last().copied().max(recorded).unwrap_or(0),
             archive,
             numbers,
-            lineage,
+            size: newest.as_ref().map(size),
+            is_empty: newest
+                .as_ref()
+                .is_some_and(|point| point.objects == Some(0)),
+            lineage: newest.map(|point| point.lineage).unwrap_or_default(),
         })
     }
 
-    /// Describes the server, and the beginning of the history.
-    fn title(&self) -> String {
-        let id = self.archive.cluster.to_string();
-        let server = match self.lineage.server.as_str() {
-            "" => format!("Server {id:.8}"),
-            name => format!("Server {id:.8} at {name}"),
-        };
-        if self.archive.history_ms == 0 {
-            return format!("{server}, the original.");
-        }
+    /// Describes the event that has begun a history other than the first.
+    fn beginning(&self) -> String {
         let event = match self.lineage.cause.as_deref().and_then(Cause::named) {
             Some(Cause::Restored) | None => "restored",
             Some(Cause::RestoredMetadata) => "with its metadata restored",
+            Some(Cause::Salvaged) => "with its metadata salvaged",
             Some(Cause::AcceptedOutdated) => "started with --accept-outdated",
             Some(Cause::Copied) => "started from copied directories",
             Some(Cause::Forked) => "separated from another running copy",
@@ -199,17 +232,26 @@ impl History {
         let began = Time(self.archive.history_ms);
         match self.lineage.parent {
             Some(PointId { number, .. }) => format!(
-                "{server}, {event} at {began}, going on from the backup of {}.",
+                "{event} at {began}, going on from the backup of {}",
                 Time(number)
             ),
-            None => format!("{server}, {event} at {began}."),
+            None => format!("{event} at {began}"),
         }
+    }
+}
+
+/// Describes the bytes and the number of objects of a point.
+fn size(point: &Point) -> String {
+    let bytes = Size(point.len_bytes);
+    match point.objects {
+        Some(count) => format!("{bytes}, {}", counted(count, "object")),
+        None => bytes.to_string(),
     }
 }
 
 /// Describes the size of a point, and what it lacks.
 async fn contents(mut point: Point, inventory: &Inventory, sizes: &mut KnownSizes) -> String {
-    let mut parts = vec![Size(point.len_bytes).to_string()];
+    let mut parts = vec![size(&point)];
     if point.unreadable_blobs > 0 {
         parts.push(format!("lacks {}", counted(point.unreadable_blobs, "blob")));
     }

@@ -80,7 +80,7 @@ cairn() {
     case "$*" in
     'admin repair'*) check_store; damage_all_metadata ;;
     'admin restore-metadata'*) start; check_store; promote; stop ;;
-    salvage*) start; check_store; lose_machine ;;
+    salvage*) start; check_store; promote; lose_machine ;;
     restore*/mnt/disk4/cairn) start; check_store; promote; delete_files ;;
     restore*--point*) start_second_server ;;
     esac

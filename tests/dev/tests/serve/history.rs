@@ -3,13 +3,15 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use cairn_dev_tests::server::Server;
+use cairn_dev_tests::server::{Options, Server};
 use cairn_dev_tests::wait;
 use cairn_dev_tests::webhook::{Webhook, put_rules, rule};
 use serde_json::{Value, json};
 
 use super::backup::{restore, successor, with_backup};
-use super::{TIMEOUT, has, mount, start_with_objects, unmount, wait_for_status, write};
+use super::{
+    TIMEOUT, finding, has, mount, start_with_objects, status_now, unmount, wait_for_status, write,
+};
 use crate::census::run;
 use crate::fixture::BUCKET;
 
@@ -43,17 +45,26 @@ fn restored_store_sends_nothing_until_it_is_promoted() {
     let planned = run(&trial, "promote --dry-run", 0);
     assert_eq!(planned["consumers"][0]["pending_changes"], 2, "{planned}");
     assert_eq!(planned["backup"], place.to_str().unwrap());
-    assert_eq!((hook.records(2).len(), folders(&place).len()), (2, 1));
+    assert_eq!((hook.records(2).len(), histories(&place)), (2, 1));
 
     for was_quiet in [true, false] {
         assert_eq!(run(&trial, "promote", 0)["was_quiet"], was_quiet);
     }
     hook.records(4);
-    for server in [&trial, &original] {
-        run(server, "backup now --wait", 0);
-        wait_for_history_findings(server, &[]);
-    }
-    assert_eq!(folders(&place).len(), 2);
+    assert_eq!(status_now(&trial)["server"]["backup"]["is_quiet"], false);
+    run(&trial, "backup now --wait", 0);
+    assert_eq!(histories(&place), 2);
+
+    // The two share only the backup's place.
+    original.kill();
+    let status = status_now(&Server::start(&options));
+    let message = finding(&status, "other-copy").unwrap();
+    assert!(
+        message.contains(new.disks[0].to_str().unwrap()),
+        "{message}"
+    );
+    assert!(finding(&status, "quiet").is_some(), "{status}");
+    wait_for_history_findings(&trial, &[]);
 }
 
 #[test]
@@ -92,7 +103,7 @@ fn mark_of_a_twin_begins_a_quiet_history_and_its_note_stops_deletions() {
     run(&server, "backup now --wait", 0);
     wait_for_history_findings(&server, &[]);
     assert_eq!(fs::read_to_string(&mark).unwrap(), twin.to_string());
-    assert_eq!((points(), folders(&place).len()), (before, 2));
+    assert_eq!((points(), histories(&place)), (before, 2));
     // The backup of everything builds on that of the metadata, which has begun a new folder too.
     let point = run(&server, "backup", 0)["restorable_ms"].to_string();
     let (_new, new) = successor(&options, 1);
@@ -109,10 +120,13 @@ fn empty_place_is_used_only_on_request_and_an_earlier_one_without() {
 
     unmount(&place);
     run(&server, "backup now --wait", 2);
-    wait_for_history_findings(&server, &["place-missing"]);
+    let status = wait_for_history_findings(&server, &["place-missing"]);
+    assert_eq!(finding(&status, "backup-stale"), None);
     assert_eq!(folders(&place), Vec::<PathBuf>::new());
     assert!(!server.admin(&["accept-place", "bakup"]).status.success());
     run(&server, "accept-place backup", 0);
+    let status = server.admin_status();
+    assert!(!status.contains("lacks the mark"), "{status}");
     run(&server, "backup now --wait", 0);
     wait_for_history_findings(&server, &[]);
 
@@ -122,6 +136,53 @@ fn empty_place_is_used_only_on_request_and_an_earlier_one_without() {
     let server = Server::start(&options);
     run(&server, "backup now --wait", 0);
     wait_for_history_findings(&server, &[]);
+}
+
+#[test]
+fn mistyped_store_is_reported_while_it_is_empty_and_is_not_restored_unasked() {
+    let (scratch, options) = with_backup(1);
+    let real = start_with_objects(&options);
+    run(&real, "backup now --wait", 0);
+    real.kill();
+    let mistyped = |name: &str| Options {
+        disks: vec![scratch.path().join(name)],
+        ..options.clone()
+    };
+    let warning = |server: &Server| finding(&status_now(server), "empty-store");
+
+    let here = Server::start(&mistyped("typo"));
+    assert!(
+        warning(&here)
+            .unwrap()
+            .contains(options.disks[0].to_str().unwrap())
+    );
+    run(&here, "backup now --wait", 0);
+    here.kill();
+    let list = restore(&options, &["--list"], 0);
+    assert!(
+        list.contains(", 2 objects") && list.contains(", 0 objects"),
+        "{list}"
+    );
+    assert!(!list.contains("original"), "{list}");
+    let place = scratch.path().join("backup");
+    let own = list
+        .split("Its folder ")
+        .nth(1)
+        .unwrap()
+        .split(' ')
+        .next()
+        .unwrap();
+    fs::remove_dir_all(place.join(own).join("points")).unwrap();
+    fs::remove_file(place.join(own).join("checks")).unwrap();
+    assert!(restore(&mistyped("restored"), &[], 1).contains("0 objects"));
+
+    let elsewhere = mistyped("second").env("CAIRN_SERVE_STATE_DIRECTORY", "other-state");
+    Server::start(&elsewhere).kill();
+    let second = Server::start(&elsewhere);
+    assert!(warning(&second).unwrap().contains("has backups of another"));
+    run(&second, &format!("bucket create {BUCKET}"), 0);
+    write(&second, "first");
+    wait_for_status(&second, |status| finding(status, "empty-store").is_none());
 }
 
 /// Waits until exactly these of the findings about copies and places are reported.
@@ -134,6 +195,10 @@ fn wait_for_history_findings(server: &Server, expected: &[&str]) -> Value {
             .filter(|kind| ["quiet", "other-copy", "place-missing"].contains(kind))
             .eq(expected.iter().copied())
     })
+}
+
+fn histories(place: &Path) -> usize {
+    folders(place).iter().filter(|path| path.is_dir()).count()
 }
 
 fn folders(path: &Path) -> Vec<PathBuf> {

@@ -9,7 +9,7 @@ use cairn_dev_tests::server::{Options, Server, run_until_exit};
 use serde_json::Value;
 
 use super::{
-    TIMEOUT, assert_refused, finding, has, mount, serve, start_with_objects, unmount,
+    TIMEOUT, assert_refused, finding, has, mount, serve, start_with_objects, status_now, unmount,
     wait_for_status, wait_until_safe, write,
 };
 use crate::census::run;
@@ -118,6 +118,57 @@ fn copy_is_quiet_and_leaves_the_original_alone() {
     fs::rename(&moved, &options.disks[1]).unwrap();
     let status = wait_until_safe(&Server::start(&options), 1);
     assert_eq!(finding(&status, "quiet"), None);
+}
+
+#[test]
+fn promotion_of_a_copy_makes_the_original_on_the_same_machine_quiet() {
+    let (scratch, options) = serve(1);
+    start_with_objects(&options).kill();
+    let clone = copied(&scratch, &options);
+    run(&Server::start(&clone), "promote", 0);
+
+    let original = Server::start(&options);
+    let status = status_now(&original);
+    let message = finding(&status, "other-copy").unwrap();
+    assert!(
+        message.contains(clone.disks[0].to_str().unwrap()),
+        "{message}"
+    );
+    assert!(finding(&status, "quiet").is_some(), "{status}");
+    run(&original, "promote", 0);
+    assert_eq!(finding(&status_now(&original), "quiet"), None);
+}
+
+#[test]
+fn copy_that_was_left_out_joins_later_but_its_original_does_not() {
+    let (scratch, options) = serve(3);
+    assert!(start_with_objects(&options).terminate(TIMEOUT).success());
+    let clone = copied(&scratch, &options);
+    let mut partial = clone.clone();
+    partial.disks.truncate(1);
+    assert_refused(&partial, "incomplete copy");
+
+    let mut mistyped = clone.clone();
+    mistyped.disks[2] = scratch.path().join("typo");
+    write(&Server::start(&mistyped), "later");
+    let mut mixed = clone.clone();
+    mixed.disks[2].clone_from(&options.disks[2]);
+    assert_refused(&mixed, "two histories");
+
+    let server = Server::start(&clone);
+    wait_until_safe(&server, 1);
+    assert!(has(&server, "first") && has(&server, "later"));
+}
+
+#[test]
+fn move_to_another_file_system_is_no_copy() {
+    let (scratch, options) = serve(1);
+    assert!(start_with_objects(&options).terminate(TIMEOUT).success());
+    let moved = copied(&scratch, &options);
+    fs::remove_dir_all(&options.disks[0]).unwrap();
+    let server = Server::start(&moved);
+    assert_eq!(finding(&status_now(&server), "quiet"), None);
+    assert!(has(&server, "first"));
 }
 
 #[test]

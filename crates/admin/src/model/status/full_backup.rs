@@ -71,6 +71,18 @@ pub struct FullBackup {
 }
 
 impl FullBackup {
+    /// Requests a backup.
+    pub(crate) fn request(&mut self, now_ms: u64) {
+        self.requested_ms = now_ms.max(self.requested_ms + 1);
+    }
+
+    /// Replaces the failure of the last run by a request, because its cause has ended.
+    pub fn repeat_failed(&mut self, now_ms: u64) {
+        if self.error.take().is_some() {
+            self.request(now_ms);
+        }
+    }
+
     /// Describes the objects from before its time that the newest point lacks; `None` if it has all.
     pub fn lack(&self) -> Option<String> {
         let mut parts = Vec::new();

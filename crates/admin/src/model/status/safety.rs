@@ -62,6 +62,9 @@ pub struct ServerStatus {
     pub is_for_real_data: bool,
     /// Backup of everything; `None` if `backup.url` is not set.
     pub backup: Option<FullBackup>,
+    /// Clause about another store that was known when this one was created, while this one has had no object.
+    #[serde(skip)]
+    pub other_store: Option<String>,
 }
 
 /// Directory of a single server.

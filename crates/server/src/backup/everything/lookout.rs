@@ -297,8 +297,12 @@ impl Schedule {
         }
         let is_quiet = self.store.is_paused();
         self.update(|backup| {
+            let is_unreachable = matches!(memory.verdict, Verdict::Unreachable(_));
+            if (backup.is_quiet || backup.is_unreachable) && !is_quiet && !is_unreachable {
+                backup.repeat_failed(self.now_ms());
+            }
             backup.is_quiet = is_quiet;
-            backup.is_unreachable = matches!(memory.verdict, Verdict::Unreachable(_));
+            backup.is_unreachable = is_unreachable;
             backup.defect = defect.cloned();
             backup.open_imports = Vec::from_iter(memory.present.open_imports.clone());
             self.describe(backup, newest, memory);

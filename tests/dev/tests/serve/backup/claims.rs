@@ -82,6 +82,7 @@ fn restore_follows_a_successor_but_does_not_choose_between_histories() {
     let (scratch, options) = with_backup(1);
     let original = start_with_objects(&options);
     run(&original, "backup now --wait", 0);
+    original.kill();
     let (_copy, copy) = successor(&options, 1);
     restore(&copy, &[], 0);
     let copy = Server::start(&copy);
@@ -97,6 +98,8 @@ fn restore_follows_a_successor_but_does_not_choose_between_histories() {
     copy.kill();
     assert!(restores(&options, &[], "copied"));
 
+    let original = Server::start(&options);
+    run(&original, "promote", 0);
     write(&original, "later");
     let point = run(&original, "backup now --wait", 0)["restorable_ms"].to_string();
     original.kill();
