@@ -44,6 +44,7 @@ const RULES_BYTES: usize = 1024;
 /// Bucket settings that requests depend on, in parsed form.
 #[derive(Debug)]
 pub(crate) struct BucketRules {
+    id: BucketId,
     /// Settings that the rules were parsed from.
     pub(crate) settings: BucketSettings,
     /// Owner of the bucket.
@@ -99,6 +100,7 @@ impl BucketRules {
             }
         };
         Ok(Self {
+            id: bucket.bucket,
             ownership: parsed(
                 &settings,
                 DocumentKind::OwnershipControls,
@@ -149,6 +151,7 @@ impl BucketRules {
     pub(crate) fn as_iam_bucket(&self) -> BucketFacts<'_> {
         let policy = self.settings.policy.as_ref();
         BucketFacts {
+            id: self.id,
             owner: &self.owner,
             account: &self.account,
             tags: &self.tags,

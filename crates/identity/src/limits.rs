@@ -93,6 +93,8 @@ impl Limits {
     pub const CLIENT_IDS: usize = 100;
     /// Thumbprints per provider.
     pub const THUMBPRINTS: usize = 5;
+    /// Grants per user or role.
+    pub const GRANTS: usize = 1_000;
     /// Topics per account.
     pub const TOPICS: usize = 1_000;
 
@@ -180,6 +182,7 @@ impl Limited for User {
                 KEYS_WITH_TERMS,
             ),
             ("GroupsPerUser", self.groups.len(), limits.groups_per_user),
+            ("GrantsPerUser", self.permissions.grants.len(), Limits::GRANTS),
             ("PoliciesPerUser", attached, limits.attached_policies),
             (
                 "UserPolicySize",
@@ -209,6 +212,7 @@ impl Limited for Role {
         let (attached, inline_len) = sizes(&self.permissions);
         let trust_len = self.trust.document.chars().count();
         vec![
+            ("GrantsPerRole", self.permissions.grants.len(), Limits::GRANTS),
             ("PoliciesPerRole", attached, limits.attached_policies),
             (
                 "RolePolicySize",

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use prost::Message;
 
 pub use key_terms::KeyTerms;
-pub use permissions::{Permissions, PolicyHolder};
+pub use permissions::{Permissions, PolicyHolder, StoredGrant};
 pub use stored::{IamRecord, Kind, Record};
 pub(crate) use stored::{RecordName, decode, min_format};
 

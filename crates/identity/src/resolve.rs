@@ -188,6 +188,7 @@ impl<'a> Resolver<'a> {
         let boundary = holder.permissions().boundary.as_ref();
         cairn_policy::Permissions {
             policies: self.policies(holder),
+            grants: holder.permissions().indexed_grants(),
             boundary: boundary.map(|id| self.managed(id)),
             key_policy: None,
             tags: Tag::pairs(&holder.entity().tags),

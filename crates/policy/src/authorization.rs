@@ -25,6 +25,9 @@ mod own_access;
 mod replication;
 mod request_keys;
 mod services;
+mod survey;
+
+use cairn_types::id::BucketId;
 
 use crate::acl::{self, Acl, AclRequirement};
 use crate::action::Action;
@@ -46,6 +49,7 @@ pub use services::{
     TrustCaller, TrustRequest, decide_action, decide_action_for_object, decide_topic, decide_trust,
     may_operate,
 };
+pub use survey::{allowing_rules, key_below};
 
 use own_access::{OwnAccess, ResourceGrant};
 use request_keys::RequestKeys;
@@ -90,6 +94,8 @@ impl Request<'_> {
 /// Properties of a bucket that affect authorization.
 #[derive(Debug, Clone, Copy)]
 pub struct BucketFacts<'a> {
+    /// Id of the bucket, to which grants are tied.
+    pub id: BucketId,
     /// Account that owns the bucket, by its canonical id.
     pub owner: &'a CanonicalId,
     /// Number of the owner's account; the default account if the owner is a standalone user.

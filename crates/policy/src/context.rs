@@ -48,6 +48,8 @@ pub struct Context {
     keys: BTreeMap<String, Vec<Value>>,
     /// See [`KeySource::has_unknown_tags`].
     pub(crate) has_unknown_tags: bool,
+    /// Whether absent keys are unknown: see [`Context::best_case`].
+    pub(crate) is_partial: bool,
 }
 
 /// Source of the condition keys while a policy is evaluated.
@@ -62,6 +64,11 @@ pub trait KeySource: fmt::Debug {
 
     /// Whether the object's tags are unknown, and are assumed to be those that favor the requester.
     fn has_unknown_tags(&self) -> bool {
+        false
+    }
+
+    /// Whether the value of a key is left open, so that conditions on the key turn out in the requester's favour.
+    fn is_unknown(&self, _key: &str) -> bool {
         false
     }
 
@@ -81,6 +88,16 @@ impl Context {
     /// Creates a context without keys.
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// Returns a context for the best case among the requests at this time: whatever else the sender can choose or
+    /// bring about, such as the address, is assumed to meet each `Allow` and to evade each `Deny`. A decision with
+    /// this context is a forecast, and must authorize nothing.
+    #[must_use]
+    pub fn best_case(&self) -> Self {
+        let mut keys = self.keys.clone();
+        keys.retain(|key, _| ["aws:currenttime", "aws:epochtime", "s3:prefix"].contains(&key.as_str()));
+        Self { keys, is_partial: true, has_unknown_tags: false }
     }
 
     /// Adds a value to a key, after the values that the key already has.

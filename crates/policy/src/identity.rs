@@ -167,14 +167,14 @@ impl Identity {
         matches!(self.subject, Subject::ClusterRoot(_))
     }
 
-    /// Whether an identity policy, a boundary, a key policy or a session policy applies.
+    /// Whether an identity policy, a grant, a boundary, a key policy or a session policy applies.
     pub fn has_policies(&self) -> bool {
-        !self.permissions.policies.is_empty() || self.is_limited()
+        !self.permissions.policies.is_empty() || !self.permissions.grants.is_empty() || self.is_limited()
     }
 
-    /// Whether [`Policy::needs_context`] holds for any policy of the identity.
+    /// Whether [`Policy::needs_context`] holds for any policy of the identity, or there is a grant.
     pub fn needs_context(&self) -> bool {
-        self.all_policies().any(Policy::needs_context)
+        !self.permissions.grants.is_empty() || self.all_policies().any(Policy::needs_context)
     }
 
     /// Whether [`Policy::uses_any_key`] holds for any policy of the identity.
@@ -186,7 +186,8 @@ impl Identity {
     pub fn memory_bytes(&self) -> usize {
         // Each name, tag and claim is also stored outside the keys.
         let texts = 2 * (self.keys.memory_bytes() + self.bucket_policy_keys.memory_bytes());
-        size_of::<Self>() + texts + self.all_policies().count() * size_of::<NamedPolicy>()
+        let policies = self.all_policies().count() * size_of::<NamedPolicy>();
+        size_of::<Self>() + texts + policies + self.permissions.grants.memory_bytes()
     }
 
     /// Returns the session policies, one of which must allow a request; `None` if there is no such limit.

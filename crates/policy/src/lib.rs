@@ -7,6 +7,7 @@
 pub mod acl;
 pub mod authorization;
 pub mod context;
+pub mod grants;
 pub mod managed;
 pub mod ownership;
 pub mod policy;

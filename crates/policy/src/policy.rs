@@ -330,6 +330,30 @@ impl Policy {
             .collect()
     }
 
+    /// Returns the patterns of `BUCKET/KEY` that the statements about the requester name, including the prefixes
+    /// with which they allow this listing.
+    pub(crate) fn named_keys(&self, request: &PolicyRequest<'_>) -> Vec<String> {
+        let bucket = request.resource.name();
+        let prefixes = self.granted_prefixes(request, usize::MAX).into_iter();
+        let resources = self.statements.iter().flat_map(|one| one.named_keys(request));
+        resources
+            .chain(prefixes.map(|prefix| format!("{bucket}/{}*", prefix.trim_end_matches('*'))))
+            .collect()
+    }
+
+    /// Returns each statement that allows the request, and how its principal matches.
+    pub(crate) fn allowing(&self, request: &PolicyRequest<'_>) -> Vec<(StatementName, PrincipalMatch)> {
+        let statements = self.statements.iter().enumerate();
+        statements
+            .filter(|(_, statement)| statement.effect == Effect::Allow)
+            .filter_map(|(index, statement)| {
+                let matched = statement.applies(request)?;
+                let sid = statement.sid.clone();
+                Some((StatementName { index, sid }, matched))
+            })
+            .collect()
+    }
+
     /// Returns the patterns of the objects that statements deny or except, with the values of variables.
     pub(crate) fn withheld_keys(&self, context: &dyn KeySource) -> impl Iterator<Item = String> {
         self.statements

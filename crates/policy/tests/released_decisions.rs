@@ -14,6 +14,7 @@ use cairn_policy::ownership::Ownership;
 use cairn_policy::policy::{Attachment, Policy};
 use cairn_policy::public_access::PublicAccessBlock;
 use cairn_policy::{AccountNumber, Action, CanonicalId, Identity, Resource};
+use cairn_types::id::BucketId;
 use cairn_types::name::{BucketName, ObjectKey};
 
 const ACTIONS: [&str; 4] = [
@@ -84,6 +85,7 @@ fn decisions(elements: &str) -> String {
             (Ownership::ObjectWriter, CannedAcl::PublicReadWrite, true),
         ] {
             let bucket = BucketFacts {
+                id: BucketId::new(1),
                 owner,
                 account: &AccountNumber::default(),
                 tags: &[],

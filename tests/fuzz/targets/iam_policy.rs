@@ -73,8 +73,8 @@ fn role_session(policies: &[NamedPolicy], limit: Option<&NamedPolicy>) -> Identi
     let permissions = Permissions {
         policies: policies.to_vec(),
         boundary: limit.cloned(),
-        key_policy: None,
         tags: vec![("team".into(), "red".into())],
+        ..Permissions::default()
     };
     let session = Session {
         kind: SessionKind::Role,

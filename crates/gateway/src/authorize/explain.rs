@@ -1,13 +1,18 @@
-//! Decision about a hypothetical request, for `cairn admin explain`.
+//! Decisions about hypothetical requests, for `cairn admin explain` and `cairn admin access`.
 
+use std::sync::Arc;
+
+use cairn_client::settings::BucketWithSettings;
 use cairn_client::{Buckets, Objects};
 use cairn_identity::IdentityService;
-use cairn_policy::authorization::{Decision, Request as IamRequest, decide};
+use cairn_policy::authorization::{BucketFacts, Decision, ObjectFacts, Request as IamRequest, decide};
 use cairn_policy::context::{Context, Value};
 use cairn_policy::requester::Requester;
 use cairn_policy::{Action, Identity, Resource};
 use cairn_s3::code::Code;
 use cairn_s3::operations::Operation;
+use cairn_types::name::ObjectKey;
+use cairn_types::namespace::root::BucketEntry;
 use cairn_types::version::NamedVersion;
 use futures::future::BoxFuture;
 
@@ -15,6 +20,7 @@ use super::action::{depends_on_object, versioned_action};
 use super::load_rules;
 use super::permission_check::{ObjectAttributes, PermissionCheck};
 use crate::api_error::ApiError;
+use crate::rules::BucketRules;
 
 /// Decides an action of S3 as a gateway does, with the current rules of the bucket and the current owner, ACL
 /// and tags of the object. `identity` is `None` for an anonymous caller. `context` has all condition keys of the
@@ -60,15 +66,62 @@ pub fn explain<'a>(
             ..PermissionCheck::on_bucket(versioned_action(action, version.is_some()))
         };
         if let Some(key) = key.filter(|_| depends_on_object(action)) {
-            let found = Objects::new(buckets.clone())
-                .head(&current.bucket, key, version)
-                .await;
-            check.object = match found.map_err(ApiError::from) {
-                Ok(found) => Some(ObjectAttributes::of_version(&found.value, &rules.owner)),
-                Err(error) if matches!(error.code(), Code::NoSuchKey | Code::NoSuchVersion) => None,
-                Err(error) => return Err(error),
-            };
+            check.object = stored_object(buckets, &current.bucket, key, version, &rules).await?;
         }
         Ok(decide(&check.request(requester, name, &rules, context)))
     })
+}
+
+/// Rules of a bucket, and the attributes of one of its objects, for any number of hypothetical requests.
+pub struct StoredRules {
+    rules: BucketRules,
+    object: Option<ObjectAttributes>,
+}
+
+impl StoredRules {
+    /// Parses the settings of a bucket, and looks up the current version of `key`.
+    ///
+    /// # Errors
+    /// A stored document is malformed, or the metadata is unavailable.
+    pub fn load<'a>(
+        buckets: &'a Buckets,
+        identities: &'a IdentityService,
+        read: &'a BucketWithSettings,
+        key: Option<&'a ObjectKey>,
+    ) -> BoxFuture<'a, Result<Self, ApiError>> {
+        Box::pin(async move {
+            let rules = load_rules(identities, &read.bucket, read.settings.clone()).await?;
+            let object = match key {
+                Some(key) => stored_object(buckets, &read.bucket, key, None, &rules).await?,
+                None => None,
+            };
+            Ok(Self { rules, object })
+        })
+    }
+
+    /// Returns the bucket's owner, policy, ACL and block of public access.
+    pub fn bucket(&self) -> BucketFacts<'_> {
+        self.rules.as_iam_bucket()
+    }
+
+    /// Returns the attributes of the object, if it exists and gateways decide this action with them.
+    pub fn object(&self, action: Action) -> Option<ObjectFacts<'_>> {
+        let object = self.object.as_ref().filter(|_| depends_on_object(action));
+        object.map(ObjectAttributes::as_iam_object)
+    }
+}
+
+async fn stored_object(
+    buckets: &Buckets,
+    bucket: &Arc<BucketEntry>,
+    key: &ObjectKey,
+    version: Option<NamedVersion>,
+    rules: &BucketRules,
+) -> Result<Option<ObjectAttributes>, ApiError> {
+    let found = Objects::new(buckets.clone()).head(bucket, key, version).await;
+    match found.map_err(ApiError::from) {
+        Ok(found) => Ok(Some(ObjectAttributes::of_version(&found.value, &rules.owner))),
+        Err(error) if matches!(error.code(), Code::NoSuchKey | Code::NoSuchVersion) => Ok(None),
+        Err(error) => Err(error),
+    }
 }

@@ -134,7 +134,7 @@ impl ObjectAttributes {
         }
     }
 
-    fn as_iam_object(&self) -> ObjectFacts<'_> {
+    pub(super) fn as_iam_object(&self) -> ObjectFacts<'_> {
         ObjectFacts {
             owner: &self.owner,
             acl: &self.acl,

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use cairn_policy::grants::{Grants, Level};
+use cairn_types::id::BucketId;
 use prost::Message;
 
 use super::IamRecord;
@@ -19,7 +21,7 @@ pub trait PolicyHolder: IamRecord {
     fn permissions_mut(&mut self) -> &mut Permissions;
 }
 
-/// Inline policies, attached policies and permissions boundary.
+/// Inline policies, attached policies, permissions boundary and grants.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Permissions {
     /// `InlinePolicies` as an LZ4 block after its length; empty if there are none. Documents are most of what
@@ -32,6 +34,31 @@ pub struct Permissions {
     /// Id of the managed policy that is the permissions boundary.
     #[prost(string, optional, tag = "3")]
     pub boundary: Option<String>,
+    /// Grants of a user or a role, at most one for each folder of a bucket.
+    #[prost(message, repeated, tag = "4")]
+    pub grants: Vec<StoredGrant>,
+}
+
+/// Right to read or to write in one folder: see `cairn_policy::grants`.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct StoredGrant {
+    /// Name of the bucket.
+    #[prost(string, tag = "1")]
+    pub bucket: String,
+    /// Id of the bucket. The grant has no effect on a later bucket of the same name.
+    #[prost(uint64, tag = "2")]
+    pub bucket_id: u64,
+    /// Folder with its final slash; empty for the whole bucket.
+    #[prost(string, tag = "3")]
+    pub folder: String,
+    /// Whether the grant allows writing too.
+    #[prost(bool, tag = "4")]
+    pub may_write: bool,
+}
+
+impl StoredGrant {
+    /// First metadata format whose gateways know grants.
+    pub const FORMAT: u32 = 10;
 }
 
 #[derive(Message)]
@@ -56,6 +83,16 @@ impl Permissions {
             lz4_flex::block::compress_prepend_size(&InlinePolicies { documents }.encode_to_vec())
                 .into()
         };
+    }
+
+    /// Returns the grants in the form that decisions use.
+    pub(crate) fn indexed_grants(&self) -> Grants {
+        let mut indexed = Grants::default();
+        for grant in &self.grants {
+            let id = BucketId::new(grant.bucket_id);
+            indexed.insert(&grant.bucket, id, &grant.folder, Level::of(grant.may_write));
+        }
+        indexed
     }
 
     pub(super) fn unpack(&self) -> Option<BTreeMap<String, String>> {

@@ -8,7 +8,7 @@ use cairn_types::namespace::KEY_TERMS_VERSION;
 use cairn_types::namespace::identity::RecordKey;
 use prost::Message;
 
-use super::{Entity, Group, ManagedPolicy, OidcProvider, Permissions, PolicyHolder, Role, User};
+use super::{Entity, Group, ManagedPolicy, OidcProvider, Permissions, PolicyHolder, Role, StoredGrant, User};
 use crate::Topic;
 use crate::directory::{Directory, Table};
 use crate::limits::Limited;
@@ -187,6 +187,11 @@ impl fmt::Display for Kind {
 
 /// Returns the metadata format that a record needs, if earlier gateways would ignore and drop one of its fields.
 pub(crate) fn min_format(record: &dyn std::any::Any) -> Option<u32> {
+    let of_user = record.downcast_ref().map(User::permissions);
+    let held = of_user.or(record.downcast_ref().map(Role::permissions));
+    if held.is_some_and(|held| !held.grants.is_empty()) {
+        return Some(StoredGrant::FORMAT);
+    }
     let has_terms = |user: &User| !user.key_terms.is_empty();
     let is_disabled = |group: &Group| group.is_disabled;
     let is_translated = |policy: &ManagedPolicy| {

@@ -144,13 +144,14 @@ fn ordinary_len<R: Record>(directory: &Directory, record: &R) -> usize {
     len + rest.encoded_len()
 }
 
-/// Measures the inline statements and the attachments that can allow something.
+/// Measures the grants, and the inline statements and attachments that can allow something.
 fn granting_len(directory: &Directory, held: &Permissions) -> usize {
     let inline = held.inline().into_values();
     let inline_len: usize = inline.map(|document| allowing_len(&document)).sum();
     let attached = held.attached.iter();
     let granting = attached.filter(|id| !directory.get(id).is_some_and(only_denies));
-    inline_len + granting.map(String::len).sum::<usize>()
+    let grants_len: usize = held.grants.iter().map(Message::encoded_len).sum();
+    inline_len + grants_len + granting.map(String::len).sum::<usize>()
 }
 
 fn is_denying_group(directory: &Directory, id: &str) -> bool {

@@ -36,6 +36,8 @@ pub enum AllowReason {
     Owner,
     /// An identity policy of the requester allows the action, and the requester's account owns the resource.
     IdentityPolicy(PolicyStatement),
+    /// A grant of the requester allows the action, as an identity policy would. The text describes the grant.
+    Grant(Arc<str>),
     /// The bucket policy allows the action.
     BucketPolicy(StatementName),
     /// The role's trust policy allows the action.
@@ -120,7 +122,7 @@ impl Decision {
         match self {
             Self::Allow(Allow::ClusterRoot) => "root",
             Self::Allow(Allow::Owner) | Self::Deny(Deny::ReservedForOwner) => "owner",
-            Self::Allow(Allow::IdentityPolicy(_))
+            Self::Allow(Allow::IdentityPolicy(_) | Allow::Grant(_))
             | Self::Deny(Deny::ByIdentityPolicy(_) | Deny::NotGrantedByOwnAccount) => {
                 "identity-policy"
             }
@@ -230,6 +232,7 @@ impl fmt::Display for AllowReason {
             Self::ClusterRoot => f.write_str("cluster root identity"),
             Self::Owner => f.write_str("owner"),
             Self::IdentityPolicy(name) => write!(f, "identity policy {name}"),
+            Self::Grant(description) => f.write_str(description),
             Self::BucketPolicy(name) => write!(f, "bucket policy, {name}"),
             Self::TrustPolicy(name) => write!(f, "trust policy, {name}"),
             Self::TopicPolicy(name) => write!(f, "topic policy, {name}"),

@@ -12,8 +12,8 @@ use crate::requester::PrincipalMatch;
 /// Access that the requester's own policies give, if none of them denies the request.
 #[derive(Default)]
 pub(super) struct OwnAccess {
-    /// First statement of an identity policy that allows the request.
-    granted: Option<PolicyStatement>,
+    /// First statement of an identity policy that allows the request, or else such a grant.
+    granted: Option<AllowReason>,
     /// Key policy, or else boundary or session policy, that does not allow the request.
     limit: Option<DenyReason>,
 }
@@ -46,6 +46,10 @@ impl OwnAccess {
             &permissions.policies,
             DenyReason::ByIdentityPolicy,
         )?;
+        let granted = granted.map(AllowReason::IdentityPolicy).or_else(|| {
+            let grant = permissions.grants.allowing(request);
+            grant.cloned().map(AllowReason::Grant)
+        });
         let mut limit = None;
         if let Some(boundary) = &permissions.boundary
             && first_grant(
@@ -138,8 +142,7 @@ impl OwnAccess {
     }
 
     fn take_reason(&mut self, is_owner: bool) -> Option<AllowReason> {
-        let by_policy = self.granted.take().map(AllowReason::IdentityPolicy);
-        is_owner.then_some(AllowReason::Owner).or(by_policy)
+        is_owner.then_some(AllowReason::Owner).or(self.granted.take())
     }
 }
 

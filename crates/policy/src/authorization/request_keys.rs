@@ -6,7 +6,7 @@ use std::cell::Cell;
 use super::{BucketFacts, DenyReason, Request, StepBudget};
 use crate::arn::Arn;
 use crate::context::{KeySource, POLICY_ALLOWS_OBJECT, Value, fold_case};
-use crate::identity::ANONYMOUS_KEYS;
+use crate::identity::{ANONYMOUS_KEYS, Subject};
 use crate::policy::{Evaluation, Policy, PolicyRequest};
 use crate::requester::Requester;
 
@@ -163,6 +163,22 @@ impl KeySource for RequestKeys<'_> {
         // Ceph lists the keys of session tags in `aws:TagKeys`. They must not hide those of the request.
         let prefers_request = own.is_empty() || (key == "aws:tagkeys" && !sent.is_empty());
         Cow::Borrowed(if prefers_request { sent } else { own })
+    }
+
+    fn is_unknown(&self, key: &str) -> bool {
+        if !self.request.context.is_partial {
+            return false;
+        }
+        let identity = self.request.requester.principal();
+        // The absence of these keys is a fact about the requester or the resource.
+        let is_fact = match key.split_once('/').map_or(key, |(name, _)| name) {
+            "aws:principalarn" | "aws:resourcetag" | "aws:username" | "s3:buckettag" | "s3:prefix"
+            | "s3:resourcetag" => true,
+            "aws:principaltag" => identity.is_none_or(|one| !matches!(one.subject(), Subject::Role(_))),
+            "s3:existingobjecttag" => self.request.object.is_some(),
+            _ => false,
+        };
+        !is_fact && self.values(key).is_empty()
     }
 
     fn principal_arn(&self) -> Option<&Arn> {

@@ -1,4 +1,5 @@
 mod case;
+mod grants;
 mod invariants;
 mod keys;
 mod limits;
@@ -147,6 +148,7 @@ impl Scenario {
                 Resource::Bucket(&bucket)
             },
             bucket: Some(BucketFacts {
+                id: BucketId::new(1),
                 owner: &owner,
                 account: &AccountNumber::parse(OWNER).unwrap(),
                 tags: &[],
@@ -591,6 +593,7 @@ fn policy_can_limit_listings_to_a_prefix() {
             action: Action::new("s3:ListBucket"),
             resource: Resource::Bucket(&name),
             bucket: Some(BucketFacts {
+                id: BucketId::new(1),
                 owner: &owner,
                 account: &AccountNumber::parse(OWNER).unwrap(),
                 tags: &[],

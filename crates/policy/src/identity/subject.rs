@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::CanonicalId;
 use crate::arn::{AccountNumber, Arn, ArnKind};
+use crate::grants::Grants;
 use crate::policy::Policy;
 use crate::user_names::UserNames;
 
@@ -58,6 +59,8 @@ pub struct Entity {
 pub struct Permissions {
     /// Identity policies, including those of a user's groups.
     pub policies: Vec<NamedPolicy>,
+    /// Grants, which count as one more identity policy.
+    pub grants: Grants,
     /// Permissions boundary, which limits the permissions and grants none.
     pub boundary: Option<NamedPolicy>,
     /// Policy of the access key that signs, or that began the session. No grant exceeds this policy.

@@ -105,7 +105,7 @@ impl NamedPrincipal {
     }
 
     /// Returns the name for messages.
-    pub(super) fn as_str(&self) -> &str {
+    pub fn as_str(&self) -> &str {
         match self {
             Self::Everyone => "*",
             Self::CanonicalUser(id) => id.as_str(),

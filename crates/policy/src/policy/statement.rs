@@ -284,15 +284,31 @@ impl Statement {
         paths.filter_map(move |path| path.example(context))
     }
 
+    /// Returns the bucket and key of each listed resource, if the statement is about the requester.
+    pub(super) fn named_keys(&self, request: &PolicyRequest<'_>) -> Vec<String> {
+        if self.principals.matches(request.requester, self.effect).is_none() {
+            return Vec::new();
+        }
+        let listed = self.resources.listed().iter();
+        listed
+            .filter_map(|resource| resource.patterns().last()?.example(request.context))
+            .collect()
+    }
+
     /// Returns `None` if the statement does not apply to the request. Otherwise returns how its principal
     /// matches the requester.
     pub(super) fn applies(&self, request: &PolicyRequest<'_>) -> Option<PrincipalMatch> {
         if request.context.has_unknown_tags() && self.keys().any(is_object_tag) {
             return self.allows_with_some_tags(request);
         }
-        let mut conditions = self.conditions.iter();
+        let is_met = |condition: &Condition| {
+            if request.context.is_unknown(condition.key()) {
+                return self.effect == Effect::Allow;
+            }
+            condition.is_met(request.context)
+        };
         self.concerns(request)
-            .filter(|_| conditions.all(|condition| condition.is_met(request.context)))
+            .filter(|_| self.conditions.iter().all(is_met))
     }
 
     /// Like `applies`, for a statement that depends on unknown tags: a denial does not apply, and a grant applies

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use cairn_policy::Action;
-use cairn_policy::authorization::{Decision, DenyReason};
-use cairn_types::name::{BucketName, ObjectKey};
+use cairn_policy::authorization::{Decision, DenyReason, key_below};
+use cairn_types::name::BucketName;
 
 use super::BucketAccess;
 use crate::api_error::ApiError;
@@ -95,45 +95,6 @@ impl BucketAccess {
             }
             Decision::Deny(reason) if reason.is_final() => Err(self.denied(check, &reason)),
             _ => Ok(()),
-        }
-    }
-}
-
-/// Returns a key that has the prefix and matches a pattern of `BUCKET/KEY`, if there can be one.
-fn key_below(bucket: &str, prefix: &str, pattern: &str) -> Option<ObjectKey> {
-    let (mut key, mut rest) = (prefix.to_owned(), pattern);
-    for letter in bucket.chars().chain(['/']).chain(prefix.chars()) {
-        if !rest.starts_with('*') {
-            rest = rest.strip_prefix([letter, '?'])?;
-        }
-    }
-    key.push_str(rest);
-    key.truncate(key.floor_char_boundary(ObjectKey::MAX_LEN));
-    ObjectKey::parse(&key).ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::key_below;
-
-    #[test]
-    fn key_has_the_prefix_and_matches_the_pattern() {
-        let longest = "p".repeat(super::ObjectKey::MAX_LEN);
-        for (prefix, pattern, expected) in [
-            ("", "data/secret/*", Some("secret/*")),
-            ("a/", "*", Some("a/*")),
-            ("ab", "data/a?c", Some("abc")),
-            ("home/", "da*/private/*", Some("home/*/private/*")),
-            ("public/", "data/secret/*", None),
-            ("", "other/*", None),
-            (&longest, "*", Some(longest.as_str())),
-        ] {
-            let key = key_below("data", prefix, pattern);
-            assert_eq!(
-                key.as_ref().map(super::ObjectKey::as_str),
-                expected,
-                "{pattern}"
-            );
         }
     }
 }

@@ -102,6 +102,7 @@ impl Case {
             action: Action::new(action),
             resource: Resource::Object(&name, &key),
             bucket: Some(BucketFacts {
+                id: BucketId::new(1),
                 owner: &self.owner.owner,
                 account: &self.owner.number,
                 tags: &self.tags,
