@@ -1,5 +1,6 @@
 //! Commands of the admin API. Each module has the paths, the JSON types and the handlers of one subject.
 
+pub mod access;
 pub mod accounts;
 pub mod activity;
 pub mod add_groups;
@@ -38,6 +39,7 @@ use cairn_request_log::RecentFailures;
 use cairn_targets::Targets;
 
 use crate::buckets::BucketAdmin;
+use crate::grants::Grants;
 use crate::manage::ClusterManager;
 use crate::master_key::MasterKeys;
 use crate::model::error::{ChangeError, NEEDS_GATEWAY};
@@ -62,6 +64,8 @@ pub struct Admin {
     pub manager: ClusterManager,
     /// Manages users and access keys.
     pub users: Users,
+    /// Edits and lists grants.
+    pub grants: Grants,
     /// Decides requests as a gateway does.
     pub explainer: Explainer,
     /// Manages buckets and their quotas.

@@ -8,13 +8,15 @@
 //! 1. `model`: errors, the status, the disks below a directory, and units.
 //! 2. `peer`, `master_key`, `principals`: signed requests, master keys, and the identities of a provisioning file.
 //! 3. `inspect`: queries the state of all nodes, and derives the findings.
-//! 4. `buckets`, `users`, `manage`, `monitor`: changes of buckets, users and nodes, and the periodic check.
+//! 4. `buckets`, `users`, `grants`, `manage`, `monitor`: changes of buckets, users, grants and nodes, and the
+//!    periodic check.
 //! 5. `commands`: one module for each subject of the admin API.
 //! 6. `listener`, `gauges`: the HTTP server with its router, and the metrics of buckets, owners and feeds.
 
 pub mod buckets;
 mod commands;
 pub mod gauges;
+pub mod grants;
 pub mod inspect;
 pub mod listener;
 pub mod manage;
@@ -26,10 +28,10 @@ mod principals;
 pub mod users;
 
 pub use commands::{
-    Admin, Authenticate, Outbound, accounts, activity, add_groups, backup, census, clock, convert,
-    disks, drain, events, explain, feeds, history, iam, import, keys, move_group, orphan_collector,
-    placement, provision, quotas, rebalance, removal, repair, replication, rewind, scrub,
-    storage_classes, usage,
+    Admin, Authenticate, Outbound, access, accounts, activity, add_groups, backup, census, clock,
+    convert, disks, drain, events, explain, feeds, history, iam, import, keys, move_group,
+    orphan_collector, placement, provision, quotas, rebalance, removal, repair, replication,
+    rewind, scrub, storage_classes, usage,
 };
 pub use inspect::SelfChecks;
 pub use model::error::{ChangeError, Conflict, NEEDS_GATEWAY};

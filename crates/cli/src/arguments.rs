@@ -394,12 +394,16 @@ pub(crate) enum AdminCommand {
     ///
     /// Needs no server.
     Ca(crate::ca::Arguments),
-    /// Give a person access to a bucket or a prefix.
+    /// Give a person access to a bucket or a folder.
     ///
     /// Creates the IAM user if necessary, and prints a card with the endpoint, new keys and client settings.
     Grant(operator::grants::GrantArguments),
-    /// Take away access that `grant` has given.
+    /// End a person's grants, and show what still lets that person in.
     Revoke(operator::grants::RevokeArguments),
+    /// Show who can read, write and delete in a bucket, a folder or one object.
+    ///
+    /// Lists the grants, and beside them the policies, ACLs and ownership that let somebody in.
+    Access(operator::grants::AccessArguments),
     /// Manage users and their access keys.
     #[command(subcommand)]
     User(UserCommand),

@@ -176,6 +176,7 @@ pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<Exit
         AdminCommand::Ca(arguments) => ca::run(arguments, json)?,
         AdminCommand::Grant(grant) => grants::grant(&cli()?, grant)?,
         AdminCommand::Revoke(revoke) => grants::revoke(&cli()?, revoke)?,
+        AdminCommand::Access(access) => grants::list(&cli()?, access)?,
         AdminCommand::User(command) => users::run(&cli()?, command)?,
         AdminCommand::Account(command) => accounts::run(&cli()?, command)?,
         AdminCommand::Iam(command) => iam::run(&cli()?, command)?,

@@ -1,4 +1,4 @@
-//! Provisioning: accounts, users and buckets that must exist, read from TOML or YAML files.
+//! Provisioning: accounts, users, buckets and grants that must exist, read from TOML or YAML files.
 //!
 //! ```toml
 //! [[user]]
@@ -13,6 +13,7 @@
 //! ```
 
 mod bucket;
+mod grant;
 mod key;
 mod plan;
 mod user;

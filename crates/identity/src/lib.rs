@@ -23,7 +23,8 @@ pub use limits::Limits;
 pub use record::minio;
 pub use record::{
     AccessKey, Entity, Group, IamRecord, KeyTerms, Kind, LastUse, ManagedPolicy, OidcProvider,
-    Permissions, PolicyHolder, PolicyVersion, Record, Role, StoredGrant, Tag, Trust, User, UserKind,
+    Permissions, PolicyHolder, PolicyVersion, Record, Role, StoredGrant, Tag, Trust, User,
+    UserKind,
 };
 pub use service::{
     IdentityConfig, IdentityService, IssuedSession, SessionSource, SessionSubject, Signer,

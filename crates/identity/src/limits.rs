@@ -182,7 +182,11 @@ impl Limited for User {
                 KEYS_WITH_TERMS,
             ),
             ("GroupsPerUser", self.groups.len(), limits.groups_per_user),
-            ("GrantsPerUser", self.permissions.grants.len(), Limits::GRANTS),
+            (
+                "GrantsPerUser",
+                self.permissions.grants.len(),
+                Limits::GRANTS,
+            ),
             ("PoliciesPerUser", attached, limits.attached_policies),
             (
                 "UserPolicySize",
@@ -212,7 +216,11 @@ impl Limited for Role {
         let (attached, inline_len) = sizes(&self.permissions);
         let trust_len = self.trust.document.chars().count();
         vec![
-            ("GrantsPerRole", self.permissions.grants.len(), Limits::GRANTS),
+            (
+                "GrantsPerRole",
+                self.permissions.grants.len(),
+                Limits::GRANTS,
+            ),
             ("PoliciesPerRole", attached, limits.attached_policies),
             (
                 "RolePolicySize",

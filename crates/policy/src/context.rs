@@ -96,8 +96,14 @@ impl Context {
     #[must_use]
     pub fn best_case(&self) -> Self {
         let mut keys = self.keys.clone();
-        keys.retain(|key, _| ["aws:currenttime", "aws:epochtime", "s3:prefix"].contains(&key.as_str()));
-        Self { keys, is_partial: true, has_unknown_tags: false }
+        keys.retain(|key, _| {
+            ["aws:currenttime", "aws:epochtime", "s3:prefix"].contains(&key.as_str())
+        });
+        Self {
+            keys,
+            is_partial: true,
+            has_unknown_tags: false,
+        }
     }
 
     /// Adds a value to a key, after the values that the key already has.

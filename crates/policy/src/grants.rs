@@ -31,7 +31,11 @@ const ACTIONS: [(&str, Level, Reach); 14] = [
     ("s3:GetObject", Level::Read, Reach::Objects),
     ("s3:GetObjectTagging", Level::Read, Reach::Objects),
     ("s3:ListBucketVersions", Level::Write, Reach::Listing),
-    ("s3:ListBucketMultipartUploads", Level::Write, Reach::WholeBucket),
+    (
+        "s3:ListBucketMultipartUploads",
+        Level::Write,
+        Reach::WholeBucket,
+    ),
     ("s3:GetObjectVersion", Level::Write, Reach::Objects),
     ("s3:GetObjectVersionTagging", Level::Write, Reach::Objects),
     ("s3:PutObject", Level::Write, Reach::Objects),

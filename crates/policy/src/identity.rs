@@ -169,7 +169,9 @@ impl Identity {
 
     /// Whether an identity policy, a grant, a boundary, a key policy or a session policy applies.
     pub fn has_policies(&self) -> bool {
-        !self.permissions.policies.is_empty() || !self.permissions.grants.is_empty() || self.is_limited()
+        !self.permissions.policies.is_empty()
+            || !self.permissions.grants.is_empty()
+            || self.is_limited()
     }
 
     /// Whether [`Policy::needs_context`] holds for any policy of the identity, or there is a grant.

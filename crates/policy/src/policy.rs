@@ -335,14 +335,20 @@ impl Policy {
     pub(crate) fn named_keys(&self, request: &PolicyRequest<'_>) -> Vec<String> {
         let bucket = request.resource.name();
         let prefixes = self.granted_prefixes(request, usize::MAX).into_iter();
-        let resources = self.statements.iter().flat_map(|one| one.named_keys(request));
+        let resources = self
+            .statements
+            .iter()
+            .flat_map(|one| one.named_keys(request));
         resources
             .chain(prefixes.map(|prefix| format!("{bucket}/{}*", prefix.trim_end_matches('*'))))
             .collect()
     }
 
     /// Returns each statement that allows the request, and how its principal matches.
-    pub(crate) fn allowing(&self, request: &PolicyRequest<'_>) -> Vec<(StatementName, PrincipalMatch)> {
+    pub(crate) fn allowing(
+        &self,
+        request: &PolicyRequest<'_>,
+    ) -> Vec<(StatementName, PrincipalMatch)> {
         let statements = self.statements.iter().enumerate();
         statements
             .filter(|(_, statement)| statement.effect == Effect::Allow)

@@ -2,12 +2,14 @@
 
 mod caller;
 mod conditions;
+mod rules;
 mod sign_on;
 
 use std::sync::Arc;
 
 use cairn_admin::ChangeError;
 use cairn_admin::explain::{Explainer, Explanation, Question, Statement};
+use cairn_admin::grants::Grants;
 use cairn_client::{Buckets, MetaClient};
 use cairn_config::S3Section;
 use cairn_identity::{Directory, IdentityService, ManagedPolicy, Topic};
@@ -45,6 +47,16 @@ pub(crate) fn explainer(meta: MetaClient, identities: IdentityService, s3: S3Sec
         let decider = Arc::clone(&decider);
         Box::pin(async move { decider.explain(question).await })
     })
+}
+
+/// Returns the list of grants, which decides with the same rules and assumptions.
+pub(crate) fn grants(meta: MetaClient, identities: IdentityService, s3: S3Section) -> Grants {
+    let decider = Decider {
+        meta,
+        identities: identities.clone(),
+        s3,
+    };
+    Grants::new(identities, Arc::new(decider))
 }
 
 impl Decider {

@@ -19,7 +19,7 @@ use cairn_s3::dialect::Dialect;
 use cairn_types::id::ClusterId;
 
 use crate::clients::{Clients, key_pair};
-use crate::explain::explainer;
+use crate::explain::{explainer, grants};
 use crate::identity::{root_check, root_credential, root_id};
 use crate::master_key::Secrets;
 use crate::remotes::Remotes;
@@ -127,6 +127,7 @@ impl Services {
                 root_credential(&roots, key)
             }),
             explainer: explainer(clients.meta.clone(), identities.clone(), config.s3.clone()),
+            grants: grants(clients.meta.clone(), identities.clone(), config.s3.clone()),
             manager: ClusterManager {
                 meta: clients.meta.clone(),
                 topology: clients.topology.clone(),

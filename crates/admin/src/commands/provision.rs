@@ -1,4 +1,4 @@
-//! Makes the accounts, users and buckets of a cluster match the entries of a provisioning file.
+//! Makes the accounts, users, buckets and grants of a cluster match the entries of a provisioning file.
 //!
 //! Provisioning has two phases. `Admin::check` compares all entries with the cluster and changes nothing.
 //! `Admin::provision` then applies one entry at a time. A file that conflicts with the cluster therefore has
@@ -11,6 +11,7 @@ use cairn_types::namespace::{IDENTITY_VERSION, KEY_TERMS_VERSION};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
+use super::access::{self, GrantSpec};
 use super::{Admin, accounts};
 use crate::buckets::{BucketChangeResult, BucketSpec};
 use crate::model::error::{ChangeError, Conflict, ProvisionError};
@@ -21,7 +22,8 @@ use crate::users::{self, NewKey, Subject, UserChangeResult, UserSpec};
 /// Path of the endpoint that responds when all provisioned entries hold on every gateway.
 pub const BARRIER_PATH: &str = "/admin/v1/identity-barrier";
 
-/// Entry of a provisioning file: an account, user, access key or bucket that must exist, or must not exist.
+/// Entry of a provisioning file: an account, user, access key, bucket or grant that must exist, or must
+/// not exist.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Declaration {
@@ -41,13 +43,17 @@ pub enum Declaration {
     Key(NewKey),
     /// The bucket must exist with these settings.
     Bucket(Box<BucketSpec>),
+    /// The user must have no grant for this place, of any level.
+    AbsentGrant(GrantSpec),
+    /// The user must have this grant.
+    Grant(GrantSpec),
 }
 
 /// Result of applying one entry, in the format of `cairn admin provision --json`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Provisioned {
-    /// Result for a user, an account or an access key, which has the field `id`.
+    /// Result for a user, an account, an access key or a grant, which has the field `id`.
     User(UserChangeResult),
     /// Result for a bucket, which has the field `bucket`.
     Bucket(BucketChangeResult),
@@ -70,9 +76,13 @@ impl Declaration {
     pub fn order(&self) -> u8 {
         match self {
             Self::AbsentBucket(_) => 0,
-            Self::AbsentUser(_) | Self::AbsentAccount(_) | Self::AbsentKey(..) => 1,
+            Self::AbsentUser(_)
+            | Self::AbsentAccount(_)
+            | Self::AbsentKey(..)
+            | Self::AbsentGrant(_) => 1,
             Self::User(_) | Self::Account(_) => 2,
             Self::Key(_) | Self::Bucket(_) => 3,
+            Self::Grant(_) => 4,
         }
     }
 
@@ -87,6 +97,12 @@ impl Declaration {
             Self::AbsentKey(key, _) => format!("access key {key}"),
             Self::Key(new) => format!("an access key of user {}", new.id),
             Self::Bucket(spec) => format!("bucket {}", spec.name),
+            Self::AbsentGrant(spec) | Self::Grant(spec) => {
+                format!(
+                    "the grant of {} for {}/{}",
+                    spec.user, spec.bucket, spec.folder
+                )
+            }
         }
     }
 }
@@ -151,6 +167,10 @@ impl Admin {
                         users.provision_key(new)
                     }
                     Declaration::Bucket(spec) => self.buckets.check(spec, users.principals()).await,
+                    Declaration::AbsentGrant(_) => Ok(()),
+                    Declaration::Grant(spec) => {
+                        access::check(self, spec, entries, &directory, users.principals()).await
+                    }
                 };
                 let conflict = match checked {
                     Ok(()) => continue,
@@ -196,6 +216,10 @@ impl Admin {
                     let users = Principals::new(&self.users.directory().await?);
                     Provisioned::Bucket(self.buckets.provision(spec, &users).await?)
                 }
+                Declaration::AbsentGrant(spec) => {
+                    Provisioned::User(access::provision_absent(self, spec).await?)
+                }
+                Declaration::Grant(spec) => Provisioned::User(access::provision(self, spec).await?),
             };
             done.log();
             Ok(done)

@@ -16,9 +16,9 @@ use crate::commands::census::{self, outlook, strays};
 use crate::commands::feeds::{self, cursor, limits};
 use crate::commands::keys::{self, reseal};
 use crate::commands::{
-    Admin, accounts, activity, add_groups, backup, clock, convert, disks, drain, events, explain,
-    history, iam, import, move_group, orphan_collector, placement, provision, quotas, rebalance,
-    removal, repair, replication, rewind, scrub, storage_classes, usage,
+    Admin, access, accounts, activity, add_groups, backup, clock, convert, disks, drain, events,
+    explain, history, iam, import, move_group, orphan_collector, placement, provision, quotas,
+    rebalance, removal, repair, replication, rewind, scrub, storage_classes, usage,
 };
 use crate::model::ChangeResult;
 use crate::model::error::ChangeError;
@@ -213,6 +213,9 @@ endpoints! {
         Drain = drain::PATH => drain::run(admin, read(body)?),
         TestTarget = events::TEST_PATH => events::test(admin, read(body)?),
         Explain = explain::PATH => (admin.explainer)(read(body)?),
+        Grant = access::GRANT_PATH => access::grant(admin, read(body)?),
+        Revoke = access::REVOKE_PATH => access::revoke(admin, read(body)?),
+        Access = access::LIST_PATH => access::list(admin, read(body)?),
         Consumers = feeds::CONSUMERS_PATH => feeds::list(admin, read(body)?),
         AcknowledgeMissedChanges = cursor::ACKNOWLEDGE_PATH => cursor::acknowledge(admin, read(body)?),
         MoveCursor = cursor::MOVE_PATH => cursor::change(admin, read(body)?),

@@ -1,29 +1,30 @@
-//! `cairn admin grant` and `cairn admin revoke`.
+//! `cairn admin grant`, `revoke` and `access`.
 
-mod policy;
+mod text;
 
-use anyhow::{Context, Result, ensure};
-use cairn_admin::buckets::Bucket;
-use cairn_admin::iam::{IamCall, PATH};
-use cairn_admin::listener::api;
-use cairn_admin::peer::CommandError;
+use std::collections::BTreeMap;
+
+use anyhow::{Result, ensure};
+use cairn_admin::access::{GRANT_PATH, GrantSpec, LIST_PATH, REVOKE_PATH, Selection};
+use cairn_admin::grants::{Access, Grant, Granted, Level, PersonKind, Revoked, Right};
 use clap::Args;
-use http::StatusCode;
 use serde::Serialize;
-use serde_json::Value;
 
-use super::{Cli, block_on, fetch, request};
-use policy::Grants;
+use super::{Cli, fetch, request};
+
+/// Maximum number of grants that a card lists.
+const LISTED_MAX: usize = 10;
 
 /// Arguments of `cairn admin grant`.
 #[derive(Debug, Args)]
 pub(crate) struct GrantArguments {
-    /// Name of the IAM user.
+    /// Name of the user, or ARN of a role or of another account's user.
     user: String,
     /// Bucket, or folder in a bucket.
     #[arg(value_name = "BUCKET[/PREFIX]")]
     place: String,
-    /// Allow uploads and deletions too. Without this, the user can only list and read there.
+    /// Allow uploads, deletions and the reading of earlier versions too. Without this, the user can only list and
+    /// read the current objects there.
     #[arg(long)]
     write: bool,
 }
@@ -31,119 +32,191 @@ pub(crate) struct GrantArguments {
 /// Arguments of `cairn admin revoke`.
 #[derive(Debug, Args)]
 pub(crate) struct RevokeArguments {
-    /// Name of the IAM user.
+    /// Name of the user, or ARN of a role or of another account's user.
     user: String,
     /// Bucket or folder. Grants for folders within it end too [default: all].
     #[arg(value_name = "BUCKET[/PREFIX]")]
     place: Option<String>,
 }
 
-/// Access of a user, in the format of `--json`.
+/// Arguments of `cairn admin access`.
+#[derive(Debug, Args)]
+pub(crate) struct AccessArguments {
+    /// Bucket, folder with its final slash, or key of one object [default: all buckets].
+    #[arg(value_name = "BUCKET[/PATH]")]
+    place: Option<String>,
+    /// Show only the access of this user, or of the role or user with this ARN.
+    #[arg(long, value_name = "NAME")]
+    user: Option<String>,
+}
+
+/// Result of `grant` and `revoke`, in the format of `--json`.
 #[derive(Default, Serialize)]
 struct Card {
     user: String,
-    may_write: Grants,
+    /// Levels of the grants that are stored with the user, by `BUCKET/FOLDER`.
+    may_write: BTreeMap<String, bool>,
     endpoint: Option<String>,
     region: Option<String>,
     /// Set only if the key is new, because a secret is shown once.
     access_key: Option<String>,
     secret_key: Option<String>,
+    /// Level of the grant that `grant` has replaced.
+    previous: Option<Level>,
+    /// Grants that `revoke` has ended.
+    removed: Vec<Grant>,
+    /// All that lets the user into the named place now.
+    access: Access,
 }
 
 pub(super) fn grant(cli: &Cli, arguments: &GrantArguments) -> Result<()> {
-    let (user, place) = (&arguments.user, folder(&arguments.place));
-    let name = place.split('/').next().unwrap_or_default();
-    let buckets: Vec<Bucket> = request(cli.api.query(api::BUCKETS))?;
-    let bucket = buckets.iter().find(|bucket| bucket.name == name);
-    let bucket = bucket.with_context(|| {
-        format!("bucket {name} does not exist: create it with `cairn admin bucket create {name}`")
-    })?;
-    ensure!(
-        bucket.owned_by_root,
-        "bucket {name} belongs to {}, who can give access with a bucket policy",
-        bucket.owner
-    );
+    let place = folder(&arguments.place);
+    let (bucket, folder) = split(&place);
+    let spec = GrantSpec {
+        user: arguments.user.clone(),
+        bucket,
+        folder,
+        level: Level::of(arguments.write),
+    };
+    // Fetched first, so that no failure can lose a new secret.
     let server = fetch(cli)?.server;
-    let mut grants = load(cli, user)?;
-    grants.insert(place, arguments.write);
-    if iam(cli, "GetUser", user, &[])?.is_none() {
-        iam(cli, "CreateUser", user, &[])?;
-    }
-    store(cli, user, &grants)?;
-    let keys = iam(cli, "ListAccessKeys", user, &[])?.unwrap_or_default();
-    let key = match keys.pointer("/AccessKeyMetadata/0") {
-        Some(_) => None,
-        None => iam(cli, "CreateAccessKey", user, &[])?,
-    };
-    let field = |name: &str| {
-        Some(
-            key.as_ref()?
-                .get("AccessKey")?
-                .get(name)?
-                .as_str()?
-                .to_owned(),
-        )
-    };
+    let granted: Granted = request(cli.api.post(GRANT_PATH, &spec))?;
+    let rights = rights(&granted);
+    let region = cli.api.signers.first().map(|signer| signer.region.clone());
+    let (access_key, secret_key) = granted
+        .key
+        .map(|key| (key.access_key, key.secret_key))
+        .unzip();
     let card = Card {
-        user: user.clone(),
-        may_write: grants,
+        user: arguments.user.clone(),
+        may_write: may_write(granted.held),
         endpoint: server.as_ref().map(|server| server.endpoint.clone()),
-        region: server.map(|server| server.region).or(cli
-            .api
-            .signers
-            .first()
-            .map(|signer| signer.region.clone())),
-        access_key: field("AccessKeyId"),
-        secret_key: field("SecretAccessKey"),
+        region: server.map(|server| server.region).or(region),
+        access_key,
+        secret_key,
+        previous: granted.previous,
+        removed: Vec::new(),
+        access: granted.access,
     };
-    cli.print(&card, || {
-        format!(
-            "{}\n\n{}",
-            card.rights(),
-            card.settings(&folder(&arguments.place))
-        )
+    cli.print(&card, || match granted.grant.who.kind {
+        PersonKind::Role => rights.clone(),
+        _ => format!("{rights}\n\n{}", card.settings(&place)),
     })
 }
 
 pub(super) fn revoke(cli: &Cli, arguments: &RevokeArguments) -> Result<()> {
-    let user = &arguments.user;
-    iam(cli, "GetUser", user, &[])?.with_context(|| format!("IAM user {user} does not exist"))?;
-    let place = arguments.place.as_deref().map(folder).unwrap_or_default();
-    let mut card = Card {
-        user: user.clone(),
-        may_write: load(cli, user)?,
+    let place = arguments.place.as_deref().map(folder);
+    let selection = select(Some(&arguments.user), place.as_deref());
+    let revoked: Revoked = request(cli.api.post(REVOKE_PATH, &selection))?;
+    let who = &revoked.who;
+    let place = place.as_deref().unwrap_or("any bucket");
+    let remaining = text::remaining(who, place, &revoked.remaining);
+    ensure!(
+        !revoked.removed.is_empty(),
+        "there is no such grant: {who} has none for {place}. {}",
+        remaining.replace("\n  ", ", ").replace('\n', "; ")
+    );
+    let card = Card {
+        user: arguments.user.clone(),
+        may_write: may_write(revoked.held),
+        removed: revoked.removed,
+        access: revoked.remaining,
         ..Card::default()
     };
-    let revoked = card
-        .may_write
-        .extract_if(.., |granted, _| granted.starts_with(&place))
-        .count();
-    ensure!(
-        revoked > 0,
-        "there is no such grant: {}",
-        card.rights().replace('\n', "; ")
-    );
-    store(cli, user, &card.may_write)?;
-    cli.print(&card, || card.rights())
+    cli.print(&card, || {
+        let ended = |grant: &Grant| {
+            format!(
+                "revoked the grant of {who} to {} {}\n",
+                grant.level.verbs(),
+                grant.place()
+            )
+        };
+        card.removed.iter().map(ended).collect::<String>() + &remaining
+    })
+}
+
+pub(super) fn list(cli: &Cli, arguments: &AccessArguments) -> Result<()> {
+    let place = arguments
+        .place
+        .as_deref()
+        .map(|typed| typed.strip_prefix("s3://").unwrap_or(typed));
+    let selection = select(arguments.user.as_ref(), place);
+    let access: Access = request(cli.api.post(LIST_PATH, &selection))?;
+    cli.print(&access, || {
+        let listing = text::listing(&access);
+        match place.filter(|_| !selection.path.is_empty() && !selection.path.ends_with('/')) {
+            Some(key) => {
+                format!("Access to the one object {key} (for a folder, add a slash):\n{listing}")
+            }
+            None => listing,
+        }
+    })
+}
+
+/// Describes the person's grants, and what else there is to know about the new one.
+fn rights(granted: &Granted) -> String {
+    let Granted { grant, held, .. } = granted;
+    let who = &grant.who;
+    let mut listed = if held.len() > LISTED_MAX {
+        BTreeMap::new()
+    } else {
+        held.clone()
+    };
+    listed.insert(grant.place(), grant.level);
+    let mut lines: Vec<_> = listed
+        .iter()
+        .map(|(place, level)| format!("{who} may {} {place}", level.verbs()))
+        .collect();
+    if held.len() > LISTED_MAX {
+        lines.push(format!(
+            "{who} has {} grants: `cairn admin access --user {}` lists them",
+            held.len(),
+            who.reference()
+        ));
+    }
+    if granted.previous > Some(grant.level) {
+        lines.push(format!(
+            "This replaces the grant to write {}. To undo that: cairn admin grant {} --write",
+            grant.place(),
+            text::arguments(grant)
+        ));
+        let changes = |can: &[Right]| {
+            can.iter()
+                .any(|right| matches!(right, Right::Write | Right::Delete))
+        };
+        let mut writing = granted.access.clone();
+        writing.grants.retain(|grant| changes(&grant.can));
+        writing.others.retain(|other| changes(&other.can));
+        if !writing.grants.is_empty() || !writing.others.is_empty() {
+            lines.push(text::remaining(who, &grant.place(), &writing));
+        }
+    }
+    lines.extend(text::obstacle(grant));
+    lines.join("\n")
+}
+
+fn may_write(held: BTreeMap<String, Level>) -> BTreeMap<String, bool> {
+    held.into_iter()
+        .map(|(place, level)| (place, level == Level::Write))
+        .collect()
+}
+
+fn select(user: Option<&String>, place: Option<&str>) -> Selection {
+    let (bucket, path) = place.map(split).unzip();
+    Selection {
+        user: user.cloned(),
+        bucket,
+        path: path.unwrap_or_default(),
+    }
+}
+
+/// Returns the bucket, and the path in it.
+fn split(place: &str) -> (String, String) {
+    let (bucket, path) = place.split_once('/').unwrap_or((place, ""));
+    (bucket.to_owned(), path.to_owned())
 }
 
 impl Card {
-    fn rights(&self) -> String {
-        let user = &self.user;
-        if self.may_write.is_empty() {
-            return format!(
-                "{user} has no grants; other policies still apply until `cairn admin user remove {user}`"
-            );
-        }
-        let lines = self.may_write.iter().map(|(place, may_write)| {
-            format!(
-                "{user} may read {}{place}",
-                if *may_write { "and write " } else { "" }
-            )
-        });
-        lines.collect::<Vec<_>>().join("\n")
-    }
-
     fn settings(&self, place: &str) -> String {
         let endpoint = self.endpoint.as_deref().unwrap_or("URL-OF-YOUR-GATEWAYS");
         let region = self.region.as_deref().unwrap_or_default();
@@ -178,51 +251,4 @@ fn folder(typed: &str) -> String {
         .or(place.strip_suffix('/'))
         .unwrap_or(place);
     format!("{place}/")
-}
-
-fn load(cli: &Cli, user: &str) -> Result<Grants> {
-    let Some(found) = iam(cli, "GetUserPolicy", user, &[("PolicyName", policy::NAME)])? else {
-        return Ok(Grants::new());
-    };
-    found.get("PolicyDocument").and_then(policy::parse).with_context(|| {
-        format!("the policy {} of {user} was edited: change it with `cairn admin iam`, or delete it", policy::NAME)
-    })
-}
-
-fn store(cli: &Cli, user: &str, grants: &Grants) -> Result<()> {
-    let (name, document) = (
-        ("PolicyName", policy::NAME),
-        policy::document(grants).to_string(),
-    );
-    let stored = if grants.is_empty() {
-        iam(cli, "DeleteUserPolicy", user, &[name])?
-    } else {
-        iam(
-            cli,
-            "PutUserPolicy",
-            user,
-            &[name, ("PolicyDocument", &document)],
-        )?
-    };
-    stored
-        .map(drop)
-        .with_context(|| format!("{user} was changed meanwhile: repeat the command"))
-}
-
-/// Runs an action for a user. Returns `None` if the user or the policy does not exist.
-fn iam(cli: &Cli, action: &str, user: &str, more: &[(&str, &str)]) -> Result<Option<Value>> {
-    let parameters = more.iter().copied().chain([("UserName", user)]);
-    let call = IamCall {
-        action: action.to_owned(),
-        parameters: parameters
-            .map(|(name, value)| (name.to_owned(), value.to_owned()))
-            .collect(),
-    };
-    match block_on(cli.api.post(PATH, &call))? {
-        Err(CommandError::Refused {
-            status: StatusCode::NOT_FOUND,
-            ..
-        }) => Ok(None),
-        output => Ok(Some(output?)),
-    }
 }

@@ -37,11 +37,8 @@ pub(super) fn run(cli: &Cli, command: &UserCommand) -> Result<()> {
             inherit,
             key,
         } => {
-            // Scripts may rely on a random id, but a person has forgotten the name.
-            if id.is_none() && display_name.is_none() && !cli.json && io::stdout().is_terminal() {
-                bail!(
-                    "name the user, as in `cairn admin user add alice`; to give a person a bucket, see `cairn admin grant --help`"
-                );
+            if id.is_none() && display_name.is_none() && !cli.json {
+                question_missing_name()?;
             }
             let spec = UserSpec {
                 id: id.clone(),
@@ -80,6 +77,19 @@ pub(super) fn run(cli: &Cli, command: &UserCommand) -> Result<()> {
         }
         UserCommand::KeyRemove { access_key } => remove_key(cli, access_key),
     }
+}
+
+/// Refuses a nameless user at a terminal, where a person has forgotten the name. Elsewhere it only warns, because
+/// scripts may rely on a random id.
+fn question_missing_name() -> Result<()> {
+    let advice = "name the user, as in `cairn admin user add alice`; to give a person a bucket, see `cairn admin grant --help`";
+    if io::stdout().is_terminal() {
+        bail!(advice);
+    }
+    report_line(&format!(
+        "cairn: warning: this user gets a random name; if that was not meant, remove it with `cairn admin user remove`, and {advice}"
+    ));
+    Ok(())
 }
 
 fn find(cli: &Cli, id: &str) -> Result<User> {

@@ -11,10 +11,10 @@ use cairn_admin::users::Subject;
 use cairn_runtime::text::Position;
 use cairn_s3::dialect::Dialect;
 
-use super::{DefaultBucket, bucket, key, user};
+use super::{DefaultBucket, bucket, grant, key, user};
 use crate::document::{self, Document, Fields, Mistake, Node, Section};
 
-const SECTIONS: [Section; 4] = [
+const SECTIONS: [Section; 5] = [
     Section {
         singular: "account",
         plural: "accounts",
@@ -30,6 +30,10 @@ const SECTIONS: [Section; 4] = [
     Section {
         singular: "key",
         plural: "keys",
+    },
+    Section {
+        singular: "grant",
+        plural: "grants",
     },
 ];
 
@@ -110,9 +114,15 @@ impl PlanBuilder {
         text: &str,
         dialect: Dialect,
     ) -> Result<(), Mistake> {
-        let keys = [user::SCHEMA.keys, bucket::SCHEMA.keys, key::SCHEMA.keys].concat();
+        let keys = [
+            user::SCHEMA.keys,
+            bucket::SCHEMA.keys,
+            key::SCHEMA.keys,
+            grant::SCHEMA.keys,
+        ]
+        .concat();
         let document = Document::parse(text, Some(path), &keys)?;
-        let [accounts, users, buckets, access_keys] = document.sections(&SECTIONS)?;
+        let [accounts, users, buckets, access_keys, grants] = document.sections(&SECTIONS)?;
         let path: Arc<Path> = path.into();
         let mut warnings = Vec::new();
         for (subject, schema, nodes) in [
@@ -137,6 +147,10 @@ impl PlanBuilder {
             let node = bucket::as_table(node);
             let fields = bucket::SCHEMA.read(&node)?;
             self.add(bucket::read(&fields, dialect)?, &path, &node, &fields)?;
+        }
+        for node in grants {
+            let fields = grant::SCHEMA.read(node)?;
+            self.add(grant::read(&fields)?, &path, node, &fields)?;
         }
         let located = |warning| format!("{}: {warning}", path.display());
         self.warnings.extend(warnings.iter().map(located));
@@ -212,6 +226,13 @@ fn unique_values(entry: &Declaration) -> Vec<(&'static str, String)> {
         Declaration::AbsentUser(id) | Declaration::AbsentAccount(id) => vec![("id", id.clone())],
         Declaration::AbsentKey(key, _) => vec![("access_key", key.clone())],
         Declaration::Key(new) => vec![("access_key", new.access_key.clone().unwrap_or_default())],
+        Declaration::Grant(spec) | Declaration::AbsentGrant(spec) => {
+            let user = spec.user.to_ascii_lowercase();
+            vec![(
+                "the grant of",
+                format!("{user} for {}/{}", spec.bucket, spec.folder),
+            )]
+        }
         Declaration::User(spec) | Declaration::Account(spec) => {
             let email = spec.email.as_deref().filter(|email| !email.is_empty());
             let values = [

@@ -129,7 +129,7 @@ fn mistakes_in_toml_name_their_line() {
                 7,
                 "access_key 0555 is in the file twice",
             ),
-            ("[[user]]", "[[people]]", 1, "[[bucket]] and [[key]]"),
+            ("[[user]]", "[[people]]", 1, "[[key]] and [[grant]]"),
             ("= true", "= True", 10, "versioning"),
             ("\"1GiB\"", "1GiB", 13, "in quotes"),
             (

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use cairn_client::settings::BucketWithSettings;
 use cairn_client::{Buckets, Objects};
 use cairn_identity::IdentityService;
-use cairn_policy::authorization::{BucketFacts, Decision, ObjectFacts, Request as IamRequest, decide};
+use cairn_policy::authorization::{
+    BucketFacts, Decision, ObjectFacts, Request as IamRequest, decide,
+};
 use cairn_policy::context::{Context, Value};
 use cairn_policy::requester::Requester;
 use cairn_policy::{Action, Identity, Resource};
@@ -118,9 +120,14 @@ async fn stored_object(
     version: Option<NamedVersion>,
     rules: &BucketRules,
 ) -> Result<Option<ObjectAttributes>, ApiError> {
-    let found = Objects::new(buckets.clone()).head(bucket, key, version).await;
+    let found = Objects::new(buckets.clone())
+        .head(bucket, key, version)
+        .await;
     match found.map_err(ApiError::from) {
-        Ok(found) => Ok(Some(ObjectAttributes::of_version(&found.value, &rules.owner))),
+        Ok(found) => Ok(Some(ObjectAttributes::of_version(
+            &found.value,
+            &rules.owner,
+        ))),
         Err(error) if matches!(error.code(), Code::NoSuchKey | Code::NoSuchVersion) => Ok(None),
         Err(error) => Err(error),
     }

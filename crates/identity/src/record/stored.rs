@@ -8,7 +8,9 @@ use cairn_types::namespace::KEY_TERMS_VERSION;
 use cairn_types::namespace::identity::RecordKey;
 use prost::Message;
 
-use super::{Entity, Group, ManagedPolicy, OidcProvider, Permissions, PolicyHolder, Role, StoredGrant, User};
+use super::{
+    Entity, Group, ManagedPolicy, OidcProvider, Permissions, PolicyHolder, Role, StoredGrant, User,
+};
 use crate::Topic;
 use crate::directory::{Directory, Table};
 use crate::limits::Limited;

@@ -142,7 +142,9 @@ impl OwnAccess {
     }
 
     fn take_reason(&mut self, is_owner: bool) -> Option<AllowReason> {
-        is_owner.then_some(AllowReason::Owner).or(self.granted.take())
+        is_owner
+            .then_some(AllowReason::Owner)
+            .or(self.granted.take())
     }
 }
 

@@ -172,9 +172,11 @@ impl KeySource for RequestKeys<'_> {
         let identity = self.request.requester.principal();
         // The absence of these keys is a fact about the requester or the resource.
         let is_fact = match key.split_once('/').map_or(key, |(name, _)| name) {
-            "aws:principalarn" | "aws:resourcetag" | "aws:username" | "s3:buckettag" | "s3:prefix"
-            | "s3:resourcetag" => true,
-            "aws:principaltag" => identity.is_none_or(|one| !matches!(one.subject(), Subject::Role(_))),
+            "aws:principalarn" | "aws:resourcetag" | "aws:username" | "s3:buckettag"
+            | "s3:prefix" | "s3:resourcetag" => true,
+            "aws:principaltag" => {
+                identity.is_none_or(|one| !matches!(one.subject(), Subject::Role(_)))
+            }
             "s3:existingobjecttag" => self.request.object.is_some(),
             _ => false,
         };

@@ -3,7 +3,9 @@
 use cairn_types::name::ObjectKey;
 
 use super::request_keys::RequestKeys;
-use super::{AllowReason, Decision, PolicyStatement, Request, StepBudget, acl_grant, decide_within};
+use super::{
+    AllowReason, Decision, PolicyStatement, Request, StepBudget, acl_grant, decide_within,
+};
 use crate::policy::{Evaluation, Policy};
 use crate::requester::PrincipalMatch;
 
@@ -54,10 +56,15 @@ fn own_rules(request: &Request<'_>, budget: &StepBudget) -> Vec<AllowReason> {
             return None;
         };
         let policy = named.name.clone();
-        Some(AllowReason::IdentityPolicy(PolicyStatement { policy, statement }))
+        Some(AllowReason::IdentityPolicy(PolicyStatement {
+            policy,
+            statement,
+        }))
     });
     let by_grant = permissions.grants.allowing(request).cloned();
-    by_policies.chain(by_grant.map(AllowReason::Grant)).collect()
+    by_policies
+        .chain(by_grant.map(AllowReason::Grant))
+        .collect()
 }
 
 impl Request<'_> {
@@ -69,7 +76,10 @@ impl Request<'_> {
         own_policies
             .map(|policy| (RequestKeys::for_iam(self), policy))
             .chain(of_bucket.map(|policy| (RequestKeys::for_bucket_policy(self), policy)))
-            .filter_map(|(keys, policy)| keys.within(budget, |request| policy.named_keys(request)).ok())
+            .filter_map(|(keys, policy)| {
+                keys.within(budget, |request| policy.named_keys(request))
+                    .ok()
+            })
             .flatten()
             .collect()
     }

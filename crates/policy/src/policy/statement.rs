@@ -286,7 +286,11 @@ impl Statement {
 
     /// Returns the bucket and key of each listed resource, if the statement is about the requester.
     pub(super) fn named_keys(&self, request: &PolicyRequest<'_>) -> Vec<String> {
-        if self.principals.matches(request.requester, self.effect).is_none() {
+        if self
+            .principals
+            .matches(request.requester, self.effect)
+            .is_none()
+        {
             return Vec::new();
         }
         let listed = self.resources.listed().iter();

@@ -1,7 +1,10 @@
 //! Access for people, and the root user's view of all buckets.
 
+use cairn_dev_tests::caller::Caller;
 use cairn_dev_tests::request::Request;
+use cairn_dev_tests::server::Server;
 use cairn_dev_tests::xml;
+use serde_json::{Value, json};
 
 use super::{serve, start_with_objects};
 use crate::census::run;
@@ -49,6 +52,272 @@ fn card_gives_exactly_the_granted_access_until_it_is_revoked() {
         "{refused}"
     );
     assert!(!server.admin(&["user", "show", "bob"]).status.success());
+}
+
+/// Returns the rows of a listing as `WHO PLACE RIGHTS SOURCE`.
+fn rows(access: &Value) -> Vec<String> {
+    let words = |value: &Value| value.to_string().replace(['"', '[', ']'], "");
+    let row = |row: &Value, place: &str, source: &Value| {
+        [&row["who"]["name"], &row[place], &row["can"], source]
+            .map(words)
+            .join(" ")
+    };
+    let grants = access["grants"].as_array().unwrap().iter();
+    let others = access["others"].as_array().unwrap().iter();
+    grants
+        .map(|grant| row(grant, "folder", &grant["level"]))
+        .chain(others.map(|other| row(other, "paths", &other["source"]["kind"])))
+        .collect()
+}
+
+fn add_writer(server: &Server, name: &str, place: &str) -> Caller {
+    let ran = server.admin(&["grant", name, place, "--write", "--json"]);
+    let card: Value = serde_json::from_str(&ran.stdout).expect(&ran.stderr);
+    let field = |name: &str| card[name].as_str().unwrap();
+    server
+        .root()
+        .with_key(field("access_key"), field("secret_key"))
+}
+
+fn put_policy(server: &Server, holder: &str, name: &str, policy: &Value) {
+    let (kind, holder) = holder.split_once(' ').unwrap();
+    let command = format!(
+        "iam put-{kind}-policy --{kind}-name {holder} --policy-name {name} --policy-document {policy}"
+    );
+    run(server, &command, 0);
+}
+
+fn policy(statements: &Value) -> Value {
+    json!({"Version": "2012-10-17", "Statement": statements})
+}
+
+fn allow(action: &str, path: &str) -> Value {
+    json!({"Effect": "Allow", "Action": action, "Resource": format!("arn:aws:s3:::{path}")})
+}
+
+#[test]
+fn any_folder_can_be_granted_and_a_grant_ends_with_its_bucket() {
+    let (_scratch, options) = serve(1);
+    let server = Server::start(&options);
+    run(&server, "bucket create office", 0);
+    let eve = add_writer(&server, "eve", "office/Q1 – Büro €");
+    run(&server, "grant eve office/a*$?/ --write", 0);
+    let put = |key: &str| {
+        eve.send(Request::key("PUT", "office", key).header("x-amz-acl", "private"))
+            .status
+    };
+    assert_eq!(
+        ["Q1 – Büro €/x", "a*$?/x", "ab$c/x"].map(put),
+        [200, 200, 403]
+    );
+    let public = Request::key("PUT", "office", "a*$?/x").header("x-amz-acl", "public-read");
+    assert_eq!(eve.send(public).status, 403);
+    let lowered = server.admin(&["grant", "Eve", "office/a*$?"]).stdout;
+    assert!(lowered.contains("replaces the grant to write"), "{lowered}");
+    assert_eq!(put("a*$?/x"), 403);
+
+    let refused = server.admin(&["grant", "eve adams", "office"]).stderr;
+    assert!(refused.contains("cannot have a space"), "{refused}");
+    assert!(
+        !server
+            .admin(&["grant", "adam", &format!("office/{}", "x".repeat(1024))])
+            .status
+            .success()
+    );
+    assert_eq!(run(&server, "user list", 0).as_array().unwrap().len(), 1);
+
+    run(&server, "bucket create short", 0);
+    run(&server, "grant eve short", 0);
+    let list = || eve.send(Request::new("GET", "/short")).status;
+    assert_eq!(list(), 200);
+    server.root().send(Request::new("DELETE", "/short")).ok();
+    run(&server, "bucket create short", 0);
+    assert_eq!(list(), 403);
+    assert_eq!(rows(&run(&server, "access --user eve", 0)).len(), 2);
+}
+
+#[test]
+fn listing_and_revocation_name_all_else_that_lets_a_person_in() {
+    let (_scratch, options) = serve(1);
+    let server = Server::start(&options);
+    run(&server, "bucket create office", 0);
+    let dana = add_writer(&server, "dana", "office");
+    run(&server, "iam create-group --group-name staff", 0);
+    run(
+        &server,
+        "iam add-user-to-group --group-name staff --user-name dana",
+        0,
+    );
+    put_policy(
+        &server,
+        "group staff",
+        "tidy",
+        &policy(&allow("s3:DeleteObject", "office/tmp/*")),
+    );
+    let mut from_home = allow("s3:GetObject", "office/*");
+    from_home["Condition"] = json!({"IpAddress": {"aws:SourceIp": "192.0.2.0/24"}});
+    let mut denial = allow("s3:*", "office/hr/*");
+    denial["Effect"] = "Deny".into();
+    put_policy(
+        &server,
+        "user dana",
+        "own",
+        &policy(&json!([from_home, denial])),
+    );
+
+    assert_eq!(
+        rows(&run(&server, "access office/tmp/a", 0)),
+        [
+            "dana  list,read,write,delete write",
+            "dana tmp/a read inline_policy",
+            "dana tmp/a delete inline_policy",
+            "root tmp/a list,read,write,delete root",
+        ]
+    );
+    assert_eq!(
+        rows(&run(&server, "access office/hr/a --user dana", 0)),
+        ["dana  list write"]
+    );
+    let obstacle = run(&server, "access office", 0)["grants"][0]["obstacle"].to_string();
+    assert!(
+        obstacle.contains("office/hr/*: denied by identity policy own"),
+        "{obstacle}"
+    );
+
+    let remaining = run(&server, "revoke dana office", 0)["access"].take();
+    assert_eq!(
+        rows(&remaining),
+        [
+            "dana * read inline_policy",
+            "dana tmp/* delete inline_policy"
+        ]
+    );
+    assert_eq!(remaining["others"][0]["is_conditional"], true);
+    let delete = || dana.send(Request::key("DELETE", "office", "tmp/a")).status;
+    assert_eq!(delete(), 204);
+    for other in remaining["others"].as_array().unwrap() {
+        run(
+            &server,
+            other["removal"]
+                .as_str()
+                .unwrap()
+                .strip_prefix("cairn admin ")
+                .unwrap(),
+            0,
+        );
+    }
+    assert_eq!(delete(), 403);
+    let again = server.admin(&["revoke", "dana", "office"]).stderr;
+    assert!(
+        again.contains("Nothing else lets dana into office/"),
+        "{again}"
+    );
+}
+
+#[test]
+fn grants_of_the_last_release_are_taken_over_unless_they_were_edited() {
+    let (_scratch, options) = serve(1);
+    let server = start_with_objects(&options);
+    run(&server, "iam create-user --user-name ann", 0);
+    let ann = server.add_with_key("ann", &["user", "key-add", "ann"]);
+    let listing = |folder: &str| {
+        let mut statement = allow("s3:ListBucket", BUCKET);
+        statement["Condition"] = json!({"StringLike": {"s3:prefix": format!("{folder}*")}});
+        statement
+    };
+    let objects = |folder: &str| allow("s3:GetObject", &format!("{BUCKET}/{folder}*"));
+    let of_command = policy(&json!([
+        {
+            "Effect": "Allow",
+            "Action": ["s3:GetObject", "s3:GetObjectVersion", "s3:GetObjectTagging"],
+            "Resource": ["arn:aws:s3:::bucket/a/*", "arn:aws:s3:::bucket/b/*"],
+        },
+        {"Effect": "Allow", "Action": ["s3:GetBucketLocation"], "Resource": ["arn:aws:s3:::bucket"]},
+        listing("a/"),
+        listing("b/"),
+    ]));
+    put_policy(&server, "user ann", "cairn-grants", &of_command);
+    let of_form = policy(&json!([
+        listing("c/"),
+        objects("c/"),
+        allow("s3:GetBucketLocation", BUCKET)
+    ]));
+    put_policy(&server, "user ann", "bucket-bucket", &of_form);
+    let mut shared = [listing("d"), objects("d"), listing("e/"), objects("e/")];
+    for statement in &mut shared {
+        statement["Principal"] = json!({"AWS": "arn:aws:iam::000000000000:user/ann"});
+    }
+    shared[3]["Sid"] = "Edited".into();
+    let document = policy(&json!(shared)).to_string();
+    server
+        .root()
+        .send(
+            Request::new("PUT", "/bucket")
+                .query("policy", "")
+                .body(document),
+        )
+        .ok();
+    let keys = ["a/x", "b/x", "c/x", "d2/x", "e/x"];
+    for key in keys {
+        server.root().send(Request::key("PUT", BUCKET, key)).ok();
+    }
+    let reads = || keys.map(|key| ann.send(Request::key("GET", BUCKET, key)).status);
+    let reads_version = || {
+        ann.send(Request::key("GET", BUCKET, "b/x").query("versionId", "null"))
+            .status
+    };
+
+    let edited = ["ann e/* list bucket_policy", "ann e/* read bucket_policy"];
+    let listed = rows(&run(&server, "access --user ann", 0));
+    assert_eq!(
+        listed[..4],
+        ["a/", "b/", "c/", "d"].map(|folder| format!("ann {folder} list,read read"))
+    );
+    assert_eq!(listed[4..], edited);
+    assert_eq!(reads(), [200; 5]);
+    run(&server, "revoke ann bucket/a", 0);
+    assert_eq!(reads(), [403, 200, 200, 200, 200]);
+    assert_eq!(reads_version(), 200);
+    run(&server, "grant ann bucket/b", 0);
+    assert_eq!(reads_version(), 403);
+    assert_eq!(rows(&run(&server, "revoke ann", 0)["access"]), edited);
+    assert_eq!(reads(), [403, 403, 403, 403, 200]);
+}
+
+#[test]
+fn provisioning_edits_the_same_list() {
+    let (scratch, options) = serve(1);
+    let server = Server::start(&options);
+    let provision = |grants: Value| {
+        let user = json!({"id": "bob", "access_key": "bob-key", "secret_key": "a-long-secret"});
+        let path = scratch.path().join("store.json");
+        let file = json!({"users": [user], "buckets": ["office"], "grants": grants});
+        std::fs::write(&path, file.to_string()).unwrap();
+        server.admin(&["provision", path.to_str().unwrap()])
+    };
+    let misspelt = provision(json!([{"user": "bob", "bucket": "ofice"}])).stderr;
+    assert!(
+        misspelt.contains("bucket ofice does not exist"),
+        "{misspelt}"
+    );
+    let grant = |number| json!({"user": "bob", "bucket": "office", "folder": format!("{number}"), "access": "write"});
+    let many: Value = (0..40).map(grant).collect();
+    assert!(
+        provision(many)
+            .stdout
+            .contains("bob may read and write office/39/")
+    );
+    assert!(
+        provision(json!([grant(7)]))
+            .stdout
+            .contains("bob may already")
+    );
+    let bob = server.root().with_key("bob-key", "a-long-secret");
+    let put = || bob.send(Request::key("PUT", "office", "7/x")).status;
+    assert_eq!(put(), 200);
+    provision(json!([{"user": "bob", "bucket": "office", "folder": "7", "absent": true}]));
+    assert_eq!(put(), 403);
+    assert_eq!(rows(&run(&server, "access --user bob", 0)).len(), 39);
 }
 
 #[test]

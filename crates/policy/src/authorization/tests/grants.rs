@@ -43,12 +43,24 @@ fn decisions(identity: &Identity, path: &str, acl: &str) -> Vec<(Action, bool)> 
             (action, decide(&request).is_allowed())
         })
     };
-    s3_action_names().map(Action::new).flat_map(decide_both).collect()
+    s3_action_names()
+        .map(Action::new)
+        .flat_map(decide_both)
+        .collect()
 }
 
 #[test]
 fn grant_decides_like_its_statements() {
-    for folder in ["", "a/", "a/b/", "*/", "?/", "${aws:username}/", "日本 €/", "/"] {
+    for folder in [
+        "",
+        "a/",
+        "a/b/",
+        "*/",
+        "?/",
+        "${aws:username}/",
+        "日本 €/",
+        "/",
+    ] {
         for level in [Level::Read, Level::Write] {
             let mut case = Case::user(OWNER);
             let held = &mut case.permissions.grants;
@@ -93,7 +105,11 @@ fn all_allowing_rules_are_found_unless_one_denies() {
     let case = granted(1).with(everything()).naming("Allow", "*");
     assert!(matches!(
         case.with_request(GET, allowing_rules).as_slice(),
-        [AllowReason::IdentityPolicy(_), AllowReason::Grant(_), AllowReason::BucketPolicy(_)]
+        [
+            AllowReason::IdentityPolicy(_),
+            AllowReason::Grant(_),
+            AllowReason::BucketPolicy(_)
+        ]
     ));
     let to_account = granted(1).naming("Allow", OWNER);
     assert_eq!(to_account.with_request(GET, allowing_rules).len(), 1);
@@ -117,5 +133,9 @@ fn best_case_leaves_open_only_what_the_sender_can_choose() {
     assert!(reads_at_best("Allow", "StringEquals", "aws:UserAgent"));
     assert!(reads_at_best("Deny", "StringNotEquals", "aws:UserAgent"));
     assert!(!reads_at_best("Allow", "StringEquals", "aws:username"));
-    assert!(!reads_at_best("Deny", "StringNotEquals", "aws:PrincipalTag/team"));
+    assert!(!reads_at_best(
+        "Deny",
+        "StringNotEquals",
+        "aws:PrincipalTag/team"
+    ));
 }

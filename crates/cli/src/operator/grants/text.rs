@@ -1,0 +1,158 @@
+//! Text output of the list of grants, and of all else that lets people in.
+
+use std::collections::BTreeSet;
+
+use cairn_admin::grants::{Access, Grant, OtherAccess, Person, Right, shell_word};
+
+use crate::text::Table;
+
+/// Maximum number of commands for single grants below a table.
+const REVOCATIONS_MAX: usize = 10;
+
+const INCOMPLETE: &str = "The list is incomplete, because the check took too long or failed. Name one user and one bucket with `cairn admin access BUCKET --user NAME`.";
+
+/// Row of the table, for a grant or for other access.
+struct Row {
+    who: String,
+    place: String,
+    can: String,
+    source: String,
+    removal: Option<String>,
+}
+
+/// Returns the listing of `cairn admin access`.
+pub(super) fn listing(access: &Access) -> String {
+    let rows = rows(access);
+    let mut parts = vec![if rows.is_empty() {
+        "no access".to_owned()
+    } else {
+        table(&rows)
+    }];
+    parts.push(Vec::from_iter(access.grants.iter().filter_map(obstacle)).join("\n"));
+    let has_many = access.grants.len() > REVOCATIONS_MAX;
+    let skipped = if has_many { access.grants.len() } else { 0 };
+    let commands: BTreeSet<&str> = rows
+        .iter()
+        .skip(skipped)
+        .filter_map(|row| row.removal.as_deref())
+        .collect();
+    let general = has_many.then_some("cairn admin revoke WHO WHERE");
+    let commands = Vec::from_iter(general.into_iter().chain(commands));
+    if !commands.is_empty() {
+        parts.push(format!("To take access away:\n  {}", commands.join("\n  ")));
+    }
+    if access.has_object_acls {
+        parts.push(
+            "Single objects can also be open through their ACLs. To check one, name its key."
+                .to_owned(),
+        );
+    }
+    parts.extend(access.is_incomplete.then(|| INCOMPLETE.to_owned()));
+    parts.retain(|part| !part.is_empty());
+    parts.join("\n\n")
+}
+
+/// Describes what still lets a person into `place`, with the commands that end it.
+pub(super) fn remaining(who: &Person, place: &str, access: &Access) -> String {
+    let mut lines = Vec::new();
+    for row in rows(access)
+        .into_iter()
+        .filter(|row| !row.can.is_empty() || who.is_suspended)
+    {
+        let Row {
+            who,
+            place,
+            can,
+            source,
+            removal,
+        } = row;
+        let can = if can.is_empty() {
+            "use".to_owned()
+        } else {
+            can.replace(',', ", ")
+        };
+        lines.push(format!("{who} can still {can} {place} through {source}"));
+        lines.extend(removal.map(|command| format!("  to end that: {command}")));
+    }
+    if access.is_incomplete {
+        lines.push(INCOMPLETE.to_owned());
+    } else if lines.is_empty() {
+        lines.push(format!("Nothing else lets {who} into {place}."));
+    }
+    lines.join("\n")
+}
+
+/// Returns a line about the rule that cancels a grant or a part of it.
+pub(super) fn obstacle(grant: &Grant) -> Option<String> {
+    let obstacle = grant.obstacle.as_ref()?;
+    Some(format!(
+        "In spite of the grant to {} for {}: {obstacle}",
+        grant.who,
+        grant.place()
+    ))
+}
+
+/// Returns the arguments of `grant` and `revoke` that name a grant.
+pub(super) fn arguments(grant: &Grant) -> String {
+    let Grant {
+        who,
+        bucket,
+        folder,
+        ..
+    } = grant;
+    format!(
+        "{} {}",
+        shell_word(who.reference()),
+        shell_word(&format!("{bucket}/{folder}"))
+    )
+}
+
+fn rows(access: &Access) -> Vec<Row> {
+    let of_grant = |grant: &Grant| Row {
+        who: name(&grant.who),
+        place: grant.place(),
+        can: rights(&grant.can),
+        source: format!("a grant to {}", grant.level.verbs()),
+        removal: Some(format!("cairn admin revoke {}", arguments(grant))),
+    };
+    let of_other = |other: &OtherAccess| {
+        let paths = other
+            .paths
+            .iter()
+            .map(|path| format!("{}/{path}", other.bucket));
+        let limit = if other.is_conditional {
+            ", under conditions"
+        } else {
+            ""
+        };
+        Row {
+            who: name(&other.who),
+            place: Vec::from_iter(paths).join(", "),
+            can: rights(&other.can),
+            source: format!("{}{limit}", other.source),
+            removal: other.removal.clone(),
+        }
+    };
+    let grants = access.grants.iter().map(of_grant);
+    grants.chain(access.others.iter().map(of_other)).collect()
+}
+
+fn table(rows: &[Row]) -> String {
+    let table = Table::of(rows)
+        .column("WHO", |row| &row.who)
+        .column("WHERE", |row| &row.place)
+        .column("CAN", |row| &row.can)
+        .column("THROUGH", |row| &row.source);
+    table.finish().trim_end().to_owned()
+}
+
+fn name(who: &Person) -> String {
+    format!(
+        "{who}{}",
+        if who.is_suspended { " (suspended)" } else { "" }
+    )
+}
+
+fn rights(can: &[Right]) -> String {
+    Vec::from_iter(can.iter().map(Right::to_string)).join(",")
+}

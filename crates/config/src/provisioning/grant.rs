@@ -1,0 +1,45 @@
+//! Reads a grant of a provisioning file.
+
+use cairn_admin::access::GrantSpec;
+use cairn_admin::grants::{self, GrantError, Level};
+use cairn_admin::provision::Declaration;
+
+use crate::document::{Field, Fields, Mistake, Schema};
+
+pub(super) const SCHEMA: Schema = Schema {
+    subject: "a grant",
+    keys: &["user", "bucket", "folder", "access", "absent"],
+    aliases: &[],
+};
+
+pub(super) fn read(fields: &Fields<'_>) -> Result<Declaration, Mistake> {
+    let parse_level = |text: &str| Level::parse(&text.to_ascii_lowercase()).ok_or("read or write");
+    let level = fields.optional("access", |field| field.parse(parse_level))?;
+    let mut spec = GrantSpec {
+        user: fields.required("user")?.word()?.to_owned(),
+        bucket: fields.required("bucket")?.word()?.to_owned(),
+        folder: fields
+            .optional("folder", Field::text)?
+            .unwrap_or_default()
+            .to_owned(),
+        level: level.unwrap_or(Level::Read),
+    };
+    let place = spec.place().map_err(|error| {
+        let is_of_folder = matches!(
+            error,
+            GrantError::Invalid {
+                field: grants::Field::Folder,
+                ..
+            }
+        );
+        fields.mistake(
+            Some(if is_of_folder { "folder" } else { "bucket" }),
+            error.to_string(),
+        )
+    })?;
+    spec.folder = place.folder;
+    Ok(match fields.optional("absent", Field::boolean)? {
+        Some(true) => Declaration::AbsentGrant(spec),
+        _ => Declaration::Grant(spec),
+    })
+}
