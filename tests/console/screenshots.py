@@ -37,10 +37,12 @@ def give_access(page: Page) -> None:
     page.goto("objects?bucket=reports&prefix=finance/")
     page.get_by_role("link", name="Give access", exact=True).click()
     page.get_by_role("radio", name="maria").click()
+    page.get_by_label("Read and write").check()
     save(page, "give-access", 660)
     page.get_by_role("button", name="Save", exact=True).click()
-    page.get_by_role("link", name="Who can read now").click()
-    save(page, "access", 710)
+    page.goto("object?bucket=reports&key=finance/revenue.csv")
+    page.get_by_role("link", name="Who has access").click()
+    save(page, "access", 760)
 
 
 def find_a_fault(page: Page, cluster: Cluster) -> None:

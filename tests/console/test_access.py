@@ -1,22 +1,18 @@
-"""Giving access, the policy editor, and the list of a bucket's readers."""
+"""Giving access, the list of who has it, taking it away, and the editor of a bucket's policy."""
 
 import json
+import re
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 from urllib.parse import quote
 
 import pytest
 from botocore.exceptions import ClientError
-from browsing import Browsers, check_page, notice, press, refusal, shown_command, sign_in
+from browsing import Browsers, check_page, confirm, notice, press, refusal, shown_command, sign_in
 from editing import fill, propose, review, save
 from playwright.sync_api import Locator, Page, expect
 from servers import DevServer, unique
 from visitor import Visitor
-
-SUBMIT_AT_ONCE = """(button, prefixes) => Promise.all(prefixes.map(async (prefix) => {
-    const body = new URLSearchParams(new FormData(button.form));
-    body.set("prefix", prefix);
-    return (await fetch(button.form.action, {method: "POST", body})).status;
-}))"""
 
 
 def reading(path: str, **members: Any) -> dict[str, Any]:
@@ -31,9 +27,18 @@ def stored_statements(s3: Any, bucket: str) -> list[dict[str, Any]]:
     return json.loads(s3.get_bucket_policy(Bucket=bucket)["Policy"])["Statement"]
 
 
-def readable_by(page: Page, name: str) -> Locator:
-    rows = page.get_by_role("table", name="Who can read now").get_by_role("row")
-    return rows.filter(has=page.get_by_role("cell", name=name, exact=True)).get_by_role("cell").nth(1)
+def rows_of(page: Page, name: str) -> Locator:
+    rows = page.get_by_role("table", name="Access").get_by_role("row")
+    return rows.filter(has=page.get_by_role("rowheader", name=name, exact=True))
+
+
+def answer(page: Page, question: str) -> Locator:
+    return page.get_by_role("term").filter(has_text=question).locator("+ dd")
+
+
+def remove(page: Page, row: Locator) -> None:
+    row.get_by_role("button", name="Remove").click()
+    confirm(page)
 
 
 def assert_denied(call: Any, **arguments: str) -> None:
@@ -53,10 +58,8 @@ def test_colleague_gets_a_prefix_in_three_clicks(
     page.get_by_role("radio", name=colleague.name).click()
     press(page, "Save")
 
-    expect(
-        page.get_by_text(f"Lets the user {colleague.name} read objects under s3://{bucket}/reports/.")
-    ).to_be_visible()
-    expect(page.get_by_text("still cannot read")).to_have_count(0)
+    expect(rows_of(page, colleague.name)).to_contain_text("Grant to read")
+    expect(page.get_by_text("full effect")).to_have_count(0)
     client = server.client("s3", colleague)
     assert client.get_object(Bucket=bucket, Key="reports/q3.txt")["Body"].read() == b"figures"
     assert_denied(client.get_object, Bucket=bucket, Key="salaries/all.txt")
@@ -76,25 +79,29 @@ def test_colleague_gets_a_prefix_in_three_clicks(
 def test_page_of_a_user_gives_and_shows_access(
     page: Page, server: DevServer, s3: Any, bucket: str, create: Any
 ) -> None:
-    person, other = create(server), server.iam_user()
+    person = create(server)
+    other = server.iam_user()
     s3.put_bucket_policy(Bucket=bucket, Policy=policy_of(reading(f"{bucket}/other/*", Principal={"AWS": other.arn})))
     page.goto(address := f"identity?kind=user&name={person.name}")
-    page.get_by_label("Bucket to share").select_option(bucket)
+    page.get_by_label("Bucket", exact=True).select_option(bucket)
     press(page, "Give access")
-    fill(page, {"Prefix": "reports/"})
+    fill(page, {"Folder (optional)": "reports"})
     press(page, "Save")
     expect(notice(page)).to_have_text(f"Gave {person.name} read access to s3://{bucket}/reports/.")
-    server.client("s3", person).list_objects_v2(Bucket=bucket, Prefix="reports/")
+    client = server.client("s3", person)
+    client.list_objects_v2(Bucket=bucket, Prefix="reports/")
+    assert_denied(client.list_objects_v2, Bucket=bucket, Prefix="reports-secret/")
 
     page.goto(address)
-    shares = page.get_by_role("region", name="Shared buckets")
-    expect(shares).to_contain_text(f"read objects under s3://{bucket}/reports/")
-    expect(shares).not_to_contain_text("other/")
+    expect(page.get_by_role("region", name="Access", exact=True)).not_to_contain_text(f"{bucket}/other/")
     check_page(page)
+    remove(page, rows_of(page, f"{bucket}/reports/"))
+    expect(page.get_by_text(f"lets {person.name} into {bucket}/")).to_be_visible()
+    assert_denied(client.list_objects_v2, Bucket=bucket, Prefix="reports/")
     without_policies = server.iam_user([{"Effect": "Allow", "Action": ["iam:*", "s3:List*"], "Resource": "*"}])
-    reply = Visitor(server, without_policies).get(address)
+    reply = Visitor(server, without_policies).get(f"identity?kind=user&name={other.name}")
     assert reply.status == 200
-    assert bucket not in reply.text
+    assert f"{bucket}/other/" not in reply.text
 
 
 def test_closed_folder_names_only_the_folders_that_the_person_may_open(server: DevServer, s3: Any, bucket: str) -> None:
@@ -105,7 +112,9 @@ def test_closed_folder_names_only_the_folders_that_the_person_may_open(server: D
     s3.put_bucket_policy(
         Bucket=bucket, Policy=policy_of(listing("merger/public/*", "team/plans/*", Principal={"AWS": other.arn}))
     )
+    server.admin("grant", person.name, f"{bucket}/a*b")
     text = Visitor(server, person).get(f"objects?bucket={bucket}").text
+    assert ">a*b/<" in text
     assert f">home/{person.name}/<" in text
     assert ">team/<" in text
     assert "merger" not in text
@@ -129,28 +138,32 @@ def test_wildcards_in_a_prefix_open_nothing_else(page: Page, server: DevServer, 
     page.goto(f"give-access?bucket={bucket}&prefix={quote(prefix)}")
     fill(page, {"Name or ARN": person.arn, "Read and write": True})
     press(page, "Save")
-    saved = stored_statements(s3, bucket)
-    s3.delete_bucket_policy(Bucket=bucket)
-    server.shell(shown_command(page))
-    assert stored_statements(s3, bucket) == saved
+    line = shown_command(page)
+    check_page(page)
+    remove(page, rows_of(page, person.name))
+    server.shell(line)
     client = server.client("s3", person)
     client.put_object(Bucket=bucket, Key=f"{prefix}new")
     assert client.list_objects_v2(Bucket=bucket, Prefix=prefix)["KeyCount"] == 1
     for special in ("*", "?"):
         assert_denied(client.put_object, Bucket=bucket, Key=prefix.replace(special, "x"))
         assert_denied(client.list_objects_v2, Bucket=bucket, Prefix=prefix.replace(special, "x"))
-    check_page(page)
 
 
-def test_concurrent_grants_are_stored_or_refused(page: Page, server: DevServer, s3: Any, bucket: str) -> None:
-    page.goto(f"give-access?bucket={bucket}")
-    fill(page, {"Name or ARN": server.iam_user().name})
-    prefixes = [f"{number}/" for number in range(12)]
-    statuses = page.get_by_role("button", name="Save").evaluate(SUBMIT_AT_ONCE, prefixes)
-    assert set(statuses) <= {200, 409}
-    accepted = [prefix for prefix, status in zip(prefixes, statuses, strict=True) if status == 200]
-    granted = {one["Resource"] for one in stored_statements(s3, bucket) if one["Action"] == "s3:GetObject"}
-    assert granted == {f"arn:aws:s3:::{bucket}/{prefix}*" for prefix in accepted}
+def test_concurrent_grants_are_all_stored(server: DevServer, bucket: str) -> None:
+    name = server.iam_user().name
+    cookies = Visitor(server, server.root).cookies
+
+    def give(folder: str) -> int:
+        visitor = Visitor(server, cookies=cookies)
+        visitor.get("no-such-page")
+        return visitor.send("POST", f"give-access?bucket={bucket}", {"name": name, "prefix": folder}).status
+
+    folders = [f"写真 {number}/" for number in range(6)]
+    with ThreadPoolExecutor(len(folders)) as pool:
+        assert set(pool.map(give, folders)) == {303}
+    text = Visitor(server, cookies=cookies).get(f"access?bucket={bucket}&who={name}").text
+    assert all(f">{folder}<" in text for folder in folders)
 
 
 @pytest.mark.full
@@ -159,25 +172,42 @@ def test_grant_that_a_denial_overrides_is_reported(page: Page, server: DevServer
     page.goto(f"give-access?bucket={bucket}")
     fill(page, {"Name or ARN": "nobody-here"})
     press(page, "Save")
-    expect(refusal(page)).to_contain_text("no user or role “nobody-here”")
+    expect(refusal(page)).to_contain_text(re.compile("^Name: .*nobody-here"))
     fill(page, {"Name or ARN": person.name})
     press(page, "Save")
     expect(notice(page)).to_contain_text(person.name)
-    expect(page.get_by_text("still cannot read")).to_be_visible()
+    expect(page.get_by_text("does not have its full effect")).to_be_visible()
 
 
-def test_readers_follow_from_all_policies(page: Page, server: DevServer, s3: Any, bucket: str) -> None:
-    named, stranger = server.iam_user(), server.iam_user()
-    at_home = server.iam_user([reading(f"{bucket}/home/${{aws:username}}/*")])
-    grant = reading(f"{bucket}/*", Principal={"AWS": named.arn})
-    s3.put_bucket_policy(
-        Bucket=bucket, Policy=policy_of(grant, reading(f"{bucket}/secret/*", Effect="Deny", Principal="*"))
-    )
-    page.goto(f"access?bucket={bucket}")
-    expect(readable_by(page, named.name)).to_have_text("All objects, except secret/*")
-    expect(readable_by(page, at_home.name)).to_have_text(f"home/{at_home.name}/*")
-    expect(readable_by(page, stranger.name)).to_have_count(0)
-    expect(readable_by(page, "Everybody, without signing in")).to_have_count(0)
+def test_one_screen_shows_who_can_delete_a_file_and_takes_that_away(
+    page: Page, server: DevServer, s3: Any, bucket: str
+) -> None:
+    key = "reports/q3.txt"
+    s3.put_object(Bucket=bucket, Key=key)
+    anna = server.iam_user(name=unique("anna"))
+    boris = server.iam_user(name=unique("boris"))
+    dana = server.iam_user([reading(f"{bucket}/reports/*", Action="s3:DeleteObject")], name=unique("dana"))
+    server.admin("grant", anna.name, f"{bucket}/reports")
+    server.admin("grant", anna.name, f"{bucket}/reports-secret", "--write")
+    server.admin("grant", dana.name, bucket, "--write")
+    form = {"name": boris.name, "prefix": "reports", "level": "write"}
+    assert Visitor(server, server.root).send("POST", f"give-access?bucket={bucket}", form).status == 303
+
+    page.goto(f"object?bucket={bucket}&key={key}")
+    page.get_by_role("link", name="Who has access").click()
+    expect(answer(page, "Can delete")).to_contain_text(re.compile(f"{boris.name}.*{dana.name}"))
+    expect(answer(page, "Can delete")).not_to_contain_text(anna.name)
+    expect(answer(page, "Can read")).to_contain_text(anna.name)
+
+    remove(page, rows_of(page, boris.name))
+    expect(page.get_by_text(f"Nothing else lets {boris.name} into {bucket}/{key}.")).to_be_visible()
+    remove(page, rows_of(page, dana.name).filter(has_text="Grant"))
+    expect(page.get_by_role("status").filter(has_text="still has access")).to_contain_text("Policy rights: delete")
+    remove(page, rows_of(page, dana.name))
+    expect(page.get_by_text(f"Nothing else lets {dana.name}")).to_be_visible()
+    for person in (anna, boris, dana):
+        expect(answer(page, "Can delete")).not_to_contain_text(person.name)
+        assert_denied(server.client("s3", person).delete_object, Bucket=bucket, Key=key)
 
 
 @pytest.mark.full
@@ -187,15 +217,15 @@ def test_owner_learns_no_names_without_the_right_to_list_users(browsers: Browser
     reader = server.iam_user([reading(f"{bucket}/*")])
     page = browsers.open(server, owner)
     page.goto(f"access?bucket={bucket}")
-    expect(readable_by(page, owner.name)).to_have_text("All objects")
-    expect(page.get_by_text("Further users or roles can read")).to_be_visible()
+    expect(rows_of(page, owner.name)).to_contain_text("Owns the bucket")
+    expect(page.get_by_text("no permission to see")).to_be_visible()
     assert reader.name not in page.content()
     page.goto(f"give-access?bucket={bucket}")
     expect(page.get_by_label("Name or ARN")).to_be_visible()
     assert reader.name not in page.content()
 
 
-def test_readers_show_no_keys_of_other_buckets(server: DevServer, s3: Any, bucket: str) -> None:
+def test_list_shows_no_keys_of_other_buckets(server: DevServer, s3: Any, bucket: str) -> None:
     person = server.iam_user([reading("elsewhere-*/merger/*.pdf")])
     s3.put_bucket_policy(Bucket=bucket, Policy=policy_of(reading(f"{bucket}/*.pdf", Principal={"AWS": person.arn})))
     text = Visitor(server, server.root).get(f"access?bucket={bucket}").text
@@ -221,13 +251,13 @@ def test_prefix_longer_than_a_key_is_rejected(server: DevServer, bucket: str) ->
 
 
 def test_public_access_needs_a_review_and_can_be_removed(page: Page, s3: Any, bucket: str) -> None:
-    page.goto(f"give-access?bucket={bucket}&prefix=site/")
+    page.goto(f"give-access?bucket={bucket}&prefix=site")
     press(page, "Let everybody read…")
     expect(review(page)).to_contain_text("This policy is public")
     with pytest.raises(ClientError, match="NoSuchBucketPolicy"):
         stored_statements(s3, bucket)
     save(page)
-    expect(readable_by(page, "Everybody, without signing in")).to_have_text("site/*")
+    expect(rows_of(page, "Everybody, without signing in")).to_contain_text("site/")
     press(page, "Remove")
     assert stored_statements(s3, bucket) == [reading(f"{bucket}/site/*", Principal="*")]
     save(page)

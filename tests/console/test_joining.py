@@ -42,7 +42,7 @@ def test_new_person_finds_the_bucket_and_works_in_it(
     add(page, unique("maria"), bucket)
     person, card = copy_card(page)
     assert (card["S3 endpoint"], card["Bucket"]) == (server.s3_url, bucket)
-    expect(page.get_by_text("denies some")).to_have_count(0)
+    expect(page.get_by_text("full effect")).to_have_count(0)
 
     assert Visitor(server).sign_in(replace(server.root, access_key=person.name)).status == 403
     theirs = browsers.open(server, replace(person, access_key=person.name))
@@ -77,19 +77,23 @@ def test_commands_of_the_card_work_in_the_folder_only(page: Page, server: Server
 
 
 @pytest.mark.full
-def test_form_leaves_nothing_half_done(page: Page, server: Server, s3: Any, iam: Any, bucket: str) -> None:
+def test_form_leaves_nothing_half_done(page: Page, server: Server, s3: Any, bucket: str) -> None:
     existing, name = server.iam_user(), unique("maria")
     add(page, existing.name, bucket)
-    expect(refusal(page)).to_contain_text("already exists")
-    assert iam.list_user_policies(UserName=existing.name)["PolicyNames"] == []
-    add(page, name, bucket, "*" * 1_000)
-    expect(refusal(page)).to_be_visible()
+    expect(refusal(page)).to_contain_text(existing.name)
+    assert server.admin("access", bucket)["grants"] == []
+    add(page, "Maria Lopez", bucket)
+    expect(refusal(page)).to_have_text("Name: Spaces are not allowed. Try “Maria-Lopez”.")
+    form = {"name": name, "bucket": unique("missing"), "standalone": "on"}
+    assert Visitor(server, server.root).send("POST", "add-person", form).status in (400, 404)
+    add(page, name, bucket, "a" * 1_025)
+    expect(refusal(page)).to_contain_text("Folder: ")
 
     denial = {"Effect": "Deny", "Principal": "*", "Action": "s3:PutObject", "Resource": f"arn:aws:s3:::{bucket}/*"}
     s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Statement": [denial]}))
     page.get_by_label("Folder").fill("")
     press(page, "Add")
-    expect(page.get_by_text("denies some")).to_be_visible()
+    expect(page.get_by_text("full effect")).to_be_visible()
 
 
 @pytest.mark.parametrize("is_operator", [True, pytest.param(False, marks=pytest.mark.full)])
@@ -116,15 +120,14 @@ def test_one_button_ends_keys_sessions_and_links(
 
     assert working() == {True}
     page.goto(f"identity?kind=user&name={person.name}")
-    press(page, "Take access away")
+    expect(page.get_by_role("button", name="Delete", exact=True)).to_have_count(0)
+    press(page, "Lock out")
     confirm(page)
-    expect(notice(page)).to_contain_text("Took all access away")
+    expect(page.get_by_text(f"{person.name} is locked out")).to_be_visible()
     expect(page.locator("#notice code")).to_be_hidden()
     assert working() == {False}
-    if is_operator:
-        press(page, "Resume")
-    press(page, "Create key")
-    assert working() == {False}
+    press(page, "Let back in" if is_operator else f"Activate {person.access_key}")
+    assert page.request.get(links[0]).ok
 
 
 @pytest.mark.full
@@ -134,11 +137,11 @@ def test_sharing_stops_for_one_person_only(page: Page, server: Server, s3: Any, 
         return {"Effect": effect, "Principal": {"AWS": named}, "Action": "s3:GetObject", "Resource": resource}
 
     person, other = server.user(), server.iam_user()
-    grants = [statement("Allow", person.arn), statement("Allow", [person.arn, other.arn])]
+    shared = statement("Allow", [person.arn, other.arn])
     denial = statement("Deny", person.arn)
-    s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Statement": [*grants, denial]}))
+    s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Statement": [shared, denial]}))
     page.goto(f"identity?kind=user&name={person.name}")
-    press(page, f"Stop sharing {bucket}")
+    page.get_by_role("row", name=bucket).get_by_role("button", name="Remove").click()
     confirm(page)
     expect(notice(page)).to_contain_text(f"Removed {person.name}")
     kept = json.loads(s3.get_bucket_policy(Bucket=bucket)["Policy"])["Statement"]

@@ -56,7 +56,7 @@ def test_change_is_offered_to_maintainers_and_audited(start_server: Callable[...
         reply = observer.get(address)
         assert (reply.status, "change-cluster" in reply.text) == (200, False), address
     assert "change-cluster" in maintainer.get("cluster").text
-    assert maintainer.send("POST", "create-identity?kind=user", {"name": "ann", "type": "standalone"}).status == 403
+    assert maintainer.send("POST", "add-person", {"name": "ann", "standalone": "on"}).status == 403
     assert maintainer.send("POST", "change-cluster?action=pause_repair").status == 303
 
     wait_until(lambda: "is_paused" in log.read_text(), "the change is recorded")

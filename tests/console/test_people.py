@@ -35,13 +35,22 @@ def follow(page: Page, name: str) -> None:
     settle(page)
 
 
-def create(page: Page, kind: str, name: str, *, standalone: bool = False) -> None:
-    page.goto(f"people?kind={kind}")
-    unfold(page, f"New {kind}")
+def create_group(page: Page, name: str) -> None:
+    page.goto("people?kind=group")
+    unfold(page, "New group")
     field(page, "Name").fill(name)
-    if standalone:
-        page.get_by_role("radio", name="Standalone user").check()
     press(page, "Create")
+
+
+def add_person(page: Page, name: str, *, standalone: bool = False) -> None:
+    """Creates a user with a key and without a grant."""
+    page.goto("people")
+    follow(page, "Add a person")
+    field(page, "Name").fill(name)
+    main(page).get_by_label("Bucket", exact=True).evaluate("(field) => (field.value = '')")
+    if standalone:
+        page.get_by_role("checkbox", name="Standalone user").check()
+    press(page, "Add")
 
 
 def pick(page: Page, menu: str, value: str, button: str) -> None:
@@ -86,11 +95,10 @@ def post(page: Page, server: Server, url: str, **fields: str) -> int:
 
 def test_new_user_gets_rights_through_a_group(page: Page, server: Server, iam: Any, bucket: str) -> None:
     user, group = unique("dana"), unique("readers")
-    create(page, "group", group)
+    create_group(page, group)
     expect(main(page)).not_to_contain_text("AmazonSQS")
     pick(page, "Policy", READ_ONLY, "Attach")
-    create(page, "user", user)
-    press(page, "Create key")
+    add_person(page, user)
     client = server.client("s3", new_key(page))
     follow(page, "Done")
     assert verdicts(page, bucket) == [False] * 5
@@ -195,21 +203,21 @@ def test_only_allowed_changes_are_offered_and_others_are_refused(browsers: Brows
     other = server.iam_user([allow("s3:GetObject")])
     query = f"?kind=user&name={other.name}"
     page.goto(f"people?search={other.name}")
-    expect(main(page).get_by_text("New user")).to_have_count(0)
+    expect(main(page).get_by_text("Add a person")).to_have_count(0)
     follow(page, other.name)
     expect(main(page).get_by_role("button")).to_have_text(["", "Attach"])
     expect(main(page).get_by_role("option")).to_have_text(["Choose…", "AmazonS3ReadOnlyAccess (built in)"])
 
     for route, fields in [
         ("attach-policy", {"item": ADMINISTRATOR}),
-        ("create-identity", {"name": unique("user"), "type": "standalone"}),
-        ("create-identity", {"name": unique("user")}),
+        ("add-person", {"name": unique("user"), "standalone": "on"}),
+        ("create-group", {"name": unique("group")}),
         ("create-key", {}),
         ("set-key-status", {"key": other.access_key, "status": "Inactive"}),
         ("delete-key", {"key": other.access_key}),
         ("delete-inline-policy", {"item": "rights"}),
         ("policy", {"name": "more", "document": json.dumps(reading("*")), "save": "on"}),
-        ("suspend-user", {}),
+        ("restore-access", {}),
         ("revoke-access", {}),
         ("add-person", {"name": unique("user")}),
         ("delete-identity", {}),
@@ -253,11 +261,11 @@ def test_editor_keeps_input_and_overwrites_nothing_unnoticed(page: Page, server:
 @pytest.mark.full
 def test_operator_manages_a_standalone_user(page: Page, server: Server) -> None:
     name = unique("-alice")
-    create(page, "user", "not a name", standalone=True)
+    add_person(page, "not a name", standalone=True)
     expect(refusal(page)).to_be_visible()
     expect(field(page, "Name")).to_have_value("not a name")
     field(page, "Name").fill(name)
-    press(page, "Create")
+    press(page, "Add")
     key = new_key(page)
     check_page(page)
     follow(page, "Done")
@@ -267,11 +275,11 @@ def test_operator_manages_a_standalone_user(page: Page, server: Server) -> None:
     assert server.admin("user", "show", "--", name)["display_name"] == "<b>Alice</b>"
     assert "up to date" in server.shell(shown_command(page))
 
-    press(page, "Suspend")
+    press(page, "Lock out")
     confirm(page)
     suspension = shown_command(page)
     assert not is_accepted(server, key)
-    press(page, "Resume")
+    press(page, "Let back in")
     server.client("s3", key).create_bucket(Bucket=(bucket := unique("own")))
     assert verdicts(page, bucket) == [True] * 5
     check_page(page)
@@ -279,7 +287,7 @@ def test_operator_manages_a_standalone_user(page: Page, server: Server) -> None:
     assert verdicts(page, bucket) == [False] * 5
 
     page.goto(f"people?search={key.access_key}")
-    expect(page.get_by_role("row", name="Suspended")).to_contain_text("<b>Alice</b>")
+    expect(page.get_by_role("row", name="Locked out")).to_contain_text("<b>Alice</b>")
     follow(page, name)
     press(page, "Delete")
     confirm(page)
@@ -350,7 +358,7 @@ def test_account_sees_only_its_users_and_the_operator_sees_all(page: Page, brows
     account = server.admin("account", "add", unique("acme"))
     owner, namesake = Person("acme", account["access_key"], account["secret_key"]), server.iam_user()
     own = browsers.open(server, owner)
-    create(own, "user", namesake.name)
+    add_person(own, namesake.name)
     own.goto("people")
     expect(own.get_by_role("rowheader")).to_have_text([namesake.name])
     own.goto("my-keys")
@@ -365,8 +373,9 @@ def test_account_sees_only_its_users_and_the_operator_sees_all(page: Page, brows
     press(page, f"Delete {key.access_key}")
     confirm(page)
     assert not is_accepted(server, key)
-    press(page, "Delete")
-    confirm(page)
+    for button in ("Lock out", "Delete"):
+        press(page, button)
+        confirm(page)
     assert server.client("iam", owner).list_users()["Users"] == []
     assert is_accepted(server, namesake)
 
@@ -398,7 +407,7 @@ def test_more_users_than_one_listing_are_paged_and_typed(browsers: Browsers, sta
     follow(page, "Next")
     expect(page.get_by_role("rowheader")).to_have_text(["many-1000"])
 
-    create(page, "group", "last")
+    create_group(page, "last")
     field(page, "User").fill("many-1000")
     press(page, "Add")
     expect(notice(page)).to_contain_text("Added many-1000 to last.")

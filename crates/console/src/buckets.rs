@@ -4,7 +4,7 @@ mod change;
 mod list;
 pub(crate) mod pins;
 
-pub(crate) use list::names;
+pub(crate) use list::choices;
 
 use crate::{Route, routes};
 

@@ -148,6 +148,12 @@ impl Context {
         }
     }
 
+    /// Returns the page in the form's field `back`, or else `usual`.
+    pub(crate) fn back_or(&self, usual: Link) -> Link {
+        let back = Some(self.field("back")).filter(|back| !back.is_empty());
+        back.and_then(Link::parse).unwrap_or(usual)
+    }
+
     /// Returns the error of the submitted form, which the caller must show.
     pub(crate) fn error(&self) -> Option<&PageError> {
         self.is_failure_shown

@@ -17,7 +17,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 documents! {
     /// Error response of IAM, STS or SNS, or result of `DeleteObjects`.
     struct Failures { Error: Vec<Failure> }
-    /// Error response of S3, or one of `Failures`.
+    /// Error response of S3 or of MinIO's admin API, or one of `Failures`.
     struct Failure { Code: String, Message: String, Key: String, ArgumentValue1: Option<String> }
 }
 
@@ -76,11 +76,14 @@ impl PageError {
         Self::new(StatusCode::GATEWAY_TIMEOUT, text::error::timeout())
     }
 
-    /// Converts an error response of S3, IAM, STS or SNS.
+    /// Converts an error response of S3, IAM, STS, SNS or MinIO's admin API.
     pub(crate) fn of_response(response: S3Response) -> Self {
         let document = response.xml().unwrap_or_default();
         let nested = Failures::read_xml(&document).Error.pop();
-        let error = nested.unwrap_or_else(|| Failure::read_xml(&document));
+        let error = match serde_json::from_slice::<serde_json::Value>(&response.body) {
+            Ok(json) => Failure::read(&json),
+            Err(_) => nested.unwrap_or_else(|| Failure::read_xml(&document)),
+        };
         // A copy or a completion reports a late failure with the status 200.
         let status = if response.status.as_u16() < 400 {
             StatusCode::INTERNAL_SERVER_ERROR
@@ -88,7 +91,9 @@ impl PageError {
             response.status
         };
         let message = match (status, error.Message.as_str()) {
-            (StatusCode::FORBIDDEN, "" | "Access Denied") => text::error::denied(),
+            (StatusCode::FORBIDDEN, "" | "Access Denied" | "Access Denied.") => {
+                text::error::denied()
+            }
             (StatusCode::NOT_FOUND, "") => text::error::not_found(),
             (StatusCode::SERVICE_UNAVAILABLE, "") => text::error::unavailable(),
             (_, "") => status.canonical_reason().unwrap_or_default(),

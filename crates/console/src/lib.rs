@@ -23,6 +23,7 @@ mod format;
 mod imports;
 mod layout;
 mod link;
+mod minio;
 mod notice;
 mod objects;
 mod pages;

@@ -1,20 +1,17 @@
-//! The page that gives a person access to a prefix, and its result.
+//! The form that gives a person, or everybody, access to a folder.
 
 use askama::Template;
-use cairn_identity::Directory;
-use cairn_types::name::ObjectKey;
-use serde_json::Value;
+use cairn_admin::grants::{Creation, Level, Place};
+use cairn_policy::Resource;
+use cairn_types::name::BucketName;
 
-use super::grant::Grant;
-use super::meaning::Meaning;
+use super::grants;
 use super::policy::POLICY;
 use super::principals::{Principal, Visibility};
-use super::readers::decide_read;
-use crate::error::sentence;
+use super::public::PublicRead;
 use crate::layout::{BucketTab, Layout};
-use crate::settings::store::Stored;
-use crate::settings::{change, json};
-use crate::{Context, Link, PageError, Response, format, text};
+use crate::settings::change;
+use crate::{Context, Link, PageError, Response, format, people, text};
 
 /// Maximum number of people to choose from. Others are named in a field.
 const CHOICES_MAX: usize = 200;
@@ -48,29 +45,22 @@ impl GivePage<'_> {
     }
 }
 
-#[derive(Template)]
-#[template(path = "access/given.html")]
-struct GivenPage {
-    name: String,
-    /// Whether the gateway lets the person read.
-    is_effective: bool,
-    link_to_send: String,
-    meaning: Meaning,
-    document: String,
-    access: Link,
+/// Whether the person may store a grant with the bucket, or with the users of their account.
+pub(super) async fn is_offered(context: &Context, bucket: &BucketName) -> bool {
+    POLICY.store.may_change(context, bucket).await || people::may_grant_to_users(context).await
 }
 
 pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
-    let stored = changeable_policy(context).await?;
-    let directory = context.services().identities.current().await?;
-    let layout = Layout::bucket(&stored.bucket, BucketTab::Access, text::give::title());
-    if let Some(page) = given(context, &stored, &directory).await? {
-        return layout.render(context, &page).await;
+    let bucket = context.bucket()?;
+    require_list(context, &bucket).await?;
+    if !is_offered(context, &bucket).await {
+        return Err(PageError::denied());
     }
+    let directory = context.services().identities.current().await?;
     let visibility = Visibility::of(context, &directory).await?;
-    let rights = context.bucket_rights(&stored.bucket).await?;
+    let rights = context.bucket_rights(&bucket).await?;
     let mut people = Principal::all(&directory);
-    people.retain(|person| visibility.includes(*person) && !person.is_account_root());
+    people.retain(|person| visibility.includes(*person));
     people.truncate(CHOICES_MAX);
     let page = GivePage {
         context,
@@ -78,95 +68,59 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
             .iter()
             .map(|person| (person.arn(&directory), person.label()))
             .collect(),
-        may_publish: !rights.iam_facts().public_access.block_public_policy,
-        may_add_person: crate::people::may_add(context).await,
+        may_publish: POLICY.store.may_change(context, &bucket).await
+            && !rights.iam_facts().public_access.block_public_policy,
+        may_add_person: people::may_add(context).await,
     };
-    layout.render(context, &page).await
+    Layout::bucket(&bucket, BucketTab::Access, text::give::title())
+        .render(context, &page)
+        .await
 }
 
 pub(super) async fn save(context: &Context) -> Result<Response, PageError> {
-    let stored = changeable_policy(context).await?;
-    let prefix = context
+    let bucket = context.bucket()?;
+    require_list(context, &bucket).await?;
+    let linked = context.query("prefix");
+    let folder = context
         .optional("prefix")
         .unwrap_or(context.field("prefix"));
-    if !prefix.is_empty() {
-        ObjectKey::parse(prefix)
-            .map_err(|error| PageError::invalid(sentence(&error.to_string())))?;
-    }
+    let place = grants::typed_place(bucket.as_str(), folder, linked)?;
     if context.field("step") == "publish" {
-        let policy = Grant::public(&stored.bucket, prefix).added_to(&stored.document)?;
-        let review = change::review(context, &POLICY, &stored, &policy.to_string()).await?;
-        return super::page(context, Some(review)).await;
+        return review_publication(context, &place).await;
     }
-    let directory = context.services().identities.current().await?;
-    let person = chosen(context, &directory)?;
-    let (arn, level) = (person.arn(&directory), context.field("level"));
-    let policy = Grant::personal(&stored.bucket, prefix, &arn, level == "write")
-        .added_to(&stored.document)?;
-    let command = POLICY.store.save(context, &stored, &policy).await?;
-    let result = Link::to("give-access")
-        .with("bucket", &stored.bucket)
-        .with("prefix", prefix)
-        .with("person", arn)
-        .with("level", level);
-    let (name, prefix) = (format::name(person.label()), format::name(prefix));
-    let notice = if level == "write" {
-        text::give::saved_write(name, &stored.bucket, prefix)
-    } else {
-        text::give::saved_read(name, &stored.bucket, prefix)
-    };
-    Ok(context.done(&result, notice, command))
-}
-
-async fn changeable_policy(context: &Context) -> Result<Stored, PageError> {
-    let stored = POLICY.store.read(context, &context.bucket()?).await?;
-    let may_change = POLICY.store.may_change(context, &stored.bucket).await;
-    may_change.then_some(stored).ok_or_else(PageError::denied)
-}
-
-fn chosen<'a>(context: &Context, directory: &'a Directory) -> Result<Principal<'a>, PageError> {
-    let typed = match (context.field("person"), context.field("name").trim()) {
+    let who = match (context.field("person"), context.field("name").trim()) {
         (typed, "") | ("", typed) if !typed.is_empty() => typed,
         _ => return Err(PageError::invalid(text::give::choose())),
     };
-    let found = Principal::find(directory, context.identity()?.account().as_str(), typed);
-    found.ok_or_else(|| PageError::invalid(text::give::unknown(format::name(typed))))
+    let level = grants::typed_level(context);
+    let granted = grants::give(context, who, &place, level, Creation::Never).await?;
+    let name = format::name(&granted.grant.who);
+    let path = format::name(&place);
+    let notice = match (level, granted.previous) {
+        (Level::Write, _) => text::give::saved_write(name, path),
+        (Level::Read, Some(Level::Write)) => text::give::narrowed(name, path),
+        (Level::Read, _) => text::give::saved_read(name, path),
+    };
+    let result = POLICY
+        .link(&bucket)
+        .with("given", &granted.grant.who.arn)
+        .with("folder", &place.folder);
+    let command = grants::grant_command(context, &granted.grant);
+    Ok(context.done(&result, notice, command))
 }
 
-/// Returns the result for the grant in the query, if the policy really has it.
-async fn given(
-    context: &Context,
-    stored: &Stored,
-    directory: &Directory,
-) -> Result<Option<GivenPage>, PageError> {
-    let (bucket, prefix, arn) = (
-        &stored.bucket,
-        context.query("prefix"),
-        context.query("person"),
-    );
-    let grant = Grant::personal(bucket, prefix, arn, context.query("level") == "write");
-    let person = Principal::find(directory, context.identity()?.account().as_str(), arn);
-    let Some(person) = person.filter(|_| grant.is_in(&stored.document)) else {
-        return Ok(None);
-    };
-    let rights = context.bucket_rights(bucket).await?;
-    let decision = decide_read(
-        &rights,
-        Some(&person.identity(context, directory)?),
-        &format!("{prefix}*"),
-    );
-    let document = json::pretty(&grant.added_to(&Value::Null)?);
-    Ok(Some(GivenPage {
-        name: format::name(person.label()),
-        is_effective: person.is_active(directory)
-            && decision.is_some_and(|decision| decision.is_allowed()),
-        link_to_send: context.absolute(
-            &Link::to("objects")
-                .with("bucket", bucket)
-                .with("prefix", prefix),
-        ),
-        meaning: Meaning::of(&document),
-        document,
-        access: POLICY.link(bucket),
-    }))
+/// Fails unless the person may see the bucket's list of access, to which the form leads.
+async fn require_list(context: &Context, bucket: &BucketName) -> Result<(), PageError> {
+    let action = POLICY.store.read_action();
+    context.require(action, Resource::Bucket(bucket)).await
+}
+
+async fn review_publication(context: &Context, place: &Place) -> Result<Response, PageError> {
+    if !POLICY.store.may_change(context, &place.bucket).await {
+        return Err(PageError::denied());
+    }
+    let stored = POLICY.store.read(context, &place.bucket).await?;
+    let policy = PublicRead::new(&place.bucket, &place.folder).added_to(&stored.document)?;
+    let review = change::review(context, &POLICY, &stored, &policy.to_string()).await?;
+    super::page(context, Some(review)).await
 }

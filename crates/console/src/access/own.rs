@@ -48,6 +48,18 @@ pub(crate) async fn keys(
     Ok(with_variables(identity, patterns))
 }
 
+/// Returns the folders of the person's grants in a bucket. Unlike `keys`, they have no wildcards.
+pub(crate) async fn granted_folders(
+    context: &Context,
+    bucket: &BucketName,
+) -> Result<Vec<String>, PageError> {
+    let directory = context.services().identities.current().await?;
+    let principal = principal(context.identity()?, &directory);
+    let grants = principal.iter().flat_map(|own| &own.permissions().grants);
+    let in_bucket = grants.filter(|grant| grant.bucket == bucket.as_str());
+    Ok(in_bucket.map(|grant| grant.folder.clone()).collect())
+}
+
 /// Returns a name for each pattern of buckets in the person's own policies.
 pub(crate) async fn buckets(context: &Context) -> Result<Vec<BucketName>, PageError> {
     let identity = context.identity()?;
@@ -68,7 +80,7 @@ pub(crate) async fn buckets(context: &Context) -> Result<Vec<BucketName>, PageEr
 
 fn with_variables(identity: &Identity, patterns: impl Iterator<Item = String>) -> BTreeSet<String> {
     patterns
-        .flat_map(|pattern| keys_for(&pattern, Some(identity), &identity.subject_arn().name))
+        .flat_map(|pattern| keys_for(&pattern, identity))
         .collect()
 }
 

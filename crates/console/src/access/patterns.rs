@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cairn_policy::Identity;
+use cairn_policy::grants::unescape;
 use cairn_runtime::timer_now;
 use cairn_types::name::BucketName;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::policy::{Statement, statements, unescape};
+use super::policy::{Statement, statements};
 use crate::Document;
 
 /// Time for trying keys or names. Whoever writes a policy can make each decision slow.
@@ -32,10 +33,8 @@ impl Budget {
 
 /// Returns keys that a pattern can match. The variables of a standalone user depend on the kind of the policy, so
 /// both values are tried.
-pub(super) fn keys_for(pattern: &str, identity: Option<&Identity>, name: &str) -> BTreeSet<String> {
-    let Some(identity) = identity else {
-        return [unescape(pattern)].into();
-    };
+pub(super) fn keys_for(pattern: &str, identity: &Identity) -> BTreeSet<String> {
+    let name = identity.subject_arn().name.as_str();
     let values = [
         (name, identity.user_id()),
         (&identity.display_name, identity.id.as_str()),

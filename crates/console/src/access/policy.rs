@@ -83,21 +83,6 @@ pub(super) fn statements(policy: &Value) -> &[Value] {
     json::elements(json::at(policy, STATEMENTS))
 }
 
-/// Returns a pattern that matches only `text`.
-pub(super) fn escape(text: &str) -> String {
-    text.replace('$', "${$}")
-        .replace('*', "${*}")
-        .replace('?', "${?}")
-}
-
-/// Undoes `escape`.
-pub(super) fn unescape(pattern: &str) -> String {
-    pattern
-        .replace("${?}", "?")
-        .replace("${*}", "*")
-        .replace("${$}", "$")
-}
-
 pub(super) fn is_public(name: &BucketName, policy: &Value) -> bool {
     let attachment = Attachment::Bucket { name, is_lax: true };
     Policy::parse(policy.to_string().as_bytes(), attachment).is_ok_and(|policy| policy.is_public())

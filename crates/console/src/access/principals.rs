@@ -1,14 +1,13 @@
 //! Users and roles of the directory, and the person's right to see their names.
 
 use cairn_identity::{
-    DEFAULT_ACCOUNT, Directory, Entity, Group, ManagedPolicy, Role, User, UserKind,
+    DEFAULT_ACCOUNT, Directory, Entity, Group, ManagedPolicy, Permissions, Role, User, UserKind,
 };
 use cairn_policy::user_names::split_tenant;
-use cairn_policy::{Identity, Resource};
 use serde_json::Value;
 
 use super::policy::named_in;
-use crate::{Context, PageError, text};
+use crate::{Context, PageError, people, text};
 
 /// User, root of an account, or role.
 #[derive(Clone, Copy)]
@@ -26,17 +25,11 @@ pub(super) struct Visibility {
 }
 
 impl<'a> Principal<'a> {
-    /// Returns all principals that are not suspended, but not the cluster's root user.
+    /// Returns all users and roles that are not suspended.
     pub(super) fn all(directory: &'a Directory) -> Vec<Self> {
-        let owners = directory
-            .accounts()
-            .entries()
-            .iter()
-            .filter_map(|entry| directory.stored_user(&entry.account.id));
-        let roots = owners.filter(|user| user.kind() == UserKind::AccountRoot);
-        let users = directory.all::<User>().chain(roots).map(Self::User);
+        let users = directory.all().map(Self::User);
         let all = users.chain(directory.all().map(Self::Role));
-        all.filter(|principal| principal.is_active(directory))
+        all.filter(|principal| !principal.is_account_root() && principal.is_active(directory))
             .collect()
     }
 
@@ -49,7 +42,7 @@ impl<'a> Principal<'a> {
             .or_else(|| directory.by_arn(typed).map(Self::Role))
     }
 
-    pub(super) const fn entity(self) -> &'a Entity {
+    const fn entity(self) -> &'a Entity {
         match self {
             Self::User(user) => &user.entity,
             Self::Role(role) => &role.entity,
@@ -69,11 +62,11 @@ impl<'a> Principal<'a> {
             .is_some_and(|named| named.entity().id == self.entity().id)
     }
 
-    pub(super) fn is_account_root(self) -> bool {
+    fn is_account_root(self) -> bool {
         matches!(self, Self::User(user) if user.kind() == UserKind::AccountRoot)
     }
 
-    pub(super) fn is_active(self, directory: &Directory) -> bool {
+    fn is_active(self, directory: &Directory) -> bool {
         let root = directory.account_root(&self.entity().account);
         root.is_none_or(|root| !root.is_suspended)
             && !matches!(self, Self::User(user) if user.is_suspended)
@@ -82,9 +75,9 @@ impl<'a> Principal<'a> {
     pub(super) fn label(self) -> String {
         let Entity { name, account, .. } = self.entity();
         let name = match self {
-            _ if self.is_account_root() => return text::readers::account_root(account),
+            _ if self.is_account_root() => return text::give::account_root(account),
             Self::User(_) => name.clone(),
-            Self::Role(_) => text::readers::role(name),
+            Self::Role(_) => text::give::role(name),
         };
         if account == DEFAULT_ACCOUNT {
             name
@@ -106,27 +99,25 @@ impl<'a> Principal<'a> {
         }
     }
 
-    pub(super) fn identity(
-        self,
-        context: &Context,
-        directory: &Directory,
-    ) -> Result<Identity, PageError> {
-        let service = &context.services().identities;
-        Ok(match self {
-            Self::User(user) => service.user_identity(directory, user)?,
-            Self::Role(role) => service.role_identity(directory, role)?,
-        })
+    pub(super) const fn permissions(self) -> &'a Permissions {
+        match self {
+            Self::User(user) => &user.permissions,
+            Self::Role(role) => &role.permissions,
+        }
     }
 
     /// Returns the documents of the identity policies, also those of groups, and of the boundary.
     pub(super) fn policies(self, directory: &Directory) -> Vec<String> {
-        let (own, groups) = match self {
-            Self::User(user) => (&user.permissions, user.groups.as_slice()),
-            Self::Role(role) => (&role.permissions, [].as_slice()),
+        let groups = match self {
+            Self::User(user) => user.groups.as_slice(),
+            Self::Role(_) => &[],
         };
         let groups = groups.iter().filter_map(|id| directory.get::<Group>(id));
         let mut documents = Vec::new();
-        for permissions in groups.map(|group| &group.permissions).chain([own]) {
+        for permissions in groups
+            .map(|group| &group.permissions)
+            .chain([self.permissions()])
+        {
             documents.extend(permissions.inline().into_values());
             documents.extend(
                 permissions
@@ -155,8 +146,8 @@ impl Visibility {
         Ok(Self {
             is_operator: context.is_operator(),
             account: account.to_owned(),
-            lists_users: context.may("iam:ListUsers", Resource::Arn(&users)).await,
-            lists_roles: context.may("iam:ListRoles", Resource::Arn(&roles)).await,
+            lists_users: people::may(context, "iam:ListUsers", &users).await,
+            lists_roles: people::may(context, "iam:ListRoles", &roles).await,
         })
     }
 

@@ -5,8 +5,8 @@
 use askama::Template;
 use serde_json::{Value, json};
 
-use super::grant::Grant;
 use super::policy::{POLICY, STATEMENTS, Statement, is_public, statements};
+use super::public::PublicRead;
 use crate::settings::json::set;
 use crate::settings::sections::public_access::SECTION as BLOCK;
 use crate::settings::sections::website::{Configuration, SECTION as WEBSITE};
@@ -170,7 +170,7 @@ impl Plan {
             .filter_map(|(name, is_set)| (is_set || earlier.contains(&name)).then_some(name))
             .collect();
         plan.set_blocks(context, &lifted, false).await?;
-        let grant = Grant::public(bucket, "").named(&[SID, &lifted.concat()].concat());
+        let grant = PublicRead::new(bucket, "").named(&[SID, &lifted.concat()].concat());
         plan.add(
             context,
             &POLICY,

@@ -21,6 +21,9 @@ use crate::{Context, Link, PageError, Response, S3Request, documents, people, te
 const PAGE_LEN: u32 = 50;
 /// Time after which a bucket is shown without its details, so that one data group cannot hold up the page.
 const DETAILS_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum number of buckets in a menu.
+const CHOICES_MAX: u32 = 200;
+
 /// Name for which the permission to create buckets is checked, besides the names in the person's policies.
 const SAMPLE_NAME: &str = "new-bucket";
 
@@ -62,11 +65,11 @@ struct Details {
 
 /// Names and creation times of a page of buckets.
 #[derive(Default)]
-pub(crate) struct Names {
-    pub(crate) entries: Vec<(BucketName, Option<Timestamp>)>,
-    pub(crate) is_truncated: bool,
+struct Names {
+    entries: Vec<(BucketName, Option<Timestamp>)>,
+    is_truncated: bool,
     /// Whether the gateway has left some buckets undecided.
-    pub(crate) is_partial: bool,
+    is_partial: bool,
 }
 
 pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
@@ -122,7 +125,7 @@ async fn may_create(context: &Context, search: &str) -> Result<bool, PageError> 
 }
 
 /// Returns a page of the buckets whose names begin with `search`; `None` if a policy denies the list.
-pub(crate) async fn names(
+async fn names(
     context: &Context,
     search: &str,
     after: &str,
@@ -135,6 +138,15 @@ pub(crate) async fn names(
         Err(error) if error.is_denied() => Ok(None),
         listed => listed.map(Some),
     }
+}
+
+/// Returns the names for a menu of buckets; none if there are too many, so that the name has to be typed.
+pub(crate) async fn choices(context: &Context) -> Result<Vec<BucketName>, PageError> {
+    let names = names(context, "", "", CHOICES_MAX).await?;
+    let names = names
+        .filter(|names| !names.is_truncated)
+        .unwrap_or_default();
+    Ok(names.entries.into_iter().map(|(name, _)| name).collect())
 }
 
 /// Lists the buckets of all owners, as `cairn admin bucket list` does.

@@ -155,16 +155,17 @@ impl<'a> Rights<'a> {
         Ok(false)
     }
 
-    /// Returns the outermost prefixes that a policy mentions and that the person may list.
+    /// Returns the outermost prefixes that a policy or a grant mentions, and that the person may list.
     pub(super) async fn open_prefixes(&self) -> Result<Vec<String>, PageError> {
         let keys = own::keys(self.context, &self.bucket).await?;
-        let prefixes: BTreeSet<_> = keys.iter().map(|key| key.trim_end_matches('*')).collect();
+        let granted = own::granted_folders(self.context, &self.bucket.entry().name).await?;
+        let prefixes: BTreeSet<_> = (keys.iter().map(|key| key.trim_end_matches('*')))
+            .filter(|prefix| !prefix.contains('*'))
+            .chain(granted.iter().map(String::as_str))
+            .collect();
         let budget = own::budget();
         let mut open: Vec<String> = Vec::new();
-        for prefix in prefixes
-            .into_iter()
-            .filter(|prefix| !prefix.is_empty() && !prefix.contains('*'))
-        {
+        for prefix in prefixes.into_iter().filter(|prefix| !prefix.is_empty()) {
             let is_nested = open.last().is_some_and(|outer| prefix.starts_with(outer));
             if !is_nested && budget.remains().await && self.may_open(prefix, false) {
                 open.push(prefix.to_owned());

@@ -1,184 +1,220 @@
-//! The form that creates a user with rights in one bucket, and with a key.
-//!
-//! The rights are an inline policy, because a bucket policy has room for only a few dozen people.
+//! The form that creates a user with a key, and usually with a grant. If a step fails, no user remains.
 
 use askama::Template;
-use cairn_identity::User;
-use cairn_policy::Action;
-use cairn_policy::context::Context as Conditions;
-use cairn_types::name::{BucketName, ObjectKey};
+use cairn_admin::grants::{Creation, Place as Folder};
+use cairn_admin::listener::users::ADD_USER;
+use cairn_identity::{DEFAULT_ACCOUNT, KeyPair, User};
+use cairn_types::name::BucketName;
+use http::Method;
+use serde_json::json;
 
-use super::editor::for_iam;
 use super::keys::Secret;
-use super::kind::{Entity, Kind};
-use super::may;
+use super::kind::{Entity, Kind, check_name};
 use super::results::CreatedKey;
-use crate::access::grant::identity_policy;
-use crate::error::sentence;
+use super::{may, may_grant_to_users, users};
+use crate::access::grants;
 use crate::layout::{Layout, Place};
-use crate::objects::Folder;
-use crate::{Command, Context, Document, PageError, Response, buckets, text};
+use crate::{Command, Context, Document, PageError, Response, buckets, minio, text};
 
-const ACTIONS: [&str; 3] = ["iam:CreateUser", "iam:PutUserPolicy", "iam:CreateAccessKey"];
-
-/// Maximum number of buckets in the menu. With more, the name is typed.
-const CHOICES_MAX: u32 = 200;
+const ADD_MINIO_USER: &str = "add-user";
 
 #[derive(Template)]
 #[template(path = "people/add.html")]
 struct AddPage<'a> {
     context: &'a Context,
+    may_grant: bool,
     /// Empty if the bucket's name has to be typed.
     choices: Vec<BucketName>,
 }
 
-/// Rights of a new user.
-pub(super) struct Access {
-    pub(super) folder: Folder,
-    pub(super) may_write: bool,
-    /// Whether the gateway lets the user do so, despite the bucket's policy.
-    pub(super) is_effective: bool,
+/// Kind of the new user, which follows from the form and from the person's rights.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    Iam,
+    /// IAM user, added by a person who may not create keys.
+    IamWithoutKey,
+    Standalone,
+    /// User of MinIO's admin API, whom administrators from MinIO can later lock out and delete.
+    Minio,
 }
 
-/// Whether the person may make all calls of the form.
+/// Whether the person may create users.
 pub(crate) async fn may_add(context: &Context) -> bool {
-    let arn = Kind::User.arn(context, "*");
-    for action in ACTIONS {
-        if !may(context, action, &arn).await {
-            return false;
-        }
-    }
-    true
+    origin(context).await.is_ok()
 }
 
 pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
-    if !may_add(context).await {
-        return Err(PageError::denied());
-    }
-    let names = buckets::names(context, "", "", CHOICES_MAX).await?;
-    let entries = names
-        .filter(|names| !names.is_truncated)
-        .unwrap_or_default()
-        .entries;
-    let choices = entries.into_iter().map(|(name, _)| name).collect();
+    let may_grant =
+        origin(context).await? != Origin::IamWithoutKey && may_grant_to_users(context).await;
+    let page = AddPage {
+        context,
+        may_grant,
+        choices: buckets::choices(context).await?,
+    };
     Layout::new(Place::People, text::add_person::title())
-        .render(context, &AddPage { context, choices })
+        .render(context, &page)
         .await
 }
 
 pub(super) async fn submit(context: &Context) -> Result<Response, PageError> {
-    if !may_add(context).await {
-        return Err(PageError::denied());
-    }
+    let origin = match origin(context).await? {
+        usual if !context.is_checked("standalone") => usual,
+        _ if context.is_operator() => Origin::Standalone,
+        _ => return Err(PageError::denied()),
+    };
     let user = Kind::User.named(context.field("name").trim());
-    let folder = typed_folder(context).await?;
-    let policy_name = format!("bucket-{}", folder.bucket);
-    let creation = user.call("iam:CreateUser");
-    creation.send(context).await?;
-    let error = match equip(
-        context,
-        user,
-        folder,
-        &policy_name,
-        creation.command(context),
-    )
-    .await
-    {
-        Ok(secret) => return secret.show(context).await,
-        Err(error) => error,
-    };
-    // Without the user, the form can be sent again. If its policy stays, the second call fails too.
-    let removal = user
-        .call("iam:DeleteUserPolicy")
-        .with("PolicyName", &policy_name);
-    removal.send(context).await.ok();
-    if user.call("iam:DeleteUser").send(context).await.is_ok() {
-        return Err(error);
+    // A standalone user's name may have a tenant and other punctuation, which the admin API checks.
+    if origin != Origin::Standalone || user.name.is_empty() || user.name.contains(' ') {
+        check_name(Kind::User, user.name)?;
     }
-    let message = text::add_person::unfinished(user.name, &error);
-    Err(error.with_message(message))
+    let secret = match (origin, typed_folder(context)?) {
+        (Origin::IamWithoutKey, Some(_)) => return Err(PageError::denied()),
+        (Origin::IamWithoutKey, None) => {
+            let notice = text::people::did_create(user.name);
+            let creation = user.call("iam:CreateUser");
+            return creation.change(context, &user.page(), notice).await;
+        }
+        (Origin::Iam, Some(folder)) => create_with_grant(context, user, &folder).await?,
+        (Origin::Iam, None) => create_in_iam(context, user).await?,
+        (Origin::Standalone, folder) => {
+            let secret = create_standalone(context, user).await?;
+            with_grant(context, secret, folder.as_ref()).await?
+        }
+        (Origin::Minio, folder) => {
+            let secret = create_in_minio(context, user).await?;
+            with_grant(context, secret, folder.as_ref()).await?
+        }
+    };
+    secret.show(context).await
 }
 
-/// Returns the folder of the form. Its bucket must be one that the policies of the person's account can open.
-async fn typed_folder(context: &Context) -> Result<Folder, PageError> {
-    let bucket = BucketName::parse(context.field("bucket").trim())
-        .map_err(|error| PageError::invalid(sentence(&error.to_string())))?;
-    let rights = context.bucket_rights(&bucket).await?;
-    if rights.iam_facts().account != context.identity()?.account() {
-        return Err(PageError::invalid(text::add_person::foreign_bucket(
-            &bucket,
-        )));
+async fn origin(context: &Context) -> Result<Origin, PageError> {
+    let any_user = Kind::User.arn(context, "*");
+    let may_create = may(context, "iam:CreateUser", &any_user).await;
+    let effect = ("iam:CreateUser", any_user.as_str());
+    if may_create && may(context, "iam:CreateAccessKey", &any_user).await {
+        Ok(Origin::Iam)
+    } else if context.may_call_minio(ADD_MINIO_USER, Some(effect)).await {
+        Ok(Origin::Minio)
+    } else if may_create {
+        Ok(Origin::IamWithoutKey)
+    } else {
+        Err(PageError::denied())
     }
-    // The folder of a link is exact: it may begin with a space or a slash.
-    let mut prefix = match context.field("folder") {
-        linked if linked == context.query("folder") => linked.to_owned(),
-        typed => typed.trim().trim_start_matches('/').to_owned(),
-    };
-    // Without the slash, `reports` would also open `reports-secret/`.
-    if !prefix.is_empty() && !prefix.ends_with('/') {
-        prefix.push('/');
-    }
-    Ok(Folder::new(bucket, &prefix))
 }
 
-/// Gives a new user the policy and a key. The key comes last, so that no failure loses its secret.
-async fn equip<'a>(
+/// Returns the folder of the form; `None` if no bucket is chosen.
+fn typed_folder(context: &Context) -> Result<Option<Folder>, PageError> {
+    let bucket = context.field("bucket").trim();
+    let folder = context.field("folder");
+    match (bucket, folder.trim()) {
+        ("", "") => Ok(None),
+        ("", _) => Err(PageError::invalid(text::add_person::folder_without_bucket())),
+        _ => grants::typed_place(bucket, folder, context.query("folder")).map(Some),
+    }
+}
+
+/// Stores user, grant and key in one transaction.
+async fn create_with_grant<'a>(
     context: &Context,
     user: Entity<'a>,
-    folder: Folder,
-    policy_name: &str,
-    creation: Command,
+    folder: &Folder,
 ) -> Result<Secret<'a>, PageError> {
-    let may_write = context.field("level") == "write";
-    let policy = identity_policy(&folder.bucket, &folder.prefix, may_write);
-    let grant = user
-        .call("iam:PutUserPolicy")
-        .with("PolicyName", policy_name)
-        .with("PolicyDocument", &for_iam(&policy.to_string()));
-    grant.send(context).await?;
-    let is_effective = is_effective(context, user, &folder, may_write).await?;
+    let level = grants::typed_level(context);
+    let granted = grants::give(context, user.name, folder, level, Creation::Always).await?;
+    let key = granted
+        .key
+        .ok_or_else(|| PageError::internal("a new user has no key"))?;
+    Ok(Secret {
+        holder: user,
+        access_key: key.access_key,
+        value: key.secret_key,
+        command: grants::grant_command(context, &granted.grant),
+        grant: Some(granted.grant),
+    })
+}
+
+async fn create_in_iam<'a>(context: &Context, user: Entity<'a>) -> Result<Secret<'a>, PageError> {
+    let creation = user.call("iam:CreateUser");
     let issue = user.call("iam:CreateAccessKey");
-    let key = CreatedKey::read_xml(&issue.send(context).await?).AccessKey;
+    creation.send(context).await?;
+    let key = match issue.send(context).await {
+        Ok(result) => CreatedKey::read(&result).AccessKey,
+        Err(error) => return Err(undo(context, user, error).await),
+    };
     Ok(Secret {
         holder: user,
         access_key: key.AccessKeyId,
         value: key.SecretAccessKey,
-        command: Some(
-            creation
-                .and(grant.command(context))
-                .and(issue.command(context)),
-        ),
-        access: Some(Access {
-            folder,
-            may_write,
-            is_effective,
-        }),
+        command: Some(creation.command(context).and(issue.command(context))),
+        grant: None,
     })
 }
 
-async fn is_effective(
+async fn create_standalone<'a>(
     context: &Context,
-    user: Entity<'_>,
-    folder: &Folder,
-    may_write: bool,
-) -> Result<bool, PageError> {
-    let service = &context.services().identities;
-    let directory = service.latest().await?;
-    let stored = directory.find::<User>(context.identity()?.account().as_str(), user.name);
-    let (Some(stored), Ok(key)) = (stored, ObjectKey::parse(&format!("{}*", folder.prefix))) else {
-        return Ok(false);
+    user: Entity<'a>,
+) -> Result<Secret<'a>, PageError> {
+    let result = users::change(context, ADD_USER, json!({"id": user.name})).await?;
+    let command = users::with_name(Command::admin("user add"), user.name);
+    Ok(Secret::of_result(user.name, result, command))
+}
+
+/// Creates a user whose access key is its name.
+async fn create_in_minio<'a>(context: &Context, user: Entity<'a>) -> Result<Secret<'a>, PageError> {
+    // The call would give an existing user a new secret.
+    let directory = context.services().identities.latest().await?;
+    if directory.find::<User>(DEFAULT_ACCOUNT, user.name).is_some() {
+        return Err(PageError::conflict(text::people::taken(user.name)));
+    }
+    let secret = KeyPair::generate().secret.expose().to_owned();
+    let request = minio::request(Method::PUT, ADD_MINIO_USER)
+        .query("accessKey", user.name)
+        .body(json!({"secretKey": secret}).to_string());
+    context.call_minio(request).await?;
+    Ok(Secret {
+        holder: user,
+        access_key: user.name.to_owned(),
+        value: secret,
+        command: None,
+        grant: None,
+    })
+}
+
+/// Gives a user who has just been created the grant of the form, if it has one.
+async fn with_grant<'a>(
+    context: &Context,
+    mut secret: Secret<'a>,
+    folder: Option<&Folder>,
+) -> Result<Secret<'a>, PageError> {
+    let Some(folder) = folder else {
+        return Ok(secret);
     };
-    let identity = service.user_identity(&directory, stored)?;
-    let rights = context.bucket_rights(&folder.bucket).await?;
-    let allows = |action| {
-        rights
-            .decide(
-                Some(&identity),
-                Action::new(action),
-                Some(&key),
-                &Conditions::new(),
-            )
-            .is_allowed()
+    let user = secret.holder;
+    let level = grants::typed_level(context);
+    let grant = match grants::give(context, user.name, folder, level, Creation::Never).await {
+        Ok(granted) => granted.grant,
+        Err(error) => return Err(undo(context, user, error).await),
     };
-    Ok(allows("s3:GetObject") && (!may_write || allows("s3:PutObject")))
+    let commands = secret
+        .command
+        .take()
+        .zip(grants::grant_command(context, &grant));
+    secret.command = commands.map(|(first, second)| first.and(second));
+    secret.grant = Some(grant);
+    Ok(secret)
+}
+
+/// Deletes the new user, so that the form can be sent again. Returns the error to show.
+async fn undo(context: &Context, user: Entity<'_>, error: PageError) -> PageError {
+    let is_deleted = if context.is_operator() {
+        users::delete(context, user.name).await.is_ok()
+    } else {
+        user.call("iam:DeleteUser").send(context).await.is_ok()
+    };
+    if is_deleted {
+        return error;
+    }
+    let message = text::add_person::unfinished(user.name, &error);
+    error.with_message(message)
 }

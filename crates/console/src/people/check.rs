@@ -158,7 +158,7 @@ async fn simulated(context: &Context, question: &Question) -> Result<Answer, Pag
     if !entries.is_empty() {
         command = command.document("--context-entries", json!(entries));
     }
-    let simulation = Simulation::read_xml(&call.send(context).await?);
+    let simulation = Simulation::read(&call.send(context).await?);
     let result = simulation.EvaluationResults.0.first();
     let statement = result.and_then(|result| result.MatchedStatements.0.first());
     Ok(Answer {

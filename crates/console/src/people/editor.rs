@@ -91,7 +91,7 @@ impl<'a> Editor<'a> {
                 let call = entity
                     .call(action!(entity.kind, "Get", "Policy"))
                     .with("PolicyName", name);
-                link::decode(&InlinePolicy::read_xml(&call.send(context).await?).PolicyDocument)?
+                link::decode(&InlinePolicy::read(&call.send(context).await?).PolicyDocument)?
             }
         };
         let arn = record.Arn.unwrap_or_else(|| entity.kind.arn(context, "*"));
@@ -131,6 +131,12 @@ impl<'a> Editor<'a> {
         }
         if context.field("base") != self.stored {
             return Err(PageError::conflict(text::policy_editor::changed_meanwhile()));
+        }
+        if self.saving_call().needs_minio(context).await {
+            let translated = cairn_minio::dialect::translate(&self.draft);
+            return translated
+                .map(drop)
+                .map_err(|error| PageError::invalid(error.to_string()));
         }
         let attachment = match self.target {
             Target::NewRole | Target::Trust => Attachment::Trust,
@@ -258,7 +264,7 @@ impl<'a> Target<'a> {
 }
 
 /// Returns a document as IAM stores it. IAM accepts characters beyond Latin-1 only as escapes.
-pub(super) fn for_iam(document: &str) -> String {
+fn for_iam(document: &str) -> String {
     let escaped = |unit: u16| match u8::try_from(unit) {
         Ok(byte) => char::from(byte).to_string(),
         Err(_) => format!("\\u{unit:04x}"),

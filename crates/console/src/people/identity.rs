@@ -2,17 +2,20 @@
 
 use askama::Template;
 use cairn_admin::users::User;
+use cairn_types::name::BucketName;
 
 use super::check::Check;
-use super::keys::Keys;
+use super::keys::{self, Keys};
 use super::kind::{Entity, Kind, action};
+use super::lock_out::Standing;
 use super::relations::{self, Relation};
 use super::results::Record;
 use super::{may, users};
+use crate::access::grants;
+use crate::access::list::{AccessList, View};
 use crate::access::meaning::Meaning;
-use crate::access::shares::Shares;
 use crate::layout::{Layout, Place};
-use crate::{Context, PageError, Response, link, text};
+use crate::{Command, Context, PageError, Response, buckets, link, text};
 
 #[derive(Template)]
 #[template(path = "people/identity.html")]
@@ -26,10 +29,42 @@ struct IdentityPage<'a> {
     trust: Option<Meaning>,
     keys: Option<Keys<'a>>,
     relations: Vec<Relation>,
-    shares: Option<Shares<'a>>,
+    access: Option<AccessCard<'a>>,
     check: Option<Check<'a>>,
-    may_revoke: bool,
+    standing: Standing,
     may_delete: bool,
+}
+
+/// Access of a user or a role to all buckets.
+#[derive(Template)]
+#[template(path = "people/access.html")]
+struct AccessCard<'a> {
+    arn: &'a str,
+    /// A failure must not take the rest of the page with it, such as the button that locks the user out.
+    list: Result<AccessList<'a>, PageError>,
+    may_grant: bool,
+    /// Empty if the bucket's name has to be typed.
+    buckets: Vec<BucketName>,
+}
+
+impl<'a> AccessCard<'a> {
+    /// Returns `None` for a group, and if the person may not see the list.
+    async fn load(context: &'a Context, entity: Entity<'_>, arn: &'a str) -> Option<Self> {
+        if entity.kind == Kind::Group {
+            return None;
+        }
+        let list = match grants::of_person(context, arn).await {
+            Ok(access) => AccessList::new(context, &access, View::Person, entity.page()).await,
+            Err(error) if error.status().is_client_error() => return None,
+            Err(error) => Err(error),
+        };
+        Some(Self {
+            arn,
+            list,
+            may_grant: grants::may(context, action!(entity.kind, "Put", "Policy"), arn).await,
+            buckets: buckets::choices(context).await.unwrap_or_default(),
+        })
+    }
 }
 
 pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
@@ -57,6 +92,12 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
     let trust = stored.AssumeRolePolicyDocument.as_deref();
     let trust = trust.map(link::decode).transpose()?;
     let boundary = stored.PermissionsBoundary.as_ref();
+    let directory = context.services().identities.current().await?;
+    let is_suspended = user.map_or_else(
+        || users::is_suspended(&directory, arn),
+        |user| user.suspended,
+    );
+    let standing = Standing::of(context, entity, arn, is_suspended, keys.as_ref()).await;
     let page = IdentityPage {
         context,
         entity,
@@ -64,10 +105,10 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
         user,
         boundary: boundary.map(|policy| Kind::Policy.named(&policy.PermissionsBoundaryArn)),
         trust: trust.as_deref().map(Meaning::of),
-        may_revoke: keys.as_ref().is_some_and(Keys::are_revocable),
+        standing,
         keys,
         relations,
-        shares: Shares::find(context, arn).await?,
+        access: AccessCard::load(context, entity, arn).await,
         check: Check::load(context, entity, arn).await,
         may_delete: may(context, action!(entity.kind, "Delete"), arn).await,
     };
@@ -76,13 +117,9 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
         .await
 }
 
-/// Creates a user or a group. Roles and policies need a document, so the editor creates them.
-pub(super) async fn create(context: &Context) -> Result<Response, PageError> {
-    let entity = Kind::requested(context)?.named(context.field("name").trim());
-    if context.field("type") == "standalone" {
-        return users::create(context, entity.name).await;
-    }
-    let call = entity.call(action!(entity.kind, "Create"));
+pub(super) async fn create_group(context: &Context) -> Result<Response, PageError> {
+    let entity = Kind::Group.named(context.field("name").trim());
+    let call = entity.call("iam:CreateGroup");
     call.change(
         context,
         &entity.page(),
@@ -101,9 +138,28 @@ pub(super) async fn delete(context: &Context) -> Result<Response, PageError> {
         let command = users::delete(context, entity.name).await?;
         return Ok(context.done(&list, notice, command));
     }
-    // IAM refuses while policies or members remain. Removing them here could fail halfway, after lifting a `Deny`.
-    entity
-        .call(action!(entity.kind, "Delete"))
-        .change(context, &list, notice)
-        .await
+    let deletion = entity.call(action!(entity.kind, "Delete"));
+    if entity.kind != Kind::User || deletion.needs_minio(context).await {
+        return deletion.change(context, &list, notice).await;
+    }
+    // IAM refuses while policies or memberships remain. Removing them here could fail halfway, after lifting a `Deny`.
+    let mut commands = delete_keys(context, entity).await?;
+    deletion.send(context).await?;
+    commands.push(deletion.command(context));
+    Ok(context.done(&list, notice, commands.into_iter().reduce(Command::and)))
+}
+
+/// Deletes the keys of a user, which locking out has kept, if the person may delete them and the user.
+async fn delete_keys(context: &Context, user: Entity<'_>) -> Result<Vec<Command>, PageError> {
+    let arn = users::stored_arn(context, user.name).await?;
+    for action in [
+        "iam:DeleteUser",
+        "iam:ListAccessKeys",
+        "iam:DeleteAccessKey",
+    ] {
+        if !may(context, action, &arn).await {
+            return Ok(Vec::new());
+        }
+    }
+    keys::delete_all(context, user.name).await
 }

@@ -1,13 +1,13 @@
 //! Access keys of a user. An empty name stands for the person who is signed in.
 
 use askama::Template;
+use cairn_admin::grants::{Grant, Level};
 use cairn_admin::listener::users::{ADD_KEY, REMOVE_KEY};
 use cairn_admin::users::{Terms, User, UserChangeResult, parse_expiry};
 use cairn_s3::date::format_iso8601;
 use cairn_types::time::Timestamp;
 use serde_json::json;
 
-use super::add::Access;
 use super::call::Call;
 use super::editor::pretty;
 use super::kind::{Entity, Kind};
@@ -25,6 +25,8 @@ pub(super) struct Keys<'a> {
     context: &'a Context,
     holder: Entity<'a>,
     rows: Vec<Key>,
+    /// Whether the rows come from MinIO's admin API, which leaves out the key that has the user's name.
+    is_partial: bool,
     may_create: bool,
     may_update: bool,
     may_delete: bool,
@@ -60,8 +62,8 @@ pub(super) struct Secret<'a> {
     pub(super) value: String,
     /// `None` if the person has no command that does the same.
     pub(super) command: Option<Command>,
-    /// Access that the holder has been given together with the key.
-    pub(super) access: Option<Access>,
+    /// Grant that the holder has been given together with the key.
+    pub(super) grant: Option<Grant>,
 }
 
 /// Response to the POST that has created a key: a card to hand over. The page makes no further call whose failure
@@ -89,10 +91,13 @@ impl<'a> Keys<'a> {
             return Ok(None);
         }
         let mut rows = Vec::new();
-        let listing = call("iam:ListAccessKeys", holder.name)
+        let listing = call("iam:ListAccessKeys", holder.name);
+        let is_partial = listing.needs_minio(context).await;
+        for key in listing
             .list(context)
-            .await?;
-        for key in listing.members(|page| page.AccessKeyMetadata) {
+            .await?
+            .members(|page| page.AccessKeyMetadata)
+        {
             rows.push(Key {
                 last_use: last_use(context, &key.AccessKeyId, arn).await,
                 id: key.AccessKeyId,
@@ -112,16 +117,23 @@ impl<'a> Keys<'a> {
             context,
             holder,
             rows,
+            is_partial,
             may_create: may(context, "iam:CreateAccessKey", arn).await,
             may_update: may(context, "iam:UpdateAccessKey", arn).await,
             may_delete: may(context, "iam:DeleteAccessKey", arn).await,
         }))
     }
 
-    /// Whether there are keys, and the person may delete them and is not signed in with one of them.
-    pub(super) fn are_revocable(&self) -> bool {
-        let own = self.context.access_key();
-        self.may_delete && !self.rows.is_empty() && self.rows.iter().all(|key| key.id != own)
+    /// Whether some keys are active, and the person may deactivate or delete all of them.
+    pub(super) fn are_stoppable(&self) -> bool {
+        (self.may_update || self.may_delete)
+            && !self.is_partial
+            && self.rows.iter().any(|key| key.is_active)
+    }
+
+    /// Whether there are keys, and none of them is active.
+    pub(super) fn are_all_inactive(&self) -> bool {
+        !self.is_partial && !self.rows.is_empty() && self.rows.iter().all(|key| !key.is_active)
     }
 
     /// Returns the keys of a user of another account, with the functions of the admin API.
@@ -139,6 +151,7 @@ impl<'a> Keys<'a> {
             context,
             holder: users::entity(user),
             rows: rows.collect(),
+            is_partial: false,
             may_create: true,
             may_update: false,
             may_delete: true,
@@ -159,7 +172,7 @@ impl<'a> Secret<'a> {
             access_key: result.access_key.unwrap_or_default(),
             value: result.secret_key.unwrap_or_default(),
             command: Some(command),
-            access: None,
+            grant: None,
         }
     }
 
@@ -169,32 +182,29 @@ impl<'a> Secret<'a> {
         } else {
             Place::People
         };
-        let folder = self.access.as_ref().map(|access| &access.folder);
-        let (title, link, path) = match folder {
-            Some(folder) => (
-                text::give::result(self.holder.name),
-                folder.page(),
-                Some(folder.path()),
-            ),
-            None => (
-                text::access_keys::new_title().to_owned(),
-                Link::to(""),
-                None,
-            ),
+        let grant = self.grant.as_ref();
+        let path = grant.map(|grant| format!("{}/{}", grant.bucket, grant.folder));
+        let title = match grant {
+            Some(_) => text::give::result(self.holder.name),
+            None => text::access_keys::new_title().to_owned(),
         };
+        let link = grant.map_or(Link::to(""), |grant| {
+            let bucket = Link::to("objects").with("bucket", &grant.bucket);
+            bucket.with("prefix", &grant.folder)
+        });
         let page = SecretPage {
             context,
             secret: &self,
             title: &title,
             console: context.absolute(&link),
-            is_local: folder.is_some()
+            is_local: grant.is_some()
                 && LOOPBACK.iter().any(|host| context.s3_url().contains(host)),
             clients: Clients::new(
                 context,
                 &self.access_key,
                 &self.value,
                 path.as_deref(),
-                folder.is_none(),
+                grant.is_none(),
             ),
         };
         Layout::new(place, &title).render(context, &page).await
@@ -258,13 +268,16 @@ pub(super) async fn create(context: &Context) -> Result<Response, PageError> {
                 call = call.with(parameter, value);
             }
         }
-        let key = CreatedKey::read_xml(&call.send(context).await?).AccessKey;
+        let key = CreatedKey::read(&call.send(context).await?).AccessKey;
         Secret {
             holder: Kind::User.named(name),
             access_key: key.AccessKeyId,
             value: key.SecretAccessKey,
-            command: terms.is_empty().then(|| call.command(context)),
-            access: None,
+            command: call
+                .usable_command(context)
+                .await
+                .filter(|_| terms.is_empty()),
+            grant: None,
         }
     };
     secret.show(context).await
@@ -304,6 +317,18 @@ pub(super) async fn delete(context: &Context) -> Result<Response, PageError> {
         .await
 }
 
+/// Deletes all keys of a user through IAM, and returns the commands that do the same.
+pub(super) async fn delete_all(context: &Context, name: &str) -> Result<Vec<Command>, PageError> {
+    let listing = call("iam:ListAccessKeys", name).list(context).await?;
+    let mut commands = Vec::new();
+    for key in listing.members(|page| page.AccessKeyMetadata) {
+        let deletion = call("iam:DeleteAccessKey", name).with("AccessKeyId", &key.AccessKeyId);
+        deletion.send(context).await?;
+        commands.push(deletion.command(context));
+    }
+    Ok(commands)
+}
+
 fn typed_terms(context: &Context) -> Result<Terms, PageError> {
     let filled = |name| Some(context.field(name).trim()).filter(|typed| !typed.is_empty());
     let end = filled("expires").map(parse_expiry).transpose();
@@ -323,7 +348,7 @@ async fn last_use(context: &Context, id: &str, holder_arn: &str) -> LastUse {
     let Ok(result) = call.send(context).await else {
         return LastUse::Unknown;
     };
-    let used = KeyUsage::read_xml(&result).AccessKeyLastUsed;
+    let used = KeyUsage::read(&result).AccessKeyLastUsed;
     used.LastUsedDate.map_or(LastUse::Never, LastUse::At)
 }
 

@@ -4,7 +4,7 @@ use cairn_policy::{Arn, ArnKind};
 
 use super::call::Call;
 use super::results::{Description, Page, Record};
-use crate::{Context, Document, Link, Members, PageError, text};
+use crate::{Context, Document, Link, Members, PageError, format, text};
 
 /// Returns the permission whose name has the noun of a kind between two words.
 macro_rules! action {
@@ -62,7 +62,7 @@ impl Kind {
                 icon: "user",
                 title: text::people::users(),
                 purpose: text::people::users_purpose(),
-                new: text::people::new_user(),
+                new: text::add_person::title(),
             },
             Self::Group => Words {
                 id: "group",
@@ -129,6 +129,31 @@ impl Kind {
     }
 }
 
+/// Fails for a name that IAM refuses, with a message that proposes a valid one.
+pub(super) fn check_name(kind: Kind, name: &str) -> Result<(), PageError> {
+    let len_max = match kind {
+        Kind::User | Kind::Role => 64,
+        Kind::Group | Kind::Policy => 128,
+    };
+    let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "_+=,.@-".contains(letter);
+    let message = match name.chars().find(|letter| !is_allowed(*letter)) {
+        Some(' ')
+            if name
+                .chars()
+                .all(|letter| letter == ' ' || is_allowed(letter)) =>
+        {
+            text::people::name_with_space(name.replace(' ', "-"))
+        }
+        Some(letter) => text::people::name_with_character(format::name(letter)),
+        None if name.is_empty() || name.len() > len_max => text::people::name_length(len_max),
+        None => return Ok(()),
+    };
+    Err(PageError::invalid(text::error::in_field(
+        text::people::name(),
+        message,
+    )))
+}
+
 /// Reference to an entity, which need not exist.
 #[derive(Clone, Copy)]
 pub(super) struct Entity<'a> {
@@ -175,7 +200,7 @@ impl<'a> Entity<'a> {
     /// Returns the stored properties of the entity.
     pub(super) async fn describe(self, context: &Context) -> Result<Record, PageError> {
         let result = self.call(action!(self.kind, "Get")).send(context).await?;
-        let result = Description::read_xml(&result);
+        let result = Description::read(&result);
         Ok(match self.kind {
             Kind::User => result.User,
             Kind::Group => result.Group,

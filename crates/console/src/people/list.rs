@@ -25,8 +25,7 @@ struct ListPage<'a> {
     previous: Option<Link>,
     next: Option<Link>,
     may_create: bool,
-    may_add_person: bool,
-    command: Command,
+    command: Option<Command>,
 }
 
 #[derive(Default)]
@@ -91,8 +90,10 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
         total,
         previous: (number > 1).then(|| link(number - 1)),
         next: (number < last).then(|| link(number + 1)),
-        may_create: may(context, action!(kind, "Create"), &kind.arn(context, "*")).await,
-        may_add_person: kind == Kind::User && may_add(context).await,
+        may_create: match kind {
+            Kind::User => may_add(context).await,
+            _ => may(context, action!(kind, "Create"), &kind.arn(context, "*")).await,
+        },
         command,
     };
     Layout::new(Place::People, page.words.title)
@@ -100,20 +101,24 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
         .await
 }
 
-async fn load(context: &Context, kind: Kind) -> Result<(Vec<Row>, Command), PageError> {
+async fn load(context: &Context, kind: Kind) -> Result<(Vec<Row>, Option<Command>), PageError> {
     if users::is_administered(context, kind) {
         let rows = users::all(context)
             .await?
             .iter()
             .map(Row::of_user)
             .collect();
-        return Ok((rows, Command::admin("user list")));
+        return Ok((rows, Some(Command::admin("user list"))));
     }
     let call = Call::new(kind.words().list_action);
-    let command = call.command(context);
+    let command = call.usable_command(context).await;
     let members = call.list(context).await?.members(kind.words().members);
     let useful = members.iter().filter(|member| !member.is_useless());
-    let rows = useful.map(|member| Row::of_member(kind, member));
+    let directory = context.services().identities.current().await?;
+    let rows = useful.map(|member| Row {
+        is_suspended: users::is_suspended(&directory, member.arn()),
+        ..Row::of_member(kind, member)
+    });
     Ok((rows.collect(), command))
 }
 

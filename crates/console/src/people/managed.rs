@@ -28,9 +28,7 @@ impl Details {
         stored: &Record,
     ) -> Result<Self, PageError> {
         let holders = if may(context, LIST_HOLDERS, policy.name).await {
-            Some(Page::read_xml(
-                &policy.call(LIST_HOLDERS).send(context).await?,
-            ))
+            Some(Page::read(&policy.call(LIST_HOLDERS).send(context).await?))
         } else {
             None
         };
@@ -70,7 +68,7 @@ pub(super) async fn document(
     let call = policy
         .call("iam:GetPolicyVersion")
         .with("VersionId", version);
-    let stored = StoredVersion::read_xml(&call.send(context).await?);
+    let stored = StoredVersion::read(&call.send(context).await?);
     link::decode(&stored.PolicyVersion.Document)
 }
 
@@ -97,14 +95,14 @@ pub(super) async fn send_after_deleting(
     policy: Entity<'_>,
     versions: &[&str],
     call: Call,
-) -> Result<Command, PageError> {
-    let mut command = call.command(context);
+) -> Result<Option<Command>, PageError> {
+    let mut command = call.usable_command(context).await;
     for version in versions {
         let deletion = policy
             .call("iam:DeletePolicyVersion")
             .with("VersionId", version);
         deletion.send(context).await?;
-        command = deletion.command(context).and(command);
+        command = command.map(|last| deletion.command(context).and(last));
     }
     call.send(context).await?;
     Ok(command)

@@ -4,8 +4,8 @@ use cairn_policy::Resource;
 
 use super::call::Call;
 use super::kind::{Entity, Kind, action};
-use super::may;
 use super::results::{Listing, Page, Record};
+use super::{may, minio};
 use crate::{Context, Document, Link, PageError, Response, text};
 
 /// Maximum number of items that a list shows.
@@ -212,7 +212,7 @@ impl Source<'_> {
         let (context, words) = (self.context, self.other.words());
         let listing = if may(context, words.list_action, &self.other.arn(context, "")).await {
             let call = Call::new(words.list_action).with("MaxItems", CHOICES_MAX);
-            Some(Page::read_xml(&call.send(context).await?))
+            Some(Page::read(&call.send(context).await?))
         } else {
             None
         };
@@ -255,19 +255,25 @@ impl Source<'_> {
     /// Decides an addition or a removal. IAM authorizes a membership on the group, and an attachment on the holder.
     async fn may_change(&self, action: &'static str, other_arn: &str) -> bool {
         match self.other {
-            Kind::Policy => {
-                self.context
-                    .may_with(
-                        action,
-                        Resource::Arn(self.arn),
-                        &[("iam:PolicyARN", other_arn)],
-                    )
-                    .await
-            }
+            Kind::Policy => may_change_policy(self.context, action, self.arn, other_arn).await,
             Kind::Group => may(self.context, action, other_arn).await,
             Kind::User | Kind::Role => may(self.context, action, self.arn).await,
         }
     }
+}
+
+/// Whether the person may attach or detach one policy.
+pub(super) async fn may_change_policy(
+    context: &Context,
+    action: &'static str,
+    holder_arn: &str,
+    policy_arn: &str,
+) -> bool {
+    let keys = [("iam:PolicyARN", policy_arn)];
+    context
+        .may_with(action, Resource::Arn(holder_arn), &keys)
+        .await
+        || minio::permits(context, action, holder_arn).await
 }
 
 pub(super) async fn add_member(context: &Context) -> Result<Response, PageError> {
@@ -304,8 +310,12 @@ async fn change_membership<'a>(
         _ => (holder.name, item),
     };
     let call = Kind::Group.named(group).call(action).with("UserName", user);
-    call.change(context, &holder.page(), notice(user, group))
-        .await
+    call.change(
+        context,
+        &context.back_or(holder.page()),
+        notice(user, group),
+    )
+    .await
 }
 
 async fn change_policies<'a>(
@@ -319,6 +329,10 @@ async fn change_policies<'a>(
         Kind::Policy.named(context.field("item").trim()),
     );
     let call = holder.call(action).with(parameter, policy.name);
-    call.change(context, &holder.page(), notice(policy.label(), holder.name))
-        .await
+    call.change(
+        context,
+        &context.back_or(holder.page()),
+        notice(policy.label(), holder.name),
+    )
+    .await
 }

@@ -1,11 +1,10 @@
 //! Users as operators manage them through the admin API, which also reaches other accounts.
 
-use cairn_admin::listener::users::{ADD_USER, EDIT_USER, REMOVE_USER, USERS};
+use cairn_admin::listener::users::{EDIT_USER, REMOVE_USER, USERS};
 use cairn_admin::users::{User, UserChangeResult};
-use cairn_identity::DEFAULT_ACCOUNT;
+use cairn_identity::{DEFAULT_ACCOUNT, Directory};
 use serde_json::{Value, json};
 
-use super::keys::Secret;
 use super::kind::{Entity, Kind};
 use crate::{Command, Context, PageError, Response, format, text};
 
@@ -40,19 +39,26 @@ pub(super) fn is_foreign(user: &User) -> bool {
         .is_some_and(|account| account != DEFAULT_ACCOUNT)
 }
 
+/// Whether `arn` is that of a suspended user, which no reply of IAM shows.
+pub(super) fn is_suspended(directory: &Directory, arn: &str) -> bool {
+    let stored = directory.by_arn::<cairn_identity::User>(arn);
+    stored.is_some_and(|user| user.is_suspended)
+}
+
+/// Returns the ARN of a user of the person's account, with its path; empty if there is no such user.
+pub(super) async fn stored_arn(context: &Context, name: &str) -> Result<String, PageError> {
+    let directory = context.services().identities.current().await?;
+    let account = context.identity()?.account().as_str();
+    let stored = directory.find::<cairn_identity::User>(account, name);
+    Ok(stored.map(|user| directory.arn(user)).unwrap_or_default())
+}
+
 pub(super) fn kind_text(user: &User) -> String {
     match user.account.as_deref() {
         None => text::people::standalone_user().to_owned(),
         Some(DEFAULT_ACCOUNT) => text::people::iam_user().to_owned(),
         Some(account) => text::people::foreign_user(account),
     }
-}
-
-/// Creates a standalone user, and shows its first access key.
-pub(super) async fn create(context: &Context, name: &str) -> Result<Response, PageError> {
-    let result = change(context, ADD_USER, json!({"id": name})).await?;
-    let command = with_name(Command::admin("user add"), name);
-    Secret::of_result(name, result, command).show(context).await
 }
 
 pub(super) async fn edit(context: &Context) -> Result<Response, PageError> {
@@ -73,20 +79,6 @@ pub(super) async fn edit(context: &Context) -> Result<Response, PageError> {
     ))
 }
 
-pub(super) async fn suspend(context: &Context) -> Result<Response, PageError> {
-    let user = Kind::User.named(context.query("name"));
-    let is_suspended = !context.is_checked("resume");
-    let body = json!({"id": user.name, "suspended": is_suspended});
-    change(context, EDIT_USER, body).await?;
-    let notice = if is_suspended {
-        text::people::did_suspend(user.label())
-    } else {
-        text::people::did_resume(user.label())
-    };
-    let command = Command::admin("user set").option("--suspended", is_suspended);
-    Ok(context.done(&user.page(), notice, with_name(command, user.name)))
-}
-
 /// Deletes a user with its keys, policies and memberships.
 pub(super) async fn delete(context: &Context, name: &str) -> Result<Command, PageError> {
     change(context, REMOVE_USER, json!({"id": name})).await?;
@@ -102,7 +94,7 @@ pub(super) async fn change(
 }
 
 /// Appends the first argument after all options. A name may look like an option.
-pub(super) fn with_name(command: Command, name: &str) -> Command {
+pub(crate) fn with_name(command: Command, name: &str) -> Command {
     if name.starts_with('-') {
         command.flag("--").arg(name)
     } else {

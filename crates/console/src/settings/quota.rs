@@ -5,11 +5,14 @@ use std::num::NonZeroU32;
 use cairn_admin::buckets::{Bucket, Limit, QuotaEdit};
 use cairn_admin::listener::api::EDIT_QUOTA;
 use cairn_types::settings::Quota;
+use http::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::store::Stored;
-use crate::{Command, Context, PageError, text};
+use crate::{Command, Context, PageError, minio, text};
+
+const SET_MINIO_QUOTA: &str = "set-bucket-quota";
 
 /// Typed limits. A misspelled name is an error, because it would remove its limit.
 #[derive(Default, Deserialize)]
@@ -31,6 +34,10 @@ pub(super) fn document(quota: Quota) -> Value {
     document
 }
 
+pub(super) async fn may_change(context: &Context) -> bool {
+    context.is_operator() || context.may_call_minio(SET_MINIO_QUOTA, None).await
+}
+
 pub(super) fn check(typed: &Value) -> Result<Value, PageError> {
     parse(typed).map(document)
 }
@@ -48,6 +55,9 @@ pub(super) async fn save(
         objects: changed(before.objects, after.objects),
         requests_per_second: changed(before.requests_per_second, after.requests_per_second),
     };
+    if !context.is_operator() {
+        return save_as_on_minio(context, &edit, after.bytes).await;
+    }
     context.admin::<Bucket>(EDIT_QUOTA, &edit).await?;
     let command = Command::admin("bucket quota").arg(&stored.bucket);
     let command = with_limit(command, "--bytes", edit.bytes);
@@ -57,6 +67,29 @@ pub(super) async fn save(
         "--requests-per-second",
         edit.requests_per_second,
     ))
+}
+
+/// Sets the one limit that MinIO's admin API has.
+async fn save_as_on_minio(
+    context: &Context,
+    edit: &QuotaEdit,
+    bytes: Option<u64>,
+) -> Result<Command, PageError> {
+    // For the API, the size 0 is no limit.
+    if edit.objects.is_some() || edit.requests_per_second.is_some() || bytes == Some(0) {
+        return Err(PageError::denied().with_message(text::quota::only_size()));
+    }
+    let request = minio::request(Method::PUT, SET_MINIO_QUOTA)
+        .query("bucket", &edit.bucket)
+        .body(json!({"size": bytes.unwrap_or(0)}).to_string());
+    context.call_minio(request).await?;
+    let bucket = format!("cairn/{}", edit.bucket);
+    Ok(match bytes {
+        Some(bytes) => Command::new("mc quota set")
+            .arg(bucket)
+            .option("--size", bytes),
+        None => Command::new("mc quota clear").arg(bucket),
+    })
 }
 
 fn parse(document: &Value) -> Result<Quota, PageError> {

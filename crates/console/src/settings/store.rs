@@ -80,7 +80,7 @@ impl Store {
                     .may(names.put.row().action.as_str(), Resource::Bucket(bucket))
                     .await
             }
-            Self::Quota => context.is_operator(),
+            Self::Quota => quota::may_change(context).await,
         }
     }
 

@@ -263,6 +263,7 @@ const LAYERS: &[Crate] = &[
             "identity",
             "identity-api",
             "import",
+            "minio",
             "crypto",
             "request-log",
             "runtime",

@@ -1,0 +1,68 @@
+//! Forms that take away a grant, or what a statement of a bucket policy allows to one person.
+
+use cairn_admin::grants::Place;
+use cairn_identity::DEFAULT_ACCOUNT;
+use serde_json::Value;
+
+use super::grants;
+use super::policy::{POLICY, STATEMENTS, Statement, statements};
+use super::principals::Principal;
+use crate::settings::json::set;
+use crate::{Context, Document, PageError, Response, format, pointer, text};
+
+pub(super) async fn remove_grant(context: &Context) -> Result<Response, PageError> {
+    let place = Place::new(context.query("bucket"), context.query("folder"))?;
+    let revoked = grants::take(context, context.field("person"), &place).await?;
+    if revoked.removed.is_empty() {
+        return Err(PageError::conflict(text::access_list::no_grant()));
+    }
+    let notice = text::access_list::removed(format::name(&revoked.who), format::name(&place));
+    // `cairn admin revoke` would also remove the grants for the folders within this one.
+    Ok(context.done(&context.back_or(POLICY.link(&place.bucket)), notice, None))
+}
+
+/// Removes a user or role from the statement whose index is in the field `item`, if that allows something.
+pub(super) async fn stop_sharing(context: &Context) -> Result<Response, PageError> {
+    let stored = POLICY.store.read(context, &context.bucket()?).await?;
+    let directory = context.services().identities.current().await?;
+    let no_grant = || PageError::conflict(text::access_list::no_statement());
+    let principal = Principal::find(&directory, DEFAULT_ACCOUNT, context.field("person"))
+        .ok_or_else(no_grant)?;
+    let index: usize = context.field("item").parse().map_err(|_| no_grant())?;
+    let mut kept = statements(&stored.document).to_vec();
+    let statement = kept.get_mut(index).filter(|statement| {
+        Statement::read(statement).Effect == "Allow" && principal.is_named_in(statement, &directory)
+    });
+    let statement = statement.ok_or_else(no_grant)?;
+    if !remove_names(statement, |name| principal.has_name(name, &directory)) {
+        kept.remove(index);
+    }
+    let mut policy = Value::Null;
+    if !kept.is_empty() {
+        policy.clone_from(&stored.document);
+        set(&mut policy, STATEMENTS, kept.into());
+    }
+    let command = POLICY.store.save(context, &stored, &policy).await?;
+    let notice = text::access_list::stopped(format::name(principal.label()), &stored.bucket);
+    Ok(context.done(
+        &context.back_or(POLICY.link(&stored.bucket)),
+        notice,
+        command,
+    ))
+}
+
+/// Removes principals from a statement, and returns whether any are left.
+fn remove_names(statement: &mut Value, is_removed: impl Fn(&str) -> bool) -> bool {
+    let Some(Value::Object(kinds)) = statement.pointer_mut(pointer!(Statement: Principal)) else {
+        return true;
+    };
+    let stays = |name: &Value| !name.as_str().is_some_and(&is_removed);
+    kinds.retain(|_, named| match named {
+        Value::Array(names) => {
+            names.retain(stays);
+            !names.is_empty()
+        }
+        name => stays(name),
+    });
+    !kinds.is_empty()
+}
