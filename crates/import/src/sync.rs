@@ -54,6 +54,15 @@ pub(crate) struct Histories {
     pub(crate) adoption: Option<u64>,
 }
 
+impl Histories {
+    /// Whether the key was adopted while the source had lost it, and all that the source has again is here.
+    fn has_source_returned(&self) -> bool {
+        let is_copied =
+            |version: &SourceVersion| self.here.iter().any(|copy| version.matches(copy));
+        self.adoption == Some(fingerprint(&[])) && self.source.iter().all(is_copied)
+    }
+}
+
 /// Copies of a key by their ids at the source.
 type Copies<'a> = HashMap<Option<ForeignId>, &'a ListedVersion>;
 
@@ -100,7 +109,7 @@ impl Link {
                 result.listed += Tally::one(version.len);
             }
             if let Some(adopted) = both.adoption {
-                if adopted != fingerprint(&both.source) {
+                if adopted != fingerprint(&both.source) && !both.has_source_returned() {
                     // The page may be older than the adoption.
                     if attempt == 1 {
                         continue;

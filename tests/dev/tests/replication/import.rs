@@ -228,6 +228,26 @@ fn emptied_source_takes_no_copy_until_an_operator_confirms_and_never_a_locked_on
 }
 
 #[test]
+fn emptied_source_that_returns_has_no_conflict_with_a_write_made_meanwhile() {
+    let (mut source, site) = Site::pair("returned");
+    source.put("key", "old");
+    site.start_import(&source, [ACCESS_KEY, SECRET_KEY]);
+    site.import("status --wait");
+    site.import("switch");
+
+    let empty = vec![source.scratch.path().join("empty")];
+    let own = std::mem::replace(&mut source.options.disks, empty);
+    source.restart();
+    super::create_locked(&source.server().root(), BUCKET);
+    site.put("key", "new");
+    source.options.disks = own;
+    source.restart();
+
+    assert_eq!(site.import("finish")["phase"], "finished");
+    assert_eq!(site.listed(BUCKET, "Key"), ["key", "key"]);
+}
+
+#[test]
 fn secret_of_the_source_is_in_no_file_and_no_output() {
     let keys = ["reader-of-the-source", "hush-7f3a9c1e5b2d"];
     let (mut source, mut site) = (Site::new("secret-source"), Site::new("secret"));
