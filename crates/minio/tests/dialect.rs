@@ -17,7 +17,8 @@ Allow s3:ListBucket,s3:GetObject data/*
 + s3:ListBucket data
 + s3:ListBucketVersions data
 + s3:GetObjectVersion data/a
-+ kms:Decrypt *
++ kms:Decrypt * cairn:PolicyAllowsObject=true
+- kms:Decrypt * cairn:PolicyAllowsObject=false
 + s3:GetObjectTagging data/a s3:ObjectCreationOperation=true
 - s3:GetObjectTagging data/a s3:ObjectCreationOperation=false
 - s3:ListBucket data2
@@ -299,6 +300,21 @@ fn forms_that_minio_accepts_are_translated() {
 }
 
 #[test]
+fn comparison_beyond_the_budget_is_skipped_and_leaves_a_grant_narrower() {
+    let keeps_wildcard = |len: usize| {
+        let line = format!(
+            "Allow s3:* *{}*,{}/x",
+            "?a".repeat(len),
+            "a".repeat(3 * len)
+        );
+        let text = json!({"Statement": [statement(&line)]}).to_string();
+        translate(&text).unwrap().document.contains("s3:*")
+    };
+    assert!(keeps_wildcard(4));
+    assert!(!keeps_wildcard(1000));
+}
+
+#[test]
 fn other_texts_are_refused_with_the_reason() {
     let with = |elements| format!(r#"{{"Statement": [{{"Effect": "Deny", {elements}}}]}}"#);
     for (text, reason) in [
@@ -308,6 +324,14 @@ fn other_texts_are_refused_with_the_reason() {
         (
             document(&format!("Deny s3:* {}", "a".repeat(20_000))),
             "more than",
+        ),
+        (
+            document(&format!("Deny admin:{} *", "?".repeat(3000))),
+            "actions with * or ?",
+        ),
+        (
+            json!({"Statement": vec![statement("Deny s3:*t* a/*"); 300]}).to_string(),
+            "translated policy is too long",
         ),
         (document("deny s3:* *"), "Effect"),
         (document("Allow iam:* *"), "action 'iam:*'"),

@@ -1,6 +1,8 @@
 //! MinIO's admin API and stream of events: when they are on, and who may use them. `tests/interop/minio` compares
 //! the answers with those of MinIO.
 
+mod rights;
+
 use cairn_dev_tests::caller::Caller;
 use cairn_dev_tests::connection::{Connection, Response};
 use cairn_dev_tests::policy::{allow, deny, document, statement};
@@ -362,6 +364,10 @@ fn stream_of_events_needs_the_right_to_list_and_ends_with_that_right() {
         ],
     );
     assert_eq!(open(&barred, "own/").0.status, 403);
+    let changes = Request::new("GET", "/bucket").query("changes", "");
+    let changes = changes.query("prefix", "own/");
+    assert_eq!(barred.send(changes.clone()).status, 403);
+    user.send(changes).ok();
     let (head, mut connection) = open(&user, "own/");
     head.ok();
     let share: Vec<_> = (1..64).map(|_| open(&user, "own/")).collect();

@@ -278,6 +278,10 @@ fn damaged_export_is_refused_as_a_whole() {
             with("users", json!({"ann": SECRET})),
             "users.json\" is malformed",
         ),
+        (
+            with("policies", json!(format!("[{}0]", "{},".repeat(1 << 20)))),
+            "policies.json\" has too many entries",
+        ),
         (with("groupz", json!({})), "unexpected file"),
         (
             with("users", json!(" ".repeat(65 << 20))),

@@ -207,8 +207,20 @@ fn redirects_apply_in_their_order() {
             )
             .ok();
     }
+    assert!(
+        site.server
+            .admin(&["key", "create", "pay"])
+            .status
+            .success()
+    );
+    let sealed = Request::key("PUT", BUCKET, "sealed")
+        .header("x-amz-website-redirect-location", "/secret")
+        .header("x-amz-server-side-encryption", "aws:kms")
+        .header("x-amz-server-side-encryption-aws-kms-key-id", "pay");
+    site.root.send(sealed).ok();
     site.expect(&[
         ("/moved", 301, "/new?a=b"),
+        ("/sealed", 403, "AccessDenied"),
         ("/private/moved", 403, "AccessDenied"),
     ]);
     assert_eq!(

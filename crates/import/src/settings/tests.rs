@@ -4,6 +4,8 @@ use std::io;
 
 use bytes::Bytes;
 use cairn_lifecycle::Configuration;
+use cairn_policy::CanonicalId;
+use cairn_policy::acl::Acl;
 use cairn_remote::Rejection;
 use cairn_s3::xml::lifecycle::write_lifecycle;
 use cairn_s3::xml::notification::write_notification;
@@ -263,4 +265,50 @@ fn minio_is_recognized_behind_a_proxy() {
             is_minio
         );
     }
+}
+
+#[test]
+fn ways_into_an_existing_bucket_are_removed_or_named() {
+    let bucket = BucketName::parse("data").unwrap();
+    let owner = CanonicalId::parse("owner").unwrap();
+    let text = Document::new(Bytes::new()).unwrap();
+    let mut here = BucketSettings::from(InitialSettings::default());
+    here.acl = Some(Acl::private(&CanonicalId::parse("other").unwrap()));
+    for kind in [
+        DocumentKind::Cors,
+        DocumentKind::Website,
+        DocumentKind::Logging,
+        DocumentKind::Notification,
+    ] {
+        here.documents.insert(kind, text.clone());
+    }
+    here.policy = Some(BucketPolicy {
+        text,
+        is_owner_locked_out: false,
+    });
+    let source = SourceSettings {
+        is_minio: false,
+        readings: [
+            (Setting::Cors, Reading::Absent),
+            (Setting::Policy, Reading::Unsupported),
+            (Setting::Website, Reading::Unsupported),
+        ]
+        .into(),
+    };
+    let mut translation = Translation::new(&source, &bucket, &here);
+
+    super::leftovers::review(&mut translation, &owner);
+
+    let reset = SettingChange::Acl(Acl::private(&owner));
+    assert!(translation.changes.contains(&reset));
+    let notes = translation.plan.notes.iter();
+    let kept: Vec<_> = notes
+        .filter_map(|note| {
+            Some(
+                note.split_once(": the setting of the bucket here is kept")?
+                    .0,
+            )
+        })
+        .collect();
+    assert_eq!(kept, ["policy", "website", "logging", "notifications"]);
 }

@@ -4,6 +4,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use cairn_dev_tests::body::Pattern;
+use cairn_dev_tests::checksum::md5_base64;
+use cairn_dev_tests::policy::{document, statement};
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::server::{ACCESS_KEY, SECRET_KEY};
 use cairn_dev_tests::webhook::{self, Webhook};
@@ -143,6 +145,46 @@ fn copies_cause_no_events_and_later_events_have_the_imported_ids() {
     for record in hook.records(2) {
         assert_eq!(record["s3"]["object"]["versionId"], id);
     }
+}
+
+#[test]
+fn strangers_get_nothing_from_an_earlier_acl_and_do_not_reach_the_source() {
+    let mut source = Site::alone("stranger-source");
+    let site = Site::alone("stranger");
+    let bucket = |method| Request::new(method, format!("/{BUCKET}"));
+    for server in [&source, &site] {
+        server.ok(bucket("DELETE").query("publicAccessBlock", ""));
+        server.ok(bucket("DELETE").query("ownershipControls", ""));
+    }
+    site.ok(bucket("PUT")
+        .query("acl", "")
+        .header("x-amz-acl", "public-read"));
+    let by_tag = statement("Allow", "s3:GetObject", "arn:aws:s3:::bucket/shared/*")
+        + ",'Principal':'*','Condition':{'StringEquals':{'s3:ExistingObjectTag/class':'open'}}";
+    let policy = document(&[by_tag]);
+    source.server().root().put_bucket_policy(BUCKET, &policy);
+
+    let output = site.start_import(&source, [ACCESS_KEY, SECRET_KEY]);
+    assert!(output.contains("ACL: the grants"), "{output}");
+    site.import("pause");
+    source.ok(object("PUT", "shared/open").header("x-amz-tagging", "class=open"));
+    source.put("shared/plain", "content");
+    let customer_key = [7; 32];
+    let sse = |name| format!("x-amz-server-side-encryption-customer-{name}");
+    source.ok(object("PUT", "shared/unreadable")
+        .header(&sse("algorithm"), "AES256")
+        .header(&sse("key"), "BwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwc=")
+        .header(&sse("key-md5"), md5_base64(&customer_key)));
+
+    let unsigned = |request: Request| site.server().root().send_as_is(request).status;
+    assert_eq!(unsigned(bucket("GET")), 403);
+    assert_eq!(unsigned(object("GET", "shared/open")), 200);
+    for key in ["shared/plain", "shared/unreadable", "shared/missing"] {
+        assert_eq!(unsigned(object("GET", key)), 403, "{key}");
+    }
+    source.kill();
+    assert_eq!(unsigned(object("GET", "private")), 403);
+    assert_eq!(site.send(object("GET", "private")).status, 503);
 }
 
 #[test]
