@@ -32,7 +32,7 @@ use crate::resource::Resource;
 
 pub use error::PolicyError;
 pub use json::compact;
-pub use mistakes::Mistake;
+pub use mistakes::{Mistake, intended_action, mistakes_in};
 pub use pattern::matches_wildcards;
 pub use principal::NamedPrincipal;
 pub(crate) use usable::check_context_key;

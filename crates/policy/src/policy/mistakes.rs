@@ -12,7 +12,7 @@ use super::pattern::{Case, Pattern};
 use super::resource::ResourcePattern;
 use super::statement::{Effect, Selection, Statement};
 use super::vocabulary::{self, Target};
-use super::{Policy, StatementName, names};
+use super::{Attachment, Policy, StatementName, names};
 use crate::context::{Context, KeySource, Value};
 
 /// Most mistakes that are reported for one policy.
@@ -85,6 +85,20 @@ impl Policy {
         mistakes.truncate(MISTAKES_MAX);
         mistakes
     }
+}
+
+/// Returns the [mistakes](Policy::mistakes) of a document; none if the document is malformed.
+pub fn mistakes_in(document: &[u8], attachment: Attachment<'_>) -> Vec<Mistake> {
+    let parsed = Policy::parse(document, attachment);
+    parsed.map(|policy| policy.mistakes()).unwrap_or_default()
+}
+
+/// Returns the action that a misspelt name probably means.
+pub fn intended_action(typed: &str) -> Option<String> {
+    if names::action(typed).is_some() {
+        return None;
+    }
+    names::unknown_action(typed)?.meant
 }
 
 impl fmt::Display for Mistake {

@@ -457,10 +457,7 @@ fn both(element: &str) -> PolicyError {
 
 /// Returns the error for an action that is malformed, or that this kind of policy cannot name.
 fn invalid_action(text: &str, attachment: Attachment<'_>) -> PolicyError {
-    let unknown = names::action(text)
-        .is_none()
-        .then(|| names::unknown_action(text));
-    let meant = unknown.flatten().and_then(|unknown| unknown.meant);
+    let meant = super::intended_action(text);
     let wanted = match attachment {
         Attachment::Bucket { .. } => "action on a bucket or its objects",
         Attachment::Topic => "action of SNS",

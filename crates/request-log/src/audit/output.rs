@@ -1,9 +1,9 @@
 //! Writers of the audit log. Each repeats a failed write until it succeeds.
 
-use std::fs::File;
+use std::fs::{File, Permissions};
 use std::io::{self, Write};
 use std::os::fd::AsFd;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +19,9 @@ const WRITE_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Maximum number of records per write.
 const BATCH_LEN: usize = 1000;
+
+/// Mode of a new file. The group may read it, so that a log collector can.
+const FILE_MODE: u32 = 0o640;
 
 pub(super) enum Output {
     /// File that is opened for each write, so that rotation needs no signal.
@@ -111,12 +114,17 @@ impl Output {
 
 /// Opens a file for appending, and ends a line that a crash or a full disk has left incomplete.
 fn open(path: &Path) -> io::Result<File> {
+    let is_new = !path.exists();
     let mut file = File::options()
         .read(true)
         .append(true)
         .create(true)
-        .mode(0o640)
+        .mode(FILE_MODE)
         .open(path)?;
+    if is_new {
+        // The umask of a server excludes the group. A file system without modes is no reason to lose records.
+        let _ = file.set_permissions(Permissions::from_mode(FILE_MODE));
+    }
     let mut last = [b'\n'];
     if let Some(offset) = file.metadata()?.len().checked_sub(1) {
         file.read_at(&mut last, offset)?;

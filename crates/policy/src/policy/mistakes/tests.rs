@@ -1,5 +1,4 @@
 use super::*;
-use crate::policy::Attachment;
 use crate::testing::named;
 
 /// Returns the mistakes of a denial with these elements.
