@@ -243,6 +243,8 @@ def test_editor_keeps_input_and_overwrites_nothing_unnoticed(page: Page, server:
 
     follow(page, user.name)
     follow(page, "rights")
+    review(page, json.dumps(reading("mine/*")).replace("s3:GetObject", "s3:GetObjects"))
+    expect(page.get_by_role("main")).to_contain_text("did you mean s3:GetObject?")
     review(page, reading("mine/é 写真 🪨/*"))
     iam.put_user_policy(**policy, PolicyDocument=json.dumps(reading("theirs/*")))
     press(page, "Save")

@@ -3,6 +3,7 @@
 pub(crate) mod backup;
 mod blob_counts;
 pub(crate) mod clock;
+mod denials;
 pub(crate) mod feeds;
 pub(crate) mod full_backup;
 pub(crate) mod history;
@@ -41,6 +42,7 @@ use cairn_client::{
     Blobs, Buckets, MetaClient, QueryError, Reports, ShardClient, TopologyCache, WorkRecords,
 };
 use cairn_crypto::KeyId;
+use cairn_identity::IdentityService;
 use cairn_types::cluster::{ChosenVoters, StorageNode};
 use cairn_types::id::{DiskId, GroupId, NodeId};
 use cairn_types::namespace::data;
@@ -79,6 +81,9 @@ pub struct Inspector {
     /// Last prediction of writes, with the disks that were not writable.
     writes: Arc<memo::Memo<BTreeSet<DiskId>, Writes>>,
     feeds: feeds::ReportCache,
+    denials: denials::DenialSearch,
+    /// Source of the policies that are searched for mistakes. Without it, none are.
+    pub identities: Option<IdentityService>,
     pub(crate) surveyor: Surveyor,
     pub(crate) keys: KeyChecks,
     /// Name and settings of this process, which sends no reports if it runs all roles.
@@ -114,6 +119,8 @@ impl Inspector {
             margins: Arc::default(),
             writes: Arc::default(),
             feeds: feeds::ReportCache::default(),
+            denials: denials::DenialSearch::default(),
+            identities: None,
             surveyor: Surveyor::new(Blobs::new(meta.clone()), shards.clone()),
             meta,
             topology,
@@ -136,11 +143,17 @@ impl Inspector {
         let is_root_led = layout.is_some();
         let layout = layout.unwrap_or_else(|| self.topology.current());
         let buckets = Buckets::new(self.meta.clone());
-        let (mut status, records, consumers) = futures::join!(
+        let identities = self.identities.as_ref().filter(|_| is_root_led);
+        let (mut status, records, consumers, _) = futures::join!(
             Box::pin(self.query_nodes(&layout, is_root_led)),
             timeout(2 * STATUS_TIMEOUT, self.read_records(is_root_led)),
             timeout(STATUS_TIMEOUT, Box::pin(self.feeds.read(&buckets))),
+            timeout(
+                STATUS_TIMEOUT,
+                Box::pin(self.denials.advance(identities, &buckets))
+            ),
         );
+        status.findings.extend(self.denials.findings());
         let now = self.meta.clock().now();
         let mut history = History::default();
         match records {
@@ -289,6 +302,10 @@ impl Inspector {
         };
         findings.extend(reported::check(own, role, list, self.meta.clock().now()));
         let capacity_bytes = status.disks.iter().map(|disk| disk.capacity_bytes).sum();
+        findings.extend(
+            self.self_checks
+                .check_key_files(list.map(|_| own.name.as_str())),
+        );
         let abandoned = self.self_checks.abandoned_uploads();
         let meta_nodes = self.reports_of(list, Role::Meta);
         findings.extend(uploads::check(&abandoned, &meta_nodes, capacity_bytes));

@@ -37,5 +37,5 @@ pub use inspect::SelfChecks;
 pub use model::error::{ChangeError, Conflict, NEEDS_GATEWAY};
 pub use model::medium::Medium;
 pub use model::status::{self, ClusterStatus};
-pub use model::{ChangeResult, units};
+pub use model::{ChangeResult, printable, units};
 pub use monitor::Monitor;

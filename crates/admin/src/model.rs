@@ -1,7 +1,8 @@
-//! Errors, the status of a cluster, and units. Depends on no other module.
+//! Errors, the status of a cluster, units, and printable text. Depends on no other module.
 
 pub(crate) mod error;
 pub(crate) mod medium;
+pub mod printable;
 pub mod status;
 pub mod units;
 

@@ -3,11 +3,10 @@
 mod authority;
 mod files;
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use cairn_rpc::identity::Role;
 use cairn_rpc::tls::Holder;
 use cairn_runtime::{SystemClock, random};
@@ -188,10 +187,5 @@ fn date(since_1970: Duration) -> Result<String> {
 }
 
 fn print(is_json: bool, report: &(impl Serialize + std::fmt::Display)) -> Result<()> {
-    let text = if is_json {
-        serde_json::to_string_pretty(report)?
-    } else {
-        report.to_string()
-    };
-    writeln!(std::io::stdout(), "{text}").context("write the result")
+    crate::operator::print(is_json, report, || report.to_string())
 }

@@ -29,6 +29,6 @@ pub fn print_completions(shell: Shell) -> Result<ExitCode> {
     // The script is buffered, because the generator panics if a write fails.
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut help::command(), "cairn", &mut script);
-    write_stdout(script)?;
+    write_stdout(String::from_utf8(script)?)?;
     Ok(ExitCode::SUCCESS)
 }

@@ -46,7 +46,9 @@ use anyhow::{Context, Result, bail};
 use cairn_admin::ChangeResult;
 use cairn_admin::listener::api::{self, LeaderTransfer, NodeReference};
 use cairn_admin::peer::{CommandError, check_ready};
+use cairn_admin::printable;
 use cairn_admin::status::ClusterStatus;
+use cairn_policy::policy::{Attachment, mistakes_in};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -224,7 +226,7 @@ fn parse_percent<T: FromStr + PartialOrd + From<u8> + Display + Copy>(
 /// When standard output cannot be written.
 pub fn print(json: bool, value: &impl Serialize, text: impl Fn() -> String) -> Result<()> {
     let text = if json {
-        serde_json::to_string_pretty(value)?
+        printable::json(&serde_json::to_string_pretty(value)?)
     } else {
         text()
     };
@@ -285,8 +287,15 @@ fn exit_code(is_well: bool) -> ExitCode {
     }
 }
 
-/// Writes a line to standard error.
-fn report_line(line: &str) {
+/// Warns about the mistakes in a policy that was stored.
+fn report_mistakes(document: &str, attachment: Attachment<'_>) {
+    for mistake in mistakes_in(document.as_bytes(), attachment) {
+        report_line(&format!("cairn: warning: {mistake}"));
+    }
+}
+
+/// Writes the printable form of a line to standard error.
+pub fn report_line(line: &str) {
     // A closed standard error must neither stop a command nor change its exit code.
-    let _ = writeln!(io::stderr(), "{line}");
+    let _ = writeln!(io::stderr(), "{}", printable::text(line));
 }

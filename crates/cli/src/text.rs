@@ -4,6 +4,7 @@ use std::fmt;
 use std::io::{self, Write};
 
 use anyhow::{Context, Result};
+use cairn_admin::printable;
 
 /// Result of the admin API with a text for terminals.
 pub(crate) trait Text {
@@ -41,7 +42,7 @@ impl<'a, T> Table<'a, T> {
     ) -> Self {
         let mut cells = vec![head.to_owned()];
         for row in self.rows {
-            let text = cell(row).map(|cell| cell.to_string());
+            let text = cell(row).map(|cell| printable::line(&cell.to_string()));
             cells.push(text.filter(|text| !text.is_empty()).unwrap_or("-".into()));
         }
         let width = cells.iter().map(|cell| cell.chars().count()).max();
@@ -59,10 +60,19 @@ impl<'a, T> Table<'a, T> {
     }
 }
 
-/// Writes to standard output. Returns `false` if the reader, such as `head`, has closed the pipe early. That must
-/// not change the command's exit code.
-pub(crate) fn write_stdout(bytes: impl AsRef<[u8]>) -> Result<bool> {
-    match io::stdout().write_all(bytes.as_ref()) {
+/// Writes the printable form of a text to standard output. Returns `false` if the reader, such as `head`, has closed
+/// the pipe early. That must not change the command's exit code.
+pub(crate) fn write_stdout(text: impl AsRef<str>) -> Result<bool> {
+    write_exactly(&printable::text(text.as_ref()))
+}
+
+/// Like [`write_stdout`], but clears the terminal first.
+pub(crate) fn write_screen(text: &str) -> Result<bool> {
+    write_exactly(&format!("\x1b[H\x1b[2J{}", printable::text(text)))
+}
+
+fn write_exactly(text: &str) -> Result<bool> {
+    match io::stdout().write_all(text.as_bytes()) {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
         written => written
             .map(|()| true)

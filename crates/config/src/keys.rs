@@ -197,6 +197,19 @@ impl RootKeys {
         }
     }
 
+    /// Returns the files that may have the secret key. Blocks.
+    pub fn files(&self, environment: &Environment) -> Vec<PathBuf> {
+        let named = environment.get("ROOT_SECRET_KEY_FILE");
+        let named = named.map(|typed| key_file_path(Path::new(text::unquote(typed))));
+        let of_package = environment
+            .get("ROOT_SECRET_KEY")
+            .map(|_| PACKAGE_FILE.into());
+        [self.file.clone(), named, of_package]
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
     /// Returns the primary pair, followed by the additional ones.
     pub fn all(&self) -> impl Iterator<Item = &RootCredentials> {
         [&self.primary].into_iter().chain(&self.further)

@@ -12,7 +12,7 @@ const CHECK_MARK_MS = 1500;
  */
 async function copy(source) {
   try {
-    await navigator.clipboard.writeText(source.textContent ?? "");
+    await navigator.clipboard.writeText(source.getAttribute("data-exact") ?? source.textContent ?? "");
   } catch {
     // Pages without HTTPS have no clipboard API.
     getSelection()?.selectAllChildren(source);

@@ -1,8 +1,8 @@
 //! Commands that connect common S3 clients to this server.
 
 use askama::Template;
+use cairn_admin::printable::quote;
 
-use crate::command::quote;
 use crate::{Context, text};
 
 #[derive(Template)]

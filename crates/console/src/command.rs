@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Display};
 
-use crate::format;
+use cairn_admin::printable::quote;
 
 /// Maximum length of a document within a command line, in bytes.
 const DOCUMENT_LEN_MAX: usize = 4_000;
@@ -93,24 +93,6 @@ pub(crate) fn hyphenated(name: &str) -> String {
         words.push(letter.to_ascii_lowercase());
     }
     words
-}
-
-/// Returns a text as one word of a shell.
-pub(crate) fn quote(word: &str) -> String {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:,@%+".contains(&byte);
-    if !word.is_empty() && word.bytes().all(is_plain) {
-        word.to_owned()
-    } else if word
-        .split([' ', '\n'])
-        .all(|part| format::name(part) == part)
-    {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    } else {
-        // Invisible characters could disguise the line, or act on the terminal into which it is pasted.
-        let escaped = word.as_bytes().escape_ascii().to_string();
-        // In a shell without this form of quotes, `\'` would end the word.
-        format!("$'{}'", escaped.replace(r"\'", r"\x27"))
-    }
 }
 
 #[cfg(test)]

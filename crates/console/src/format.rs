@@ -5,6 +5,8 @@
 
 use std::fmt::Display;
 
+use cairn_admin::printable;
+pub(crate) use cairn_admin::printable::name;
 use cairn_s3::date::format_iso8601_seconds;
 use cairn_types::time::Timestamp;
 
@@ -136,35 +138,9 @@ pub(crate) fn time(time: impl Time) -> String {
     iso_time(time).replace('T', " ").replace(".000Z", " UTC")
 }
 
-/// Replaces the characters that could disguise a name by marks such as `⟨U+202E⟩`. Does not escape HTML.
-pub(crate) fn name(name: impl Display) -> String {
-    let name = name.to_string();
-    let mut shown = String::with_capacity(name.len());
-    for (position, character) in name.char_indices() {
-        let is_outer_space = character == ' ' && (position == 0 || position + 1 == name.len());
-        if is_outer_space || is_invisible(character) {
-            let mark = format!("⟨U+{:04X}⟩", u32::from(character));
-            shown.push_str(&mark);
-        } else {
-            shown.push(character);
-        }
-    }
-    shown
-}
-
-/// Returns whether a character has no glyph, imitates a space, or changes the direction of text.
-fn is_invisible(character: char) -> bool {
-    character.is_control()
-        || (character.is_whitespace() && character != ' ')
-        || matches!(
-            u32::from(character),
-            0xAD | 0x34F | 0x61C | 0x115F | 0x1160 | 0x180E | 0x3164 | 0xFEFF | 0xFFA0
-                | 0x200B..=0x200F
-                | 0x202A..=0x202E
-                | 0x2060..=0x206F
-                | 0xFFF9..=0xFFFB
-                | 0xE_0000..=0xE_007F
-        )
+/// Returns a value if a page would not show it exactly.
+pub(crate) fn exact(value: impl Display) -> Option<String> {
+    Some(value.to_string()).filter(|text| printable::text(text) != *text)
 }
 
 #[cfg(test)]

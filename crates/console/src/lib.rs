@@ -37,6 +37,7 @@ mod s3;
 mod seal;
 mod session;
 mod settings;
+mod shown;
 mod sign_in;
 mod uploads;
 mod usage;

@@ -22,7 +22,8 @@ const SECURITY_HEADERS: [(&str, &str); 5] = [
 
 /// Renders a template. Pages are not compressed, because they have secrets beside text that others choose.
 pub(crate) fn html(template: &impl Template) -> Result<Response, PageError> {
-    Ok(with_type("text/html; charset=utf-8", template.render()?))
+    let page = crate::shown::page(template.render()?);
+    Ok(with_type("text/html; charset=utf-8", page))
 }
 
 pub(crate) fn json(value: &impl Serialize) -> Response {

@@ -144,7 +144,7 @@ impl Roles {
         secrets.store_master_key()?;
         let write_health = watch::Sender::default();
         let monitor = DEV.monitor(
-            clients,
+            &services,
             config,
             secrets,
             write_health.subscribe(),
@@ -200,7 +200,7 @@ impl Roles {
             .keep_backup(clients, secrets.ring(), tasks);
         self.machine.directories.roster.has_own_keys |= !secrets.root.primary.is_well_known();
         Box::pin(self.machine.run_round(secrets)).await?;
-        DEV.start_monitor(admin.monitor.clone(), clients, tasks);
+        DEV.start_monitor(admin.monitor.clone(), clients, secrets, tasks);
         Ok(())
     }
 

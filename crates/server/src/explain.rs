@@ -2,6 +2,7 @@
 
 mod caller;
 mod conditions;
+mod mistakes;
 mod rules;
 mod sign_on;
 
@@ -86,7 +87,9 @@ impl Decider {
                 resource.to_owned(),
             )
         };
+        let buckets = Buckets::new(self.meta.clone());
         let request = Explanation {
+            mistakes: mistakes::find(&buckets, identity, action, &resource).await,
             principal: identity.map_or(user, Identity::arn).to_owned(),
             action: action.to_string(),
             resource,
@@ -201,6 +204,13 @@ fn parse_action(typed: &str) -> Result<Action, ChangeError> {
         .chain([Topic::PUBLISH]);
     let found = Action::s3(typed)
         .or_else(|| others.find(|action| action.as_str().eq_ignore_ascii_case(typed)));
+    if found.is_none()
+        && let Some(meant) = cairn_policy::policy::intended_action(typed)
+    {
+        return Err(ChangeError::refused(format!(
+            "cannot explain the action {typed:?}: did you mean {meant}?"
+        )));
+    }
     found.ok_or_else(|| ChangeError::refused(format!(
         "cannot explain the action {typed:?}: name one of S3, IAM, STS or SNS as policies spell it, such as s3:GetObject, \
          s3:ListBucket, iam:CreateUser or sts:AssumeRole"

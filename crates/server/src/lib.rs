@@ -23,6 +23,7 @@ mod monitoring;
 mod objects;
 mod open_files;
 mod polling;
+mod private_files;
 mod processor;
 mod provisioning;
 mod remotes;
@@ -43,6 +44,7 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use anyhow::Result;
+use cairn_admin::printable;
 use cairn_cli::arguments::{Arguments, Command};
 use cairn_cli::manual;
 use cairn_cli::operator::{self, ServerCommands};
@@ -63,6 +65,18 @@ const SERVER_COMMANDS: ServerCommands = ServerCommands {
 /// Runs the command that the arguments of this process name. Only a release has a `commit`, for `--version`.
 pub fn run(commit: Option<&str>) -> ExitCode {
     let arguments = Arguments::of_process(commit);
+    if matches!(
+        arguments.command,
+        Command::Dev(_)
+            | Command::Serve(_)
+            | Command::Gateway(_)
+            | Command::Meta(_)
+            | Command::Storage(_)
+            | Command::Salvage(_)
+            | Command::Restore(_)
+    ) {
+        private_files::restrict_umask();
+    }
     let done = match &arguments.command {
         Command::Dev(dev) => exit(dev::run(dev)),
         Command::Serve(serve) => exit(dev::serve(serve)),
@@ -96,12 +110,11 @@ fn exit(served: Result<()>) -> ! {
 /// Prints the error on one line to stderr, independent of the log format. Returns the exit code.
 fn print_error(error: &anyhow::Error, is_json: bool) -> u8 {
     let line = if is_json {
-        serde_json::json!({"error": format!("{error:#}")}).to_string()
+        printable::json(&serde_json::json!({"error": format!("{error:#}")}).to_string())
     } else {
         format!("cairn: {error:#}")
     };
-    // If stderr is a closed pipe, the exit code is the only report.
-    let _ = writeln!(std::io::stderr(), "{line}");
+    operator::report_line(&line);
     1
 }
 

@@ -24,13 +24,14 @@ use cairn_runtime::Mutex;
 use cairn_types::encryption::ClusterKey;
 
 use crate::directories::{Directories, Directory, canonical};
+use crate::private_files::KeyFiles;
 
 use copies::Copies;
 use file::Content;
 use stored::StoredCopies;
 
 /// File name of the key in a directory of a single server.
-const FILE: &str = "master.key";
+pub(crate) const FILE: &str = "master.key";
 
 /// Environment variable with the key, without the prefix `CAIRN_`.
 const VARIABLE: &str = "MASTER_KEY";
@@ -42,6 +43,8 @@ pub(crate) struct Secrets {
     /// Keys that encrypt users' secret keys and the cluster keys. Without them, users with access keys can be
     /// neither stored nor authenticated, and objects are not encrypted by default.
     pub(crate) master_key: Option<LoadedKeys>,
+    /// Files whose modes the status checks.
+    pub(crate) key_files: KeyFiles,
     /// Files that should contain the master key, but do not exist yet.
     missing_key_files: Vec<PathBuf>,
     /// Configured file or variable that has the master key, or is to get it.
@@ -96,6 +99,7 @@ impl Secrets {
             configured_keys(config, environment)?
         };
         Ok(Self {
+            key_files: KeyFiles::of(&root, config, environment),
             root,
             is_configured: master_key.is_some(),
             master_key,

@@ -19,6 +19,7 @@ use crate::abandoned_uploads;
 use crate::clients::{Clients, ProcessContext};
 use crate::master_key::Secrets;
 use crate::remotes::Remotes;
+use crate::services::Services;
 
 /// Name and role of a process in metrics and in the status.
 #[derive(Debug, Clone, Copy)]
@@ -97,12 +98,13 @@ impl<'a> MonitoredProcess<'a> {
     /// Creates the monitor, which checks the cluster. Its periodic checks begin with `start_monitor`.
     pub(crate) fn monitor(
         self,
-        clients: &Clients,
+        services: &Services,
         config: &Config,
         secrets: &Secrets,
         write_health: watch::Receiver<WriteHealth>,
         server: Option<watch::Sender<ServerStatus>>,
     ) -> Monitor {
+        let clients = &services.clients;
         let keys = KeyChecks {
             process: self.name.to_owned(),
             serves_s3: self.serves_s3,
@@ -123,15 +125,25 @@ impl<'a> MonitoredProcess<'a> {
         );
         inspector.is_in_memory = self.role == DEV.role && config.dev.in_memory;
         inspector.server = server;
+        inspector.identities = Some(services.identities.clone());
         Monitor::new(inspector, clients.context.metrics.clone())
     }
 
     /// Starts the periodic checks of the cluster. A process that serves S3 also exports metrics of buckets.
-    pub(crate) fn start_monitor(self, monitor: Monitor, clients: &Clients, tasks: &Tasks) {
+    pub(crate) fn start_monitor(
+        self,
+        monitor: Monitor,
+        clients: &Clients,
+        secrets: &Secrets,
+        tasks: &Tasks,
+    ) {
         let meta = clients.meta.clone();
         let topology = clients.topology.clone();
         let searching = abandoned_uploads::keep_searching(meta, topology, monitor.self_checks());
         tasks.spawn_essential("search abandoned uploads", searching);
+        let key_files = secrets.key_files.clone();
+        let checking = key_files.keep_checking(monitor.server(), monitor.self_checks());
+        tasks.spawn_essential("check key files", checking);
         tasks.spawn_essential("monitor", monitor.run());
         if self.serves_s3 {
             let buckets = Buckets::new(clients.meta.clone());

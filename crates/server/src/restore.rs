@@ -46,6 +46,7 @@ pub(super) fn run(
     json: bool,
     arguments: &RestoreArguments,
 ) -> Result<()> {
+    crate::private_files::restrict_umask();
     ensure!(
         target.cluster.is_none() && target.console_address.is_none(),
         "restore-metadata works on files: name the configuration of one metadata node with --config, or the \

@@ -271,14 +271,14 @@ impl Process {
         let (config, clients) = (&self.config, &services.clients);
         let process = MonitoredProcess::new(role, config);
         let monitor = process.monitor(
-            clients,
+            services,
             config,
             &self.secrets,
             self.write_health.subscribe(),
             None,
         );
         let monitor = monitor.with_self_checks(self.checks.clone());
-        process.start_monitor(monitor.clone(), clients, tasks);
+        process.start_monitor(monitor.clone(), clients, &self.secrets, tasks);
         services.keep_vault_token(&monitor, tasks);
         services.admin(config, monitor)
     }

@@ -201,3 +201,47 @@ fn mistake_in_the_question_is_an_error_and_not_a_denial() {
         assert_refused(&server, &format!("explain {question}"), reason);
     }
 }
+
+#[test]
+fn misspelt_denial_is_shown_until_it_is_corrected() {
+    let (_scratch, server) = one_disk_server("mistakes", &[]);
+    server.root().create_user("ann");
+    server.root().send(Request::new("PUT", "/photos")).ok();
+    let put = |action: &str| {
+        let policy = document(&[statement("Deny", action, OBJECTS) + r",'Sid':'a\u009b\u202e'"]);
+        let command = "iam put-user-policy --user-name ann --policy-name keep --policy-document";
+        let ran = server.admin(
+            &command
+                .split(' ')
+                .chain([policy.as_str()])
+                .collect::<Vec<_>>(),
+        );
+        assert!(ran.status.success(), "{}", ran.stderr);
+        ran.stderr
+    };
+    let advice = "(a⟨U+009B⟩⟨U+202E⟩): there is no action \"s3:DeleteObjects\"; did you mean s3:DeleteObject?";
+    assert!(put("s3:DeleteObjects").contains(advice));
+    let question = ["explain", "ann", "s3:DeleteObject", "photos/a"];
+    assert!(server.admin(&question).stdout.contains(advice));
+    let json = server.admin(&[&question[..], &["--json"]].concat()).stdout;
+    assert!(json.contains(r"(a\u009b\u202e)"), "{json}");
+    let status = server.admin(&["status"]).stdout;
+    assert!(
+        status.contains("a Deny in policy keep of user ann"),
+        "{status}"
+    );
+    let misspelt = server.admin(&["explain", "ann", "s3:GetObjects", "photos/a"]);
+    assert!(misspelt.stderr.contains("did you mean s3:GetObject?"));
+
+    assert_eq!(put("s3:DeleteObject"), "");
+    assert!(!server.admin(&["status"]).stdout.contains("Deny"));
+    let void = statement("Deny", "s3:GetObject", "arn:aws:s3:::photos/") + ",'Principal':'*'";
+    server
+        .root()
+        .put_bucket_policy("photos", &document(&[void]));
+    let status = server.admin(&["status"]).stdout;
+    assert!(
+        status.contains("a Deny in the policy of bucket photos"),
+        "{status}"
+    );
+}

@@ -10,6 +10,7 @@ mod history;
 mod losses;
 mod master_keys;
 mod media;
+mod modes;
 mod mounts;
 mod two_histories;
 mod upkeep;

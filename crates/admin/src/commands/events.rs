@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Admin;
 use crate::model::error::ChangeError;
-use crate::model::units::printable;
+use crate::model::printable;
 
 /// Path of a gateway's endpoint that returns a list of [`Target`].
 pub const TARGETS_PATH: &str = "/admin/v1/targets";
@@ -59,7 +59,7 @@ pub(crate) async fn test(admin: &Admin, request: TargetName) -> Result<Target, C
         Ok(()) => Ok(target.into()),
         Err(error) => Err(ChangeError::Refused(format!(
             "target {name} has not acknowledged the test event: {}",
-            printable(&error)
+            printable::line(&error)
         ))),
     }
 }

@@ -12,7 +12,7 @@ use cairn_types::namespace::IMPORT_VERSION;
 
 use super::Admin;
 use crate::model::error::ChangeError;
-use crate::model::units::printable;
+use crate::model::printable;
 
 /// Path of the endpoint that takes a [`Step`] and returns its [`Outcome`].
 pub const IDENTITY_PATH: &str = "/admin/v1/import-identity";
@@ -43,7 +43,7 @@ const QUIET: &str = "this store is quiet, so its imports make no passes: if it i
 
 impl From<ImportError> for ChangeError {
     fn from(error: ImportError) -> Self {
-        let text = printable(&error.to_string());
+        let text = printable::line(&error.to_string());
         match error {
             ImportError::Refused(_) => Self::Refused(text),
             ImportError::Unavailable(_) | ImportError::Changed => Self::Unavailable(text),

@@ -15,7 +15,7 @@ use super::Admin;
 use super::feeds::{self, Selection};
 use crate::buckets::bucket_name;
 use crate::model::error::ChangeError;
-use crate::model::units::printable;
+use crate::model::printable;
 
 /// Path of the endpoint that takes a [`Selection`] and returns a list of [`BucketDestination`].
 pub const STATUS_PATH: &str = "/admin/v1/replication";
@@ -55,9 +55,9 @@ pub struct Resync {
 impl From<ReplicationError> for ChangeError {
     fn from(error: ReplicationError) -> Self {
         match error {
-            ReplicationError::NotFound(text) => Self::NoSuch(printable(&text)),
-            ReplicationError::Invalid(text) => Self::Refused(printable(&text)),
-            ReplicationError::Unavailable(text) => Self::Unavailable(printable(&text)),
+            ReplicationError::NotFound(text) => Self::NoSuch(printable::line(&text)),
+            ReplicationError::Invalid(text) => Self::Refused(printable::line(&text)),
+            ReplicationError::Unavailable(text) => Self::Unavailable(printable::line(&text)),
         }
     }
 }

@@ -15,8 +15,9 @@ use cairn_types::time::Timestamp;
 use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
 
+use crate::model::printable;
 use crate::model::status::{FeedsSummary, Finding, FindingKind};
-use crate::model::units::{Seconds, counted, printable};
+use crate::model::units::{Seconds, counted};
 
 /// Lag from which a consumer without an error is reported. AWS promises this time for replication.
 const LAG_SECONDS_MAX: u64 = 15 * 60;
@@ -105,7 +106,7 @@ fn is_prompt(consumer: &Consumer) -> bool {
 
 fn delay(consumer: &Consumer, status: &ConsumerStatus) -> Option<(FindingKind, String)> {
     if let Some(error) = &status.error {
-        let text = format!("fails and is retried: {}", printable(error));
+        let text = format!("fails and is retried: {}", printable::line(error));
         return Some((FindingKind::ConsumerFailing, text));
     }
     (is_prompt(consumer) && status.seconds_behind > LAG_SECONDS_MAX).then(|| {
@@ -216,7 +217,7 @@ impl ConsumerStatus {
             "{} of bucket {} to {}",
             self.kind,
             self.bucket,
-            printable(&self.name)
+            printable::line(&self.name)
         )
     }
 }

@@ -3,8 +3,9 @@
 use cairn_client::reports::{ProcessList, ProcessReport, ReportedCertificate, Role};
 use cairn_types::time::Timestamp;
 
+use crate::model::printable;
 use crate::model::status::{Finding, FindingKind};
-use crate::model::units::{Seconds, Time, printable};
+use crate::model::units::{Seconds, Time};
 
 const DAY_SECONDS: u64 = 86_400;
 
@@ -70,7 +71,7 @@ impl CheckedProcess<'_> {
         let obstacle = &self.report.restart_obstacle;
         (!obstacle.is_empty()).then(|| {
             let title = self.title();
-            let obstacle = printable(obstacle);
+            let obstacle = printable::line(obstacle);
             let message = format!("{title} could not start again: {obstacle}");
             FindingKind::RestartBlocked.about(self.subject(), message)
         })

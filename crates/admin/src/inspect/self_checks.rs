@@ -1,6 +1,7 @@
 //! Results of the checks that a process makes in the background, for its reports and its status.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use cairn_client::reports::{ProcessReport, ReportedCertificate};
@@ -8,6 +9,8 @@ use cairn_runtime::Mutex;
 use cairn_types::time::Timestamp;
 
 use super::reported::certificate_finding;
+use crate::model::printable::quote;
+use crate::model::status::{Finding, FindingKind};
 
 /// Maximum length of `ProcessReport::restart_obstacle` in bytes.
 const OBSTACLE_LEN_MAX: usize = 400;
@@ -25,6 +28,7 @@ struct CheckResults {
     certificates: BTreeMap<String, ReportedCertificate>,
     website_certificate: Option<ReportedCertificate>,
     abandoned_uploads: AbandonedUploads,
+    readable_key_files: Vec<PathBuf>,
 }
 
 impl SelfChecks {
@@ -62,6 +66,11 @@ impl SelfChecks {
         self.0.lock().abandoned_uploads = uploads;
     }
 
+    /// Records the key files of this process that every user of the machine may read.
+    pub fn set_readable_key_files(&self, files: Vec<PathBuf>) {
+        self.0.lock().readable_key_files = files;
+    }
+
     /// Returns `report` with the obstacle to a restart and the certificates.
     #[must_use]
     pub fn add_to(&self, report: ProcessReport) -> ProcessReport {
@@ -74,6 +83,24 @@ impl SelfChecks {
             certificates: certificates.cloned().collect(),
             ..report
         }
+    }
+
+    /// Warns about readable key files. `process` is the name of this process; `None` for a single server.
+    pub(super) fn check_key_files(&self, process: Option<&str>) -> Option<Finding> {
+        let files = self.0.lock().readable_key_files.clone();
+        let words: Vec<_> = files
+            .iter()
+            .map(|file| quote(&file.to_string_lossy()))
+            .collect();
+        let place = process
+            .map(|name| format!(" on the machine of {name}"))
+            .unwrap_or_default();
+        let message = format!(
+            "other users may read a file with secret keys{place}: run `chmod o= {}`",
+            words.join(" ")
+        );
+        (!files.is_empty())
+            .then(|| FindingKind::KeyFileReadable.about(process.unwrap_or_default(), message))
     }
 
     pub(super) fn abandoned_uploads(&self) -> AbandonedUploads {

@@ -65,11 +65,6 @@ impl fmt::Display for Size {
     }
 }
 
-/// Replaces the control characters in a text from a user or another server, which a terminal would obey.
-pub fn printable(text: &str) -> String {
-    text.replace(char::is_control, "\u{fffd}")
-}
-
 /// Formats milliseconds as seconds, minutes or hours.
 pub fn span(millis: u64) -> String {
     match millis / 1000 {

@@ -4,7 +4,8 @@ use std::fmt;
 
 use anyhow::Result;
 use cairn_admin::activity::{Activity, FailedRequest, LogLine, PATH, Reported};
-use cairn_admin::units::{Size, Time, counted, printable};
+use cairn_admin::printable;
+use cairn_admin::units::{Size, Time, counted};
 
 use super::{Cli, request};
 use crate::text::Text;
@@ -23,8 +24,8 @@ fn write_list<T>(
     }
     for reported in list.iter().take(LINES_MAX) {
         let (time, text) = describe(&reported.entry);
-        // Anybody can put control characters into the key of a failing request. They must not reach a terminal.
-        let text = printable(&text);
+        // Anybody can choose the key of a failing request. A line feed must not forge a line.
+        let text = printable::line(&text);
         writeln!(f, "  {time} {} {}", reported.process, text.trim_end())?;
     }
     match list.len().saturating_sub(LINES_MAX) {

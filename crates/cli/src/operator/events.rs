@@ -7,7 +7,8 @@ use cairn_admin::events::{self, Target, TargetName};
 use cairn_admin::feeds::cursor::{self, Acknowledged, CursorChange, CursorMoved, Movement};
 use cairn_admin::feeds::{self, ConsumerStatus, Selection};
 use cairn_admin::peer::CommandError;
-use cairn_admin::units::{Seconds, Time, counted, printable};
+use cairn_admin::printable;
+use cairn_admin::units::{Seconds, Time, counted};
 use cairn_config::Period;
 use cairn_runtime::millis;
 use clap::{ArgGroup, Args, Subcommand};
@@ -167,7 +168,7 @@ impl fmt::Display for EventsStatus {
                     "{} fails since {}: {}",
                     consumer.subject(),
                     Time(since),
-                    printable(error)
+                    printable::line(error)
                 )?;
             }
         }
@@ -187,7 +188,7 @@ fn consumers_table(consumers: &[ConsumerStatus]) -> String {
     Table::of(consumers)
         .column("BUCKET", |one| &one.bucket)
         .column("KIND", |one| &one.kind)
-        .column("TO", |one| printable(&one.name))
+        .column("TO", |one| &one.name)
         .column("STATE", |one| {
             match (one.error.is_some(), one.is_draining) {
                 (true, true) => "removed, failing",
@@ -204,7 +205,7 @@ fn consumers_table(consumers: &[ConsumerStatus]) -> String {
 }
 
 fn movement_text(moved: &CursorMoved) -> String {
-    let (target, from, to) = (printable(&moved.target), moved.from, moved.to);
+    let (target, from, to) = (printable::line(&moved.target), moved.from, moved.to);
     if from == to {
         return format!("{target}: nothing to do; the cursor stays at {to}");
     }

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use cairn_admin::explain::{ConditionKeys, Explanation, PATH, Question};
+use cairn_admin::printable;
 use clap::Args;
 
 use super::{Cli, exit_code, request};
@@ -49,8 +50,7 @@ fn parse_pair(typed: &str) -> Result<(String, String), &'static str> {
 
 impl Text for Explanation {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Users choose the `Sid` in the reason, which must not control the operator's terminal.
-        writeln!(f, "{}", self.reason.replace(char::is_control, "?"))?;
+        writeln!(f, "{}", printable::line(&self.reason))?;
         writeln!(f, "  principal  {}", self.principal)?;
         writeln!(f, "  action     {}", self.action)?;
         writeln!(f, "  resource   {}", self.resource)?;
@@ -58,6 +58,9 @@ impl Text for Explanation {
         for (key, values) in &self.context {
             writeln!(f, "  {label:9}  {key}={}", values.join(", "))?;
             label = "";
+        }
+        for mistake in &self.mistakes {
+            writeln!(f, "warning: {}", printable::line(mistake))?;
         }
         Ok(())
     }

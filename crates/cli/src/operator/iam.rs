@@ -7,12 +7,13 @@ use std::path::Path;
 use anyhow::{Context, Result, bail};
 use cairn_admin::iam::{IamCall, IamOutput, PATH};
 use cairn_config::toml_file::LEN_MAX;
+use cairn_policy::policy::Attachment;
 use cairn_runtime::text;
 use clap::error::ErrorKind;
 use clap::{Arg, ArgMatches, Command, FromArgMatches, Subcommand};
 use serde_json::Value;
 
-use super::{Cli, print, request};
+use super::{Cli, print, report_mistakes, request};
 
 use table::{ACTIONS, Parameter};
 
@@ -75,7 +76,22 @@ pub(super) fn run(cli: &Cli, command: &IamCommand) -> Result<()> {
                 .with_context(|| format!("cannot read {path}"))?;
         }
     }
-    let output = all_pages(cli, call)?;
+    let output = all_pages(cli, call.clone())?;
+    for (name, document) in call
+        .parameters
+        .iter()
+        .filter(|(name, _)| name.ends_with("Document"))
+    {
+        let is_trust = name.contains("AssumeRole") || call.action.contains("AssumeRole");
+        report_mistakes(
+            document,
+            if is_trust {
+                Attachment::Trust
+            } else {
+                Attachment::LaxIdentity
+            },
+        );
+    }
     print(cli.json || !output.is_empty(), &output, || {
         "done".to_owned()
     })

@@ -147,8 +147,7 @@ const fn is_left_out(item: &ReportItem) -> bool {
 
 impl Text for Report {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The texts come from another server, and must not control the terminal.
-        let mut line = |text: String| writeln!(f, "{}", text.replace(char::is_control, "?"));
+        let mut line = |text: String| writeln!(f, "{}", cairn_admin::printable::line(&text));
         let (left_out, imported): (Vec<_>, Vec<_>) =
             self.items.iter().partition(|item| is_left_out(item));
         for item in imported.iter().chain(&left_out) {

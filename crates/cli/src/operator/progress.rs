@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use cairn_admin::peer::CommandError;
+use cairn_admin::printable;
 use cairn_admin::units::{Seconds, Size};
 use cairn_census::reports::Obstacle;
 use cairn_config::Period;
@@ -189,7 +190,7 @@ impl<'a> ProgressDisplay<'a> {
     }
 
     pub(super) fn show(&mut self, progress: &Progress, now: Duration) {
-        let line = self.describe(progress, now);
+        let line = printable::line(&self.describe(progress, now));
         if self.is_terminal {
             // Line wrapping is off meanwhile, so that the next line replaces all of this one.
             write_stderr(&format!("\r\x1b[2K\x1b[?7l{line}\x1b[?7h"));

@@ -6,8 +6,9 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use cairn_admin::feeds::Selection;
+use cairn_admin::printable;
 use cairn_admin::replication::{BucketDestination, COMPARE_PATH, RESYNC_PATH, Resync, STATUS_PATH};
-use cairn_admin::units::{Seconds, Size, counted, printable};
+use cairn_admin::units::{Seconds, Size, counted};
 use cairn_replication::{ComparePage, CompareRequest, Difference, Omission};
 use clap::{Args, Subcommand};
 use serde::Serialize;
@@ -186,7 +187,7 @@ impl fmt::Display for Comparison {
         write!(
             f,
             "compared {versions} with {}: {differences}",
-            printable(&self.destination)
+            printable::line(&self.destination)
         )?;
         skipped_text(&self.skipped).map_or(Ok(()), |text| write!(f, "; {text}"))
     }
@@ -202,8 +203,8 @@ pub(crate) fn status_text(all: &[BucketDestination]) -> String {
         .flat_map(|one| one.status.rules.iter().map(move |rule| (one, rule)));
     let table = Table::of(&rules.collect::<Vec<_>>())
         .column("BUCKET", |(one, _)| &one.bucket)
-        .column("DESTINATION", |(one, _)| printable(&one.status.destination))
-        .column("RULE", |(_, rule)| printable(&rule.id))
+        .column("DESTINATION", |(one, _)| &one.status.destination)
+        .column("RULE", |(_, rule)| &rule.id)
         .column("PENDING", |(_, rule)| rule.pending_changes)
         .column("SIZE", |(_, rule)| Size(rule.pending_bytes))
         .column("BEHIND", |(_, rule)| Seconds(rule.seconds_behind))
@@ -223,7 +224,7 @@ pub(crate) fn difference_line(difference: &Difference) -> String {
         detail,
     } = difference;
     let line = format!("{kind}  {key:?}  {version}  {detail}");
-    printable(line.trim_end()) + "\n"
+    printable::line(line.trim_end()) + "\n"
 }
 
 fn actor_line(one: &BucketDestination) -> String {
@@ -232,7 +233,7 @@ fn actor_line(one: &BucketDestination) -> String {
         Some(arn) => format!("its author {arn}, because its role did not exist"),
         None => "the bucket's owner until its rules are stored again".to_owned(),
     };
-    printable(&format!(
+    printable::line(&format!(
         "{} to {}: acts as {actor}",
         one.bucket, one.status.destination
     ))
@@ -282,7 +283,7 @@ fn remarks(one: &BucketDestination) -> Vec<String> {
         }),
     ];
     let line = |remark| {
-        printable(&format!(
+        printable::line(&format!(
             "{} to {}: {remark}",
             one.bucket, status.destination
         ))

@@ -4,8 +4,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use cairn_admin::printable;
 use cairn_admin::rewind::{Action, Change, Position, Rewind, STEP_PATH, Step, StepRequest, Totals};
-use cairn_admin::units::{Size, Time, printable};
+use cairn_admin::units::{Size, Time};
 use cairn_config::Period;
 use cairn_runtime::{SystemClock, millis};
 use clap::Args;
@@ -153,7 +154,7 @@ impl Report {
         let mut lines = vec![format!(
             "{}/{} at {}: {}",
             rewind.bucket,
-            printable(&rewind.prefix),
+            printable::line(&rewind.prefix),
             Time(rewind.time_ms),
             counts(totals, totals.restored_bytes, rewind.is_dry_run)
         )];
@@ -185,7 +186,7 @@ fn counts(totals: &Totals, bytes: u64, is_dry_run: bool) -> String {
 
 fn line(change: &Change) -> String {
     let key = &change.key;
-    printable(&match &change.action {
+    printable::line(&match &change.action {
         Action::Restore { modified_ms, .. } => {
             format!("restore  {key}  (version of {})", Time(*modified_ms))
         }

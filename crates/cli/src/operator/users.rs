@@ -118,7 +118,11 @@ pub(super) fn add_key(
         secret_key: secret(key)?,
         terms,
     };
-    change(cli, path, &body)
+    change(cli, path, &body)?;
+    if let Some(policy) = &body.terms.policy {
+        super::report_mistakes(policy, cairn_policy::policy::Attachment::Identity);
+    }
+    Ok(())
 }
 
 pub(super) fn remove_key(cli: &Cli, access_key: &str) -> Result<()> {

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use anyhow::{Result, bail};
 use cairn_admin::listener::api;
 use cairn_admin::peer::CommandError;
+use cairn_admin::printable;
 use cairn_admin::status::ClusterStatus;
 use cairn_admin::units::Time;
 use cairn_config::Period;
@@ -15,7 +16,7 @@ use serde_json::json;
 
 use super::status::headlines;
 use super::{Cli, block_on};
-use crate::text::{Text, write_stdout};
+use crate::text::{Text, write_screen, write_stdout};
 
 /// Lines of a status, each with the key of its subject.
 type Headlines = Vec<(String, String)>;
@@ -51,8 +52,8 @@ pub(super) fn run(cli: &Cli, arguments: &WatchArguments) -> Result<ExitCode> {
             };
             let changes = changes(&shown, &lines);
             let text = match &status {
-                Ok(status) if is_screen => format!("\x1b[H\x1b[2J{time}\n{}\n", status.text()),
-                Err(error) if is_screen => format!("\x1b[H\x1b[2J{time}\n{error}\n"),
+                Ok(status) if is_screen => format!("{time}\n{}\n", status.text()),
+                Err(error) if is_screen => format!("{time}\n{error}\n"),
                 _ if changes.is_empty() => String::new(),
                 _ if cli.json => json_line(time, &changes, status.as_ref().ok()),
                 _ => changes.iter().fold(String::new(), |text, line| {
@@ -60,7 +61,12 @@ pub(super) fn run(cli: &Cli, arguments: &WatchArguments) -> Result<ExitCode> {
                 }),
             };
             shown = lines;
-            if !write_stdout(text)? {
+            let is_open = if is_screen {
+                write_screen(&text)?
+            } else {
+                write_stdout(text)?
+            };
+            if !is_open {
                 return Ok(ExitCode::SUCCESS);
             }
             tokio::time::sleep(interval).await;
@@ -89,5 +95,5 @@ fn changes(before: &Headlines, after: &Headlines) -> Vec<String> {
 
 fn json_line(time: Time, changes: &[String], status: Option<&ClusterStatus>) -> String {
     let event = json!({"time_ms": time.0, "changes": changes, "status": status});
-    format!("{event}\n")
+    printable::json(&format!("{event}\n"))
 }

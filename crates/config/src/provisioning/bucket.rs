@@ -8,8 +8,10 @@ use cairn_admin::buckets::{
     VersioningSpec, WebsiteSpec,
 };
 use cairn_admin::provision::Declaration;
+use cairn_policy::policy::{Attachment, mistakes_in};
 use cairn_runtime::text;
 use cairn_s3::dialect::Dialect;
+use cairn_types::name::BucketName;
 
 use crate::document::{Entry, Field, Fields, Mistake, Node, Schema, Value};
 use crate::values::{self, Parsed};
@@ -82,7 +84,11 @@ pub(super) fn as_table(node: &Node) -> Node {
     }
 }
 
-pub(super) fn read(fields: &Fields<'_>, dialect: Dialect) -> Result<Declaration, Mistake> {
+pub(super) fn read(
+    fields: &Fields<'_>,
+    dialect: Dialect,
+    warnings: &mut Vec<Mistake>,
+) -> Result<Declaration, Mistake> {
     let name = fields.required("name")?.word()?;
     let mut spec = BucketSpec {
         name: name.to_owned(),
@@ -103,6 +109,14 @@ pub(super) fn read(fields: &Fields<'_>, dialect: Dialect) -> Result<Declaration,
     spec.website = fields.optional("website", website)?;
     spec.check(dialect)
         .map_err(|conflict| mistake(fields, &conflict))?;
+    if let (Some(PolicySpec::Json(json)), Ok(name)) = (&spec.policy, &BucketName::parse(name)) {
+        let found = mistakes_in(json.as_bytes(), Attachment::Bucket { name, is_lax: true });
+        warnings.extend(
+            found
+                .iter()
+                .map(|one| fields.mistake(Some("policy"), one.to_string())),
+        );
+    }
     Ok(Declaration::Bucket(Box::new(spec)))
 }
 

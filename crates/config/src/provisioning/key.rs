@@ -2,6 +2,7 @@
 
 use cairn_admin::provision::Declaration;
 use cairn_admin::users::{NewKey, Subject, Terms, parse_expiry};
+use cairn_policy::policy::{Attachment, mistakes_in};
 
 use super::user::{ACCESS_KEY, SECRET_KEY, read_attribute};
 use crate::document::{Field, Fields, Mistake, Schema, Value};
@@ -32,7 +33,7 @@ pub(super) fn read(
         return Ok(Declaration::AbsentKey(access_key, user));
     }
     let name = fields.optional("name", Field::text)?;
-    Ok(Declaration::Key(NewKey {
+    let key = NewKey {
         id: fields.required("user")?.word()?.to_owned(),
         access_key: Some(access_key),
         secret_key: Some(required("secret_key", SECRET_KEY)?),
@@ -41,7 +42,16 @@ pub(super) fn read(
             expires_ms: fields.optional("expires", |field| field.parse(parse_expiry))?,
             policy: fields.optional("policy", policy)?,
         },
-    }))
+    };
+    if let Some(json) = &key.terms.policy {
+        let found = mistakes_in(json.as_bytes(), Attachment::Identity);
+        warnings.extend(
+            found
+                .iter()
+                .map(|one| fields.mistake(Some("policy"), one.to_string())),
+        );
+    }
+    Ok(Declaration::Key(key))
 }
 
 fn policy(field: Field<'_>) -> Result<String, Mistake> {

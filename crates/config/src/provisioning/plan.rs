@@ -146,7 +146,12 @@ impl PlanBuilder {
         for node in buckets {
             let node = bucket::as_table(node);
             let fields = bucket::SCHEMA.read(&node)?;
-            self.add(bucket::read(&fields, dialect)?, &path, &node, &fields)?;
+            self.add(
+                bucket::read(&fields, dialect, &mut warnings)?,
+                &path,
+                &node,
+                &fields,
+            )?;
         }
         for node in grants {
             let fields = grant::SCHEMA.read(node)?;

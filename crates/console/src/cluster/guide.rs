@@ -135,6 +135,8 @@ guides! {
     UpgradeWaiting => upgrade_waiting, Warning, old_format, Resumes, "nodes";
     MasterKeyLost => master_key_lost, Warning, keys_fail, Operator, "status --all";
     MasterKeyCopy => master_key_copy, Warning, key_differs, Operator, "status --all";
+    KeyFileReadable => key_file_readable, Warning, key_exposed, Operator, "status";
+    DenyIneffective => deny_ineffective, Warning, not_denied, Operator, "status";
     VaultTokenExpiring => vault_token_expiring, Warning, vault_fails, Operator, "status";
     EncryptionDiffers => encryption_differs, Warning, unencrypted, Operator, "status --all";
     TierMissing => tier_missing, Warning, no_transitions, Operator, "storage-class list";

@@ -138,11 +138,7 @@ impl<'a> Editor<'a> {
                 .map(drop)
                 .map_err(|error| PageError::invalid(error.to_string()));
         }
-        let attachment = match self.target {
-            Target::NewRole | Target::Trust => Attachment::Trust,
-            _ => Attachment::Identity,
-        };
-        Policy::parse(self.draft.as_bytes(), attachment)
+        Policy::parse(self.draft.as_bytes(), self.attachment())
             .map_err(|error| PageError::invalid(error.to_string()))?;
         let limit = context.services().identities.limits().managed_policy_len;
         if entity.kind == Kind::Policy && self.document().chars().count() > limit {
@@ -161,6 +157,26 @@ impl<'a> Editor<'a> {
             }
         }
         Ok(())
+    }
+
+    const fn attachment(&self) -> Attachment<'static> {
+        match self.target {
+            Target::NewRole | Target::Trust => Attachment::Trust,
+            _ => Attachment::Identity,
+        }
+    }
+
+    /// Returns the mistakes of the document whose meaning is shown. Nobody can correct a built-in policy.
+    fn mistakes(&self) -> Vec<policy::Mistake> {
+        if self.entity.is_built_in() {
+            return Vec::new();
+        }
+        let shown = if self.is_review {
+            &self.draft
+        } else {
+            &self.stored
+        };
+        policy::mistakes_in(shown.as_bytes(), self.attachment())
     }
 
     fn saving_call(&self) -> Call {

@@ -4,6 +4,7 @@ use askama::Template;
 use cairn_admin::grants::{Grant, Level};
 use cairn_admin::listener::users::{ADD_KEY, REMOVE_KEY};
 use cairn_admin::users::{Terms, User, UserChangeResult, parse_expiry};
+use cairn_policy::policy::{Attachment, Mistake, mistakes_in};
 use cairn_s3::date::format_iso8601;
 use cairn_types::time::Timestamp;
 use serde_json::json;
@@ -160,6 +161,11 @@ impl<'a> Keys<'a> {
 }
 
 impl Key {
+    fn mistakes(&self) -> Vec<Mistake> {
+        let policy = self.policy.as_deref().unwrap_or_default();
+        mistakes_in(policy.as_bytes(), Attachment::Identity)
+    }
+
     fn is_expired(&self, context: &Context) -> bool {
         self.expires.is_some_and(|end| end <= context.now())
     }

@@ -1,5 +1,6 @@
 //! The two steps of a change: a proposal is checked and shown, and then exactly that document is saved.
 
+use cairn_policy::policy::{Attachment, Mistake, mistakes_in};
 use serde_json::Value;
 
 use super::difference::Difference;
@@ -22,6 +23,8 @@ pub(crate) struct Review {
     /// Meaning of `document`.
     pub(super) sentences: Vec<Sentence>,
     pub(super) warning: Option<&'static str>,
+    /// Mistakes in `document`, if it is a bucket policy.
+    pub(super) mistakes: Vec<Mistake>,
     pub(super) difference: Difference,
 }
 
@@ -81,7 +84,12 @@ pub(crate) async fn review(
     }
     let proposed = section.store.check(context, stored, typed).await?;
     let document = json::pretty(&proposed);
+    let attachment = Attachment::Bucket {
+        name: &stored.bucket,
+        is_lax: true,
+    };
     Ok(Review {
+        mistakes: mistakes_in(document.as_bytes(), attachment),
         base: stored.fingerprint(),
         sentences: section.sentences(&proposed),
         warning: (section.warning)(stored, &proposed),

@@ -109,7 +109,8 @@ impl ScriptTarget<'_> {
             .stdin(Stdio::null())
             .stdout(output)
             .process_group(0);
-        let mut child = command.spawn().with_context(|| {
+        let started = crate::private_files::with_inherited_umask(|| command.spawn());
+        let mut child = started.with_context(|| {
             let program = command.as_std().get_program().display();
             format!("cannot start {program} for the init script {name}")
         })?;

@@ -317,5 +317,5 @@ async fn remove_old_disks(Clients { meta, topology, .. }: &Clients, old: &Topolo
 
 fn print(line: &str) {
     // The restore goes on even if the output is closed.
-    let _ = writeln!(io::stdout(), "{line}");
+    let _ = writeln!(io::stdout(), "{}", cairn_admin::printable::text(line));
 }

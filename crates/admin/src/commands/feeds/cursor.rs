@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{Selection, select};
 use crate::commands::Admin;
 use crate::model::error::ChangeError;
-use crate::model::units::printable;
+use crate::model::printable;
 
 /// Path of the endpoint that takes a [`CursorChange`] and returns a [`CursorMoved`].
 pub const MOVE_PATH: &str = "/admin/v1/move-cursor";
@@ -127,7 +127,10 @@ fn choose(
     request: &CursorChange,
 ) -> Result<(GroupId, Consumer), ChangeError> {
     all.retain(|(_, consumer)| consumer.id.kind == ConsumerKind::Notification);
-    let names: Vec<String> = all.iter().map(|(_, one)| printable(&one.id.name)).collect();
+    let names: Vec<String> = all
+        .iter()
+        .map(|(_, one)| printable::line(&one.id.name))
+        .collect();
     if let Some(typed) = &request.target {
         let target = cairn_events::target_name(typed);
         all.retain(|(_, one)| one.id.name == *typed || one.id.name == target);

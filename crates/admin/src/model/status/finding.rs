@@ -166,6 +166,10 @@ kinds! {
     MasterKeyLost = "master-key-lost", WARNING;
     /// A copy of the master key cannot be repaired, or its change was undone.
     MasterKeyCopy = "master-key-copy", WARNING;
+    /// Every user of the machine may read a file with a secret key.
+    KeyFileReadable = "key-file-readable", WARNING;
+    /// A `Deny` in a stored policy can never match.
+    DenyIneffective = "deny-ineffective", WARNING;
     /// The token for Vault ends soon, and cannot be renewed.
     VaultTokenExpiring = "vault-token-expiring", WARNING;
     /// The gateways differ in their master keys or in `encryption.enabled`.

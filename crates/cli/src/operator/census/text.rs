@@ -319,21 +319,8 @@ fn affected_table(blobs: &[AffectedBlob]) -> String {
         .column("SHARDS", |blob| {
             blob.shards.iter().map(shard).collect::<Vec<_>>().join(",")
         })
-        .column("KEY", |blob| printable(&blob.key))
+        .column("KEY", |blob| &blob.key)
         .finish()
-}
-
-/// Escapes control characters. Clients choose keys, and must not be able to control the operator's terminal.
-fn printable(key: &str) -> String {
-    let mut text = String::with_capacity(key.len());
-    for character in key.chars() {
-        if character.is_control() {
-            text.extend(character.escape_default());
-        } else {
-            text.push(character);
-        }
-    }
-    text
 }
 
 fn unreferenced_table(shards: &[UnreferencedShard]) -> String {
@@ -351,14 +338,4 @@ fn unreferenced_table(shards: &[UnreferencedShard]) -> String {
             Collection::Never => "never: unknown data group",
         })
         .finish()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn keys_are_shown_without_control_characters() {
-        assert_eq!(printable("caf\u{e9} \x1b[2J\n"), "caf\u{e9} \\u{1b}[2J\\n");
-    }
 }

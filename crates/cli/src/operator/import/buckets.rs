@@ -6,7 +6,8 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use cairn_admin::import::{CHANGE_PATH, PLAN_PATH, START_PATH, STATUS_PATH, SURVEY_PATH};
-use cairn_admin::units::{counted, printable};
+use cairn_admin::printable;
+use cairn_admin::units::counted;
 use cairn_config::Period;
 use cairn_import::control::{
     Action, ChangeRequest, ImportStatus, Imports, Plan, PlanRequest, PlannedBucket, Source,
@@ -271,7 +272,7 @@ fn plan(cli: &Cli, arguments: &SourceArguments, is_thorough: bool) -> Result<Exi
 
 /// Adds the results of all pages of a bucket to its plan.
 fn survey(cli: &Cli, source: &Source, plan: &mut PlannedBucket, is_thorough: bool) -> Result<()> {
-    let (label, clock) = (printable(&plan.bucket), SystemClock::shared());
+    let (label, clock) = (printable::line(&plan.bucket), SystemClock::shared());
     let mut display = ProgressDisplay::new(&label);
     let mut body = SurveyRequest {
         source: source.clone(),

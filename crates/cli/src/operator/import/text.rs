@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-use cairn_admin::units::{Seconds, Size, Time, counted, printable};
+use cairn_admin::printable;
+use cairn_admin::units::{Seconds, Size, Time, counted};
 use cairn_import::control::{ImportStatus, Imports, Plan};
 use cairn_import::{Pass, Phase, Problem, Tally};
 
@@ -15,7 +16,7 @@ impl Text for Plan {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (mut total, mut blocked, mut problems) = (Tally::default(), 0, 0);
         for one in &self.buckets {
-            writeln!(f, "{}: {}", printable(&one.bucket), amount(one.total))?;
+            writeln!(f, "{}: {}", printable::line(&one.bucket), amount(one.total))?;
             write_lines(f, "  obstacle", &one.obstacles)?;
             write_lines(f, "  problem", one.problems.iter().map(problem))?;
             write_lines(f, "  note", &one.notes)?;
@@ -113,11 +114,11 @@ pub(super) fn refusals(imports: &Imports) -> String {
     let lines = imports
         .refused
         .iter()
-        .map(|one| printable(&format!("{}: refused: {}", one.bucket, one.reason)) + "\n");
+        .map(|one| printable::line(&format!("{}: refused: {}", one.bucket, one.reason)) + "\n");
     let warnings = imports
         .warnings
         .iter()
-        .map(|text| printable(&format!("warning: {text}")) + "\n");
+        .map(|text| printable::line(&format!("warning: {text}")) + "\n");
     lines.chain(warnings).collect()
 }
 
@@ -131,7 +132,7 @@ pub(super) fn activity(status: &ImportStatus) -> String {
         }
         _ if status.held.is_some() => return "removal held".to_owned(),
         _ if status.is_paused => return "paused; `cairn admin import resume` continues".to_owned(),
-        (Some(error), _) => return format!("trying again: {}", printable(error)),
+        (Some(error), _) => return format!("trying again: {}", printable::line(error)),
         (None, Phase::Detaching) => return "detaching".to_owned(),
         (None, Phase::Copying | Phase::Switched) => {}
     }
@@ -331,5 +332,5 @@ fn write_lines(
 ) -> fmt::Result {
     texts
         .into_iter()
-        .try_for_each(|text| writeln!(f, "{label}: {}", printable(text.as_ref())))
+        .try_for_each(|text| writeln!(f, "{label}: {}", printable::line(text.as_ref())))
 }

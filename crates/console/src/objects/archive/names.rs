@@ -78,11 +78,8 @@ impl Siblings {
 /// Replaces everything that Windows rejects, drops or interprets, which includes the names `.` and `..`, and the
 /// characters that change the direction of text.
 fn portable(segment: &str) -> String {
-    let is_forbidden = |letter: char| {
-        letter.is_control()
-            || r#"\:*?"<>|"#.contains(letter)
-            || matches!(letter, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-    };
+    let is_forbidden =
+        |letter: char| cairn_admin::printable::is_unsafe(letter) || r#"\:*?"<>|"#.contains(letter);
     let kept = segment.trim_end_matches(['.', ' ']);
     let name = kept.replace(is_forbidden, "_") + &"_".repeat(segment.len() - kept.len());
     let stem = name
