@@ -2,7 +2,7 @@
 
 use cairn_admin::printable;
 
-/// Starts of the attributes that people see or hear. All others, such as values and links, are for programs.
+/// Starts of the attributes that browsers show or read out. All others, such as values and links, are for programs.
 const SHOWN_ATTRIBUTES: [&str; 6] = [
     " alt=\"",
     " aria-description=\"",

@@ -175,8 +175,8 @@ impl Policy {
             Some(Json::Text(text)) if text == "2008-10-17" => false,
             Some(Json::Text(text)) if text == "2012-10-17" => true,
             Some(other) => {
-                let wanted = r#""2012-10-17", the version of the policy language"#;
-                return Err(PolicyError::Version.must_be("Version", other, wanted));
+                let expected = r#""2012-10-17", the version of the policy language"#;
+                return Err(PolicyError::Version.must_be("Version", other, expected));
             }
         };
         let statements = match statement {

@@ -57,8 +57,8 @@ impl Condition {
     /// needs no list.
     pub(super) fn parse_all(block: &Json, has_variables: bool) -> Result<Vec<Self>, PolicyError> {
         let Json::Object(operators) = block else {
-            let wanted = r#"an object such as {"StringEquals": {"KEY": "VALUE"}}"#;
-            return Err(PolicyError::wrong_form("Condition", block, wanted));
+            let expected = r#"an object such as {"StringEquals": {"KEY": "VALUE"}}"#;
+            return Err(PolicyError::wrong_form("Condition", block, expected));
         };
         let mut conditions = Vec::new();
         for (name, keys) in operators {
@@ -66,8 +66,8 @@ impl Condition {
                 PolicyError::ConditionType(format!("{name:.64}")).because(Operator::advice(name))
             })?;
             let Json::Object(keys) = keys else {
-                let wanted = r#"an object such as {"KEY": "VALUE"}"#;
-                return Err(PolicyError::wrong_form(name, keys, wanted));
+                let expected = r#"an object such as {"KEY": "VALUE"}"#;
+                return Err(PolicyError::wrong_form(name, keys, expected));
             };
             for (key, values) in keys {
                 let values = match values {
@@ -81,9 +81,10 @@ impl Condition {
                         }
                         Json::Null | Json::List(_) | Json::Object(_) => Err(PolicyError::Syntax),
                     };
-                    let wanted = operator.comparison.form();
-                    parsed
-                        .map_err(|error| error.must_be(&format!("{key} in {name}"), value, wanted))
+                    let expected = operator.comparison.form();
+                    parsed.map_err(|error| {
+                        error.must_be(&format!("{key} in {name}"), value, expected)
+                    })
                 };
                 conditions.push(Self {
                     operator,

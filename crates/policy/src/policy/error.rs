@@ -11,7 +11,7 @@ const PRINCIPAL_HINT: &str =
 /// is S3's `MalformedPolicy`. For an identity policy, it is IAM's `MalformedPolicyDocument`.
 ///
 /// Source: responses of S3 and IAM, as quoted by users of their clients. Cases without a known response use
-/// the message of the most similar case. AWS's message comes first; the place, the value and the wanted form
+/// the message of the most similar case. AWS's message comes first; the place, the value and the expected form
 /// follow.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PolicyError {
@@ -22,7 +22,7 @@ pub enum PolicyError {
         reason: Box<PolicyError>,
         /// Position of the statement, from 0.
         statement: Option<usize>,
-        /// Value that was found and form that is wanted. May be empty.
+        /// Value that was found and expected form. May be empty.
         detail: String,
     },
     /// The document is too large: over 20 KiB (in IAM, 128 KiB) excluding the white space between its elements,
@@ -140,8 +140,8 @@ impl PolicyError {
     }
 
     /// Creates a `Syntax` error for an element whose value has the wrong form.
-    pub(super) fn wrong_form(element: &str, found: &Json, wanted: &str) -> Self {
-        Self::Syntax.must_be(element, found, wanted)
+    pub(super) fn wrong_form(element: &str, found: &Json, expected: &str) -> Self {
+        Self::Syntax.must_be(element, found, expected)
     }
 
     /// Creates the error for an element that is not among the `known` ones.
@@ -153,8 +153,8 @@ impl PolicyError {
         Self::UnknownField(format!("{name:.64}")).because(detail)
     }
 
-    /// Adds the value of an element, and the wanted form.
-    pub(super) fn must_be(self, element: &str, found: &Json, wanted: &str) -> Self {
+    /// Adds the value of an element, and the expected form.
+    pub(super) fn must_be(self, element: &str, found: &Json, expected: &str) -> Self {
         let found = match found {
             Json::Null => "null".to_owned(),
             Json::Text(text) => quoted(text),
@@ -162,7 +162,7 @@ impl PolicyError {
             Json::List(_) => "a list".to_owned(),
             Json::Object(_) => "an object".to_owned(),
         };
-        self.because(format!("{element:.200} must be {wanted}, not {found}"))
+        self.because(format!("{element:.200} must be {expected}, not {found}"))
     }
 
     pub(super) fn because(self, detail: impl Into<String>) -> Self {

@@ -142,7 +142,7 @@ impl NamedPrincipal {
 
 /// Returns the error for a principal that is malformed.
 fn invalid(kind: &str, text: &str) -> PolicyError {
-    let wanted = match kind {
+    let expected = match kind {
         "AWS" => "an account's number, nor the ARN of a user or role without wildcards",
         "CanonicalUser" => "a canonical id",
         "Service" => "a service such as logging.s3.amazonaws.com",
@@ -152,7 +152,7 @@ fn invalid(kind: &str, text: &str) -> PolicyError {
             return PolicyError::Principal.because(format!("{} is not {kinds}", quoted(kind)));
         }
     };
-    PolicyError::Principal.because(format!("{} is not {wanted}", quoted(text)))
+    PolicyError::Principal.because(format!("{} is not {expected}", quoted(text)))
 }
 
 /// Whether the text is a name without wildcards, variables, white space or control characters.

@@ -84,8 +84,8 @@ impl<T> Selection<T> {
 impl<'a> Fields<'a> {
     fn parse(statement: &'a Json) -> Result<Self, PolicyError> {
         let Json::Object(elements) = statement else {
-            let wanted = "an object with Effect, Action and Resource";
-            return Err(PolicyError::wrong_form("a statement", statement, wanted));
+            let expected = "an object with Effect, Action and Resource";
+            return Err(PolicyError::wrong_form("a statement", statement, expected));
         };
         let mut fields = Self::default();
         for (name, value) in elements {
@@ -458,13 +458,13 @@ fn both(element: &str) -> PolicyError {
 /// Returns the error for an action that is malformed, or that this kind of policy cannot name.
 fn invalid_action(text: &str, attachment: Attachment<'_>) -> PolicyError {
     let meant = super::intended_action(text);
-    let wanted = match attachment {
+    let expected = match attachment {
         Attachment::Bucket { .. } => "action on a bucket or its objects",
         Attachment::Topic => "action of SNS",
         _ => "action of the form SERVICE:NAME",
     };
     let proposal = names::proposal(meant.as_deref());
-    PolicyError::Action.because(format!("{} is no {wanted}{proposal}", quoted(text)))
+    PolicyError::Action.because(format!("{} is no {expected}{proposal}", quoted(text)))
 }
 
 /// Parses `Action` or `NotAction`: `*`, or the prefix of a service, a colon, and a name with wildcards.

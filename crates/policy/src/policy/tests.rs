@@ -306,7 +306,7 @@ fn malformed_statements_are_rejected_with_the_messages_of_aws() {
 }
 
 #[test]
-fn errors_name_the_place_the_value_and_the_wanted_form() {
+fn errors_name_the_place_the_value_and_the_expected_form() {
     let name = &BucketName::parse(BUCKET).unwrap();
     let message = |document: String| {
         let text = document.replace('\'', "\"");

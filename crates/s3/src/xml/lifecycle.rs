@@ -40,7 +40,7 @@ const ELEMENT_LIMIT: usize = RULE_LIMIT * 100;
 /// # Errors
 /// `MissingRequestBodyError`, `MalformedXML`, `InvalidArgument` for values out of range, `InvalidRequest` for
 /// contradictions and exceeded limits. After AWS's message come the rule, if there are several, the value and the
-/// wanted form.
+/// expected form.
 pub fn parse_lifecycle(
     document: &[u8],
     minimum_size: Option<&str>,

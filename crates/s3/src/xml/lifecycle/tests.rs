@@ -225,7 +225,7 @@ fn headers_have_the_next_midnight_and_an_encoded_id() {
 }
 
 #[test]
-fn message_names_the_rule_the_value_and_the_wanted_form() {
+fn message_names_the_rule_the_value_and_the_expected_form() {
     let good = rule("<Filter/>", EXPIRE);
     let second = rule("<ID>logs</ID><Filter/>", EXPIRE);
     for (from, to, detail) in [
