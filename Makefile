@@ -56,7 +56,7 @@ endef
 .PHONY: help help-all setup setup-test build install uninstall run test test-rest bench races endurance fuzz conformance model clients fmt lint deny
 .PHONY: check cluster-test topologies docs testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test manual-test
 .PHONY: active-storage faults profile scale vault-test targets-test services-test minio-test import-test website-test console-test suites
-.PHONY: release release-test platform-test small-machine-test sim sim-planted clumsy
+.PHONY: release release-test platform-test small-machine-test sim sim-planted clumsy doors
 
 # `make help` describes the targets whose comment begins with `###`, and `make help-all` those with `##` too.
 help:
@@ -172,6 +172,10 @@ faults: setup-test $(BUILD_UNLESS_GIVEN) ## as root, inject faults into clusters
 clumsy: $(BUILD_UNLESS_GIVEN) ## make an operator's mistakes, and test each claim of the status (SEED= SEEDS=20 ARGS=--help)
 	@.ci/setup clumsy
 	tests/clumsy/run $(if $(SEED),--seed $(SEED)) $(if $(SEEDS),--seeds $(SEEDS)) $(ARGS)
+
+doors: $(BUILD_UNLESS_GIVEN) ## try every way to the data against the three rules of access (ARGS=--help)
+	@.ci/setup doors
+	. .ci/environment && "$$CAIRN_TEST_PYTHON" tests/doors/run $(ARGS)
 
 sim-planted: setup ## plant faults in a copy of the code, and test that the simulation finds each (ARGS=names)
 	@.ci/setup sim-planted

@@ -46,6 +46,9 @@ class Provider(ThreadingHTTPServer):
         expected = (request.get("code_challenge"), request.get("redirect_uri"), f"Basic {basic}")
         if (challenge, form["redirect_uri"], authorization) != expected:
             return None
+        return self.token(claims)
+
+    def token(self, claims: dict[str, Any]) -> str:
         signed = ".".join(encode(json.dumps(part).encode()) for part in ({"alg": "EdDSA", "kid": "1"}, claims))
         self.message.write_text(signed)
         signature = encode(openssl("pkeyutl", "-sign", "-rawin", "-inkey", self.key, "-in", self.message))
@@ -71,6 +74,9 @@ class Handler(BaseHTTPRequestHandler):
             self.reply(200, {"id_token": token})
         else:
             self.reply(400, {"error": "invalid_grant"})
+
+    def log_message(self, *arguments: object) -> None:
+        """Keeps the test's output free of requests."""
 
     def reply(self, status: int, document: dict[str, Any], **headers: str) -> None:
         body = json.dumps(document).encode()
