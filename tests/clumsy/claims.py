@@ -37,7 +37,7 @@ def read_everything(owner: Owner, promise: str) -> str | None:
 
 
 def restart_a_copy(owner: Owner, _is_healthy: bool) -> str | None:
-    with owner.discarding(owner.clone("copy")) as copy:
+    with owner.discarding(owner.twin("copy")) as copy:
         return start_and_compare(owner, copy)
 
 
@@ -52,7 +52,7 @@ def lose_disks(owner: Owner, promise: tuple[int, bool]) -> str | None:
     # The loss of a disk that is harmed already would show little. A second attempt loses the same disks.
     draw = random.Random(f"{owner.seed} {sum(map(len, owner.ledger.writes.values()))}")
     disks = sorted(owner.disks, key=lambda disk: (disk in owner.harmed, draw.random()))
-    with owner.discarding(owner.clone("copy")) as copy:
+    with owner.discarding(owner.twin("copy")) as copy:
         owner.shell.run(f"rm -rf {' '.join(str(copy.outside(disk)) for disk in disks[:count])}")
         if needs_key:
             owner.write_keys([copy.outside(copy.configuration.key_file)])

@@ -20,6 +20,7 @@ class Response:
     status: int
     content: bytes = b""
     reason: str = ""
+    version: str = ""
 
     @property
     def is_success(self) -> bool:
@@ -49,13 +50,16 @@ class Client:
     def request(
         self, method: str, key: str = "", content: bytes = b"", subresource: str = "", headers: dict | None = None
     ) -> Response:
-        path, query = f"/{BUCKET}/{key}", f"{subresource}=" if subresource else ""
+        """`subresource` is one parameter of the query, with or without a value."""
+        path = f"/{BUCKET}/{key}"
+        query = f"{subresource}=" if subresource and "=" not in subresource else subresource
         headers = {"content-md5": base64.b64encode(hashlib.md5(content).digest()).decode(), **(headers or {})}
         connection = http.client.HTTPConnection(self.address, timeout=TIMEOUT_SECONDS)
         try:
             connection.request(method, f"{path}?{query}".rstrip("?"), content, self.sign(method, path, query, headers))
             response = connection.getresponse()
-            return Response(response.status, response.read(), response.getheader("x-cairn-reason", ""))
+            reason = response.getheader("x-cairn-reason", "")
+            return Response(response.status, response.read(), reason, response.getheader("x-amz-version-id", ""))
         except (OSError, http.client.HTTPException) as error:
             return Response(0, reason=type(error).__name__)
         finally:

@@ -13,7 +13,7 @@ from client import BUCKET, Client
 from machine import TIMERS
 from paths import BINARY, CLUSTER_SCRIPT
 from play import AREAS, POLL_INTERVAL_SECONDS, RECOVERY_SECONDS, Claim, Mistake, Operator, Repertoire
-from remedies import HARMLESS
+from remedies import has_findings
 from shell import Shell, quoted
 from status import Status
 from violation import Violation
@@ -96,7 +96,7 @@ class ClusterOperator(Operator):
             self.correct_members()
             self.halt(*names)
             self.start(*names)
-        return all(finding["kind"] in HARMLESS for finding in status.findings)
+        return not has_findings(status)
 
     def has_outdated_members(self) -> bool:
         return set(self.state()["first"]) <= self.removed

@@ -91,8 +91,10 @@ class Ledger:
         return None
 
 
-def read(client: Client, key: str) -> Response:
+def read(client: Client, key: str, subresource: str = "") -> Response:
     deadline = time.monotonic() + RETRY_SECONDS
-    while (response := client.request("GET", key)).is_unavailable and time.monotonic() < deadline:
+    while (
+        response := client.request("GET", key, subresource=subresource)
+    ).is_unavailable and time.monotonic() < deadline:
         time.sleep(RETRY_INTERVAL_SECONDS)
     return response

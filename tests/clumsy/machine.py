@@ -4,6 +4,7 @@ import contextlib
 import os
 import signal
 import subprocess
+import time
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -34,7 +35,7 @@ class Configuration:
     directories: list[Path]
     # None if the master key is on the disks.
     key_file: Path | None = None
-    # Variables that name places outside the machine: the backup and the cold tier.
+    # Variables that name places outside the machine: the backup, the cold tier, or another site.
     places: dict[str, str] = field(default_factory=dict)
 
     def arguments(self) -> list[str | Path]:
@@ -126,6 +127,9 @@ class Machine:
     def status(self) -> Status:
         return Status(lambda: self.cairn("admin", "status", "--json", is_shown=False))
 
+    def confirm_clock(self) -> None:
+        self.admin("clock", "confirm", time.strftime("%F", time.gmtime(time.time() + self.clock.offset_seconds)))
+
     def kill_during(self, seconds: float, *arguments: object) -> None:
         """Begins an admin command, and kills the server and the command after `seconds`, or when the command ends."""
         self.shell.record(f"{self.name}: timeout {seconds:.3f} cairn admin {quoted(arguments)}")
@@ -135,7 +139,7 @@ class Machine:
         self.kill()
 
     def copy_to(self, target: Path) -> None:
-        """Copies all files as of one instant, like a snapshot of a virtual machine."""
+        """Copies all files as of one instant."""
         with self.frozen():
             self.shell.run(f"cp -a {self.root} {target}")
 

@@ -1,4 +1,4 @@
-"""The rules of a sequence, for a single server and a cluster alike: steps, open mistakes, and claims."""
+"""The rules of a sequence, for all kinds of operators: steps, open mistakes, and claims."""
 
 import random
 import time
@@ -107,15 +107,23 @@ class Operator(ABC):
             if self.random.random() < 1 - 0.6 ** len(self.mistakes):
                 self.mend(self.random.choice(self.mistakes))
             else:
-                possible = [action for action in self.actions if action.is_possible(self)]
-                weights = [action.weight * (30 if favored in action.perform.__name__ else 1) for action in possible]
-                self.perform(self.random.choices(possible, weights)[0])
+                self.perform(self.draw_action(number, favored))
             self.check()
         while self.mistakes:
             self.mend(self.mistakes[-1])
         self.shell.heading("the end")
         self.write()
         self.check(*AREAS)
+
+    def draw_action(self, number: int, favored: str) -> Action:
+        """Lets the actions race, each with its own dice. So a new action changes only the steps that it wins."""
+
+        def finish_time(action: Action) -> float:
+            name = action.perform.__name__
+            weight = action.weight * (30 if favored in name else 1)
+            return random.Random(f"{self.seed} {number} {name}").expovariate(weight)
+
+        return min((action for action in self.actions if action.is_possible(self)), key=finish_time)
 
     def perform(self, action: Action) -> None:
         name = action.perform.__name__.replace("_", " ")

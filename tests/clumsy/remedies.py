@@ -80,8 +80,7 @@ def keep_own_history(owner: Owner) -> None:
 
 
 def confirm_clock(owner: Owner) -> None:
-    today = time.strftime("%F", time.gmtime(time.time() + owner.machine.clock.offset_seconds))
-    owner.machine.admin("clock", "confirm", today)
+    owner.machine.confirm_clock()
 
 
 def put_keys_back(owner: Owner) -> None:
@@ -113,10 +112,13 @@ REMEDIES: dict[str, list[Callable[[Owner], None]]] = {
 }
 
 
+def has_findings(status: Status) -> bool:
+    return any(finding["kind"] not in HARMLESS for finding in status.findings)
+
+
 def is_whole(owner: Owner, status: Status) -> bool:
-    has_findings = any(finding["kind"] not in HARMLESS for finding in status.findings)
     has_disks = all(status.uses(disk) for disk in owner.disks)
-    return not has_findings and has_disks and (status.field("survives", "disks") or 0) >= owner.parity
+    return not has_findings(status) and has_disks and (status.field("survives", "disks") or 0) >= owner.parity
 
 
 def recover(owner: Owner, seconds: float) -> None:

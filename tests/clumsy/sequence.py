@@ -13,12 +13,15 @@ from pathlib import Path
 import actions  # noqa: F401 - adds the actions of the owner
 from claims import CLAIMS
 from cluster import ClusterOperator
+from importing import Importer
 from owner import Owner
 from play import Operator
+from replicating import Replicator
 from shell import Shell, last_lines
 from violation import Violation
 
-CLUSTER_SHARE = 0.06
+# Other operators than that of a single server, each with its share of the seeds.
+SHARES = ((ClusterOperator, 0.06), (Importer, 0.08), (Replicator, 0.08))
 SCRATCH = os.environ.get("CAIRN_TEST_SCRATCH") or ("/dev/shm" if os.access("/dev/shm", os.W_OK) else None)
 
 
@@ -36,8 +39,10 @@ class Result:
 
 
 def draw_operator(seed: int, shell: Shell) -> Operator:
-    if random.Random(f"{seed} kind").random() < CLUSTER_SHARE:
-        return ClusterOperator(seed, shell)
+    drawn = random.Random(f"{seed} kind").random()
+    for operator, share in SHARES:
+        if (drawn := drawn - share) < 0:
+            return operator(seed, shell)
     return Owner(seed, shell, CLAIMS)
 
 

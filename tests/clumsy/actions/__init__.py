@@ -1,5 +1,5 @@
 """The steps of the operator of a single server. Importing a module adds its actions to `owner.ACTIONS`."""
 
-from actions import backups, clocks, copies, disks, files, growth, keys, mounts
+from actions import backups, clocks, copies, disks, files, growth, keys, mounts, moves
 
-__all__ = ["backups", "clocks", "copies", "disks", "files", "growth", "keys", "mounts"]
+__all__ = ["backups", "clocks", "copies", "disks", "files", "growth", "keys", "mounts", "moves"]

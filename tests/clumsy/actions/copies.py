@@ -50,7 +50,7 @@ def let_rules_fall_due(owner: Owner, trial: Machine, moment: float) -> None:
     trial.stop()
     trial.set_clock(offset_seconds + (LIFECYCLE_DAYS + 10) * DAY)
     assert not trial.start()
-    trial.admin("clock", "confirm", time.strftime("%F", time.gmtime(time.time() + trial.clock.offset_seconds)))
+    trial.confirm_clock()
     trial.stop()
     assert not trial.start()
     deadline = time.monotonic() + WATCH_SECONDS
@@ -70,6 +70,26 @@ def run_a_clone(owner: Owner) -> None:
         if not clone.start():
             owner.write()
             play_with(owner, clone)
+
+
+@action(2, ["backup"], when=lambda owner: owner.backup and not owner.mistakes)
+def run_a_twin(owner: Owner) -> None:
+    """Only the mark at the backup's place shows this clone. Whichever of the two has started earlier notices."""
+    with owner.stopped(0.5):
+        twin = owner.twin("twin")
+    with owner.discarding(twin):
+        twin.configuration.places = owner.machine.configuration.places
+        owner.provoked |= {"other-copy", "quiet"}
+        if refusal := twin.start():
+            raise Violation("restart", f"a snapshot of the machine does not start: {refusal}")
+        for machine in (twin, owner.machine):
+            owner.expect(
+                lambda _, machine=machine: machine.status().reports({"other-copy"}),
+                "copy",
+                f"{machine.name} does not report the other copy",
+            )
+        owner.write()
+        play_with(owner, twin)
 
 
 @action(4, ["disks", "backup"], when=has_backup_place)

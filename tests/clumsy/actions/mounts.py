@@ -3,6 +3,7 @@
 from pathlib import Path
 
 from owner import Owner, action
+from remedies import has_findings
 from violation import Violation
 
 
@@ -50,6 +51,16 @@ def mistype_a_directory(owner: Owner) -> None:
             raise Violation("guess", f"the server has made a disk of {typo}, while {disk} is missing")
         owner.write()
     start_as_usual(owner)
+
+
+@action(1, ["disks"], when=lambda owner: not owner.mistakes)
+def mistype_all_directories(owner: Owner) -> None:
+    typos = [disk.with_name("ciarn") for disk in owner.machine.configuration.directories]
+    if start_once_with(owner, typos):
+        owner.expect(has_findings, "guess", "the server has made a new, empty store without a word about the old one")
+        owner.machine.stop()
+    owner.shell.run(f"rm -rf {' '.join(map(str, typos))}")
+    owner.start()
 
 
 @action(1, ["disks"], when=lambda owner: not owner.mistakes)
