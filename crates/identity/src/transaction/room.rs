@@ -92,10 +92,12 @@ impl Transaction<'_> {
 /// Returns the parts of a record in which revocations can pile up.
 fn denials<R: Record>(record: &R) -> impl PartialEq + use<R> {
     let held = record.held_policies();
+    let user = record.as_user();
     let role = <dyn Any>::downcast_ref::<Role>(record);
     (
         held.map(|held| (held.inline(), held.attached.clone())),
-        record.as_user().map(|user| user.groups.clone()),
+        user.map(|user| user.groups.clone()),
+        user.map(|user| user.keys.iter().map(|key| key.sealed.len()).sum::<usize>()),
         role.map(|role| role.trust.clone()),
     )
 }
@@ -120,6 +122,10 @@ fn ordinary_len<R: Record>(directory: &Directory, record: &R) -> usize {
     if let Some(user) = any.downcast_mut::<User>() {
         user.permissions = Permissions::default();
         user.is_suspended = false;
+        // A new secret revokes the old one.
+        for key in &mut user.keys {
+            key.sealed.clear();
+        }
         user.groups.retain(|id| !is_denying_group(directory, id));
         for (_, mut terms) in std::mem::take(&mut user.key_terms) {
             terms.expires_ms = None;
