@@ -82,15 +82,13 @@ async fn read(
         }
     };
     note::object_len(object.value.len);
+    let gateway = context.gateway;
     if let Some(location) = &object.value.headers.website_redirect
         && context.parts.extensions.get() == Some(&ListenerKind::Website)
     {
         // The location is all that a visitor gets of the object, so it has the protection of the content.
-        context
-            .gateway
-            .authorize_source_key(access, &object.value)?;
-        context
-            .gateway
+        gateway.authorize_source_key(access, &object.value)?;
+        gateway
             .check_customer_key(&object.value.headers, None, CustomerKeyUse::Version)
             .await?;
         return Ok(redirect(StatusCode::MOVED_PERMANENTLY, location, "").map(ResponseBody::full));
@@ -98,14 +96,13 @@ async fn read(
     if with_content {
         check_readable(&object.value)?;
     } else if input.includes_checksum
-        && context
-            .gateway
+        && gateway
             .authorize_checksums(access, &object.value.headers)
             .is_err()
     {
         object.value.checksum = None;
     }
-    let (gateway, stored) = (context.gateway, &object.value.headers);
+    let stored = &object.value.headers;
     let plan = input.plan(&object.value, gateway.clock.now())?;
     let (customer, usage) = (input.customer_key.as_ref(), CustomerKeyUse::Version);
     let key = if with_content && plan != ReadPlan::NotModified {
