@@ -106,7 +106,7 @@ impl Salvage {
         let root = groups.first().ok_or(io::ErrorKind::NotFound)?;
         let former = Timestamp::from_millis(restore::history_ms(root)?);
         restore::begin_history(root, "salvaged", now.max(former).plus_millis(1))?;
-        root.database().sync()
+        Ok(root.database().sync()?)
     }
 
     /// Puts the rebuilt node into use. Returns the subdirectory that has the original files. Blocks.
