@@ -34,11 +34,12 @@ use crate::model::error::ChangeError;
 pub use cairn_policy::grants::Level;
 pub use error::{Field, GrantError};
 pub(crate) use holder::Holder;
+pub use holder::is_name_character;
 pub use model::{
     Access, Creation, Grant, Granted, NewKey, OtherAccess, Person, PersonKind, Place, Revoked,
     Right, Scope,
 };
-pub use source::{Source, shell_word};
+pub use source::Source;
 
 /// Person on whose behalf grants are read or changed.
 pub trait Caller: Send + Sync {

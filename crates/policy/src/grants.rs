@@ -30,14 +30,14 @@ const ACTIONS: [(&str, Level, Reach); 14] = [
     ("s3:ListBucket", Level::Read, Reach::Listing),
     ("s3:GetObject", Level::Read, Reach::Objects),
     ("s3:GetObjectTagging", Level::Read, Reach::Objects),
-    ("s3:ListBucketVersions", Level::Write, Reach::Listing),
+    ("s3:ListBucketVersions", Level::Read, Reach::Listing),
     (
         "s3:ListBucketMultipartUploads",
-        Level::Write,
+        Level::Read,
         Reach::WholeBucket,
     ),
-    ("s3:GetObjectVersion", Level::Write, Reach::Objects),
-    ("s3:GetObjectVersionTagging", Level::Write, Reach::Objects),
+    ("s3:GetObjectVersion", Level::Read, Reach::Objects),
+    ("s3:GetObjectVersionTagging", Level::Read, Reach::Objects),
     ("s3:PutObject", Level::Write, Reach::Objects),
     ("s3:PutObjectTagging", Level::Write, Reach::Objects),
     ("s3:DeleteObject", Level::Write, Reach::Objects),
@@ -50,9 +50,9 @@ const ACTIONS: [(&str, Level, Reach); 14] = [
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Level {
-    /// Listing and downloading the current objects.
+    /// Listing and downloading objects, including their earlier versions.
     Read,
-    /// Also uploading and deleting objects, and reading their earlier versions.
+    /// Also uploading and deleting objects. Earlier versions cannot be deleted.
     Write,
 }
 

@@ -13,7 +13,7 @@ use cairn_types::namespace::root::BucketEntry;
 use futures::TryStreamExt;
 use futures::future::BoxFuture;
 
-use super::holder::PolicyUse;
+use super::holder::{PolicyUse, check_name};
 use super::model::Entry;
 use super::shared::{self, SharedGrant, SharedGrants};
 use super::{
@@ -24,9 +24,6 @@ use crate::model::error::ChangeError;
 
 /// Permissions for creating a user with a grant and a key.
 const CREATION_ACTIONS: [&str; 3] = ["iam:CreateUser", "iam:PutUserPolicy", "iam:CreateAccessKey"];
-
-/// Maximum length of a user's name, as in IAM.
-const NAME_LEN_MAX: usize = 64;
 
 /// Grant that is about to be stored.
 struct Gift<'a> {
@@ -279,7 +276,7 @@ impl Grants {
             Ok(shared) => replaced.extend(shared),
             // An error would lose the secret. The listing in the result shows a grant that is left.
             Err(error) if has_new_key => {
-                tracing::warn!(%error, "failed to replace a grant in a bucket policy")
+                tracing::warn!(%error, "failed to replace a grant in a bucket policy");
             }
             Err(error) => {
                 let reason = format!(
@@ -341,7 +338,7 @@ impl Grants {
         let mut removed = Vec::new();
         while let Some(read) = buckets.try_next().await? {
             let name = &read.bucket.name;
-            if SharedGrants::of(&read)?.grants.iter().any(selects)
+            if SharedGrants::of(&read).grants.iter().any(selects)
                 && shared::may_edit(caller, name).await
             {
                 let editing =
@@ -429,23 +426,4 @@ fn bucket_account<'a>(directory: &Directory, bucket: &'a BucketEntry) -> &'a str
         Some(_) => &bucket.owner,
         None => DEFAULT_ACCOUNT,
     }
-}
-
-fn check_name(name: &str) -> Result<(), GrantError> {
-    if name.starts_with("arn:") {
-        return Err(GrantError::no_person(name));
-    }
-    let is_permitted = |letter: char| letter.is_ascii_alphanumeric() || "+=,.@_-".contains(letter);
-    let mistake = match name.chars().find(|letter| !is_permitted(*letter)) {
-        Some(' ') => "cannot have a space".to_owned(),
-        Some(letter) => format!("cannot have {letter:?}"),
-        None if name.is_empty() || name.len() > NAME_LEN_MAX => {
-            format!("must have 1 to {NAME_LEN_MAX} characters")
-        }
-        None => return Ok(()),
-    };
-    let reason = format!(
-        "a user's name {mistake}: use the letters a to z, digits and + = , . @ _ -, as in anna.meier"
-    );
-    Err(GrantError::invalid(Field::Person, reason))
 }

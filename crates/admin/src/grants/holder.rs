@@ -6,7 +6,10 @@ use cairn_identity::{
 use cairn_policy::user_names::split_tenant;
 use cairn_policy::{Identity, Resource};
 
-use super::{Caller, Person, PersonKind, account_of, is_allowed};
+use super::{Caller, Field, GrantError, Person, PersonKind, account_of, is_allowed};
+
+/// Maximum length of a user's name, as in IAM.
+const NAME_LEN_MAX: usize = 64;
 
 /// User, root of an account, or role.
 #[derive(Clone, Copy)]
@@ -143,4 +146,28 @@ impl<'a> Holder<'a> {
             Self::Role(role) => directory.arn(role),
         }
     }
+}
+
+/// Whether IAM allows a character in the names of users, groups, roles and policies.
+pub fn is_name_character(letter: char) -> bool {
+    letter.is_ascii_alphanumeric() || "+=,.@_-".contains(letter)
+}
+
+/// Checks the name of a new user.
+pub(super) fn check_name(name: &str) -> Result<(), GrantError> {
+    if name.starts_with("arn:") {
+        return Err(GrantError::no_person(name));
+    }
+    let mistake = match name.chars().find(|letter| !is_name_character(*letter)) {
+        Some(' ') => "cannot have a space".to_owned(),
+        Some(letter) => format!("cannot have {letter:?}"),
+        None if name.is_empty() || name.len() > NAME_LEN_MAX => {
+            format!("must have 1 to {NAME_LEN_MAX} characters")
+        }
+        None => return Ok(()),
+    };
+    let reason = format!(
+        "a user's name {mistake}: use the letters a to z, digits and + = , . @ _ -, as in anna.meier"
+    );
+    Err(GrantError::invalid(Field::Person, reason))
 }

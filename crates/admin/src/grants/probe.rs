@@ -51,6 +51,8 @@ pub(super) struct Probe<'a> {
     pub(super) conditions: &'a UsualConditions,
     /// `None` for a sender without a key.
     pub(super) identity: Option<&'a Identity>,
+    /// Whether to try the keys that only the sender's own policies name, which a listing then reveals.
+    pub(super) with_own: bool,
 }
 
 /// Rule that allows a right at one key.
@@ -86,9 +88,8 @@ impl Probe<'_> {
         self.path.starts_with(folder) || (is_folder(self.path) && folder.starts_with(self.path))
     }
 
-    /// Returns the keys in the examined place at which decisions can change. Those that only the sender's own
-    /// policies name are included if `with_own` is set.
-    pub(super) fn keys(&self, with_own: bool) -> BTreeSet<ObjectKey> {
+    /// Returns the keys in the examined place at which decisions can change.
+    pub(super) fn keys(&self) -> BTreeSet<ObjectKey> {
         let Some(widest) = self.key_in("") else {
             return BTreeSet::new();
         };
@@ -97,7 +98,7 @@ impl Probe<'_> {
         }
         let own = self
             .identity
-            .filter(|_| with_own)
+            .filter(|_| self.with_own)
             .into_iter()
             .flat_map(Identity::all_policies);
         let patterns = self.ask(LIST, &widest, Circumstances::Usual, |request| {
@@ -175,7 +176,7 @@ impl Probe<'_> {
         let denied = rights
             .iter()
             .filter(|right| denial(right).as_ref() == Some(&reason));
-        let verbs = Vec::from_iter(denied.map(Right::to_string)).join(", ");
+        let verbs = denied.map(Right::to_string).collect::<Vec<_>>().join(", ");
         let cause = match &reason {
             DenyReason::NotGranted | DenyReason::NotGrantedByOwnAccount => {
                 "across accounts, both the bucket's account and the person's must allow it"

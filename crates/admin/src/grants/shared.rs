@@ -23,7 +23,7 @@ use crate::model::error::ChangeError;
 const ATTEMPTS: usize = 16;
 
 /// Bucket policy with the grants that were recognized in it.
-#[derive(Clone, Default, PartialEq)]
+#[derive(Clone, PartialEq)]
 pub(super) struct SharedGrants {
     /// Elements of the policy other than `Statement`.
     head: Map<String, Value>,
@@ -40,16 +40,14 @@ pub(super) struct SharedGrant {
 }
 
 impl SharedGrants {
+    /// Reads the policy of a bucket. One that is not plain JSON counts as empty, so that it cannot hold up the
+    /// revocations in other buckets.
+    ///
     /// Cost: quadratic in the number of statements.
-    pub(super) fn of(read: &BucketWithSettings) -> Result<Self, GrantError> {
-        let Some(policy) = &read.settings.policy else {
-            return Ok(Self::default());
-        };
-        let name = &read.bucket.name;
-        let head = serde_json::from_slice(policy.text.text()).map_err(|error| {
-            ChangeError::Refused(format!("cannot read the policy of bucket {name}: {error}"))
-        })?;
-        Ok(Self::new(name, head))
+    pub(super) fn of(read: &BucketWithSettings) -> Self {
+        let policy = read.settings.policy.as_ref();
+        let head = policy.and_then(|policy| serde_json::from_slice(policy.text.text()).ok());
+        Self::new(&read.bucket.name, head.unwrap_or_default())
     }
 
     fn new(bucket: &BucketName, mut head: Map<String, Value>) -> Self {
@@ -181,7 +179,11 @@ impl Grants {
     ) -> Result<Vec<Entry>, GrantError> {
         for _ in 0..ATTEMPTS {
             let read = self.buckets.settings(bucket).await?.value;
-            let before = SharedGrants::of(&read)?;
+            let before = SharedGrants::of(&read);
+            if read.settings.policy.is_some() && before.statements.is_empty() {
+                let reason = format!("the policy of bucket {} is not plain JSON: replace it first", bucket.name);
+                return Err(ChangeError::Refused(reason).into());
+            }
             let mut policy = before.clone();
             let taken = edit(&mut policy)?;
             if policy == before {

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::shared::SharedGrants;
 use super::{Holder, OtherAccess, PersonKind, Right, held};
+use crate::model::printable::quote;
 
 /// Rule that gives access.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -136,7 +137,7 @@ pub(super) fn removal(
     is_whole_policy: bool,
 ) -> Option<String> {
     let OtherAccess { who, bucket, .. } = access;
-    let name = shell_word(&who.name);
+    let name = quote(&who.name);
     let kind = if who.kind == PersonKind::Role {
         "role"
     } else {
@@ -160,19 +161,19 @@ pub(super) fn removal(
         } => {
             format!(
                 "{iam} remove-user-from-group --user-name {name} --group-name {}",
-                shell_word(group)
+                quote(group)
             )
         }
         Source::InlinePolicy { name: policy, .. } => {
             format!(
                 "{iam} delete-{kind}-policy --{kind}-name {name} --policy-name {}",
-                shell_word(policy)
+                quote(policy)
             )
         }
         Source::ManagedPolicy { arn, .. } => {
             format!(
                 "{iam} detach-{kind}-policy --{kind}-name {name} --policy-arn {}",
-                shell_word(arn)
+                quote(arn)
             )
         }
         Source::BucketPolicy { .. } if is_whole_policy => {
@@ -198,18 +199,9 @@ fn acl_removal(access: &OtherAccess) -> String {
     let of_object = key.map(|key| {
         format!(
             "aws s3api put-object-acl --bucket {bucket} --key={} --acl private",
-            shell_word(key)
+            quote(key)
         )
     });
-    Vec::from_iter(of_bucket.into_iter().chain(of_object)).join(" && ")
-}
-
-/// Returns a text as one word of a shell command.
-pub fn shell_word(text: &str) -> String {
-    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "+=,.@_-/:".contains(letter);
-    if !text.is_empty() && text.chars().all(is_plain) {
-        text.to_owned()
-    } else {
-        format!("'{}'", text.replace('\'', r"'\''"))
-    }
+    let commands: Vec<String> = of_bucket.into_iter().chain(of_object).collect();
+    commands.join(" && ")
 }

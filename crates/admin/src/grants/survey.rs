@@ -172,8 +172,10 @@ impl Survey<'_> {
             match timeout_at(self.deadline, buckets.try_next()).await {
                 Ok(Ok(None)) => break,
                 Ok(Ok(Some(read))) if timer_now() < self.deadline => {
-                    self.examine(&read, path, &mut unlisted, &mut access)
-                        .await?;
+                    match self.examine(&read, path, &mut unlisted, &mut access).await {
+                        Err(_) if bucket.is_none() => access.is_incomplete = true,
+                        examined => examined?,
+                    }
                 }
                 Ok(Err(error)) if bucket.is_some() => return Err(error.into()),
                 _ => {
@@ -208,8 +210,9 @@ impl Survey<'_> {
                 rules: &*rules,
                 conditions: &self.conditions,
                 identity: None,
+                with_own: true,
             },
-            shared: SharedGrants::of(read)?,
+            shared: SharedGrants::of(read),
         };
         let sees_bucket = shared::may_read(self.caller, bucket).await;
         for (holder, entries) in unlisted {
@@ -225,7 +228,7 @@ impl Survey<'_> {
         }
         access.has_object_acls |= key.is_none() && rules.bucket().ownership.has_acls();
         let everybody = unlisted_person(PersonKind::Everybody, "", "");
-        self.add_others(&site, site.probe, &everybody, None, true, access)
+        self.add_others(&site, site.probe, &everybody, None, access)
             .await;
         if self.holder.is_none() {
             let identity = &self.grants.identities.config().root.identity;
@@ -234,7 +237,7 @@ impl Survey<'_> {
                 identity: Some(identity),
                 ..site.probe
             };
-            self.add_others(&site, probe, &root, None, true, access)
+            self.add_others(&site, probe, &root, None, access)
                 .await;
         }
         Ok(())
@@ -287,7 +290,7 @@ impl Survey<'_> {
         Ok(())
     }
 
-    /// Verifies a person's grants, and finds the person's other access. See `Probe::keys` for `with_own`.
+    /// Verifies a person's grants, and finds the person's other access. See `Probe::with_own`.
     async fn find(
         &self,
         site: &Site<'_>,
@@ -311,12 +314,13 @@ impl Survey<'_> {
         let identity = holder.identity(&self.grants.identities, self.directory)?;
         let probe = Probe {
             identity: Some(&identity),
+            with_own,
             ..site.probe
         };
         let keys = if found.grants.is_empty() {
             BTreeSet::new()
         } else {
-            probe.keys(with_own)
+            probe.keys()
         };
         for grant in &mut found.grants {
             if who.is_suspended {
@@ -327,7 +331,7 @@ impl Survey<'_> {
         }
         // A suspended person can do nothing now, but that person's own listing shows what would come back.
         if !who.is_suspended || self.holder.is_some() {
-            self.add_others(site, probe, &who, Some(holder), with_own, &mut found)
+            self.add_others(site, probe, &who, Some(holder), &mut found)
                 .await;
         }
         Ok(found)
@@ -339,11 +343,10 @@ impl Survey<'_> {
         probe: Probe<'_>,
         who: &Person,
         holder: Option<Holder<'_>>,
-        with_own: bool,
         access: &mut Access,
     ) {
         let mut by_source: BTreeMap<(Source, bool), Reach> = BTreeMap::new();
-        for key in probe.keys(with_own) {
+        for key in probe.keys() {
             if !self.has_time().await {
                 access.is_incomplete = true;
                 break;

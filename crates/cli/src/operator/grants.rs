@@ -23,8 +23,8 @@ pub(crate) struct GrantArguments {
     /// Bucket, or folder in a bucket.
     #[arg(value_name = "BUCKET[/PREFIX]")]
     place: String,
-    /// Allow uploads, deletions and the reading of earlier versions too. Without this, the user can only list and
-    /// read the current objects there.
+    /// Allow uploads and deletions too. Without this, the user can only list and read there, including earlier
+    /// versions.
     #[arg(long)]
     write: bool,
 }

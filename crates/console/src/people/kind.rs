@@ -1,5 +1,6 @@
 //! Kinds of entities in IAM, and references to entities.
 
+use cairn_admin::grants::is_name_character;
 use cairn_policy::{Arn, ArnKind};
 
 use super::call::Call;
@@ -135,12 +136,11 @@ pub(super) fn check_name(kind: Kind, name: &str) -> Result<(), PageError> {
         Kind::User | Kind::Role => 64,
         Kind::Group | Kind::Policy => 128,
     };
-    let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "_+=,.@-".contains(letter);
-    let message = match name.chars().find(|letter| !is_allowed(*letter)) {
+    let message = match name.chars().find(|letter| !is_name_character(*letter)) {
         Some(' ')
             if name
                 .chars()
-                .all(|letter| letter == ' ' || is_allowed(letter)) =>
+                .all(|letter| letter == ' ' || is_name_character(letter)) =>
         {
             text::people::name_with_space(name.replace(' ', "-"))
         }

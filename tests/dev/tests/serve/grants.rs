@@ -262,9 +262,9 @@ fn grants_of_the_last_release_are_taken_over_unless_they_were_edited() {
         server.root().send(Request::key("PUT", BUCKET, key)).ok();
     }
     let reads = || keys.map(|key| ann.send(Request::key("GET", BUCKET, key)).status);
-    let reads_version = || {
-        ann.send(Request::key("GET", BUCKET, "b/x").query("versionId", "null"))
-            .status
+    let reads_version = |key: &str| {
+        let request = Request::key("GET", BUCKET, key).query("versionId", "null");
+        ann.send(request).status
     };
 
     let edited = ["ann e/* list bucket_policy", "ann e/* read bucket_policy"];
@@ -277,9 +277,9 @@ fn grants_of_the_last_release_are_taken_over_unless_they_were_edited() {
     assert_eq!(reads(), [200; 5]);
     run(&server, "revoke ann bucket/a", 0);
     assert_eq!(reads(), [403, 200, 200, 200, 200]);
-    assert_eq!(reads_version(), 200);
-    run(&server, "grant ann bucket/b", 0);
-    assert_eq!(reads_version(), 403);
+    assert_eq!(["b/x", "c/x"].map(reads_version), [200, 403]);
+    run(&server, "grant ann bucket/c", 0);
+    assert_eq!(["b/x", "c/x"].map(reads_version), [200, 200]);
     assert_eq!(rows(&run(&server, "revoke ann", 0)["access"]), edited);
     assert_eq!(reads(), [403, 403, 403, 403, 200]);
 }

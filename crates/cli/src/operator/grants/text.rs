@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use cairn_admin::grants::{Access, Grant, OtherAccess, Person, Right, shell_word};
+use cairn_admin::grants::{Access, Grant, OtherAccess, Person, Right};
+use cairn_admin::printable::{self, quote};
 
 use crate::text::Table;
 
@@ -28,7 +29,8 @@ pub(super) fn listing(access: &Access) -> String {
     } else {
         table(&rows)
     }];
-    parts.push(Vec::from_iter(access.grants.iter().filter_map(obstacle)).join("\n"));
+    let obstacles: Vec<String> = access.grants.iter().filter_map(obstacle).collect();
+    parts.push(obstacles.join("\n"));
     let has_many = access.grants.len() > REVOCATIONS_MAX;
     let skipped = if has_many { access.grants.len() } else { 0 };
     let commands: BTreeSet<&str> = rows
@@ -37,7 +39,7 @@ pub(super) fn listing(access: &Access) -> String {
         .filter_map(|row| row.removal.as_deref())
         .collect();
     let general = has_many.then_some("cairn admin revoke WHO WHERE");
-    let commands = Vec::from_iter(general.into_iter().chain(commands));
+    let commands: Vec<&str> = general.into_iter().chain(commands).collect();
     if !commands.is_empty() {
         parts.push(format!("To take access away:\n  {}", commands.join("\n  ")));
     }
@@ -85,11 +87,11 @@ pub(super) fn remaining(who: &Person, place: &str, access: &Access) -> String {
 /// Returns a line about the rule that cancels a grant or a part of it.
 pub(super) fn obstacle(grant: &Grant) -> Option<String> {
     let obstacle = grant.obstacle.as_ref()?;
-    Some(format!(
+    Some(printable::line(&format!(
         "In spite of the grant to {} for {}: {obstacle}",
         grant.who,
         grant.place()
-    ))
+    )))
 }
 
 /// Returns the arguments of `grant` and `revoke` that name a grant.
@@ -102,15 +104,15 @@ pub(super) fn arguments(grant: &Grant) -> String {
     } = grant;
     format!(
         "{} {}",
-        shell_word(who.reference()),
-        shell_word(&format!("{bucket}/{folder}"))
+        quote(who.reference()),
+        quote(&format!("{bucket}/{folder}"))
     )
 }
 
 fn rows(access: &Access) -> Vec<Row> {
     let of_grant = |grant: &Grant| Row {
         who: name(&grant.who),
-        place: grant.place(),
+        place: printable::line(&grant.place()),
         can: rights(&grant.can),
         source: format!("a grant to {}", grant.level.verbs()),
         removal: Some(format!("cairn admin revoke {}", arguments(grant))),
@@ -127,9 +129,9 @@ fn rows(access: &Access) -> Vec<Row> {
         };
         Row {
             who: name(&other.who),
-            place: Vec::from_iter(paths).join(", "),
+            place: printable::line(&paths.collect::<Vec<_>>().join(", ")),
             can: rights(&other.can),
-            source: format!("{}{limit}", other.source),
+            source: printable::line(&format!("{}{limit}", other.source)),
             removal: other.removal.clone(),
         }
     };
@@ -154,5 +156,5 @@ fn name(who: &Person) -> String {
 }
 
 fn rights(can: &[Right]) -> String {
-    Vec::from_iter(can.iter().map(Right::to_string)).join(",")
+    can.iter().map(Right::to_string).collect::<Vec<_>>().join(",")
 }

@@ -85,7 +85,7 @@ fn grant_decides_like_its_statements() {
 fn grant_is_limited_like_an_identity_policy() {
     let decision = granted(1).decide(GET);
     assert_eq!(decision.to_string(), "allowed: grant to read photos/red/");
-    assert!(!granted(1).decide("s3:GetObjectVersion").is_allowed());
+    assert!(!granted(1).decide("s3:PutObject").is_allowed());
     let mut with_key_policy = granted(1);
     with_key_policy.permissions.key_policy = Some(unrelated());
     for limited in [
