@@ -70,7 +70,7 @@ pub struct Person {
     pub is_suspended: bool,
 }
 
-/// Kind of a [`Person`].
+/// User, role, root, or everybody.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PersonKind {

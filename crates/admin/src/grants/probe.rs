@@ -101,7 +101,7 @@ impl Probe<'_> {
             .filter(|_| self.with_own)
             .into_iter()
             .flat_map(Identity::all_policies);
-        let patterns = self.ask(LIST, &widest, Circumstances::Usual, |request| {
+        let patterns = self.evaluate(LIST, &widest, Circumstances::Usual, |request| {
             request.named_keys(own)
         });
         let keys = patterns
@@ -114,7 +114,7 @@ impl Probe<'_> {
     pub(super) fn openings(&self, key: &ObjectKey) -> Vec<Opening> {
         let mut openings: Vec<Opening> = Vec::new();
         for (right, action) in ACTIONS {
-            let mut best = self.ask(action, key, Circumstances::Best, allowing_rules);
+            let mut best = self.evaluate(action, key, Circumstances::Best, allowing_rules);
             if best.is_empty() {
                 continue;
             }
@@ -123,10 +123,10 @@ impl Probe<'_> {
                     identity: None,
                     ..*self
                 };
-                let public = anybody.ask(action, key, Circumstances::Best, allowing_rules);
+                let public = anybody.evaluate(action, key, Circumstances::Best, allowing_rules);
                 best.retain(|reason| !public.contains(reason));
             }
-            let usual = self.ask(action, key, Circumstances::Usual, allowing_rules);
+            let usual = self.evaluate(action, key, Circumstances::Usual, allowing_rules);
             for reason in best {
                 if !openings
                     .iter()
@@ -199,7 +199,7 @@ impl Probe<'_> {
         circumstances: Circumstances,
     ) -> Option<DenyReason> {
         let (_, action) = ACTIONS.into_iter().find(|(of, _)| *of == right)?;
-        match self.ask(action, key, circumstances, decide) {
+        match self.evaluate(action, key, circumstances, decide) {
             Decision::Allow(_) => None,
             Decision::Deny(reason) => Some(reason),
         }
@@ -218,7 +218,7 @@ impl Probe<'_> {
         key_below(self.bucket.as_str(), narrower, "*")
     }
 
-    fn ask<T>(
+    fn evaluate<T>(
         &self,
         action: Action,
         key: &ObjectKey,

@@ -181,7 +181,10 @@ impl Grants {
             let read = self.buckets.settings(bucket).await?.value;
             let before = SharedGrants::of(&read);
             if read.settings.policy.is_some() && before.statements.is_empty() {
-                let reason = format!("the policy of bucket {} is not plain JSON: replace it first", bucket.name);
+                let reason = format!(
+                    "the policy of bucket {} is not plain JSON: replace it first",
+                    bucket.name
+                );
                 return Err(ChangeError::Refused(reason).into());
             }
             let mut policy = before.clone();
@@ -221,7 +224,7 @@ impl Grants {
         let name = &read.bucket.name;
         let full = || {
             ChangeError::Refused(format!(
-                "the policy of bucket {name} has no room for another grant: revoke one, or ask an administrator of the person's account to give the grant"
+                "the policy of bucket {name} has no room for another grant: revoke one, or let an administrator of the person's account give the grant"
             ))
         };
         let attachment = Attachment::Bucket { name, is_lax: true };

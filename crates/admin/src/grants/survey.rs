@@ -237,8 +237,7 @@ impl Survey<'_> {
                 identity: Some(identity),
                 ..site.probe
             };
-            self.add_others(&site, probe, &root, None, access)
-                .await;
+            self.add_others(&site, probe, &root, None, access).await;
         }
         Ok(())
     }
@@ -429,7 +428,7 @@ impl Survey<'_> {
         timer_now() < self.deadline
     }
 
-    /// Whether the caller may know of this person.
+    /// Whether the caller may see this person.
     fn sees(&self, holder: Holder<'_>) -> bool {
         let lists_kind = match holder {
             Holder::User(_) => self.lists_users,

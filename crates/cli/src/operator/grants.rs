@@ -153,7 +153,7 @@ pub(super) fn list(cli: &Cli, arguments: &AccessArguments) -> Result<()> {
     })
 }
 
-/// Describes the person's grants, and what else there is to know about the new one.
+/// Describes the person's grants, and the side effects and obstacles of the new one.
 fn rights(granted: &Granted) -> String {
     let Granted { grant, held, .. } = granted;
     let who = &grant.who;

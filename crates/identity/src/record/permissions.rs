@@ -57,7 +57,7 @@ pub struct StoredGrant {
 }
 
 impl StoredGrant {
-    /// First metadata format whose gateways know grants.
+    /// First metadata format whose gateways read grants.
     pub const FORMAT: u32 = 10;
 }
 

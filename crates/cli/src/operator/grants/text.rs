@@ -156,5 +156,8 @@ fn name(who: &Person) -> String {
 }
 
 fn rights(can: &[Right]) -> String {
-    can.iter().map(Right::to_string).collect::<Vec<_>>().join(",")
+    can.iter()
+        .map(Right::to_string)
+        .collect::<Vec<_>>()
+        .join(",")
 }
