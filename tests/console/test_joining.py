@@ -83,7 +83,7 @@ def test_form_leaves_nothing_half_done(page: Page, server: Server, s3: Any, buck
     expect(refusal(page)).to_contain_text(existing.name)
     assert server.admin("access", bucket)["grants"] == []
     add(page, "Maria Lopez", bucket)
-    expect(refusal(page)).to_have_text("Name: Spaces are not allowed. Try “Maria-Lopez”.")
+    expect(refusal(page)).to_contain_text("Name: A user's name cannot have a space: use the letters")
     form = {"name": name, "bucket": unique("missing"), "standalone": "on"}
     assert Visitor(server, server.root).send("POST", "add-person", form).status in (400, 404)
     add(page, name, bucket, "a" * 1_025)

@@ -9,6 +9,7 @@ mod error;
 mod held;
 mod holder;
 mod model;
+mod name;
 mod probe;
 mod released;
 mod shared;
@@ -33,12 +34,12 @@ use crate::model::error::ChangeError;
 
 pub use cairn_policy::grants::Level;
 pub use error::{Field, GrantError};
-pub(crate) use holder::Holder;
-pub use holder::is_name_character;
+pub use holder::Holder;
 pub use model::{
     Access, Creation, Grant, Granted, NewKey, OtherAccess, Person, PersonKind, Place, Revoked,
     Right, Scope,
 };
+pub use name::check_name;
 pub use source::Source;
 
 /// Person on whose behalf grants are read or changed.

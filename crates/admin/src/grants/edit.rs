@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use cairn_client::MutateError;
 use cairn_identity::{
-    DEFAULT_ACCOUNT, Directory, IdentityError, KeyPair, Permissions, StoredGrant, Transaction, User,
+    DEFAULT_ACCOUNT, Directory, IdentityError, KeyPair, Kind, Permissions, StoredGrant,
+    Transaction, User,
 };
 use cairn_policy::Resource;
 use cairn_types::namespace::Refusal;
@@ -13,12 +14,12 @@ use cairn_types::namespace::root::BucketEntry;
 use futures::TryStreamExt;
 use futures::future::BoxFuture;
 
-use super::holder::{PolicyUse, check_name};
+use super::holder::PolicyUse;
 use super::model::Entry;
 use super::shared::{self, SharedGrant, SharedGrants};
 use super::{
     Caller, Creation, Field, Grant, GrantError, Granted, Grants, Holder, Level, NewKey, Person,
-    Place, Revoked, Scope, account_of, held, is_allowed,
+    Place, Revoked, Scope, account_of, check_name, held, is_allowed,
 };
 use crate::model::error::ChangeError;
 
@@ -208,7 +209,10 @@ impl Grants {
         directory: &Directory,
         name: &str,
     ) -> Result<Option<StoredChange>, GrantError> {
-        check_name(name)?;
+        if name.starts_with("arn:") {
+            return Err(GrantError::no_person(name));
+        }
+        check_name(Kind::User, name)?;
         let account = account_of(gift.caller);
         let arn = format!(
             "arn:aws:iam::{}:user/{name}",

@@ -6,15 +6,14 @@ use cairn_identity::{
 use cairn_policy::user_names::split_tenant;
 use cairn_policy::{Identity, Resource};
 
-use super::{Caller, Field, GrantError, Person, PersonKind, account_of, is_allowed};
-
-/// Maximum length of a user's name, as in IAM.
-const NAME_LEN_MAX: usize = 64;
+use super::{Caller, Person, PersonKind, account_of, is_allowed};
 
 /// User, root of an account, or role.
 #[derive(Clone, Copy)]
-pub(crate) enum Holder<'a> {
+pub enum Holder<'a> {
+    /// User of any kind, or the root of an account.
     User(&'a User),
+    /// Role, which stands for its sessions.
     Role(&'a Role),
 }
 
@@ -28,7 +27,7 @@ pub(super) enum PolicyUse {
 
 impl<'a> Holder<'a> {
     /// Finds a user or role by its ARN, or a user of `account` by name.
-    pub(crate) fn find(directory: &'a Directory, account: &str, who: &str) -> Option<Self> {
+    pub fn find(directory: &'a Directory, account: &str, who: &str) -> Option<Self> {
         Self::by_arn(directory, who).or_else(|| directory.find(account, who).map(Self::User))
     }
 
@@ -43,21 +42,23 @@ impl<'a> Holder<'a> {
     }
 
     /// Returns the users, the roots of accounts, and the roles.
-    pub(super) fn all(directory: &'a Directory) -> Vec<Self> {
+    pub fn all(directory: &'a Directory) -> Vec<Self> {
         let stored = directory.accounts().entries().iter();
         let roots = stored.filter_map(|entry| directory.account_root(entry.account.id.as_str()));
         let users = directory.all::<User>().chain(roots).map(Self::User);
         users.chain(directory.all().map(Self::Role)).collect()
     }
 
-    pub(crate) const fn entity(self) -> &'a Entity {
+    /// Returns the id, the name and the account.
+    pub const fn entity(self) -> &'a Entity {
         match self {
             Self::User(user) => &user.entity,
             Self::Role(role) => &role.entity,
         }
     }
 
-    pub(super) const fn permissions(self) -> &'a Permissions {
+    /// Returns the policies and grants of the holder itself, without those of groups.
+    pub const fn permissions(self) -> &'a Permissions {
         match self {
             Self::User(user) => &user.permissions,
             Self::Role(role) => &role.permissions,
@@ -75,7 +76,8 @@ impl<'a> Holder<'a> {
         }
     }
 
-    pub(super) fn person(self, directory: &Directory) -> Person {
+    /// Describes the holder as listings do.
+    pub fn person(self, directory: &Directory) -> Person {
         let Entity { name, account, .. } = self.entity();
         let kind = match self {
             Self::User(user) if user.kind() == UserKind::AccountRoot => PersonKind::AccountRoot,
@@ -105,7 +107,7 @@ impl<'a> Holder<'a> {
     }
 
     /// Whether an ARN stands for this holder, in any spelling.
-    pub(super) fn has_arn(self, directory: &Directory, arn: &str) -> bool {
+    pub fn has_arn(self, directory: &Directory, arn: &str) -> bool {
         Holder::by_arn(directory, arn).is_some_and(|named| named.entity().id == self.entity().id)
     }
 
@@ -146,28 +148,4 @@ impl<'a> Holder<'a> {
             Self::Role(role) => directory.arn(role),
         }
     }
-}
-
-/// Whether IAM allows a character in the names of users, groups, roles and policies.
-pub fn is_name_character(letter: char) -> bool {
-    letter.is_ascii_alphanumeric() || "+=,.@_-".contains(letter)
-}
-
-/// Checks the name of a new user.
-pub(super) fn check_name(name: &str) -> Result<(), GrantError> {
-    if name.starts_with("arn:") {
-        return Err(GrantError::no_person(name));
-    }
-    let mistake = match name.chars().find(|letter| !is_name_character(*letter)) {
-        Some(' ') => "cannot have a space".to_owned(),
-        Some(letter) => format!("cannot have {letter:?}"),
-        None if name.is_empty() || name.len() > NAME_LEN_MAX => {
-            format!("must have 1 to {NAME_LEN_MAX} characters")
-        }
-        None => return Ok(()),
-    };
-    let reason = format!(
-        "a user's name {mistake}: use the letters a to z, digits and + = , . @ _ -, as in anna.meier"
-    );
-    Err(GrantError::invalid(Field::Person, reason))
 }

@@ -7,7 +7,7 @@ use cairn_types::name::BucketName;
 
 use super::grants;
 use super::policy::POLICY;
-use super::principals::{Principal, Visibility};
+use super::principals;
 use super::public::PublicRead;
 use crate::layout::{BucketTab, Layout};
 use crate::settings::change;
@@ -56,17 +56,12 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
     if !is_offered(context, &bucket).await {
         return Err(PageError::denied());
     }
-    let directory = context.services().identities.current().await?;
-    let visibility = Visibility::of(context, &directory).await?;
     let rights = context.bucket_rights(&bucket).await?;
-    let mut people = Principal::all(&directory);
-    people.retain(|person| visibility.includes(*person));
-    people.truncate(CHOICES_MAX);
+    let listable = principals::listable(context).await?;
     let page = GivePage {
         context,
-        choices: people
-            .iter()
-            .map(|person| (person.arn(&directory), person.label()))
+        choices: (listable.iter().take(CHOICES_MAX))
+            .map(|person| (person.arn.clone(), person.to_string()))
             .collect(),
         may_publish: POLICY.store.may_change(context, &bucket).await
             && !rights.iam_facts().public_access.block_public_policy,

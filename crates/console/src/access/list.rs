@@ -4,14 +4,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use askama::Template;
-use cairn_admin::grants::{Access, Grant, Level, OtherAccess, Person, PersonKind, Right, Source};
+use cairn_admin::grants::{
+    Access, Grant, Holder, Level, OtherAccess, Person, PersonKind, Right, Source,
+};
 use cairn_identity::{DEFAULT_ACCOUNT, Directory};
 use cairn_types::name::BucketName;
 use serde_json::Value;
 
 use super::grants;
 use super::policy::{POLICY, statements};
-use super::principals::Principal;
+use super::principals::is_named_in;
 use crate::objects::Rights;
 use crate::settings::sections::all_of;
 use crate::{Context, Link, PageError, people, text};
@@ -259,9 +261,9 @@ impl Rows<'_> {
         index: usize,
     ) -> Option<Removal> {
         let directory = self.directory;
-        let principal = Principal::find(directory, DEFAULT_ACCOUNT, &other.who.arn)?;
+        let holder = Holder::find(directory, DEFAULT_ACCOUNT, &other.who.arn)?;
         let policy = self.changeable_policy(&other.bucket).await?;
-        let is_named = principal.is_named_in(statements(policy).get(index)?, directory);
+        let is_named = is_named_in(holder, statements(policy).get(index)?, directory);
         is_named.then(|| Removal {
             action: Link::to("stop-sharing").with("bucket", &other.bucket),
             item: index.to_string(),

@@ -6,15 +6,16 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cairn_admin::grants::Holder;
 use cairn_gateway::BucketRights;
-use cairn_identity::Directory;
+use cairn_identity::{Directory, Group, ManagedPolicy};
 use cairn_policy::{Identity, Subject};
 use cairn_types::name::BucketName;
 use serde_json::{Value, json};
 
 use super::patterns::{Budget, key_patterns, keys_for};
 use super::policy::{self, Statement, named_in, statements};
-use super::principals::Principal;
+use super::principals::is_named_in;
 use crate::settings::json::at;
 use crate::{Context, Document, PageError, pointer};
 
@@ -84,11 +85,11 @@ fn with_variables(identity: &Identity, patterns: impl Iterator<Item = String>) -
         .collect()
 }
 
-fn principal<'a>(identity: &Identity, directory: &'a Directory) -> Option<Principal<'a>> {
+fn principal<'a>(identity: &Identity, directory: &'a Directory) -> Option<Holder<'a>> {
     match identity.subject() {
-        Subject::Standalone { id, .. } => directory.stored_user(id).map(Principal::User),
-        Subject::User(user) => directory.get(&user.id).map(Principal::User),
-        Subject::Role(role) => directory.get(&role.id).map(Principal::Role),
+        Subject::Standalone { id, .. } => directory.stored_user(id).map(Holder::User),
+        Subject::User(user) => directory.get(&user.id).map(Holder::User),
+        Subject::Role(role) => directory.get(&role.id).map(Holder::Role),
         Subject::ClusterRoot(_) | Subject::AccountRoot(_) => None,
     }
 }
@@ -96,10 +97,30 @@ fn principal<'a>(identity: &Identity, directory: &'a Directory) -> Option<Princi
 fn identity_policies(identity: &Identity, directory: &Directory) -> Vec<Value> {
     let documents = principal(identity, directory)
         .into_iter()
-        .flat_map(|principal| principal.policies(directory));
+        .flat_map(|principal| documents_of(principal, directory));
     documents
         .filter_map(|document| document.parse().ok())
         .collect()
+}
+
+/// Returns the documents of the identity policies, also those of groups, and of the boundary.
+fn documents_of(holder: Holder<'_>, directory: &Directory) -> Vec<String> {
+    let groups = match holder {
+        Holder::User(user) => user.groups.as_slice(),
+        Holder::Role(_) => &[],
+    };
+    let groups = groups.iter().filter_map(|id| directory.get::<Group>(id));
+    let of_groups = groups.map(|group| &group.permissions);
+    let mut documents = Vec::new();
+    for permissions in of_groups.chain([holder.permissions()]) {
+        documents.extend(permissions.inline().into_values());
+        let managed = permissions.attached.iter().chain(&permissions.boundary);
+        documents.extend(managed.filter_map(|id| {
+            let policy = directory.get::<ManagedPolicy>(id)?;
+            Some(policy.version(policy.default_version)?.document.clone())
+        }));
+    }
+    documents
 }
 
 /// Whether a statement of a bucket policy allows something to this identity or to everybody.
@@ -111,7 +132,7 @@ fn is_grant_to(statement: &Value, identity: &Identity, directory: &Directory) ->
                 .iter()
                 .any(|name| name == "*" || name == identity.arn())
             || principal(identity, directory)
-                .is_some_and(|own| own.is_named_in(statement, directory)))
+                .is_some_and(|own| is_named_in(own, statement, directory)))
 }
 
 /// Returns the values that the conditions of a policy compare with `s3:prefix`.

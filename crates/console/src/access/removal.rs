@@ -1,12 +1,12 @@
 //! Forms that take away a grant, or what a statement of a bucket policy allows to one person.
 
-use cairn_admin::grants::Place;
+use cairn_admin::grants::{Holder, Place};
 use cairn_identity::DEFAULT_ACCOUNT;
 use serde_json::Value;
 
 use super::grants;
 use super::policy::{POLICY, STATEMENTS, Statement, statements};
-use super::principals::Principal;
+use super::principals::{has_name, is_named_in};
 use crate::settings::json::set;
 use crate::{Context, Document, PageError, Response, format, pointer, text};
 
@@ -26,15 +26,15 @@ pub(super) async fn stop_sharing(context: &Context) -> Result<Response, PageErro
     let stored = POLICY.store.read(context, &context.bucket()?).await?;
     let directory = context.services().identities.current().await?;
     let no_grant = || PageError::conflict(text::access_list::no_statement());
-    let principal = Principal::find(&directory, DEFAULT_ACCOUNT, context.field("person"))
-        .ok_or_else(no_grant)?;
+    let holder =
+        Holder::find(&directory, DEFAULT_ACCOUNT, context.field("person")).ok_or_else(no_grant)?;
     let index: usize = context.field("item").parse().map_err(|_| no_grant())?;
     let mut kept = statements(&stored.document).to_vec();
     let statement = kept.get_mut(index).filter(|statement| {
-        Statement::read(statement).Effect == "Allow" && principal.is_named_in(statement, &directory)
+        Statement::read(statement).Effect == "Allow" && is_named_in(holder, statement, &directory)
     });
     let statement = statement.ok_or_else(no_grant)?;
-    if !remove_names(statement, |name| principal.has_name(name, &directory)) {
+    if !remove_names(statement, |name| has_name(holder, name, &directory)) {
         kept.remove(index);
     }
     let mut policy = Value::Null;
@@ -43,7 +43,8 @@ pub(super) async fn stop_sharing(context: &Context) -> Result<Response, PageErro
         set(&mut policy, STATEMENTS, kept.into());
     }
     let command = POLICY.store.save(context, &stored, &policy).await?;
-    let notice = text::access_list::stopped(format::name(principal.label()), &stored.bucket);
+    let notice =
+        text::access_list::stopped(format::name(holder.person(&directory)), &stored.bucket);
     Ok(context.done(
         &context.back_or(POLICY.link(&stored.bucket)),
         notice,

@@ -1,11 +1,10 @@
 //! Kinds of entities in IAM, and references to entities.
 
-use cairn_admin::grants::is_name_character;
 use cairn_policy::{Arn, ArnKind};
 
 use super::call::Call;
 use super::results::{Description, Page, Record};
-use crate::{Context, Document, Link, Members, PageError, format, text};
+use crate::{Context, Document, Link, Members, PageError, text};
 
 /// Returns the permission whose name has the noun of a kind between two words.
 macro_rules! action {
@@ -130,28 +129,15 @@ impl Kind {
     }
 }
 
-/// Fails for a name that IAM refuses, with a message that proposes a valid one.
+/// Fails for a name that IAM refuses, with a message that gives the cure.
 pub(super) fn check_name(kind: Kind, name: &str) -> Result<(), PageError> {
-    let len_max = match kind {
-        Kind::User | Kind::Role => 64,
-        Kind::Group | Kind::Policy => 128,
+    let kind = match kind {
+        Kind::User => cairn_identity::Kind::User,
+        Kind::Group => cairn_identity::Kind::Group,
+        Kind::Role => cairn_identity::Kind::Role,
+        Kind::Policy => cairn_identity::Kind::Policy,
     };
-    let message = match name.chars().find(|letter| !is_name_character(*letter)) {
-        Some(' ')
-            if name
-                .chars()
-                .all(|letter| letter == ' ' || is_name_character(letter)) =>
-        {
-            text::people::name_with_space(name.replace(' ', "-"))
-        }
-        Some(letter) => text::people::name_with_character(format::name(letter)),
-        None if name.is_empty() || name.len() > len_max => text::people::name_length(len_max),
-        None => return Ok(()),
-    };
-    Err(PageError::invalid(text::error::in_field(
-        text::people::name(),
-        message,
-    )))
+    Ok(cairn_admin::grants::check_name(kind, name)?)
 }
 
 /// Reference to an entity, which need not exist.

@@ -1,0 +1,33 @@
+//! The names that IAM allows, with messages for people.
+
+use cairn_identity::Kind;
+
+use super::{Field, GrantError};
+
+/// Checks the name of a new user, group, role or policy.
+///
+/// # Errors
+/// `Invalid`, with the cure.
+pub fn check_name(kind: Kind, name: &str) -> Result<(), GrantError> {
+    let len_max = match kind {
+        Kind::User | Kind::Role => 64,
+        _ => 128,
+    };
+    let is_permitted = |letter: char| letter.is_ascii_alphanumeric() || "+=,.@_-".contains(letter);
+    let mistake = match name.chars().find(|letter| !is_permitted(*letter)) {
+        Some(' ') => "cannot have a space".to_owned(),
+        Some(letter) => format!("cannot have {letter:?}"),
+        None if name.is_empty() || name.len() > len_max => {
+            format!("must have 1 to {len_max} characters")
+        }
+        None => return Ok(()),
+    };
+    let example = match kind {
+        Kind::User => "anna.meier",
+        _ => "sales-team",
+    };
+    let reason = format!(
+        "a {kind}'s name {mistake}: use the letters a to z, digits and + = , . @ _ -, as in {example}"
+    );
+    Err(GrantError::invalid(Field::Person, reason))
+}
