@@ -205,7 +205,7 @@ fn mistake_in_the_question_is_an_error_and_not_a_denial() {
 #[test]
 fn misspelt_denial_is_shown_until_it_is_corrected() {
     let (_scratch, server) = one_disk_server("mistakes", &[]);
-    server.root().create_user("ann");
+    drop(server.root().create_user("ann"));
     server.root().send(Request::new("PUT", "/photos")).ok();
     let put = |action: &str| {
         let policy = document(&[statement("Deny", action, OBJECTS) + r",'Sid':'a\u009b\u202e'"]);
