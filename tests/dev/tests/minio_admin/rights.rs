@@ -92,7 +92,7 @@ fn keys_of_other_users_need_rights_in_iam_and_those_of_the_root_need_the_root() 
     let (_scratch, _server, root) = start();
     let helpdesk = add_user(&root, "helpdesk", "consoleAdmin");
     let chief = iam_user(&root, "chief", &[&statement("Allow", "*", "*")]);
-    root.create_user("clerk");
+    root.iam("CreateUser", &[("UserName", "clerk")]).ok();
     add_key(&root, "of-chief", json!({"targetUser": "chief"}));
     add_key(&root, "of-root", json!({}));
 
