@@ -26,11 +26,18 @@ pub(super) struct Keys<'a> {
     context: &'a Context,
     holder: Entity<'a>,
     rows: Vec<Key>,
-    /// Whether the rows come from MinIO's admin API, which leaves out the key that has the user's name.
-    is_partial: bool,
+    extent: Extent,
     may_create: bool,
     may_update: bool,
     may_delete: bool,
+}
+
+/// Keys that a listing has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Extent {
+    All,
+    /// All but the key that has the user's name, which MinIO's admin API leaves out.
+    ServiceAccounts,
 }
 
 struct Key {
@@ -93,7 +100,11 @@ impl<'a> Keys<'a> {
         }
         let mut rows = Vec::new();
         let listing = call("iam:ListAccessKeys", holder.name);
-        let is_partial = listing.needs_minio(context).await;
+        let extent = if listing.needs_minio(context).await {
+            Extent::ServiceAccounts
+        } else {
+            Extent::All
+        };
         for key in listing
             .list(context)
             .await?
@@ -118,7 +129,7 @@ impl<'a> Keys<'a> {
             context,
             holder,
             rows,
-            is_partial,
+            extent,
             may_create: may(context, "iam:CreateAccessKey", arn).await,
             may_update: may(context, "iam:UpdateAccessKey", arn).await,
             may_delete: may(context, "iam:DeleteAccessKey", arn).await,
@@ -128,13 +139,15 @@ impl<'a> Keys<'a> {
     /// Whether some keys are active, and the person may deactivate or delete all of them.
     pub(super) fn are_stoppable(&self) -> bool {
         (self.may_update || self.may_delete)
-            && !self.is_partial
+            && self.extent == Extent::All
             && self.rows.iter().any(|key| key.is_active)
     }
 
     /// Whether there are keys, and none of them is active.
     pub(super) fn are_all_inactive(&self) -> bool {
-        !self.is_partial && !self.rows.is_empty() && self.rows.iter().all(|key| !key.is_active)
+        self.extent == Extent::All
+            && !self.rows.is_empty()
+            && self.rows.iter().all(|key| !key.is_active)
     }
 
     /// Returns the keys of a user of another account, with the functions of the admin API.
@@ -152,7 +165,7 @@ impl<'a> Keys<'a> {
             context,
             holder: users::entity(user),
             rows: rows.collect(),
-            is_partial: false,
+            extent: Extent::All,
             may_create: true,
             may_update: false,
             may_delete: true,
