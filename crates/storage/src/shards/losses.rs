@@ -242,7 +242,7 @@ fn find_shards(
                 core.damaged.remove(cell);
                 segments.insert(location.segment);
                 last = Some(cell);
-                count = count + 1;
+                count += 1;
             }
         }
         match last {
