@@ -77,7 +77,8 @@ pub(super) fn print_summary(plan: &Plan, console: SocketAddr, status: &ClusterSt
         .filter(|one| FindingKind::of(one).is_some_and(|kind| NOTED_KINDS.contains(&kind)));
     lines.extend(noted.map(|finding| format!("Note: {}", finding.message)));
     // The server runs even if its output is closed.
-    let _ = writeln!(io::stdout(), "{}\nReady.", lines.join("\n"));
+    let summary = cairn_admin::printable::text(&lines.join("\n"));
+    let _ = writeln!(io::stdout(), "{summary}\nReady.");
 }
 
 /// Returns the URL for clients of a server that listens on `s3`. Blocks.
