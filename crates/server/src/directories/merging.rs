@@ -31,7 +31,8 @@ pub(super) fn merge(
     let mut lost = lost_entries(roster, &merged);
     for directory in merged.iter_mut().filter(|one| one.is_present()) {
         if let Some(listed) = roster.entry_of(directory) {
-            (directory.is_removed, directory.step) = (listed.is_removed, listed.step);
+            directory.is_removed = listed.is_removed;
+            directory.step = listed.step;
         }
     }
     // Each other directory stands for a lost one. The surest matches are made first.
