@@ -87,13 +87,13 @@ fn log_of_apply_version_8_gives_recorded_state_hashes() {
 #[test]
 fn log_of_apply_version_9_gives_recorded_state_hashes() {
     let log = include_str!("../golden/log-v9-data.txt");
-    assert_recorded(GROUP, stops_and_imports(9), log);
+    assert_recorded(GROUP, import_and_stops(9), log);
 }
 
 #[test]
 fn data_log_of_apply_version_10_gives_recorded_state_hashes() {
     let log = include_str!("../golden/log-v10-data.txt");
-    assert_recorded(GROUP, stops_and_imports(10), log);
+    assert_recorded(GROUP, import_and_stops(10), log);
 }
 
 #[test]
@@ -134,7 +134,7 @@ fn assert_recorded(group: GroupId, recorded: Group, log: &str) {
 }
 
 /// Records the commands whose effects differ between the apply versions 9 and 10.
-fn stops_and_imports(apply_version: u32) -> Group {
+fn import_and_stops(apply_version: u32) -> Group {
     let mut group = recording(apply_version);
     let opening = DataMutation::OpenBucket {
         bucket: BUCKET,
@@ -145,18 +145,6 @@ fn stops_and_imports(apply_version: u32) -> Group {
     group.mutate(opening).unwrap();
     group.set(SettingChange::Versioning(Versioning::Enabled));
     group.set(SettingChange::Lock(BucketLock::default()));
-    // An ordinary start, a night's stop, and a wrong date that is then corrected.
-    for millis in [0, 12 * HOUR, 30 * DAY] {
-        group.restart(millis);
-        group.put("a", inline(b"abc")).unwrap();
-    }
-    group.step(-30 * DAY);
-    group.confirm(false).unwrap();
-    group.run(HOUR);
-    for key in ["a", "b"] {
-        group.put(key, inline(b"abc")).unwrap();
-    }
-
     group.set(subscribed(ConsumerKind::Import, &[("source", "")]));
     let version = VersionId::new(Order::new(10), 7);
     let mut object = inline(b"old");
@@ -180,6 +168,20 @@ fn stops_and_imports(apply_version: u32) -> Group {
         };
         let result = group.mutate(DataMutation::Import(BUCKET, step));
         assert_eq!(result.is_ok(), apply_version < 10, "{result:?}");
+    }
+    let end = DataMutation::Import(BUCKET, ImportMutation::End);
+    group.mutate(end).unwrap();
+
+    // An ordinary start, a night's stop, and a wrong date that is then corrected.
+    for millis in [0, 12 * HOUR, 30 * DAY] {
+        group.restart(millis);
+        group.put("a", inline(b"abc")).unwrap();
+    }
+    group.step(-30 * DAY);
+    group.confirm(false).unwrap();
+    group.run(HOUR);
+    for key in ["a", "b"] {
+        group.put(key, inline(b"abc")).unwrap();
     }
     group
 }
