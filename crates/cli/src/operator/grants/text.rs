@@ -12,6 +12,8 @@ const REVOCATIONS_MAX: usize = 10;
 
 const INCOMPLETE: &str = "The list is incomplete, because the check took too long or failed. Name one user and one bucket with `cairn admin access BUCKET --user NAME`.";
 
+const OBJECT_ACLS: &str = "Single objects can also be open through their ACLs. To check one, run `cairn admin access BUCKET/KEY`.";
+
 /// Row of the table, for a grant or for other access.
 struct Row {
     who: String,
@@ -43,12 +45,7 @@ pub(super) fn listing(access: &Access) -> String {
     if !commands.is_empty() {
         parts.push(format!("To take access away:\n  {}", commands.join("\n  ")));
     }
-    if access.has_object_acls {
-        parts.push(
-            "Single objects can also be open through their ACLs. To check one, name its key."
-                .to_owned(),
-        );
-    }
+    parts.extend(access.has_object_acls.then(|| OBJECT_ACLS.to_owned()));
     parts.extend(access.is_incomplete.then(|| INCOMPLETE.to_owned()));
     parts.retain(|part| !part.is_empty());
     parts.join("\n\n")
@@ -56,24 +53,23 @@ pub(super) fn listing(access: &Access) -> String {
 
 /// Describes what still lets a person into `place`, with the commands that end it.
 pub(super) fn remaining(who: &Person, place: &str, access: &Access) -> String {
+    let mut rows = rows(access);
+    rows.retain(|row| !row.can.is_empty() || who.is_suspended);
+    rows.sort_by(|a, b| a.removal.cmp(&b.removal));
     let mut lines = Vec::new();
-    for row in rows(access)
-        .into_iter()
-        .filter(|row| !row.can.is_empty() || who.is_suspended)
-    {
-        let Row {
-            who,
-            place,
-            can,
-            source,
-            removal,
-        } = row;
-        let can = if can.is_empty() {
-            "use".to_owned()
-        } else {
-            can.replace(',', ", ")
-        };
-        lines.push(format!("{who} can still {can} {place} through {source}"));
+    for group in rows.chunk_by(|a, b| a.removal == b.removal) {
+        for row in group {
+            let can = if row.can.is_empty() {
+                "use".to_owned()
+            } else {
+                row.can.replace(',', ", ")
+            };
+            lines.push(format!(
+                "{} can still {can} {} through {}",
+                row.who, row.place, row.source
+            ));
+        }
+        let removal = group.first().and_then(|row| row.removal.as_ref());
         lines.extend(removal.map(|command| format!("  to end that: {command}")));
     }
     if access.is_incomplete {
@@ -81,6 +77,7 @@ pub(super) fn remaining(who: &Person, place: &str, access: &Access) -> String {
     } else if lines.is_empty() {
         lines.push(format!("Nothing else lets {who} into {place}."));
     }
+    lines.extend(access.has_object_acls.then(|| OBJECT_ACLS.to_owned()));
     lines.join("\n")
 }
 
