@@ -188,7 +188,8 @@ fn mistake_in_the_question_is_an_error_and_not_a_denial() {
     let (_scratch, server) = one_disk_server("explain-mistakes", &[]);
     for (question, reason) in [
         ("nobody s3:ListAllMyBuckets *", "no user"),
-        ("root s3:HeadObject photos/a", "such as s3:GetObject"),
+        ("root s3:HeadObject photos/a", "did you mean s3:GetObject?"),
+        ("root s3:Frobnicate photos/a", "such as s3:GetObject"),
         ("root s3:GetObject photos", "BUCKET/KEY"),
         ("root s3:GetObject photos/a", "photos does not exist"),
         ("root iam:GetUser alice", "an ARN"),
