@@ -18,7 +18,8 @@ from visit import Visit, naming, passes
 HOARDED = [door for door in DOORS if isinstance(door.hoard, Hoard)]
 # Matching the first resource against the second would take 200 million steps.
 COSTLY = allow("s3:*", [f"arn:aws:s3:::*{'a?' * 4000}b*", f"arn:aws:s3:::{'a' * 24_000}*"])
-EXPORT_LEN = 2 << 20
+# Parsed, this much JSON would take more than 700 MiB.
+EXPORT_LEN = 8 << 20
 
 
 def new_user(store: Store) -> Visit:
@@ -78,7 +79,7 @@ def check_costly_policy(store: Store) -> Iterator[str]:
 
 
 def check_costly_export(store: Store) -> Iterator[str]:
-    """An oversized policy in an export takes memory in proportion to its text, not to its parsed form."""
+    """An export that would exceed the budget of memory is refused before it is parsed."""
 
     def peak_len(policy: str) -> int:
         export = policies.write_export(store, policies=f'{{"large": {policy}}}')

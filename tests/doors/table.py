@@ -182,7 +182,7 @@ PAGES = [
     Door("console: earlier version", {"console": "restore-version undelete"}, console.restore_version, needs=SERVICE,
          span=Span.REQUEST, like=[s3.copy_version], hoard=BRIEF),
     Door("console: rewind", {"console": "rewind rewind-step"}, console.rewind, needs=CONSOLE,
-         span=Span.REQUEST, like=[s3.list_versions, s3.read_version, s3.delete], hoard=BRIEF),
+         span=Span.REQUEST, like=[s3.list_versions, s3.head_version, s3.delete], hoard=BRIEF),
     Door("console: settings", {"console": "settings access create-bucket delete-bucket"}, console.settings,
          needs=SERVICE,
          span=Span.REQUEST, like=[s3.read_setting], hoard=BRIEF),

@@ -105,8 +105,10 @@ def upload(visit: Visit) -> Attempt:
 
 
 def transfer(visit: Visit, mode: str, target: str) -> None:
+    """Submits a copy or move. Only one without failures ends with a redirect."""
     fields = {"item": selected_source(visit), "to": target, "existing": "replace", "publish": "on"}
-    visit.browser.post("start-copy", of_folder(visit) | {"mode": mode}, **fields).send()
+    reply = visit.browser.post("start-copy", of_folder(visit) | {"mode": mode}, **fields).send()
+    require_effect(reply.status == 303)
 
 
 def copy(visit: Visit) -> Attempt:

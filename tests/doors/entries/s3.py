@@ -33,6 +33,10 @@ def read_version(visit: Visit) -> Attempt:
     return visit.client.request("GET", visit.path(visit.source), {"versionId": visit.version}).send
 
 
+def head_version(visit: Visit) -> Attempt:
+    return visit.client.request("HEAD", visit.path(visit.source), {"versionId": visit.version}).send
+
+
 def listing(visit: Visit) -> Attempt:
     return visit.client.request("GET", visit.name, {"list-type": "2", "prefix": visit.source_folder}).send
 
