@@ -241,7 +241,11 @@ impl Rows<'_> {
             page_of_who: self.page_of(who).await,
             bucket: other.bucket.clone(),
             place: place(other, self.view),
-            rights: rights(&other.can),
+            rights: rights(if who.is_suspended {
+                &[]
+            } else {
+                other.can.as_slice()
+            }),
             reason: other_reason(source),
             page_of_reason,
             is_conditional: other.is_conditional,
