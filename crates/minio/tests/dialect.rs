@@ -330,7 +330,7 @@ fn other_texts_are_refused_with_the_reason() {
             "actions with * or ?",
         ),
         (
-            json!({"Statement": vec![statement("Deny s3:*t* a/*"); 300]}).to_string(),
+            json!({"Statement": vec![statement("Deny !s3:GetObject a/*"); 150]}).to_string(),
             "translated policy is too long",
         ),
         (document("deny s3:* *"), "Effect"),
