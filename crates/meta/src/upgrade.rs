@@ -165,13 +165,16 @@ async fn reasons_to_wait(node: &Node, topology: &Topology, version: u32, term: u
 }
 
 /// Returns the other voters and learners of all groups, each with the newest apply version that it supports,
-/// or `None` if it does not respond.
+/// or `None` if it does not respond. The replicas of a single server have no address, and are left out: even one whose
+/// disk is away will run in this process.
 async fn members(node: &Node) -> Vec<(NodeId, Option<u32>)> {
     // Maps each member to one group that it belongs to. The member's address is looked up in that group.
     let mut members: BTreeMap<NodeId, GroupId> = BTreeMap::new();
     for group in node.groups() {
-        for (member, _) in group.membership().nodes() {
-            members.entry(NodeId::new(*member)).or_insert(group.id());
+        for (member, place) in group.membership().nodes() {
+            if !place.addr.is_empty() {
+                members.entry(NodeId::new(*member)).or_insert(group.id());
+            }
         }
     }
     members.remove(&node.id());

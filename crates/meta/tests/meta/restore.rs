@@ -127,3 +127,22 @@ async fn restore_drops_an_unfinished_census_and_keeps_unrelated_work() {
         assert_eq!(records.len(), usize::from(name == "unrelated"), "{name}");
     }
 }
+
+/// A copied or restored store needs the newest format to begin its history.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn single_server_activates_the_newest_format_while_a_disk_is_away() {
+    let dir = tempfile::tempdir().unwrap();
+    let net = Net::default();
+    let first = start_node(dir.path(), 1, &net, None).await;
+    let second = start_node(dir.path(), 2, &net, None).await;
+    let replicas = [1, 2, 3].map(|id| (NodeId::new(id), String::new()));
+    let founding = [&first, &second].map(|node| {
+        let members = replicas.clone().into();
+        node.meta.genesis(CLUSTER, "eu".to_owned(), members)
+    });
+    futures::future::try_join_all(founding).await.unwrap();
+    eventually("the format is active", async || {
+        info(&net, &[1, 2]).await.apply_version == APPLY_VERSION
+    })
+    .await;
+}
