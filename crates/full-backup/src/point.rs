@@ -17,7 +17,7 @@ pub struct Point {
     pub time_ms: u64,
     /// Bytes that a restore needs.
     pub len_bytes: u64,
-    /// Number of objects when the point was finished; `None` in points of earlier releases.
+    /// Number of objects just before `time_ms`; `None` in points of earlier releases.
     pub objects: Option<u64>,
     /// Bytes that were sent for this point.
     pub sent_bytes: u64,

@@ -246,7 +246,8 @@ async fn open_storage(
     let unresponsive = directories.data().filter(|one| !one.responds());
     storage_config.unresponsive = unresponsive.map(Directory::disk_path).collect();
     let present = directories.data().filter(|one| one.is_present());
-    storage_config.label_new = present.map(Directory::disk_path).collect();
+    let labellable = present.filter(|one| !one.has_lost_label());
+    storage_config.label_new = labellable.map(Directory::disk_path).collect();
     storage_config.subdirectory = DISK;
     storage_config.admission = Some(directories.admission());
     DEV.name.clone_into(&mut storage_config.node_name);

@@ -8,7 +8,7 @@ pub(crate) mod last_point;
 mod lookout;
 mod verify;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -222,7 +222,15 @@ impl Schedule {
     async fn save(&self, archive: &Archive, trial: &RestoreTarget) -> Result<Point> {
         // An import counts as finished only if it was so before the point's time.
         let mut needs = dependencies::read(&self.meta, &self.keys).await?;
-        let mut saving = self.origin.save(archive, trial, Box::pin(self.flush()));
+        let objects = OnceLock::new();
+        // The count precedes the point's time, so that a point without objects never claims some.
+        let flush = async {
+            if let Ok(count) = count_objects(&self.meta).await {
+                objects.get_or_init(|| count);
+            }
+            self.flush().await
+        };
+        let mut saving = self.origin.save(archive, trial, Box::pin(flush));
         let mut point = loop {
             self.update(|backup| {
                 backup.activity = Some("snapshot".to_owned());
@@ -238,7 +246,7 @@ impl Schedule {
         needs.master_keys.extend(later.master_keys);
         needs.open_imports.extend(later.open_imports);
         point.dependencies = Some(needs);
-        point.objects = Some(count_objects(&self.meta).await?);
+        point.objects = objects.get().copied();
         let last = LastPoint::load(&self.meta).await?;
         let history = History::load(&WorkRecords::new(self.meta.clone())).await?;
         point.lineage = Lineage {

@@ -211,6 +211,12 @@ impl Directory {
         self.presence != Presence::GivenUp && !self.is_removed
     }
 
+    /// Whether the directory is known to hold a disk whose label is gone. Blocks.
+    pub(crate) fn has_lost_label(&self) -> bool {
+        let label = self.disk_path().join(cairn_storage::label::FILE_NAME);
+        self.disk.is_some() && matches!(label.try_exists(), Ok(false))
+    }
+
     pub(super) fn has_label(&self) -> bool {
         self.disk.is_some() || self.replica.is_some()
     }

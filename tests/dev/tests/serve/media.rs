@@ -59,6 +59,8 @@ fn advice_for_a_damaged_label_replaces_the_disk() {
     let (_scratch, options) = serve(2);
     start_with_objects(&options).kill();
     let disk = &options.disks[0];
+    fs::remove_file(disk.join("disk/label")).unwrap();
+    assert!(has(&Server::start(&options), "first"));
     fs::write(disk.join("disk/label"), "cairn").unwrap();
 
     let server = Server::start(&options);
