@@ -147,7 +147,7 @@ def test_secret_is_in_one_response_only(page: Page, server: Any, browsers: Brows
     assert len(iam.list_access_keys(UserName=user.name)["AccessKeyMetadata"]) == 4
 
 
-@pytest.mark.parametrize("is_operator", [True, False])
+@pytest.mark.parametrize("is_operator", [True, pytest.param(False, marks=pytest.mark.full)])
 def test_key_gets_a_name_an_expiry_and_a_policy(
     page: Page, browsers: Browsers, server: Server, bucket: str, is_operator: bool
 ) -> None:

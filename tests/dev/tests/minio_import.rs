@@ -138,6 +138,13 @@ fn keys_keep_their_rights_and_later_runs_change_only_what_is_requested() {
         &[r#""outcome": "replaced""#],
     );
     assert_eq!(cairn.access("ann"), [403, 403]);
+
+    let console_limits = "differs: the console";
+    files["policies"]["chief"] = policy("Allow", "admin:*");
+    let while_unused = cairn.run(&archive(&files), &["--dry-run"]);
+    assert!(!while_unused.stdout.contains(console_limits));
+    files["user_mappings"]["bob"]["policy"] = json!("all,chief");
+    cairn.import(&files, &["--dry-run", "--replace"], 0, &[console_limits]);
 }
 
 #[test]
