@@ -88,6 +88,13 @@ def test_unreadable_object_is_named_before_the_download(server: Server, s3: Any,
     assert visitor.get(f"download-folder?bucket={bucket}&prefix=none/").status == 404
 
 
+def test_object_without_the_right_to_its_kms_key_is_named_too(server: Server, s3: Any, bucket: str) -> None:
+    s3.put_object(Bucket=bucket, Key="sealed", Body=b"text", ServerSideEncryption="aws:kms")
+    rights = [allow(["s3:*"], f"{bucket}*"), {"Effect": "Deny", "Action": "kms:Decrypt", "Resource": "*"}]
+    reply = Visitor(server, server.iam_user(rights)).get(f"download-folder?bucket={bucket}")
+    assert (reply.status, "because of “sealed”" in reply.text) == (403, True)
+
+
 @pytest.mark.full
 @pytest.mark.parametrize("change", ["delete_object", "put_object"])
 def test_failure_midway_is_no_complete_archive(server: Server, s3: Any, bucket: str, change: str) -> None:

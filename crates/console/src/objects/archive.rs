@@ -281,8 +281,20 @@ async fn probe(context: &Context, bucket: &BucketName, key: &str) -> Result<(), 
             key,
             PageError::conflict(text::object::archived()),
         )),
+        Ok(head) if head.get("x-amz-server-side-encryption") == Some("aws:kms") => {
+            probe_kms_key(context, &object).await
+        }
         // A failure of the server may have passed when the object is read.
         Err(error) if error.status().is_client_error() => Err(unreadable(key, error)),
+        _ => Ok(()),
+    }
+}
+
+/// Reads the first byte of an object, because its headers need no permission on its KMS key.
+async fn probe_kms_key(context: &Context, object: &Object) -> Result<(), PageError> {
+    let first_byte = object.request(Method::GET).header("range", "bytes=0-0");
+    match context.s3(first_byte).await {
+        Err(error) if error.is_denied() => Err(unreadable(object.key.as_str(), error)),
         _ => Ok(()),
     }
 }
