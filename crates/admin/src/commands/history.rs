@@ -52,6 +52,8 @@ pub struct Promotion {
     pub tiers: Vec<String>,
     /// Value of `backup.url`.
     pub backup: Option<String>,
+    /// Description of another copy that was promoted after this one, and that this promotion makes quiet.
+    pub displaced: Option<String>,
 }
 
 /// Body of a request about a place.
@@ -98,7 +100,9 @@ pub(crate) async fn promote(
     tiers.sort();
     tiers.dedup();
     let backup = backup::show(admin).await?;
+    let history = History::load(&WorkRecords::new(manager.meta.clone())).await?;
     let promotion = Promotion {
+        displaced: successor(history),
         is_dry_run: request.is_dry_run,
         was_quiet: layout.controls().is_quiet,
         is_collector_off: layout.controls().is_collector_off,
@@ -111,6 +115,19 @@ pub(crate) async fn promote(
         end_quiet(admin).await?;
     }
     Ok(promotion)
+}
+
+/// Describes the copy whose promotion has made this store quiet, if there is one.
+fn successor(history: History) -> Option<String> {
+    let mut places = history.places.into_values();
+    let place = places.find(|place| {
+        place.obstacle == Some(PlaceObstacle::TakenOver) && place.promoted_ms == history.promoted_ms
+    })?;
+    Some(
+        place
+            .successor
+            .unwrap_or_else(|| "another copy of this store".to_owned()),
+    )
 }
 
 /// Promotes a store whose metadata was restored, unless that has happened or the metadata format does not allow it yet.

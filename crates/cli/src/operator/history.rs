@@ -52,6 +52,13 @@ impl Text for Promotion {
             (false, false) => "Confirmed that this store is the real one. It runs:",
         };
         writeln!(f, "{heading}\n  {}", work.join("\n  "))?;
+        if let Some(other) = &self.displaced {
+            writeln!(
+                f,
+                "Warning: {other} was promoted earlier, and may have uploads that this one lacks. A promotion here \
+                 makes that copy quiet."
+            )?;
+        }
         if self.is_collector_off {
             writeln!(
                 f,

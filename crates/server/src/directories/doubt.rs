@@ -60,8 +60,8 @@ impl Doubt {
 /// Returns the refusal of a copy that lacks the directories `missing`.
 pub(super) fn partial_copy(missing: &str) -> String {
     format!(
-        "these directories are an incomplete copy of a store, without {missing}: copy all its directories, also those \
-         from `cairn admin add-disk`, and name all the copies"
+        "these directories are an incomplete copy of a store, without {missing}: correct a mistyped path, or copy \
+         all its directories, also those from `cairn admin add-disk`, and name all the copies"
     )
 }
 

@@ -57,7 +57,10 @@ fn restored_store_sends_nothing_until_it_is_promoted() {
 
     // The two share only the backup's place.
     original.kill();
-    let status = status_now(&Server::start(&options));
+    let original = Server::start(&options);
+    let status = status_now(&original);
+    let plan = original.admin(&["promote", "--dry-run"]).stdout;
+    assert!(plan.contains("makes that copy quiet"), "{plan}");
     let message = finding(&status, "other-copy").unwrap();
     assert!(
         message.contains(new.disks[0].to_str().unwrap()),
