@@ -16,6 +16,7 @@ mod shared;
 mod source;
 mod survey;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cairn_client::settings::BucketWithSettings;
@@ -24,6 +25,7 @@ use cairn_identity::{DEFAULT_ACCOUNT, IdentityService};
 use cairn_policy::authorization::{BucketFacts, ObjectFacts};
 use cairn_policy::context::Context;
 use cairn_policy::{Action, Identity, Resource};
+use cairn_runtime::Mutex;
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::root::BucketEntry;
@@ -85,6 +87,8 @@ pub struct Grants {
     identities: IdentityService,
     buckets: Buckets,
     source: Arc<dyn RuleSource>,
+    /// ARNs and places of the grants that provisioning has given since this process started.
+    provisioned: Arc<Mutex<BTreeSet<(String, String)>>>,
 }
 
 impl Grants {
@@ -94,7 +98,31 @@ impl Grants {
             buckets: identities.buckets(),
             identities,
             source,
+            provisioned: Arc::default(),
         }
+    }
+
+    /// Records whether a provisioning file has a grant, so that its revocation can warn of the file.
+    pub(crate) fn set_provisioned(&self, who: &Person, place: &Place, is_provisioned: bool) {
+        let entry = (who.arn.clone(), place.to_string());
+        let mut provisioned = self.provisioned.lock();
+        if is_provisioned {
+            provisioned.insert(entry);
+        } else {
+            provisioned.remove(&entry);
+        }
+    }
+
+    /// Returns the places of those grants that a provisioning file has.
+    fn provisioned_among(&self, grants: &[Grant]) -> Vec<String> {
+        let provisioned = self.provisioned.lock();
+        let entries = grants
+            .iter()
+            .map(|grant| (grant.who.arn.clone(), grant.place()));
+        entries
+            .filter(|entry| provisioned.contains(entry))
+            .map(|(_, place)| place)
+            .collect()
     }
 
     /// Returns the current entry of a bucket; `None` if the bucket does not exist.

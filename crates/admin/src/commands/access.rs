@@ -165,6 +165,7 @@ pub(super) async fn provision(
         .grants
         .store(&Operator, &spec.user, &place, spec.level, Creation::Never);
     let change = storing.await?;
+    admin.grants.set_provisioned(&change.who, &place, true);
     let already = if change.is_changed { "" } else { " already" };
     let text = format!("{} may{already} {} {place}", change.who, spec.level.verbs());
     Ok(users::done(&spec.user, change.is_changed, text))
@@ -180,7 +181,11 @@ pub(super) async fn provision_absent(
     let is_changed = match admin.grants.remove(&Operator, &spec.user, &scope).await {
         // A user who does not exist has no grant.
         Err(GrantError::Invalid { .. }) => false,
-        removed => !removed?.1.is_empty(),
+        result => {
+            let (who, removed) = result?;
+            admin.grants.set_provisioned(&who, &place, false);
+            !removed.is_empty()
+        }
     };
     let text = if is_changed {
         format!("revoked the grant of {} for {place}", spec.user)

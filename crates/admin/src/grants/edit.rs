@@ -93,7 +93,13 @@ impl Grants {
     ) -> BoxFuture<'a, Result<Revoked, GrantError>> {
         Box::pin(async move {
             let (who, removed) = self.remove(caller, who, scope).await?;
+            if let Some(place) = scope.place().filter(|_| removed.is_empty())
+                && self.find_bucket(&place.bucket).await?.is_none()
+            {
+                return Err(GrantError::no_bucket(&place.bucket));
+            }
             Ok(Revoked {
+                provisioned: self.provisioned_among(&removed),
                 removed,
                 remaining: self.access_after_change(caller, &who, scope.place()).await,
                 held: self.held_levels(caller, &who),

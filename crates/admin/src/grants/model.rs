@@ -51,8 +51,11 @@ pub enum Right {
     Read,
     /// Creating and overwriting them.
     Write,
-    /// Deleting them, or their versions.
+    /// Deleting them, and perhaps their versions.
     Delete,
+    /// Deleting their versions by id, without the right to a plain deletion.
+    #[serde(rename = "delete-versions")]
+    DeleteVersions,
 }
 
 /// Sender of requests.
@@ -120,6 +123,8 @@ pub struct OtherAccess {
     pub source: Source,
     /// Shell command that ends the access, if there is one.
     pub removal: Option<String>,
+    /// Whether that command also removes a `Deny`, and so can give the person other access.
+    pub removal_lifts_denial: bool,
 }
 
 /// All that lets people in.
@@ -168,6 +173,8 @@ pub struct Revoked {
     pub who: Person,
     /// Grants that have ended; empty if there was none.
     pub removed: Vec<Grant>,
+    /// Places of those that provisioning has given through this process, and may give again.
+    pub provisioned: Vec<String>,
     /// All that still lets the person into the places concerned.
     pub remaining: Access,
     /// See [`Granted::held`].
@@ -304,6 +311,7 @@ impl fmt::Display for Right {
             Self::Read => "read",
             Self::Write => "write",
             Self::Delete => "delete",
+            Self::DeleteVersions => "delete-versions",
         })
     }
 }

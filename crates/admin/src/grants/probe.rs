@@ -25,7 +25,7 @@ const ACTIONS: [(Right, Action); 6] = [
     (Right::Read, Action::new("s3:GetObjectVersion")),
     (Right::Write, Action::new("s3:PutObject")),
     (Right::Delete, Action::new("s3:DeleteObject")),
-    (Right::Delete, Action::new("s3:DeleteObjectVersion")),
+    (Right::DeleteVersions, Action::new("s3:DeleteObjectVersion")),
 ];
 
 /// Maximum number of places that are named as obstacles of one grant.

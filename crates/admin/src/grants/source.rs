@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::shared::SharedGrants;
 use super::{Holder, OtherAccess, PersonKind, Right, held};
-use crate::model::printable::quote;
+use crate::model::printable::{AWS_CLI, quote};
 
 /// Rule that gives access.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -67,6 +67,43 @@ impl Source {
             _ => Vec::new(),
         }
     }
+
+    /// Whether the policy, or another policy of its group, has a `Deny`.
+    pub(super) fn comes_with_denial(&self, holder: Holder<'_>, directory: &Directory) -> bool {
+        let managed = |policy: Option<&ManagedPolicy>| {
+            let version = policy.and_then(|policy| policy.version(policy.default_version));
+            version.is_some_and(|version| has_denial(&version.document))
+        };
+        match self {
+            Self::InlinePolicy {
+                group: Some(name), ..
+            }
+            | Self::ManagedPolicy {
+                group: Some(name), ..
+            } => {
+                let group = directory.find::<Group>(&holder.entity().account, name);
+                group.is_some_and(|group| {
+                    let permissions = &group.permissions;
+                    permissions
+                        .inline()
+                        .values()
+                        .any(|document| has_denial(document))
+                        || permissions
+                            .attached
+                            .iter()
+                            .any(|id| managed(directory.get(id)))
+                })
+            }
+            Self::InlinePolicy { name, .. } => {
+                let inline = holder.permissions().inline();
+                inline
+                    .get(name)
+                    .is_some_and(|document| has_denial(document))
+            }
+            Self::ManagedPolicy { arn, .. } => managed(directory.by_arn(arn)),
+            Self::Root | Self::Owner | Self::BucketPolicy { .. } | Self::Acl => false,
+        }
+    }
 }
 
 impl fmt::Display for Source {
@@ -87,6 +124,10 @@ impl fmt::Display for Source {
             .iter()
             .try_for_each(|group| write!(f, " of the group {group}"))
     }
+}
+
+fn has_denial(document: &str) -> bool {
+    document.contains(r#""Deny""#)
 }
 
 /// Returns the rules behind the name under which the engine reports an identity policy: an ARN, or
@@ -144,9 +185,9 @@ pub(super) fn removal(
         "user"
     };
     let iam = if is_operator && who.account == DEFAULT_ACCOUNT {
-        "cairn admin iam"
+        "cairn admin iam".to_owned()
     } else {
-        "aws iam"
+        format!("{AWS_CLI} iam")
     };
     Some(match &access.source {
         Source::Owner if is_operator && who.kind == PersonKind::User => {
@@ -177,12 +218,12 @@ pub(super) fn removal(
             )
         }
         Source::BucketPolicy { .. } if is_whole_policy => {
-            format!("aws s3api delete-bucket-policy --bucket {bucket}")
+            format!("{AWS_CLI} s3api delete-bucket-policy --bucket {bucket}")
         }
         // A statement can name others too, and its position changes with each edit, so a person has to look.
         Source::BucketPolicy { .. } => format!(
-            "aws s3api get-bucket-policy --bucket {bucket} --query Policy --output text > policy.json && \
-             ${{EDITOR:-vi}} policy.json && aws s3api put-bucket-policy --bucket {bucket} --policy file://policy.json"
+            "{AWS_CLI} s3api get-bucket-policy --bucket {bucket} --query Policy --output text > policy.json && \
+             ${{EDITOR:-vi}} policy.json && {AWS_CLI} s3api put-bucket-policy --bucket {bucket} --policy file://policy.json"
         ),
         Source::Acl => acl_removal(access),
     })
@@ -193,12 +234,12 @@ fn acl_removal(access: &OtherAccess) -> String {
         bucket, paths, can, ..
     } = access;
     let of_bucket = can.iter().any(|right| *right != Right::Read);
-    let of_bucket =
-        of_bucket.then(|| format!("aws s3api put-bucket-acl --bucket {bucket} --acl private"));
+    let of_bucket = of_bucket
+        .then(|| format!("{AWS_CLI} s3api put-bucket-acl --bucket {bucket} --acl private"));
     let key = paths.first().filter(|_| can.contains(&Right::Read));
     let of_object = key.map(|key| {
         format!(
-            "aws s3api put-object-acl --bucket {bucket} --key={} --acl private",
+            "{AWS_CLI} s3api put-object-acl --bucket {bucket} --key={} --acl private",
             quote(key)
         )
     });

@@ -366,7 +366,12 @@ impl Survey<'_> {
         let is_whole_policy = site.shared.statement_count() == 1
             && policy.is_some_and(|policy| policy.principals().count() == 1);
         for ((source, is_conditional), reach) in by_source {
-            for (can, paths) in by_rights(&reach) {
+            let removal_lifts_denial =
+                holder.is_some_and(|holder| source.comes_with_denial(holder, self.directory));
+            for (mut can, paths) in by_rights(&reach) {
+                if can.contains(&Right::Delete) {
+                    can.retain(|right| *right != Right::DeleteVersions);
+                }
                 let mut other = OtherAccess {
                     who: who.clone(),
                     bucket: probe.bucket.to_string(),
@@ -375,6 +380,7 @@ impl Survey<'_> {
                     is_conditional,
                     source: source.clone(),
                     removal: None,
+                    removal_lifts_denial,
                 };
                 other.removal =
                     source::removal(&other, self.caller.identity().is_none(), is_whole_policy);

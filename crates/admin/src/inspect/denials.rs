@@ -18,8 +18,9 @@ use cairn_types::namespace::Refusal;
 use cairn_types::namespace::root::BucketEntry;
 use futures::future::join_all;
 
-use crate::model::printable::{self, quote};
+use crate::model::printable::{self, AWS_CLI, quote};
 use crate::model::status::{Finding, FindingKind};
+use crate::model::units::Time;
 
 /// Most identities, and most buckets, with a warning.
 const WARNED_MAX: usize = 20;
@@ -221,9 +222,9 @@ impl<'a> Holder<'a> {
         let Entity { account, name, .. } = self.entity();
         let is_default = account == DEFAULT_ACCOUNT;
         let iam = if is_default {
-            "cairn admin iam"
+            "cairn admin iam".to_owned()
         } else {
-            "aws iam"
+            format!("{AWS_CLI} iam")
         };
         let title = if is_default {
             name.clone()
@@ -275,14 +276,21 @@ impl<'a> Holder<'a> {
 
 fn key_policies(user: &User) -> impl Iterator<Item = StoredPolicy> {
     user.key_terms.iter().filter_map(|(key, terms)| {
+        let name = Some(&terms.name).filter(|name| !name.is_empty());
+        let name = name.map(|name| format!(" --name={}", quote(name)));
+        let end = terms
+            .expires_ms
+            .map(|end| format!(" --expires {}", Time(end)));
         Some(StoredPolicy {
             document: terms.effective_policy()?.into_owned(),
             title: format!("the policy of access key {key}"),
             attachment: Attachment::LaxIdentity,
             command: format!(
-                "cairn admin user key-remove {} && cairn admin user key-add {} --policy-file ",
+                "cairn admin user key-remove {} && cairn admin user key-add {}{}{} --policy-file ",
                 quote(key),
-                quote(&user.entity.name)
+                quote(&user.entity.name),
+                name.unwrap_or_default(),
+                end.unwrap_or_default()
             ),
         })
     })
@@ -309,7 +317,7 @@ async fn check_bucket(
                 name: &name,
                 is_lax: true,
             },
-            &format!("aws s3api put-bucket-policy --bucket {name} --policy file://"),
+            &format!("{AWS_CLI} s3api put-bucket-policy --bucket {name} --policy file://"),
         )
     });
     Ok(searching.await.ok().flatten())

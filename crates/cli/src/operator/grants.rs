@@ -116,6 +116,12 @@ pub(super) fn revoke(cli: &Cli, arguments: &RevokeArguments) -> Result<()> {
         "there is no such grant: {who} has none for {place}. {}",
         remaining.replace("\n  ", ", ").replace('\n', "; ")
     );
+    for place in &revoked.provisioned {
+        super::report_line(&format!(
+            "cairn: warning: a provisioning file gave the grant for {place}, and gives it again whenever it is \
+             applied: set `absent: true` in its entry"
+        ));
+    }
     let card = Card {
         user: arguments.user.clone(),
         may_write: may_write(revoked.held),
@@ -182,7 +188,7 @@ fn rights(granted: &Granted) -> String {
         ));
         let changes = |can: &[Right]| {
             can.iter()
-                .any(|right| matches!(right, Right::Write | Right::Delete))
+                .any(|right| matches!(right, Right::Write | Right::Delete | Right::DeleteVersions))
         };
         let mut writing = granted.access.clone();
         writing.grants.retain(|grant| changes(&grant.can));

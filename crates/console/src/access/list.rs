@@ -299,20 +299,25 @@ fn answers(access: &Access) -> Vec<(&'static str, String)> {
     let of_grants = access.grants.iter().map(|grant| (&grant.who, &grant.can));
     let of_others = access.others.iter().map(|other| (&other.who, &other.can));
     let rows: Vec<_> = of_grants.chain(of_others).collect();
-    let holders = |right| {
+    let names = |right| -> BTreeSet<_> {
         let having = rows
             .iter()
             .filter(|(who, can)| can.contains(&right) && !who.is_suspended);
-        let names: BTreeSet<_> = having.map(|(who, _)| name_of(who)).collect();
+        having.map(|(who, _)| name_of(who)).collect()
+    };
+    let mut deleting = names(Right::Delete);
+    let only_versions = &names(Right::DeleteVersions) - &deleting;
+    deleting.extend(only_versions.iter().map(text::access_list::only_versions));
+    let holders = |names: BTreeSet<String>| {
         if names.is_empty() {
             return text::access_list::nobody().to_owned();
         }
         all_of(names)
     };
     vec![
-        (text::access_list::can_read(), holders(Right::Read)),
-        (text::access_list::can_write(), holders(Right::Write)),
-        (text::access_list::can_delete(), holders(Right::Delete)),
+        (text::access_list::can_read(), holders(names(Right::Read))),
+        (text::access_list::can_write(), holders(names(Right::Write))),
+        (text::access_list::can_delete(), holders(deleting)),
     ]
 }
 

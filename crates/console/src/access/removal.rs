@@ -16,7 +16,12 @@ pub(super) async fn remove_grant(context: &Context) -> Result<Response, PageErro
     if revoked.removed.is_empty() {
         return Err(PageError::conflict(text::access_list::no_grant()));
     }
-    let notice = text::access_list::removed(format::name(&revoked.who), format::name(&place));
+    let name = format::name(&revoked.who);
+    let notice = if revoked.provisioned.is_empty() {
+        text::access_list::removed(name, format::name(&place))
+    } else {
+        text::access_list::removed_provisioned(name, format::name(&place))
+    };
     // `cairn admin revoke` would also remove the grants for the folders within this one.
     Ok(context.done(&context.back_or(POLICY.link(&place.bucket)), notice, None))
 }

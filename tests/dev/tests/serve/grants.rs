@@ -193,6 +193,8 @@ fn listing_and_revocation_name_all_else_that_lets_a_person_in() {
         ]
     );
     assert_eq!(remaining["others"][0]["is_conditional"], true);
+    let lifts_denial = [0, 1].map(|row| &remaining["others"][row]["removal_lifts_denial"]);
+    assert_eq!(lifts_denial, [true, false]);
     let delete = || dana.send(Request::key("DELETE", "office", "tmp/a")).status;
     assert_eq!(delete(), 204);
     for other in remaining["others"].as_array().unwrap() {
@@ -211,6 +213,15 @@ fn listing_and_revocation_name_all_else_that_lets_a_person_in() {
     assert!(
         again.contains("Nothing else lets dana into office/"),
         "{again}"
+    );
+    let mistyped = server.admin(&["revoke", "dana", "ofice"]).stderr;
+    assert!(mistyped.contains("ofice does not exist"), "{mistyped}");
+
+    let purging = policy(&allow("s3:DeleteObjectVersion", "office/*"));
+    put_policy(&server, "user dana", "purge", &purging);
+    assert_eq!(
+        rows(&run(&server, "access office/a --user dana", 0)),
+        ["dana a delete-versions inline_policy"]
     );
 }
 
@@ -318,6 +329,8 @@ fn provisioning_edits_the_same_list() {
     provision(json!([{"user": "bob", "bucket": "office", "folder": "7", "absent": true}]));
     assert_eq!(put(), 403);
     assert_eq!(rows(&run(&server, "access --user bob", 0)).len(), 39);
+    let warning = server.admin(&["revoke", "bob", "office/8"]).stderr;
+    assert!(warning.contains("provisioning file gave"), "{warning}");
 }
 
 #[test]

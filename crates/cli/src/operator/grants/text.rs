@@ -45,6 +45,7 @@ pub(super) fn listing(access: &Access) -> String {
     if !commands.is_empty() {
         parts.push(format!("To take access away:\n  {}", commands.join("\n  ")));
     }
+    parts.push(cautions(access).join("\n"));
     parts.extend(access.has_object_acls.then(|| OBJECT_ACLS.to_owned()));
     parts.extend(access.is_incomplete.then(|| INCOMPLETE.to_owned()));
     parts.retain(|part| !part.is_empty());
@@ -72,6 +73,7 @@ pub(super) fn remaining(who: &Person, place: &str, access: &Access) -> String {
         let removal = group.first().and_then(|row| row.removal.as_ref());
         lines.extend(removal.map(|command| format!("  to end that: {command}")));
     }
+    lines.extend(cautions(access));
     if access.is_incomplete {
         lines.push(INCOMPLETE.to_owned());
     } else if lines.is_empty() {
@@ -79,6 +81,21 @@ pub(super) fn remaining(who: &Person, place: &str, access: &Access) -> String {
     }
     lines.extend(access.has_object_acls.then(|| OBJECT_ACLS.to_owned()));
     lines.join("\n")
+}
+
+/// Returns a line for each removal that can give a person other access.
+fn cautions(access: &Access) -> Vec<String> {
+    let lifting = access
+        .others
+        .iter()
+        .filter(|other| other.removal_lifts_denial);
+    let lines = lifting.map(|other| {
+        printable::line(&format!(
+            "Caution: taking {} away from {} also lifts a Deny, which can open other objects. Edit the policy instead.",
+            other.source, other.who
+        ))
+    });
+    lines.collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 /// Returns a line about the rule that cancels a grant or a part of it.
