@@ -176,7 +176,8 @@ pub(crate) fn storable_bytes(mut free: Vec<u64>, profile: Profile) -> u64 {
 
 fn group_margins(layout: &Layout, inputs: &MarginInputs) -> GroupMargins {
     let pools = layout.written_pools();
-    let (mut written, mut doubtful) = (Some([usize::MAX; 4]), Vec::new());
+    let mut written = Some([usize::MAX; 4]);
+    let mut doubtful = Vec::new();
     for group in &layout.topology().placement_groups {
         let mut lost = inputs.most_lost.get(&group.id.get()).copied().unwrap_or(0);
         if inputs.has_uncounted_loss {

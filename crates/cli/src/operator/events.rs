@@ -205,7 +205,9 @@ fn consumers_table(consumers: &[ConsumerStatus]) -> String {
 }
 
 fn movement_text(moved: &CursorMoved) -> String {
-    let (target, from, to) = (printable::line(&moved.target), moved.from, moved.to);
+    let target = printable::line(&moved.target);
+    let from = moved.from;
+    let to = moved.to;
     if from == to {
         return format!("{target}: nothing to do; the cursor stays at {to}");
     }

@@ -87,7 +87,8 @@ impl Request<'_> {
 
 /// Returns a key that has the prefix and matches a pattern of `BUCKET/KEY`, if there can be one.
 pub fn key_below(bucket: &str, prefix: &str, pattern: &str) -> Option<ObjectKey> {
-    let (mut key, mut rest) = (prefix.to_owned(), pattern);
+    let mut key = prefix.to_owned();
+    let mut rest = pattern;
     for letter in bucket.chars().chain(['/']).chain(prefix.chars()) {
         if !rest.starts_with('*') {
             rest = rest.strip_prefix([letter, '?'])?;

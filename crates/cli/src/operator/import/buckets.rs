@@ -272,7 +272,8 @@ fn plan(cli: &Cli, arguments: &SourceArguments, is_thorough: bool) -> Result<Exi
 
 /// Adds the results of all pages of a bucket to its plan.
 fn survey(cli: &Cli, source: &Source, plan: &mut PlannedBucket, is_thorough: bool) -> Result<()> {
-    let (label, clock) = (printable::line(&plan.bucket), SystemClock::shared());
+    let label = printable::line(&plan.bucket);
+    let clock = SystemClock::shared();
     let mut display = ProgressDisplay::new(&label);
     let mut body = SurveyRequest {
         source: source.clone(),
