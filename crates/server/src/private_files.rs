@@ -40,7 +40,7 @@ pub(crate) fn restrict_umask() {
 }
 
 /// Calls `start` with the inherited umask, so that a script of the operator creates its files as it would elsewhere.
-/// What other threads create meanwhile is inside directories that are private already.
+/// Files that other threads create meanwhile are inside directories that are private already.
 pub(crate) fn with_inherited_umask<T>(start: impl FnOnce() -> T) -> T {
     let Some(inherited) = INHERITED_UMASK.get() else {
         return start();
