@@ -52,7 +52,8 @@ fn function(key: &str, text: &Value) -> Option<String> {
             format!("fn {key}({parameters}) -> String {{ format!({text:?}) }}")
         });
     }
-    let (one, other) = (text.get("one")?.as_str()?, text.get("other")?.as_str()?);
+    let one = text.get("one")?.as_str()?;
+    let other = text.get("other")?.as_str()?;
     let parameters = parameters(&format!("{one} {other}"), &["count"]);
     Some(format!(
         "fn {key}(count: impl crate::format::Number, {parameters}) -> String {{ \
@@ -65,7 +66,8 @@ fn function(key: &str, text: &Value) -> Option<String> {
 /// Declares a parameter for each placeholder that is not in `declared`, in the order of appearance.
 fn parameters(text: &str, declared: &[&str]) -> String {
     let text = text.replace("{{", "");
-    let (mut declared, mut code) = (declared.to_vec(), String::new());
+    let mut declared = declared.to_vec();
+    let mut code = String::new();
     for (name, _) in text
         .split('{')
         .skip(1)

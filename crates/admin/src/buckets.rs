@@ -571,7 +571,8 @@ mod tests {
 
     #[tokio::test]
     async fn policy_that_needs_a_newer_format_is_refused_before_any_change() {
-        let (tasks, new_action) = (Tasks::new(), "PutBucketDefaultStorageClass");
+        let tasks = Tasks::new();
+        let new_action = "PutBucketDefaultStorageClass";
         for (active_format, action, expected) in [
             (1, new_action, Refusal::UpgradeIncomplete),
             (2, new_action, Refusal::MetadataDiskFull),

@@ -162,7 +162,8 @@ fn set_owner(metrics: &Metrics, owner: &CanonicalId, values: [Option<u64>; 4]) {
 /// Keeps the backlog per target and per rule of replication up to date. The gauges keep their last values while a
 /// data group is unavailable.
 async fn follow_feeds(buckets: Buckets, metrics: Metrics) {
-    let (mut exported, mut pages) = (Gauges::default(), Vec::new());
+    let mut exported = Gauges::default();
+    let mut pages = Vec::new();
     loop {
         match measure_feeds(&buckets, &mut pages).await {
             Ok((gauges, consumers)) => {

@@ -408,7 +408,8 @@ impl Inspector {
         is_root_led: bool,
         pending: Vec<Option<data::GroupStatus>>,
     ) -> (Vec<GroupStatus>, Vec<Finding>) {
-        let (mut groups, mut findings) = (Vec::new(), Vec::new());
+        let mut groups = Vec::new();
+        let mut findings = Vec::new();
         findings.extend(clock::ClockReport::of(pending.iter().flatten()).into_finding());
         let root = (GroupId::ROOT, is_root_led, None);
         let data = layout.topology().data_groups.iter().zip(pending);

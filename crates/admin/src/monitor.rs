@@ -213,7 +213,8 @@ impl Monitor {
     fn update_counts(&self, status: &ClusterStatus) {
         let data_groups = status.groups.iter().skip(1);
         let degraded = data_groups.map(|group| Some(group.backlog.as_ref()?.degraded_blobs));
-        let (census, repair) = (status.census.as_ref(), status.repair.as_ref());
+        let census = status.census.as_ref();
+        let repair = status.repair.as_ref();
         // An outdated census still proves the losses that it has found, but not their absence.
         let counted = |count: fn(&Counts) -> u64| {
             let census = census.filter(|census| !census.is_outdated || count(&census.counts) > 0);

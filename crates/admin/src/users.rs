@@ -552,8 +552,10 @@ mod tests {
 
     #[test]
     fn secret_is_compared_only_under_the_master_key_that_sealed_it() {
-        let (master, other) = (MasterKey::generate(), MasterKey::generate());
-        let (id, key) = (CanonicalId::parse("alice").unwrap(), random_key());
+        let master = MasterKey::generate();
+        let other = MasterKey::generate();
+        let id = CanonicalId::parse("alice").unwrap();
+        let key = random_key();
         let purpose = Purpose::AccessKeySecret {
             account: &id,
             key: &key,

@@ -74,7 +74,8 @@ impl GroupRow {
         let elapsed_ms = watch.observe(now, uptime);
         let reckoned = self.clock.plus_millis(elapsed_ms);
         if !watch.has_stepped_from(reckoned) {
-            (watch.downtime_ms, watch.waited_ms) = (0, 0);
+            watch.downtime_ms = 0;
+            watch.waited_ms = 0;
             self.clock = self.clock.max(now);
             return;
         }
@@ -100,7 +101,8 @@ impl GroupRow {
     /// stopped their retries by then, because the clock has run for ten minutes since.
     pub(crate) fn accept_step(&mut self) {
         let Some(watch) = &mut self.watch else { return };
-        (watch.downtime_ms, watch.waited_ms) = (0, 0);
+        watch.downtime_ms = 0;
+        watch.waited_ms = 0;
         self.clock = watch.system_time;
         self.requests_expired_before = self.requests_expired_before.min(self.clock);
         self.next_request_expiry = self.next_request_expiry.min(self.clock);

@@ -131,7 +131,8 @@ impl Surveyor {
             let mut confirmed = attempts.confirmed;
             confirmed.retain(|_, one| !(needs_all_strays && one.has_other_shards));
 
-            let (mut result, mut degraded) = (Comparison::default(), Vec::new());
+            let mut result = Comparison::default();
+            let mut degraded = Vec::new();
             let differing = data_groups
                 .iter()
                 .filter(|data| !confirmed.contains_key(data));
@@ -161,7 +162,9 @@ impl Attempts<'_> {
             .keys()
             .map(|data| self.surveyor.blobs.digest(from(data)));
         let views = try_join_all(queries).await?;
-        let (mut candidates, mut selections, mut len) = (Vec::new(), Vec::new(), 0);
+        let mut candidates = Vec::new();
+        let mut selections = Vec::new();
+        let mut len = 0;
         for ((data, known), view) in open.into_iter().zip(views) {
             let Some(mut view) = view else { continue };
             let selection = Selection {

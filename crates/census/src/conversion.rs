@@ -234,7 +234,8 @@ impl Journal {
         let class_pools = StorageClass::ALL.into_iter().filter_map(mapped).collect();
         let pool = layout.topology().write_pool.get();
         let has_changed = self.pool != pool || self.class_pools != class_pools;
-        (self.pool, self.class_pools) = (pool, class_pools);
+        self.pool = pool;
+        self.class_pools = class_pools;
         has_changed
     }
 

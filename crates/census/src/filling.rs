@@ -49,7 +49,8 @@ fn marks_of(
         return Vec::new();
     }
     let limit = (disks as u64 * MEMBER_BYTES_PER_DISK).clamp(MEMBER_MIN_BYTES, MEMBER_MAX_BYTES);
-    let (written, usual) = (layout.preferred_groups(pool.id), usual_count(pool, disks));
+    let written = layout.preferred_groups(pool.id);
+    let usual = usual_count(pool, disks);
     let sizes = written.iter().map(|id| (member_bytes(*id), *id));
     let mut large = BTreeSet::new();
     large.extend(sizes.filter(|(bytes, _)| *bytes >= limit));

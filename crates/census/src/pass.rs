@@ -82,7 +82,8 @@ impl Pass {
 
     /// Begins or continues a placement group. Returns `false` if it is finished. Groups must be begun in order.
     pub fn begin(&mut self, group: PlacementGroupId) -> bool {
-        let (position, id) = (&mut self.position, group.get());
+        let position = &mut self.position;
+        let id = group.get();
         if u64::from(id) >= position.next_group {
             position.next_group = u64::from(id) + 1;
             position.open.insert(id, None);
@@ -140,7 +141,8 @@ impl Pass {
     /// Encodes the pass for its work record; `None` if it is too long, as with about 5,000 buckets that lack shards.
     /// Scans whose counts do not fit are saved as not begun.
     pub fn to_record(&self) -> Option<Bytes> {
-        let (mut position, finished) = (self.position.clone(), self.tally.to_saved());
+        let mut position = self.position.clone();
+        let finished = self.tally.to_saved();
         let partial = self.partial.iter();
         let mut partial: Vec<_> = partial.map(|(id, one)| (*id, one.to_saved())).collect();
         loop {
@@ -184,7 +186,8 @@ mod tests {
 
     #[test]
     fn record_of_a_large_pass_keeps_the_position_and_every_loss() {
-        let (now, id) = (Timestamp::from_millis(1), PlacementGroupId::new);
+        let now = Timestamp::from_millis(1);
+        let id = PlacementGroupId::new;
         let rest = BlobId::new(id(7), GroupId::new(2), 3, 4)..=BlobId::last_in(id(7));
         let mut pass = Pass::new(now, Epoch::new(1), true);
         for group in 1..=18_000 {

@@ -68,7 +68,9 @@ impl Job {
         group: &PlacementGroup,
         is_readable: &dyn Fn(DiskId) -> bool,
     ) -> Self {
-        let (mut targets, mut sources, mut staying) = (Vec::new(), Vec::new(), Vec::new());
+        let mut targets = Vec::new();
+        let mut sources = Vec::new();
+        let mut staying = Vec::new();
         for (shard, &member) in (0..).zip(&group.members) {
             match layout.sources(group.id, shard) {
                 [] => staying.extend(is_readable(member).then_some(member)),
@@ -152,7 +154,8 @@ impl Occupancy {
 ///
 /// Cost: five looks at each disk of each job.
 pub fn start(running: &[Job], waiting: &[Job]) -> Vec<Job> {
-    let (mut cluster, mut disks) = (Occupancy::default(), BTreeMap::<DiskId, Occupancy>::new());
+    let mut cluster = Occupancy::default();
+    let mut disks = BTreeMap::<DiskId, Occupancy>::new();
     let add = |job: &Job, cluster: &mut Occupancy, disks: &mut BTreeMap<DiskId, Occupancy>| {
         cluster.add(job);
         for disk in job.disks() {
@@ -205,7 +208,8 @@ pub fn sweeps(jobs: &[Job]) -> Vec<Vec<PlacementGroupId>> {
 
 /// Returns the number of jobs that would be as fast as `jobs` if each had its disks to itself; at least 1.
 pub fn parallelism(jobs: &[Job]) -> u64 {
-    let (mut targets, mut sources) = (BTreeSet::<DiskId>::new(), BTreeSet::<DiskId>::new());
+    let mut targets = BTreeSet::<DiskId>::new();
+    let mut sources = BTreeSet::<DiskId>::new();
     let mut widest = 1;
     for job in jobs {
         targets.extend(&job.targets);
@@ -262,7 +266,8 @@ mod tests {
         for job in &mut running {
             job.targets = vec![DiskId::new(0)];
         }
-        let (load, mut reads) = (Load::new(&running), [0; 11]);
+        let load = Load::new(&running);
+        let mut reads = [0; 11];
         for blob in (0..1000).map(BlobId::from_bits) {
             let mut disks: Vec<u8> = (0..11).collect();
             disks.sort_by_key(|disk| load.source_rank(blob, DiskId::new((*disk).into())));
@@ -287,10 +292,8 @@ mod tests {
 
     #[test]
     fn most_endangered_groups_start_first_and_overtake_running_ones() {
-        let (calm, urgent) = (
-            jobs(16, 1, Urgency::Spare(3)),
-            jobs(40, 1, Urgency::Spare(0)),
-        );
+        let calm = jobs(16, 1, Urgency::Spare(3));
+        let urgent = jobs(40, 1, Urgency::Spare(0));
         let waiting = [calm.clone(), urgent.clone()].concat();
         assert_eq!(start(&[], &waiting), urgent[..16]);
         assert_eq!(start(&calm, &waiting), urgent[..16]);

@@ -126,7 +126,8 @@ pub async fn map_to_tier(
 ) -> Result<(), MappingError> {
     check_name(tier)?;
     set_target(meta, class, Some(ClassTarget::Tier(tier.to_owned()))).await?;
-    let (buckets, schedule) = (Buckets::new(meta.clone()), &Schedule::new(meta.clone()));
+    let buckets = Buckets::new(meta.clone());
+    let schedule = &Schedule::new(meta.clone());
     let start_scan = |group, bucket| async move {
         match schedule.start_scan(group, bucket).await {
             Err(MutateError::Refused(Refusal::NoSuchBucket)) => Ok(()),

@@ -152,7 +152,8 @@ impl Tally {
     }
 
     pub(crate) fn to_saved(&self) -> SavedTally {
-        let (groups, split) = (self.placement_groups.values(), self.split.iter());
+        let groups = self.placement_groups.values();
+        let split = self.split.iter();
         let exact = groups.clone().take(MAX_SAVED_EXACTLY);
         let mut rest = Self {
             buckets: self.buckets.clone(),
@@ -217,7 +218,8 @@ impl Tally {
     }
 
     pub(crate) fn add_blob(&mut self, blob: &BlobSurvey) {
-        let (entry, lost_cells) = (&blob.entry, blob.lost());
+        let entry = &blob.entry;
+        let lost_cells = blob.lost();
         let profile = entry.extent.profile;
         let members = entry.extent.pool_profile().unwrap_or(profile).width();
         self.add_group(GroupCensus {
@@ -309,8 +311,10 @@ impl SavedTally {
             let mut numbers = numbers.into_iter();
             let mut next = || numbers.next().unwrap_or(0);
             let counts = tally.buckets.entry(next()).or_default();
-            (counts.under_replicated_versions, counts.unreadable_versions) = (next(), next());
-            (counts.under_replicated_parts, counts.unreadable_parts) = (next(), next());
+            counts.under_replicated_versions = next();
+            counts.unreadable_versions = next();
+            counts.under_replicated_parts = next();
+            counts.unreadable_parts = next();
             counts.versions_by_lost_shards = numbers.collect();
         }
         tally
@@ -407,7 +411,8 @@ mod tests {
 
     #[test]
     fn shared_blob_counts_once_and_each_of_its_versions_is_short() {
-        let (mut blob, other) = (example(1, &[Absent]), example(2, &[]).entry);
+        let mut blob = example(1, &[Absent]);
+        let other = example(2, &[]).entry;
         blob.entry.sharers.push(BlobSharer {
             key: other.key,
             holder: other.holder,

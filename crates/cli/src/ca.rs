@@ -123,7 +123,8 @@ pub(crate) fn run(arguments: &Arguments, is_json: bool) -> Result<()> {
             out,
             days,
         } => {
-            let (authority, role) = (Authority::open(directory, now)?, Role::from(*role));
+            let authority = Authority::open(directory, now)?;
+            let role = Role::from(*role);
             let holder = Holder::new(&authority.cluster, role, node)?;
             ensure!(
                 out.is_some() || !matches!(node.as_str(), "." | ".."),
@@ -157,7 +158,9 @@ impl From<RoleName> for Role {
 impl std::fmt::Display for InitReport<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let action = if self.created { "Created" } else { "Kept" };
-        let (cluster, directory, expires) = (self.cluster, self.directory.display(), &self.expires);
+        let cluster = self.cluster;
+        let directory = self.directory.display();
+        let expires = &self.expires;
         write!(
             f,
             "{action} the CA of cluster {cluster} in {directory}, valid until {expires}. Keep ca.key secret.\n\

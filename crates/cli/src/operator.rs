@@ -198,7 +198,8 @@ pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<Exit
         AdminCommand::AddGroups(groups) => add_groups::run(&cli()?, groups)?,
         AdminCommand::MoveGroup(group) => move_group::run(&cli()?, group)?,
         AdminCommand::TransferLeader { group, name } => {
-            let (group, node) = (*group, name.clone());
+            let group = *group;
+            let node = name.clone();
             change(
                 &cli()?,
                 api::TRANSFER_LEADER,

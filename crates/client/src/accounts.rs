@@ -225,7 +225,8 @@ async fn fetch_rest(
     meta: &MetaClient,
     mut page: IdentityPage,
 ) -> Result<(Identities, Epoch), QueryError> {
-    let (epoch, mut entries) = (page.epoch, page.entries);
+    let epoch = page.epoch;
+    let mut entries = page.entries;
     while page.truncated {
         let after = entries.last().map(|entry| entry.account.id.clone());
         let next = query_page(meta, NO_EPOCH, after).await?;

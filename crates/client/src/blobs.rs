@@ -139,7 +139,8 @@ impl Blobs {
     /// # Errors
     /// When no node replies, or the leader runs a release without this query.
     pub async fn digest(&self, recent_from: BlobId) -> Result<Option<BlobDigest>, QueryError> {
-        let (group, query) = (recent_from.group(), DataQuery::BlobDigest { recent_from });
+        let group = recent_from.group();
+        let query = DataQuery::BlobDigest { recent_from };
         match self.meta.query_data(group, query).await?.value {
             DataView::BlobDigest(digest) => Ok(digest),
             _ => Err(QueryError::unexpected_view()),

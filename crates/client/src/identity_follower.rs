@@ -125,7 +125,8 @@ impl<S: IdentitySnapshot> IdentityFollower<S> {
     /// Starts the task that holds the lease, and ends it when `tasks` stop. Without this task, no snapshot is
     /// ever `fresh`.
     pub fn watch(&self, tasks: &Tasks) {
-        let (follower, stop) = (self.clone(), tasks.clone());
+        let follower = self.clone();
+        let stop = tasks.clone();
         self.shared.is_watching.store(true, Ordering::SeqCst);
         tasks.spawn_essential_until_done("watch identities", async move {
             tokio::select! {

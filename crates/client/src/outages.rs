@@ -53,7 +53,8 @@ impl OutageLog {
 /// Starts the task that probes all metadata nodes and logs their outages. Normal requests go to leaders only,
 /// so they would not reveal the outage of a follower.
 pub fn watch_metadata_nodes(meta: &MetaClient, topology: &TopologyCache, tasks: &Tasks) {
-    let (meta, topology) = (meta.clone(), topology.clone());
+    let meta = meta.clone();
+    let topology = topology.clone();
     tasks.spawn_essential("watch metadata nodes", async move {
         let outages = OutageLog::new("metadata");
         loop {

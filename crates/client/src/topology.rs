@@ -285,8 +285,10 @@ async fn query_newer(
     meta: &MetaClient,
     mut known: Option<&Layout>,
 ) -> Result<Option<Layout>, QueryError> {
-    let (mut from, mut first_epoch) = (PlacementGroupId::new(0), None);
-    let (mut groups, mut moves) = (Vec::new(), Vec::new());
+    let mut from = PlacementGroupId::new(0);
+    let mut first_epoch = None;
+    let mut groups = Vec::new();
+    let mut moves = Vec::new();
     loop {
         let query = match known {
             Some(known) => RootQuery::TopologyChanges {
@@ -322,10 +324,12 @@ async fn query_newer(
                 .filter(|open| open.group >= from),
         );
         let Some(next) = next else {
-            (page.placement_groups, page.maintenance.moves) = (groups, moves);
+            page.placement_groups = groups;
+            page.maintenance.moves = moves;
             return Ok(Some(Layout::new(page)));
         };
-        (known, from) = (None, next);
+        known = None;
+        from = next;
     }
 }
 

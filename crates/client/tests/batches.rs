@@ -123,7 +123,8 @@ async fn items_end_independently_of_each_other() {
         client.mutate(MutateRequest::default(), TIMEOUT),
         client.query(query(5), TIMEOUT),
     );
-    let (late, followed) = (late.unwrap_err(), followed.unwrap_err());
+    let late = late.unwrap_err();
+    let followed = followed.unwrap_err();
     assert_eq!(late.code(), Code::DeadlineExceeded);
     assert_eq!(status::outcome(&late), Outcome::Unknown);
     assert_eq!(status::outcome(&followed), Outcome::Refused);

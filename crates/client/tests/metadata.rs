@@ -588,7 +588,8 @@ async fn deletion_that_another_client_finishes_succeeds() {
 async fn client_follows_nodes_to_new_addresses_and_skips_one_at_the_wrong_address() {
     let tasks = Tasks::new();
     let [old, new] = [Node::default(), Node::default()];
-    let (one, two) = (NodeId::new(1), NodeId::new(2));
+    let one = NodeId::new(1);
+    let two = NodeId::new(2);
     let old_address = serve(&tasks, one, &old).await;
     let clock = SystemClock::shared();
     let dialer = Dialer::new(&Metrics::new());
@@ -613,7 +614,9 @@ async fn client_follows_nodes_to_new_addresses_and_skips_one_at_the_wrong_addres
 
 #[tokio::test]
 async fn reply_of_a_data_group_does_not_end_the_silence_of_the_root_group() {
-    let (tasks, node, id) = (Tasks::new(), Node::default(), NodeId::new(1));
+    let tasks = Tasks::new();
+    let node = Node::default();
+    let id = NodeId::new(1);
     let known = [(id, serve(&tasks, id, &node).await)];
     let dialer = Dialer::new(&Metrics::new());
     let client = MetaClient::dial(caller(), dialer, &known, SystemClock::shared(), LONG).unwrap();
@@ -630,7 +633,8 @@ async fn reply_of_a_data_group_does_not_end_the_silence_of_the_root_group() {
 async fn request_in_flight_continues_at_the_new_address_of_a_node() {
     let tasks = Tasks::new();
     let node = Node::default();
-    let (one, two) = (NodeId::new(1), NodeId::new(2));
+    let one = NodeId::new(1);
+    let two = NodeId::new(2);
     let clock = SystemClock::shared();
     let dialer = Dialer::new(&Metrics::new());
     // The socket is bound but does not listen, so it refuses connections.
@@ -676,7 +680,8 @@ async fn pages_of_a_changing_topology_get_the_epoch_of_the_first() {
     for last in [&[3, 4][..], &[1, 2, 3, 4]] {
         let tasks = Tasks::new();
         let ([node], client) = nodes::<1>(&tasks, LONG);
-        let (topology, next) = (page(7, &[1, 2]), PlacementGroupId::new(3));
+        let topology = page(7, &[1, 2]);
+        let next = PlacementGroupId::new(3);
         let views = [
             RootView::TopologyPage { topology, next },
             RootView::Topology(Some(page(8, last))),

@@ -192,7 +192,8 @@ fn add_tile<const N: usize, const S: usize>(
 #[inline(always)]
 fn split_off_rows<'a, T>(items: &mut &'a [T], len: usize) -> Option<[&'a [T]; 4]> {
     let (upper, lower) = items.split_off(..4 * len)?.split_at(2 * len);
-    let ((first, second), (third, fourth)) = (upper.split_at(len), lower.split_at(len));
+    let (first, second) = upper.split_at(len);
+    let (third, fourth) = lower.split_at(len);
     Some([first, second, third, fourth])
 }
 

@@ -50,9 +50,13 @@ impl Layout {
             axes.reverse();
         }
 
-        let (mut selected, mut outputs, mut result) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut first_selected, mut first_result) = (0, 0);
-        let (mut array_step, mut kept_step) = (1, 1);
+        let mut selected = Vec::new();
+        let mut outputs = Vec::new();
+        let mut result = Vec::new();
+        let mut first_selected = 0;
+        let mut first_result = 0;
+        let mut array_step = 1;
+        let mut kept_step = 1;
         for axis in axes {
             let len = axis.len;
             first_selected += axis.first * array_step;

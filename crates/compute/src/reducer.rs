@@ -136,7 +136,8 @@ impl Reducer {
         let reduction = self
             .reduction
             .with_array_len(self.reduction.array_len().unwrap_or(self.end))?;
-        let (expected, actual) = (reduction.layout.selected.len(), self.elements);
+        let expected = reduction.layout.selected.len();
+        let actual = self.elements;
         if actual < expected {
             return Err(ReduceError::Incomplete { expected, actual });
         }

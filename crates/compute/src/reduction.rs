@@ -163,7 +163,8 @@ impl Reduction {
             return None;
         }
         let size = self.spec.data_type.size();
-        let (mut outputs, mut fragments) = (0_u64, 0_u64);
+        let mut outputs = 0_u64;
+        let mut fragments = 0_u64;
         for range in ranges.iter().filter(|range| !range.is_empty()) {
             let ranks = self
                 .layout

@@ -83,7 +83,8 @@ impl Strided {
             rank /= dimension.len;
             index
         };
-        let (column, row) = (next_index(&columns), next_index(&rows));
+        let column = next_index(&columns);
+        let row = next_index(&rows);
         let plane_indices: Vec<u64> = planes.iter().map(next_index).collect();
         let plane = planes
             .iter()
@@ -171,7 +172,8 @@ impl Strided {
         if ranks.is_empty() {
             return 0;
         }
-        let (mut first, mut last) = (ranks.start, ranks.end - 1);
+        let mut first = ranks.start;
+        let mut last = ranks.end - 1;
         let mut positions = 1;
         for dimension in &self.dimensions {
             if dimension.step != 0 {

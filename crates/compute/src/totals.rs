@@ -98,7 +98,8 @@ impl Totals {
                 .kernel
                 .as_ref()
                 .map_or([0; 8], |kernel| kernel.neutral());
-            let (cleaned, flags) = (prefix(cleaned, count * size), prefix(flags, count));
+            let cleaned = prefix(cleaned, count * size);
+            let flags = prefix(flags, count);
             if mask.apply(elements, neutral, cleaned, flags) {
                 MISSING_COUNTER.add(
                     flags,
@@ -174,10 +175,8 @@ fn dense<'a>(
     (position, bytes): (u64, &'a [u8]),
 ) -> Option<&'a [u8]> {
     let selected = &reduction.layout.selected;
-    let (start, end) = (
-        selected.position(ranks.start),
-        selected.position(ranks.end - 1) + 1,
-    );
+    let start = selected.position(ranks.start);
+    let end = selected.position(ranks.end - 1) + 1;
     let offset = |element: u64| index((element - position) * reduction.spec().data_type.size());
     bytes
         .get(offset(start)..offset(end))

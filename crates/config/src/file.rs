@@ -30,7 +30,8 @@ fn parse(path: &Path, text: &str) -> Result<(Vec<Assignment>, Vec<NamedAssignmen
         .map(|setting| setting.key.as_str())
         .collect();
     let document = toml_file::parse(text, &keys)?;
-    let (mut assignments, mut named) = (Vec::new(), Vec::new());
+    let mut assignments = Vec::new();
+    let mut named = Vec::new();
     for section in toml_file::entries(&document) {
         let is_inside = |family: &&Family| family.section.split('.').next() == Some(section.key);
         if let Some(family) = FAMILIES.into_iter().find(is_inside) {

@@ -261,7 +261,8 @@ fn generate_unless_exists(directory: &Path, file: &Path) -> std::io::Result<()> 
         secret_key,
         ..
     } = OWN_NAMES;
-    let (id, secret) = (random::u64(), random::u128());
+    let id = random::u64();
+    let secret = random::u128();
     atomic_file::write(
         file,
         0o600,
@@ -325,7 +326,8 @@ fn read_key<'a>(
 ) -> Result<Option<String>, ConfigError> {
     let file_variable = format!("{name}_FILE");
     let invalid = |reason: String| ConfigError::named(&file_variable, reason);
-    let (value, file) = (look_up(name), look_up(&file_variable).map(text::unquote));
+    let value = look_up(name);
+    let file = look_up(&file_variable).map(text::unquote);
     // Docker Compose passes unset variables as empty ones, so one form may be empty if the other is set.
     match (value, file) {
         (_, None) | (Some(_), Some("")) => Ok(value.map(str::to_owned)),

@@ -43,13 +43,15 @@ pub enum ConfigError {
 impl ConfigError {
     /// Creates the error for a setting, given as `section.key`.
     pub(super) fn value(setting: &str, reason: impl Into<String>) -> Self {
-        let (setting, reason) = (setting.to_owned(), reason.into());
+        let setting = setting.to_owned();
+        let reason = reason.into();
         Self::Value { setting, reason }
     }
 
     /// Creates the error for an environment variable, or for a command-line option if `name` begins with `--`.
     pub(super) fn named(name: &str, reason: impl Into<String>) -> Self {
-        let (name, reason) = (name.to_owned(), reason.into());
+        let name = name.to_owned();
+        let reason = reason.into();
         if name.starts_with("--") {
             Self::Flag { name, reason }
         } else {

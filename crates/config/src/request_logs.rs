@@ -49,7 +49,8 @@ impl AccessLogSection {
 impl Config {
     /// Continues `ranges` for the sections of this module.
     pub(super) fn request_log_ranges(&self) -> [(bool, &'static str, &'static str); 3] {
-        let (section, target) = (&self.access_log, &self.audit.target);
+        let section = &self.access_log;
+        let target = &self.audit.target;
         [
             (
                 (1..=86_400).contains(&section.roll_time.get().as_secs()),

@@ -50,7 +50,8 @@ impl Config {
                 to.clone_from(from);
             }
         }
-        let (serve, dev) = (&self.serve, &mut self.dev);
+        let serve = &self.serve;
+        let dev = &mut self.dev;
         apply(&serve.directories, &mut dev.directories);
         apply(&serve.profile, &mut dev.profile);
         apply(&serve.provision_file, &mut dev.provision_file);
@@ -75,7 +76,8 @@ impl Config {
                 return Err(self.locate(ConfigError::value(setting, reason)));
             }
         }
-        (self.is_for_real_data, self.is_drop_in) = (true, false);
+        self.is_for_real_data = true;
+        self.is_drop_in = false;
         self.dev.test_controls = Switch::Off;
         self.s3.root_lists_all_buckets |= !self.is_set("s3.root_lists_all_buckets");
         Ok(())

@@ -136,7 +136,8 @@ impl Chart {
     fn position(&self, time_ms: u64, value: u64) -> String {
         let scaled =
             |part: u64, whole: u64| u128::from(part) * u128::from(SIDE) / u128::from(whole.max(1));
-        let (start, top) = (self.start(), self.top());
+        let start = self.start();
+        let top = self.top();
         let elapsed = Timestamp::from_millis(time_ms).millis_since(start);
         let x = scaled(elapsed, self.end().millis_since(start));
         format!("{x},{}", scaled(top.saturating_sub(value), top))

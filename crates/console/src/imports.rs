@@ -120,7 +120,8 @@ async fn show(context: &Context) -> Result<Response, PageError> {
 }
 
 async fn change(context: &Context) -> Result<Response, PageError> {
-    let (bucket, verb) = (context.bucket()?, context.field("action"));
+    let bucket = context.bucket()?;
+    let verb = context.field("action");
     let mut command = Command::admin("import").arg(verb).arg(&bucket);
     let mut flags = Vec::new();
     let mut flag = |name| {

@@ -62,7 +62,8 @@ impl Pages {
             return response.map(Full::new).map(page_body);
         };
         let (head, body) = request.into_parts();
-        let (uri, s3_source) = (head.uri.clone(), s3.policy_source());
+        let uri = head.uri.clone();
+        let s3_source = s3.policy_source();
         // A proxy may or may not have removed its own path.
         let name = uri.path().strip_prefix(console.path());
         let name = name.or(uri.path().strip_prefix('/')).unwrap_or("/");

@@ -37,7 +37,8 @@ impl Sealer {
         let bytes = BASE64_URL_SAFE_NO_PAD.decode(sealed).ok()?;
         let (salt, encrypted) = bytes.split_at_checked(SALT_LEN)?;
         self.secrets().iter().find_map(|secret| {
-            let ((key, nonce), mut buffer) = (derive(secret, purpose, salt), encrypted.to_vec());
+            let (key, nonce) = derive(secret, purpose, salt);
+            let mut buffer = encrypted.to_vec();
             Some(
                 key.open_in_place(nonce, Aad::empty(), &mut buffer)
                     .ok()?
@@ -83,7 +84,8 @@ mod tests {
 
     #[test]
     fn text_opens_only_unchanged_for_its_purpose_and_while_its_key_exists() {
-        let (old, new) = (MasterKey::generate(), MasterKey::generate());
+        let old = MasterKey::generate();
+        let new = MasterKey::generate();
         let [before, during, after] = [vec![old.clone()], vec![new.clone(), old], vec![new]]
             .map(|keys| Sealer::MasterKeys(KeyRing::new(keys)));
         let sealed = during.seal("a", b"content".to_vec());

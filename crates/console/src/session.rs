@@ -108,7 +108,8 @@ pub(crate) struct Session {
 impl Session {
     /// Starts a session for a person who has proved to hold `key`.
     pub(crate) fn start(context: &Context, key: SessionKey, signer: Arc<Signer>) -> Self {
-        let (id, now_ms) = (random_token(), context.now().as_millis());
+        let id = random_token();
+        let now_ms = context.now().as_millis();
         let ticket = Ticket {
             proof: proof(&id, &signer),
             id,

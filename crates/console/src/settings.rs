@@ -125,7 +125,8 @@ async fn overview_row(context: &Context, bucket: &BucketName, section: &Section)
 }
 
 async fn section_page(context: &Context, review: Option<Review>) -> Result<Response, PageError> {
-    let (bucket, section) = (context.bucket()?, selected(context)?);
+    let bucket = context.bucket()?;
+    let section = selected(context)?;
     let stored = section.store.read(context, &bucket).await?;
     let switch = if section.name == sections::website::SECTION.name && review.is_none() {
         Some(Switch::new(context, &stored).await?)

@@ -131,7 +131,8 @@ async fn submit(context: &Context) -> Result<Response, PageError> {
 
 async fn with_key(context: &Context) -> Result<Session, PageError> {
     let name = context.field("access_key").trim();
-    let (failures, client) = (&context.state().failures, context.browser.address());
+    let failures = &context.state().failures;
+    let client = context.browser.address();
     failures.check(client, name)?;
     let keys = named_keys(context, name).await?;
     // Concurrent attempts may have failed during the lookup.

@@ -55,7 +55,8 @@ async fn show(context: &Context) -> Result<Response, PageError> {
         value,
         quota,
     };
-    let (bytes, objects) = (usage.bytes_trend.as_ref(), usage.objects_trend.as_ref());
+    let bytes = usage.bytes_trend.as_ref();
+    let objects = usage.objects_trend.as_ref();
     let page = UsagePage {
         usage,
         measures: [

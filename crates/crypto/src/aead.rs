@@ -36,7 +36,8 @@ impl Cipher {
     /// Decrypts what follows the head in the result of `seal`. Returns `None` if the key, the associated data or any byte differs.
     pub(crate) fn open(&self, associated: &[u8], sealed: &[u8]) -> Option<Secret<Vec<u8>>> {
         let (nonce, text) = sealed.split_first_chunk()?;
-        let (nonce, mut text) = (Nonce::assume_unique_for_key(*nonce), text.to_vec());
+        let nonce = Nonce::assume_unique_for_key(*nonce);
+        let mut text = text.to_vec();
         let plain = self
             .0
             .open_in_place(nonce, Aad::from(associated), &mut text);

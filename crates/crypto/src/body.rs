@@ -96,7 +96,8 @@ impl BodyKey {
     fn decrypt(&self, id: PackageId, buffer: &mut [u8], start: usize) -> Option<usize> {
         let header: [u8; HEADER_LEN] = *buffer.get(start..)?.first_chunk()?;
         let nonce = Nonce::assume_unique_for_key(*header.last_chunk()?);
-        let (cipher, text) = (&self.0.0, start + HEADER_LEN..);
+        let cipher = &self.0.0;
+        let text = start + HEADER_LEN..;
         let plain = cipher.open_within(nonce, associated_data(header, id), buffer, text);
         plain.ok().map(|plain| plain.len())
     }
@@ -241,7 +242,8 @@ impl Decryptor {
     /// closes the gaps of headers and tags as it writes, so the result is contiguous without a copy.
     fn decrypt_packages(&mut self, stored: Bytes) -> Result<Option<Bytes>, DecryptError> {
         let run = self.runs.front_mut().ok_or(DecryptError::Length)?;
-        let (mut buffer, mut plain_len) = (BytesMut::from(stored), 0);
+        let mut buffer = BytesMut::from(stored);
+        let mut plain_len = 0;
         for start in (0..buffer.len()).step_by(PACKAGE_LEN) {
             let end = buffer.len().min(start + PACKAGE_LEN);
             let window = buffer.get_mut(plain_len..end);
@@ -290,7 +292,8 @@ mod tests {
 
     /// Returns a clear text, its packages, and the run that requests all of it.
     fn body(len: usize) -> (Vec<u8>, Vec<u8>, PackageRun) {
-        let (plain, mut stored): (Vec<u8>, _) = ((0..251).cycle().take(len).collect(), Vec::new());
+        let plain: Vec<u8> = (0..251).cycle().take(len).collect();
+        let mut stored = Vec::new();
         Encryptor::new(&key(7), FIRST).encrypt(&plain, &mut stored);
         let run = PackageRun {
             first: FIRST,
@@ -307,7 +310,8 @@ mod tests {
     #[test]
     fn package_equals_the_one_that_openssl_computes() {
         let expected = "01000000101010101010101010101112c35cfcb4365b02d8210bfbf9767dfd41e5908e00d6";
-        let (mut encryptor, mut stored) = (Encryptor::new(&key(7), FIRST), Vec::new());
+        let mut encryptor = Encryptor::new(&key(7), FIRST);
+        let mut stored = Vec::new();
         encryptor.nonce_base = [0x10; NONCE_LEN];
         encryptor.encrypt(b"cairn", &mut stored);
         assert_eq!(hex::encode(&stored), expected);

@@ -104,7 +104,8 @@ mod tests {
 
     #[test]
     fn data_key_opens_only_unchanged_and_with_the_same_key_and_associated_data() {
-        let (wrapping, key) = (WrappingKey::from_bytes([1; 32]), DataKey::generate());
+        let wrapping = WrappingKey::from_bytes([1; 32]);
+        let key = DataKey::generate();
         let sealed = wrapping.seal(&key, b"context");
 
         assert_eq!(wrapping.open(&sealed, b"context"), Some(key));

@@ -105,7 +105,8 @@ impl KeyRing {
     /// # Panics
     /// Never: a ring is not empty.
     pub fn open(&self, purpose: Purpose<'_>, package: &[u8]) -> Result<Secret<Vec<u8>>, OpenError> {
-        let (keys, needed) = (self.keys.read(), sealed_under(package));
+        let keys = self.keys.read();
+        let needed = sealed_under(package);
         let key = keys.iter().find(|key| Some(key.id()) == needed);
         let key = key.or(keys.first()).expect("a ring has at least one key");
         key.open(purpose, package)
@@ -120,7 +121,8 @@ mod tests {
 
     #[test]
     fn keys_are_separated_by_lines_commas_or_spaces() {
-        let (new, old) = ("0a".repeat(32), "0b".repeat(32));
+        let new = "0a".repeat(32);
+        let old = "0b".repeat(32);
         let expected = [&new, &old].map(|text| MasterKey::parse(text).unwrap());
         for list in [
             format!("{new}\r\n\r\n{old}\r\n"),
@@ -143,7 +145,8 @@ mod tests {
 
     #[test]
     fn clone_opens_packages_of_exactly_the_current_keys() {
-        let (new, old) = (MasterKey::generate(), MasterKey::generate());
+        let new = MasterKey::generate();
+        let old = MasterKey::generate();
         let purpose = Purpose::AccessKeySecret {
             account: &CanonicalId::parse("zoe").unwrap(),
             key: &AccessKeyId::parse("KEY").unwrap(),

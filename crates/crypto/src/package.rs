@@ -161,7 +161,8 @@ mod tests {
 
     #[test]
     fn package_hides_its_content_and_is_different_each_time() {
-        let (master, ids) = (MasterKey::generate(), ids("testid", "AKIAEXAMPLE"));
+        let master = MasterKey::generate();
+        let ids = ids("testid", "AKIAEXAMPLE");
         let plain = b"wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY";
         let package = master.seal(secret_of(&ids), plain);
         assert_eq!(package.len(), plain.len() + OVERHEAD);
@@ -175,7 +176,8 @@ mod tests {
 
     #[test]
     fn other_master_key_is_rejected_with_both_key_ids() {
-        let (master, other) = (MasterKey::generate(), MasterKey::generate());
+        let master = MasterKey::generate();
+        let other = MasterKey::generate();
         let ids = ids("testid", "AKIAEXAMPLE");
         let package = master.seal(secret_of(&ids), b"secret");
         let refused = OpenError::OtherKey {
@@ -205,7 +207,8 @@ mod tests {
 
     #[test]
     fn change_of_any_byte_is_detected() {
-        let (master, ids) = (MasterKey::generate(), ids("testid", "AKIAEXAMPLE"));
+        let master = MasterKey::generate();
+        let ids = ids("testid", "AKIAEXAMPLE");
         let package = master.seal(secret_of(&ids), b"secret");
         for at in 0..package.len() {
             let mut damaged = package.clone();

@@ -74,8 +74,10 @@ impl Inventory {
         let Some((edition, holders)) = self.current(file) else {
             return Ok(None);
         };
-        let (mut pieces, mut damaged) = (BTreeMap::new(), Holders::new());
-        let (holders, mut silent) = (holders.clone(), 0);
+        let mut pieces = BTreeMap::new();
+        let mut damaged = Holders::new();
+        let holders = holders.clone();
+        let mut silent = 0;
         for (index, disk, reply) in self
             .call_each(file, edition, &holders, &|_| Action::Read(true))
             .await
@@ -97,7 +99,8 @@ impl Inventory {
         let pieces = (0..edition.profile.width())
             .map(|index| pieces.remove(&index))
             .collect();
-        let (key, file) = (self.keys.get(edition.key), file.to_owned());
+        let key = self.keys.get(edition.key);
+        let file = file.to_owned();
         Ok(threads::spawn_blocking(move || edition.decode(&file, pieces, &key?)).await?)
     }
 
@@ -111,11 +114,9 @@ impl Inventory {
         let last = self.files.get(file).and_then(BTreeMap::last_key_value);
         let count = last.map_or(0, |(edition, _)| edition.number >> 32) + 1;
         let number = count << 32 | u64::from(random::u32());
-        let (key, name, profile) = (
-            self.keys.keys().swap_remove(0),
-            file.to_owned(),
-            target.profile,
-        );
+        let key = self.keys.keys().swap_remove(0);
+        let name = file.to_owned();
+        let profile = target.profile;
         let encode = move || Edition::encode(&name, &content, number, &key, profile);
         let (edition, pieces) = threads::spawn_blocking(encode).await?;
         let action = |index: usize| {

@@ -104,7 +104,8 @@ impl DiskStore {
             cluster.keys.clone(),
         )
         .await;
-        let (now, mut since) = (cluster.clock.monotonic(), self.absent_since.lock());
+        let now = cluster.clock.monotonic();
+        let mut since = self.absent_since.lock();
         if inventory.working.is_empty() {
             // The grace begins with the first disk of a cluster that starts.
             *since = None;
@@ -119,7 +120,8 @@ impl DiskStore {
     }
 
     async fn write(&self, inventory: &mut Inventory, file: &str, content: Bytes) -> io::Result<()> {
-        let (placement, disks) = (self.placement()?, self.cluster()?.disks.as_ref());
+        let placement = self.placement()?;
+        let disks = self.cluster()?.disks.as_ref();
         // Each failure leaves fewer working disks.
         while let Some(target) = placement.target(&inventory.working, disks) {
             if inventory.write(file, content.clone(), &target).await? {
@@ -138,7 +140,8 @@ impl BackupStore for DiskStore {
     }
 
     async fn put(&self, name: &str, content: Bytes) -> io::Result<()> {
-        let (mut inventory, len) = (self.inventory().await?, content.len());
+        let mut inventory = self.inventory().await?;
+        let len = content.len();
         let written = self.write(&mut inventory, name, content).await;
         self.last_run
             .lock()

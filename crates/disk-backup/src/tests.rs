@@ -36,7 +36,8 @@ impl Disks for Bench {
         if self.away.lock().contains(&disk.get()) {
             return Err(io::ErrorKind::TimedOut.into());
         }
-        let (mut pieces, mut reply) = (self.pieces.lock(), PieceReply::default());
+        let mut pieces = self.pieces.lock();
+        let mut reply = PieceReply::default();
         let key = (disk.get(), request.name);
         match request.action.unwrap() {
             Action::Write(content) => drop(pieces.insert(key, Some(content))),
@@ -66,7 +67,8 @@ impl Bench {
 
     /// Returns a store whose write pool has one placement group, on consecutive disks.
     fn store(self: &Arc<Self>, profile: &str, first_disk: u128) -> DiskStore {
-        let (pool, profile) = (PoolId::new(1), Profile::parse(profile).unwrap());
+        let pool = PoolId::new(1);
+        let profile = Profile::parse(profile).unwrap();
         let disk = |id: u64| Disk {
             id: DiskId::new(id.into()),
             node: NodeId::new(id),
@@ -209,7 +211,8 @@ async fn file_follows_the_profile_the_members_and_the_master_key() {
         assert_eq!((report.topology_epoch, report.weak_files), (7, 0));
         assert_eq!(bench.holders(), expected);
     }
-    let (store, before) = (bench.store("2+1", 1), bench.pieces.lock().clone());
+    let store = bench.store("2+1", 1);
+    let before = bench.pieces.lock().clone();
     store.run().await.unwrap();
     assert!(!store.is_due() && *bench.pieces.lock() == before);
 

@@ -200,7 +200,8 @@ impl StripeBudget {
     /// Creates a budget of `bytes`. The gauge `used` shows how many of them are reserved. An eighth of the
     /// budget is only for short writes and single frames, and a sixteenth only for copies.
     pub fn new(bytes: u64, used: Gauge) -> Self {
-        let (short, copies) = (bytes / 8, bytes / 16);
+        let short = bytes / 8;
+        let copies = bytes / 16;
         let common = Budget::new(bytes - short - copies, used.clone());
         let short = Budget::new(short, used.clone());
         Self {

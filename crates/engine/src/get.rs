@@ -160,7 +160,8 @@ impl Engine {
         range: Range<u64>,
         form: ReadForm,
     ) -> Result<RangeReader, ReadError> {
-        let (shared, rows) = (&self.shared, PartRows::ByEntry(self.uploads(), bucket));
+        let shared = &self.shared;
+        let rows = PartRows::ByEntry(self.uploads(), bucket);
         let plan = ReadPlan::for_version(shared, rows, version, range.clone(), form).await?;
         let mut reader = RangeReader::new(shared, plan, range, Consumer::Copy);
         reader.pin_blobs();
@@ -293,10 +294,8 @@ impl RangeReader {
         stripe_len: usize,
     ) -> Result<(ReadSize, Reservation), ReadError> {
         if self.consumer == Consumer::SlowClient {
-            let (reads, len) = (
-                self.shared.stripe_budget.reads(),
-                self.next_read_len(ReadSize::Frame),
-            );
+            let reads = self.shared.stripe_budget.reads();
+            let len = self.next_read_len(ReadSize::Frame);
             let (memory, _) = reads
                 .take((len, len), ONGOING_DOWNLOAD_TIMEOUT, true)
                 .await?;

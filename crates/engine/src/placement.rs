@@ -499,7 +499,8 @@ mod tests {
     fn choice_among_thousands_of_groups_looks_at_few_and_follows_each_change_of_a_disk() {
         let mut groups = vec![[1, 2, 3, 4]; 5_000];
         groups.extend([[5, 6, 7, 8], [9, 10, 11, 12]]);
-        let (layout, rankings) = (layout(&groups), Rankings::default());
+        let layout = layout(&groups);
+        let rankings = Rankings::default();
         for (down, expected, lookups_max) in [
             (vec![], 1..=5_002, 24),
             (vec![1], 5_001..=5_002, 100),
@@ -508,7 +509,8 @@ mod tests {
             (vec![1, 9], 5_001..=5_001, 100),
         ] {
             for _ in 0..20 {
-                let (known, draw) = (unavailable(down.clone()), cairn_runtime::random::below);
+                let known = unavailable(down.clone());
+                let draw = cairn_runtime::random::below;
                 let choice = super::choose(&layout, Standard, &known, &rankings, draw);
                 let Ok(Choice::Placement(placement)) = choice else {
                     panic!("no placement");

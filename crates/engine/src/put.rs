@@ -324,7 +324,8 @@ impl StagedBody {
 
     /// Sets the checksums of the clear text, for a body that has arrived encrypted. See `DeclaredChecksums`.
     pub fn set_checksums(&mut self, checksum: Option<ObjectChecksum>, default: Option<Checksum>) {
-        (self.checksum, self.default_checksum) = (checksum, default);
+        self.checksum = checksum;
+        self.default_checksum = default;
     }
 
     /// Changes the encryption after staging, and the ETag with it. That is possible if the body is already

@@ -152,7 +152,8 @@ impl Engine {
         }
         let length = BodyLength::Known(body.stored_len);
         let format = BodyFormat::as_stored(version.headers.encryption.is_some());
-        let (source, class) = (Body::new(source, length), version.headers.storage_class);
+        let source = Body::new(source, length);
+        let class = version.headers.storage_class;
         let mut writer = BodyWriter::new(&self.shared, group, source, format, class);
         let content = Box::pin(writer.write(length)).await?;
         let uncommitted = writer.finish().await?;

@@ -169,7 +169,8 @@ impl Geometry {
         let stripe = u32::try_from(at / self.stripe_len_max()).expect("within the stripes");
         let cell_len = self.cell_len(stripe);
         let in_stripe = length(at % self.stripe_len_max());
-        let (cell, start) = (in_stripe / cell_len, in_stripe % cell_len);
+        let cell = in_stripe / cell_len;
+        let start = in_stripe % cell_len;
         let take = length((end - at).min(BLOB_LEN_MAX)).min(cell_len - start);
         let first_frame = start / FRAME_LEN;
         let frames_end = (start + take).next_multiple_of(FRAME_LEN).min(cell_len);
@@ -266,7 +267,8 @@ mod tests {
             bounds in (0_u64..3_100_000, 0_u64..3_100_000),
         ) {
             let cut = Geometry::new(profile, cell_blocks * 64, blob_len).unwrap();
-            let (start, end) = (bounds.0.min(bounds.1), bounds.0.max(bounds.1));
+            let start = bounds.0.min(bounds.1);
+            let end = bounds.0.max(bounds.1);
             let mut at = start;
             for slice in cut.slices(start..end) {
                 let cell_len = cut.cell_len(slice.stripe);

@@ -470,7 +470,8 @@ mod tests {
                 .iter()
                 .map(|one| groups.iter().filter(|group| group.contains(&one.disk)).count())
                 .collect();
-            let (low, high) = (uses.iter().min().unwrap(), uses.iter().max().unwrap());
+            let low = uses.iter().min().unwrap();
+            let high = uses.iter().max().unwrap();
             prop_assert!(high - low <= 2, "{uses:?}");
         }
     }

@@ -140,7 +140,8 @@ impl Notifier {
         new: &NewRules<'_>,
         consumers: &[PlannedConsumer<'a>],
     ) -> Result<Vec<(&'a str, Target)>, ConfigureError> {
-        let (mut untested, mut failures) = (Vec::new(), Vec::new());
+        let mut untested = Vec::new();
+        let mut failures = Vec::new();
         for consumer in consumers {
             let mut destinations = consumer.rules.iter().map(|rule| &rule.destination);
             let target = match self.receiver(&consumer.name, &consumer.subscriber).await {
@@ -165,7 +166,8 @@ impl Notifier {
             let Some(target) = target else { continue };
             let mut new_arn = None;
             for destination in destinations {
-                let (arn, kind) = (destination.arn.as_str(), target.kind().name());
+                let arn = destination.arn.as_str();
+                let kind = target.kind().name();
                 if destination
                     .target_type
                     .as_ref()

@@ -150,7 +150,8 @@ impl Notifier {
     }
 
     fn conditions(&self, subscriber: &Subscriber) -> Context {
-        let (mut context, now) = (Context::new(), self.clock.now());
+        let mut context = Context::new();
+        let now = self.clock.now();
         context.add_text("aws:SourceArn", &subscriber.bucket_arn());
         context.add_text("aws:SourceAccount", &subscriber.account);
         context.add_text("aws:SourceOwner", &subscriber.account);

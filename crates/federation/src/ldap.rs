@@ -160,7 +160,8 @@ impl Ldap {
     ) -> BoxFuture<'a, Result<(), LoginError>> {
         Box::pin(async move {
             let check = self.check_of(id);
-            let (last, now) = (*check.result(), self.clock.monotonic());
+            let last = *check.result();
+            let now = self.clock.monotonic();
             if now < last.next_check {
                 return last.at(now);
             }
@@ -177,7 +178,8 @@ impl Ldap {
                     self.directory.find(name, None).await
                 };
                 let found = Box::pin(lookup).await;
-                let (mut result, now) = (check.result(), self.clock.monotonic());
+                let mut result = check.result();
+                let now = self.clock.monotonic();
                 match found {
                     Ok(user) => *result = self.fresh_result(user.is_some_and(|user| user.id == id)),
                     Err(_) => result.postpone(now, self.directory.config.recheck_interval),

@@ -72,7 +72,8 @@ pub(crate) async fn run(shared: Arc<Shared>, id: GroupId) {
 impl Group {
     /// Waits until there is work and this process has the lease. Returns the earliest start of the lease.
     async fn acquire(&self) -> Instant {
-        let (mut known, mut known_since) = (None, timer_now());
+        let mut known = None;
+        let mut known_since = timer_now();
         loop {
             // No long poll reports a promotion.
             let wait_time = if (self.shared.is_quiet)() {
@@ -83,7 +84,8 @@ impl Group {
             let page = self.pending().await;
             let now = timer_now();
             if page.lease != known {
-                (known, known_since) = (page.lease, now);
+                known = page.lease;
+                known_since = now;
             }
             // Clocks may differ, so a lease that is not renewed also counts as ended.
             let is_taken = known.is_some_and(|(holder, end)| {

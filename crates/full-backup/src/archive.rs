@@ -165,7 +165,8 @@ impl Archive {
     }
 
     pub(crate) async fn put(&self, name: &str, content: Vec<u8>) -> Result<(), Error> {
-        let (key, path) = (self.key.clone(), self.path(name));
+        let key = self.key.clone();
+        let path = self.path(name);
         let seal = move || {
             let sealed = WrappingKey::for_backup(&key).seal_secret(&content, path.as_bytes());
             [MAGIC, &key.id().to_u64().to_be_bytes(), &sealed].concat()
@@ -179,7 +180,8 @@ impl Archive {
     }
 
     pub(crate) async fn get(&self, name: &str) -> Result<Bytes, Error> {
-        let (keys, path) = (self.keys.clone(), self.path(name));
+        let keys = self.keys.clone();
+        let path = self.path(name);
         let file = self.store.get(&path).await?.unwrap_or_default();
         let open = move || {
             let damaged = || Error::Damaged(path.clone());

@@ -113,7 +113,8 @@ impl OpenPoint {
             );
         }
         entries.sort_by_key(|(range, _)| range.start);
-        let (mut reader, mut writes) = (Reader::new(&self.archive), Vec::new());
+        let mut reader = Reader::new(&self.archive);
+        let mut writes = Vec::new();
         for (count, (range, entry)) in (1..).zip(&entries) {
             reader.seek(volume, range.clone());
             match reader.prefetch().await {

@@ -161,8 +161,10 @@ impl Origin {
         }
         stored.add(writer.finish().await?);
 
-        let (mut writer, mut blobs) = (Writer::new(archive), Vec::new());
-        let (restored, mut starts) = (restore.blobs()?, first_blobs(&restore.report().topology));
+        let mut writer = Writer::new(archive);
+        let mut blobs = Vec::new();
+        let restored = restore.blobs()?;
+        let mut starts = first_blobs(&restore.report().topology);
         while let Some(from) = starts.pop() {
             let (mut page, next) = restored.page(from, PAGE_LEN)?;
             starts.extend(next);
@@ -222,7 +224,8 @@ impl Origin {
     }
 
     async fn read_whole(&self, extent: &Extent) -> Result<Bytes, Error> {
-        let (mut blob, mut content) = (self.engine.read_blob(extent).await?, Vec::new());
+        let mut blob = self.engine.read_blob(extent).await?;
+        let mut content = Vec::new();
         while let Some(bytes) = blob.next().await? {
             content.extend_from_slice(&bytes);
         }

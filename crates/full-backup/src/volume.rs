@@ -150,7 +150,8 @@ impl<'a> Writer<'a> {
             .put_json(&format!("volumes/{}", volume.id), &volume.items)
             .await?;
         self.finished.push(volume);
-        (self.len, self.items_len) = (0, 0);
+        self.len = 0;
+        self.items_len = 0;
         Ok(())
     }
 

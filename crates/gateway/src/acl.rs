@@ -226,7 +226,8 @@ impl BucketRules {
         if *requested == RequestedAcl::Optional(CannedAcl::Private) {
             return Ok(());
         }
-        let (canned, grants) = (requested.canned(), requested.grants());
+        let canned = requested.canned();
+        let grants = requested.grants();
         let checked = self.ownership.check_put_acl(canned, grants, &self.owner);
         checked.map_err(acl_error)
     }

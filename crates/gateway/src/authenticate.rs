@@ -34,7 +34,8 @@ impl Gateway {
     ) -> Result<Authenticated, ApiError> {
         let claim = self.authenticator.parse_claim(parts, query)?;
         if let Some(InProcessCaller(credential)) = parts.extensions.get() {
-            let (credential, now) = (Some(credential.clone()), self.clock.now());
+            let credential = Some(credential.clone());
+            let now = self.clock.now();
             let verified = self.authenticator.verify_claim(&claim, credential, now);
             return Ok((verified.inspect(note::caller)?, None));
         }
@@ -48,7 +49,8 @@ impl Gateway {
     ) -> Result<Authenticated, ApiError> {
         let now = self.clock.now();
         let verify = |credential| self.authenticator.verify_claim(claim, credential, now);
-        let (key, token) = (claim.access_key(), claim.session_token());
+        let key = claim.access_key();
+        let token = claim.session_token();
         self.verify_signer(S3_SERVICE, key, token, verify).await
     }
 
@@ -60,7 +62,8 @@ impl Gateway {
     ) -> Result<Authenticated, ApiError> {
         let claim = self.authenticator.parse_form_claim(fields)?;
         let verify = |credential| self.authenticator.verify_form_claim(&claim, credential);
-        let (key, token) = (claim.access_key(), claim.session_token());
+        let key = claim.access_key();
+        let token = claim.session_token();
         self.verify_signer(S3_SERVICE, key, token, verify).await
     }
 

@@ -57,11 +57,9 @@ pub(crate) async fn listed_restores<T: Sync>(
     if !lists_restore_status(&context.request())? {
         return Ok(Vec::new());
     }
-    let (gateway, engine, bucket) = (
-        context.gateway,
-        &context.engine(),
-        &context.bucket_access()?.entry(),
-    );
+    let gateway = context.gateway;
+    let engine = &context.engine();
+    let bucket = &context.bucket_access()?.entry();
     let mut lookups = Vec::new();
     for row in rows {
         let (key, version, class) = describe(row);

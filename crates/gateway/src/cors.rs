@@ -107,7 +107,8 @@ impl Gateway {
         {
             return None;
         }
-        let (rules, dialect) = (self.default_cors_rules(), self.config.dialect);
+        let rules = self.default_cors_rules();
+        let dialect = self.config.dialect;
         let headers = preflight(rules.as_ref(), &parts.headers, "SERVICE", dialect).ok()?;
         Some(output::preflight(headers).map(ResponseBody::full))
     }

@@ -185,7 +185,8 @@ mod tests {
         let mut gateway = test_gateway::without_metadata(&SystemClock::shared());
         let key = "x-amz-server-side-encryption-customer-key";
         let source_key = "x-amz-copy-source-server-side-encryption-customer-key";
-        let (remote, local) = ([192, 0, 2, 1], [127, 0, 0, 1]);
+        let remote = [192, 0, 2, 1];
+        let local = [127, 0, 0, 1];
         for (dialect, address, transport, name, is_accepted) in [
             (Dialect::Aws, remote, Plain, key, false),
             (Dialect::Aws, remote, Plain, source_key, false),

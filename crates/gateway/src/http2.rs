@@ -183,7 +183,8 @@ where
     };
     let service = service_fn(|mut request: Request<Incoming>| {
         declare_body_length(&mut request);
-        let (gateway, activity) = (Arc::clone(&gateway), Arc::clone(&activity));
+        let gateway = Arc::clone(&gateway);
+        let activity = Arc::clone(&activity);
         let active = ActiveRequest::start(&activity);
         let request = request.map(|body| {
             let body = DrainedBody::new(body, tasks.clone());
@@ -213,7 +214,8 @@ where
         .max_send_buf_size(SEND_BUFFER)
         .serve_connection(TokioIo::new(stream), service);
     let mut connection = pin!(connection);
-    let (mut is_closing, mut last_idle_count) = (false, None);
+    let mut is_closing = false;
+    let mut last_idle_count = None;
     // Counts the checks that found the connection idle after its graceful shutdown began.
     let mut idle_checks = 0;
     loop {

@@ -53,8 +53,10 @@ impl LocalGateway for Gateway {
         let unread = UnreadFlag::default();
         let flag = unread.clone();
         let service = service_fn(move |request: Request<Incoming>| {
-            let (gateway, unread) = (Arc::clone(&self), flag.clone());
-            let (sender, secret) = (sender.clone(), secret.clone());
+            let gateway = Arc::clone(&self);
+            let unread = flag.clone();
+            let sender = sender.clone();
+            let secret = secret.clone();
             async move {
                 let identity = gateway.writer_identity(&sender).await?;
                 let mut request = request.map(|body| {
@@ -228,7 +230,8 @@ impl Gateway {
         actor: &Actor,
         bucket: &BucketEntry,
     ) -> io::Result<Arc<Identity>> {
-        let (service, arn) = (&self.identities.service, &actor.arn);
+        let service = &self.identities.service;
+        let arn = &actor.arn;
         let directory = service.current().await.map_err(io::Error::other)?;
         let identity = service
             .delegated(&directory, &actor.delegation)

@@ -245,7 +245,8 @@ async fn reject_requests(accepted: Accepted, listener: &Listener, mut shutdown: 
         response.headers_mut().insert(CONNECTION, close);
         std::future::ready(Ok::<_, Infallible>(response))
     });
-    let (mut socket, peer) = (guarded_socket(accepted.stream), accepted.peer);
+    let mut socket = guarded_socket(accepted.stream);
+    let peer = accepted.peer;
     let opening = listener.proxies.read_header(&mut socket, peer);
     if open(opening, peer, &mut shutdown).await.is_none() {
         return;
@@ -337,7 +338,8 @@ struct ConnectionServer {
 impl ConnectionServer {
     async fn serve(self, accepted: Accepted, mut shutdown: ShutdownSignal) {
         let _open = OpenConnection::new(self.gateway.connections());
-        let (mut socket, peer) = (guarded_socket(accepted.stream), accepted.peer);
+        let mut socket = guarded_socket(accepted.stream);
+        let peer = accepted.peer;
         let opening = self.read_opening(&mut socket, peer);
         let Some((header, has_preface)) = open(opening, peer, &mut shutdown).await else {
             return;
@@ -409,7 +411,8 @@ impl ConnectionServer {
         let unread = UnreadFlag::default();
         let (stream, dropped_lengths) = framing::watch(stream);
         let service = service_fn(|mut request: Request<Incoming>| {
-            let (gateway, unread) = (Arc::clone(&self.gateway), unread.clone());
+            let gateway = Arc::clone(&self.gateway);
+            let unread = unread.clone();
             let is_last = is_last(&request);
             if let Some(length) = dropped_lengths.next() {
                 request.headers_mut().append(CONTENT_LENGTH, length);
@@ -638,9 +641,12 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let tasks = Tasks::new();
-        let (accepted, ended) = (Arc::new(AtomicUsize::new(0)), Tasks::new());
+        let accepted = Arc::new(AtomicUsize::new(0));
+        let ended = Tasks::new();
         let accepting = {
-            let (accepted, ended, tasks) = (Arc::clone(&accepted), ended.clone(), tasks.clone());
+            let accepted = Arc::clone(&accepted);
+            let ended = ended.clone();
+            let tasks = tasks.clone();
             async move {
                 let drained = async {
                     tasks.stopped().await;

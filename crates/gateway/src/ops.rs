@@ -416,7 +416,8 @@ impl<'a> OperationContext<'a> {
     /// `delayed_response`). `headers` are the headers that are known before the work is done.
     pub(crate) async fn respond_delayed(&self, work: Work, headers: HeaderMap) -> OperationResult {
         let format = ErrorFormat::of(self.parts, self.gateway.config.dialect);
-        let (condition, request_id) = (write_condition_name(&self.parts.headers), self.request_id);
+        let condition = write_condition_name(&self.parts.headers);
+        let request_id = self.request_id;
         let work = Box::pin(work.map_err(move |error| error.with_condition(condition)));
         let error_element =
             move |error: &ApiError| delayed_error_element(error, &format, request_id);

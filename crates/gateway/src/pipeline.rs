@@ -333,7 +333,8 @@ impl Gateway {
 
 /// Creates the span of a request. Its field `operation` is recorded once the request is routed.
 pub(crate) fn request_span(request_id: HttpRequestId, origin: Origin) -> Span {
-    let (peer, client) = (origin.peer, origin.forwarded_client().map(display));
+    let peer = origin.peer;
+    let client = origin.forwarded_client().map(display);
     tracing::info_span!("request", %request_id, operation = Empty, %peer, client)
 }
 

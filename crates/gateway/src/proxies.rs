@@ -208,7 +208,8 @@ mod tests {
             ("10.0.0.1:1", Some(relayed("unknown")), "unknown"),
             ("10.0.0.1:1", Some(ProxyHeader::Local), "10.0.0.1"),
         ] {
-            let (proxies, peer) = (trusting("10.0.0.0/8"), peer.parse().unwrap());
+            let proxies = trusting("10.0.0.0/8");
+            let peer = peer.parse().unwrap();
             let source = proxies.connection_source(peer, header, Encryption::Plain);
             let client = source.origin_of(&headers).client;
             assert_eq!(client, expected.parse().ok(), "{peer} {header:?}");
@@ -217,7 +218,8 @@ mod tests {
 
     #[test]
     fn reported_encryption_replaces_that_of_the_socket() {
-        let (old, new) = (Encryption::Tls(Some("1.2")), Encryption::Tls(Some("1.3")));
+        let old = Encryption::Tls(Some("1.2"));
+        let new = Encryption::Tls(Some("1.3"));
         for (encryption, own, expected) in [
             (None, new, new),
             (Some(old), new, old),

@@ -211,7 +211,8 @@ impl Gateway {
             }
             Ok(verified)
         };
-        let (key, token) = (claim.access_key(), claim.session_token());
+        let key = claim.access_key();
+        let token = claim.session_token();
         Ok(self
             .verify_signer(service.name(), key, token, verify)
             .await?

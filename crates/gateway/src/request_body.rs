@@ -187,7 +187,8 @@ mod tests {
     async fn read(
         body: impl Body<Data = Bytes, Error = Infallible> + Unpin,
     ) -> (Result<usize, Stalled>, bool) {
-        let (received, unread) = (Counter::default(), UnreadFlag::default());
+        let received = Counter::default();
+        let unread = UnreadFlag::default();
         let body = RequestBody::new(body, IDLE_TIMEOUT, received.clone(), unread.clone());
         let result = body.collect().await;
         let result = result.map(|body| body.to_bytes().len());

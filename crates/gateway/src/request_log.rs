@@ -144,8 +144,10 @@ impl Recording {
 
 impl Drop for Recording {
     fn drop(&mut self) {
-        let (logs, mut facts) = (&self.logs, self.facts());
-        let (bucket, source) = (facts.logged_bucket(), facts.logged_copy_source());
+        let logs = &self.logs;
+        let mut facts = self.facts();
+        let bucket = facts.logged_bucket();
+        let source = facts.logged_copy_source();
         if bucket.is_none() && source.is_none() && facts.failure.is_none() && !logs.audit.is_on() {
             return;
         }

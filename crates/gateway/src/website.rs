@@ -66,7 +66,8 @@ impl Gateway {
         source: &ConnectionSource,
     ) -> Response<ResponseBody> {
         let received_at = self.clock.monotonic();
-        let (request_id, origin) = (HttpRequestId::new(), source.origin_of(&parts.headers));
+        let request_id = HttpRequestId::new();
+        let origin = source.origin_of(&parts.headers);
         note::call("website", request_id, origin);
         note::operation(OPERATION);
         let span = request_span(request_id, origin);

@@ -102,7 +102,8 @@ impl TopicCall<'_> {
     }
 
     async fn set_attribute(&self) -> Result {
-        let (arn, params) = (self.topic_arn()?, self.call.params);
+        let arn = self.topic_arn()?;
+        let params = self.call.params;
         let name = params.required("AttributeName", NAME)?;
         let value = params.get("AttributeValue").unwrap_or_default();
         let attributes = Attributes::read(self.identities, &[(name, value)]).await?;
@@ -124,7 +125,8 @@ impl TopicCall<'_> {
     }
 
     async fn get_attributes(&self) -> Result {
-        let (arn, directory) = (self.topic_arn()?, self.identities.latest().await?);
+        let arn = self.topic_arn()?;
+        let directory = self.identities.latest().await?;
         self.authorize(&directory, self.call.action.permission(), arn)?;
         let topic = directory.topic(arn).ok_or_else(not_found)?;
         Ok(Reply::new(|xml| attributes::write(xml, topic)))

@@ -57,7 +57,8 @@ impl SealingKeys {
 
     /// Seals a secret of a user whose records belong to `owner`; `None` if the needed key was not fetched.
     pub(crate) fn seal(&self, user: &User, owner: &CanonicalId, pair: &KeyPair) -> Option<Vec<u8>> {
-        let (key, secret) = (&pair.id, pair.secret.expose().as_bytes());
+        let key = &pair.id;
+        let secret = pair.secret.expose().as_bytes();
         Some(if user.kind() == UserKind::Iam {
             self.identity
                 .as_ref()?

@@ -238,7 +238,8 @@ impl Limited for ManagedPolicy {
             .versions
             .iter()
             .map(|version| version.document.chars().count());
-        let (versions, longest) = (self.versions.len(), lens.max().unwrap_or(0));
+        let versions = self.versions.len();
+        let longest = lens.max().unwrap_or(0);
         vec![
             ("VersionsPerPolicy", versions, Limits::POLICY_VERSIONS),
             ("PolicySize", longest, limits.managed_policy_len),
@@ -248,7 +249,8 @@ impl Limited for ManagedPolicy {
 
 impl Limited for OidcProvider {
     fn quota_usage(&self, _: &Limits) -> Vec<QuotaUsage> {
-        let (client_ids, thumbprints) = (self.client_ids.len(), self.thumbprints.len());
+        let client_ids = self.client_ids.len();
+        let thumbprints = self.thumbprints.len();
         vec![
             ("ClientIdsPerProvider", client_ids, Limits::CLIENT_IDS),
             ("ThumbprintsPerProvider", thumbprints, Limits::THUMBPRINTS),

@@ -196,7 +196,8 @@ impl<'a> Resolver<'a> {
     }
 
     fn policies<H: PolicyHolder>(&mut self, holder: &H) -> Vec<NamedPolicy> {
-        let (held, mut policies) = (holder.permissions(), Vec::new());
+        let held = holder.permissions();
+        let mut policies = Vec::new();
         for (name, document) in held.inline() {
             let name = format!("{name} of {} {}", H::KIND, holder.entity().name);
             policies.push(self.parse(&name, &document));

@@ -109,7 +109,8 @@ impl<'a> Transaction<'a> {
         if let Some(user) = <dyn std::any::Any>::downcast_mut(&mut record) {
             self.prepare_terms(user)?;
         }
-        let (entity, limits) = (record.entity(), self.limits);
+        let entity = record.entity();
+        let limits = self.limits;
         let old = self.directory.get::<R>(&entity.id);
         if old == Some(&record) {
             return Ok(());
@@ -137,7 +138,8 @@ impl<'a> Transaction<'a> {
     /// # Errors
     /// `Unmodifiable` for a built-in policy.
     pub fn delete<R: Record>(&mut self, record: &R) -> Result<(), IdentityError> {
-        let (entity, key) = (record.entity(), self.directory.record_key(record)?);
+        let entity = record.entity();
+        let key = self.directory.record_key(record)?;
         if record
             .as_user()
             .is_some_and(|user| user.kind() != UserKind::Iam)
@@ -219,14 +221,16 @@ impl<'a> Transaction<'a> {
                 .as_user()
                 .is_some_and(|user| self.directory.has_arn_of_stored_user(user))
         {
-            let (kind, name) = (R::KIND, entity.name.clone());
+            let kind = R::KIND;
+            let name = entity.name.clone();
             return Err(IdentityError::NameTaken { kind, name });
         }
         Ok(())
     }
 
     fn store<R: Record>(&mut self, old: Option<&R>, record: &R) -> Result<(), IdentityError> {
-        let (account, key) = (&record.entity().account, self.directory.record_key(record)?);
+        let account = &record.entity().account;
+        let key = self.directory.record_key(record)?;
         self.check_room(&key, old, record)?;
         if old.is_none_or(|old| {
             full_name(old) != full_name(record) || references(old).ne(references(record))

@@ -61,7 +61,8 @@ impl Control {
     /// The source is malformed or unreachable, or rejects the listing.
     pub fn survey(request: SurveyRequest) -> BoxFuture<'static, Result<Survey, ImportError>> {
         Box::pin(async move {
-            let (server, bucket) = (request.source.connect().await?, parse(&request.bucket)?);
+            let server = request.source.connect().await?;
+            let bucket = parse(&request.bucket)?;
             server
                 .survey(bucket.as_str(), &request.after, request.is_thorough)
                 .await
@@ -93,7 +94,8 @@ impl Control {
                     async { stored::status(&self.importer.engine, &parse(&name)?).await }.await;
                 (name, read)
             });
-            let (mut reads, mut imports) = (reads.buffered(CONCURRENCY), Imports::default());
+            let mut reads = reads.buffered(CONCURRENCY);
+            let mut imports = Imports::default();
             while let Some((bucket, read)) = reads.next().await {
                 match read {
                     Err(ImportError::Refused(reason)) => {
@@ -149,7 +151,8 @@ impl Control {
     /// that does not list its buckets.
     async fn left_behind(&self, imported: &BTreeSet<String>) -> Result<Imports, ImportError> {
         let mut result = Imports::default();
-        let (mut seen, mut names) = (BTreeSet::new(), BTreeSet::new());
+        let mut seen = BTreeSet::new();
+        let mut names = BTreeSet::new();
         let mut all = self.importer.engine.buckets().all_settings(None);
         while let Some(one) = all.try_next().await? {
             if let Some(Job {
@@ -405,7 +408,8 @@ where
         let run = parse(&name).map(&command).map(Box::pin);
         async move { (name, async { run?.await }.await) }
     });
-    let (mut runs, mut imports) = (runs.buffered(CONCURRENCY), Imports::default());
+    let mut runs = runs.buffered(CONCURRENCY);
+    let mut imports = Imports::default();
     while let Some((bucket, result)) = runs.next().await {
         match result {
             Ok(status) => imports.buckets.extend(status),

@@ -182,7 +182,8 @@ impl Link {
             let Some(next) = page.next.filter(|(next, _)| next == key) else {
                 return Ok(rows);
             };
-            ((query.after_key, query.after_version), query.limit) = (next, PAGE_LEN);
+            (query.after_key, query.after_version) = next;
+            query.limit = PAGE_LEN;
         }
     }
 

@@ -133,11 +133,9 @@ impl Link {
         mut entries: Vec<Entry<R>>,
     ) -> Listed<'a, (Vec<Entry<R>>, bool)> {
         Box::pin(async move {
-            let (wanted, mut limit, mut next) = (
-                window.limit as usize,
-                window.limit + 1,
-                Some(window.after.to_owned()),
-            );
+            let wanted = window.limit as usize;
+            let mut limit = window.limit + 1;
+            let mut next = Some(window.after.to_owned());
             // Some servers reject a marker outside the prefix.
             if !window.after.starts_with(window.prefix) {
                 next = (window.after < window.prefix).then(String::new);
@@ -356,7 +354,8 @@ fn name_of(row: &ListedVersion) -> NamedVersion {
 }
 
 fn split<R>(entries: Vec<Entry<R>>) -> (Vec<R>, Vec<String>) {
-    let (mut rows, mut prefixes) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut prefixes = Vec::new();
     for (name, row) in entries {
         match row {
             Some(row) => rows.push(row),

@@ -31,7 +31,9 @@ pub struct BucketPlan {
 /// # Errors
 /// When the source does not reply, rejects the request, or returns something else than a list of buckets.
 pub async fn buckets(server: &Server) -> Result<Vec<String>, ImportError> {
-    let (service, mut names, mut target) = (server.bucket(""), Vec::new(), "/".to_owned());
+    let service = server.bucket("");
+    let mut names = Vec::new();
+    let mut target = "/".to_owned();
     for _ in 0..PAGES_MAX {
         let response = service.call(Request::get(target), Bytes::new()).await?;
         let page = Reply::parse(response.body()).into_root();

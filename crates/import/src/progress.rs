@@ -120,7 +120,8 @@ impl Progress {
     /// Estimates the rest of the running pass, in seconds.
     #[must_use]
     pub fn seconds_left(&self) -> Option<u64> {
-        let (total, done) = (self.total?, self.current.as_ref()?.listed);
+        let total = self.total?;
+        let done = self.current.as_ref()?.listed;
         let by_versions = total
             .versions
             .saturating_sub(done.versions)

@@ -88,8 +88,9 @@ impl Link {
                 .map_err(ImportError::from)
             {
                 Ok(copy) if (copy.len, &copy.etag) == (object.len, &object.etag) => {
-                    (object.version, object.content, object.archive) =
-                        (copy.version, copy.content, copy.archive);
+                    object.version = copy.version;
+                    object.content = copy.content;
+                    object.archive = copy.archive;
                     object.headers.encryption = copy.headers.encryption;
                 }
                 Ok(_) | Err(ImportError::Changed) => {

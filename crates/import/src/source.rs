@@ -125,8 +125,9 @@ impl Source {
 
     /// Lists all versions of one key, newest first.
     pub(crate) async fn history(&self, key: &str) -> Result<Vec<SourceVersion>, ImportError> {
-        let (mut rows, mut after, mut limit) =
-            (Vec::new(), (String::new(), String::new()), SHORT_PAGE_LEN);
+        let mut rows = Vec::new();
+        let mut after = (String::new(), String::new());
+        let mut limit = SHORT_PAGE_LEN;
         loop {
             let window = Window {
                 prefix: key,
@@ -151,7 +152,8 @@ impl Source {
                     "the listing of {key:?} does not end within {HISTORY_LEN_MAX} versions"
                 )));
             }
-            (after, limit) = (next, PAGE_LEN);
+            after = next;
+            limit = PAGE_LEN;
         }
     }
 
@@ -186,7 +188,8 @@ impl Source {
         target: &str,
         range: Option<&str>,
     ) -> io::Result<Response<ByteStream>> {
-        let (mut backoff, mut attempts) = (BACKOFF, 1..ATTEMPTS_MAX);
+        let mut backoff = BACKOFF;
+        let mut attempts = 1..ATTEMPTS_MAX;
         let response = loop {
             let request = Request::builder().method(&method).uri(target);
             let request = match range {
@@ -300,7 +303,8 @@ impl Source {
         window: Window<'_>,
         after_version: Option<&str>,
     ) -> io::Result<RemoteVersionPage> {
-        let (prefix, delimiter) = (("prefix", window.prefix), ("delimiter", window.delimiter));
+        let prefix = ("prefix", window.prefix);
+        let delimiter = ("delimiter", window.delimiter);
         self.pacers.requests.take(1).await;
         if let Some(id) = after_version.filter(|_| !self.lacks_versions.load(Ordering::Relaxed)) {
             let parameters = [

@@ -143,8 +143,9 @@ impl Link {
                 ));
             }
             let start = || {
-                let ((done, pending), link, key) =
-                    (watch::channel(None), self.clone(), key.clone());
+                let (done, pending) = watch::channel(None);
+                let link = self.clone();
+                let key = key.clone();
                 self.importer.tasks.spawn("import of a key", async move {
                     let mut result = Err(ImportError::Changed);
                     for _ in 0..ATTEMPTS_MAX {
@@ -172,7 +173,8 @@ impl Link {
     }
 
     async fn meet(&self, key: &ObjectKey, demand: Demand) -> Result<(), ImportError> {
-        let (both, mut result) = (self.histories(key.as_str()).await?, Pass::default());
+        let both = self.histories(key.as_str()).await?;
+        let mut result = Pass::default();
         if both.adoption.is_some() {
             return Ok(());
         }

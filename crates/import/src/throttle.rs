@@ -46,7 +46,8 @@ impl Pacer {
         };
         let cost = Duration::from_nanos(amount.saturating_mul(1_000_000_000) / per_second);
         let end = {
-            let (mut used, earliest) = (self.used_until.lock(), timer_now() - BURST_GRACE);
+            let mut used = self.used_until.lock();
+            let earliest = timer_now() - BURST_GRACE;
             let start = used.unwrap_or(earliest).max(earliest);
             *used.insert(start + cost)
         };

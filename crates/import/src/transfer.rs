@@ -154,7 +154,8 @@ impl Link {
         identity: Replica,
     ) -> Result<(ObjectMetadata, StageOptions), ImportError> {
         let encryption = self.data_key(attributes.encryption.is_some()).await?;
-        let (mut headers, mut settings) = (attributes.headers.clone(), attributes.settings.clone());
+        let mut headers = attributes.headers.clone();
+        let mut settings = attributes.settings.clone();
         headers.encryption = encryption
             .as_ref()
             .map(|(_, sealed)| Box::new(sealed.clone()));
@@ -175,9 +176,8 @@ impl Link {
         &self,
         was_encrypted: bool,
     ) -> Result<Option<(DataKey, Encryption)>, ImportError> {
-        let (keys, failed) = (&self.importer.keys, |error: cairn_keys::KeyError| {
-            ImportError::unavailable(&error)
-        });
+        let keys = &self.importer.keys;
+        let failed = |error: cairn_keys::KeyError| ImportError::unavailable(&error);
         let mut mode = self
             .encryption
             .clone()
@@ -249,10 +249,8 @@ impl Source {
         range: Range<u64>,
         expected: &Checksum,
     ) -> Result<(), ImportError> {
-        let (mut body, mut hasher) = (
-            self.read(version, range).await?,
-            Hasher::new(expected.algorithm()),
-        );
+        let mut body = self.read(version, range).await?;
+        let mut hasher = Hasher::new(expected.algorithm());
         while let Some(bytes) = body.try_next().await? {
             hasher.update(&bytes);
         }

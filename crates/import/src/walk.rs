@@ -77,11 +77,9 @@ impl Link {
         // Each pass cuts its pages elsewhere, because some servers lose keys at the end of a page.
         let limit = PAGE_LEN - u32::try_from(pass.number % 8 * 41).unwrap_or_default();
         let (visits, next) = self.visits(cursor, limit).await?;
-        let (count, deadline, has_failed) = (
-            visits.len(),
-            timer_now() + STEP_TIMEOUT,
-            &AtomicBool::new(false),
-        );
+        let count = visits.len();
+        let deadline = timer_now() + STEP_TIMEOUT;
+        let has_failed = &AtomicBool::new(false);
         let visit = |visit: Visit| {
             async move {
                 let mut result = self.visit(&visit.key, visit.known, depth, permit).await;
@@ -107,7 +105,8 @@ impl Link {
             .boxed()
             .await;
         results.sort_by(|left, right| left.0.cmp(&right.0));
-        let (is_complete, gives_up) = (results.len() == count, cursor.failures >= FAILURES_MAX);
+        let is_complete = results.len() == count;
+        let gives_up = cursor.failures >= FAILURES_MAX;
         for (key, listed, result) in results {
             let part = match result {
                 Ok(part) => part,
@@ -129,7 +128,8 @@ impl Link {
                 self.log_problems(&part);
             }
             pass.absorb(part);
-            (cursor.finished, cursor.failures) = (key, 0);
+            cursor.finished = key;
+            cursor.failures = 0;
         }
         if is_complete {
             *cursor = next;

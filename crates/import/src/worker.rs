@@ -120,7 +120,8 @@ impl Worker {
                 .await
                 .map(|()| Duration::ZERO);
         }
-        let (listed, copied) = (pass.listed, pass.copied);
+        let listed = pass.listed;
+        let copied = pass.copied;
         let removals = &mut progress.removals;
         let permit = removals.permit();
         let results = removals
@@ -176,7 +177,8 @@ impl Worker {
                 .as_ref()
                 .is_none_or(|pass| pass.comparison != job.comparison)
         });
-        let (now_ms, last) = (link.now().as_millis(), progress.last.as_ref());
+        let now_ms = link.now().as_millis();
+        let last = progress.last.as_ref();
         let is_due = match &progress.current {
             Some(pass) => pass.comparison != comparison,
             None => comparison.is_some() || last.is_none_or(|last| has_rested(last, now_ms)),
@@ -217,7 +219,8 @@ impl Worker {
             if may_detach && pass.changes() == 0 {
                 let accept = |job: &mut Job| {
                     if job.phase == Phase::Switched && job.comparison == pass.comparison {
-                        (job.phase, job.report) = (Phase::Detaching, Some(pass.clone()));
+                        job.phase = Phase::Detaching;
+                        job.report = Some(pass.clone());
                     }
                     Ok(())
                 };
@@ -226,8 +229,10 @@ impl Worker {
                 progress.compared = Some(pass.clone());
             }
         }
-        (progress.total, progress.rate) = (Some(pass.listed), Tally::default());
-        (progress.current, progress.last) = (None, Some(pass));
+        progress.total = Some(pass.listed);
+        progress.rate = Tally::default();
+        progress.current = None;
+        progress.last = Some(pass);
         Ok(())
     }
 

@@ -62,7 +62,8 @@ impl ClusterKeys {
         master: Option<Arc<dyn MasterKeys>>,
         replaces_lost_master_key: bool,
     ) -> Self {
-        let (stored, clock) = (SealedKeys::new(meta.clone()), Arc::clone(meta.clock()));
+        let stored = SealedKeys::new(meta.clone());
+        let clock = Arc::clone(meta.clock());
         Self {
             meta,
             has_format: Latch::new(Arc::clone(&clock)),
@@ -80,7 +81,8 @@ impl ClusterKeys {
     /// # Errors
     /// The root group does not reply.
     pub async fn list(&self) -> Result<Vec<ClusterKey>, KeyError> {
-        let (mut keys, mut from) = (Vec::new(), String::new());
+        let mut keys = Vec::new();
+        let mut from = String::new();
         if !self.has_format().await? {
             return Ok(keys);
         }

@@ -65,13 +65,15 @@ impl Keys {
                 next,
                 ..ResealedPage::default()
             };
-            let (mut newest, mut outdated) = (HashMap::new(), Vec::new());
+            let mut newest = HashMap::new();
+            let mut outdated = Vec::new();
             for entry in &entries {
                 let envelope = Envelope::parse(&entry.encryption.sealed_key);
                 let Some(envelope) = envelope.filter(|envelope| envelope.name == name) else {
                     continue;
                 };
-                let (provider, may_reuse) = (self.provider(envelope.origin)?, false);
+                let provider = self.provider(envelope.origin)?;
+                let may_reuse = false;
                 let issued = match newest.entry(envelope.origin) {
                     Entry::Occupied(known) => known.into_mut(),
                     Entry::Vacant(slot) => {
@@ -85,7 +87,8 @@ impl Keys {
                 }
             }
             for batch in outdated.chunks(BATCH) {
-                let (mut resealing, mut keys) = (Vec::new(), Vec::new());
+                let mut resealing = Vec::new();
+                let mut keys = Vec::new();
                 for (entry, origin, issued) in batch {
                     resealing.push(self.reseal(entry, *origin, name, issued));
                 }

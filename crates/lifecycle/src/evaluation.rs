@@ -178,7 +178,8 @@ impl<'a> Evaluation<'a> {
     }
 
     fn noncurrent(&mut self, version: &VersionSummary, since: Timestamp) {
-        let (day, newer) = (self.conditions.day, self.kept_noncurrent);
+        let day = self.conditions.day;
+        let newer = self.kept_noncurrent;
         let due = |age: NoncurrentAge| age.due(since, newer, day);
         let lock = version.object.as_ref().map(|object| object.lock);
         let expiry = self.deletion_time(version, |rule| due(rule.noncurrent_expiration?));

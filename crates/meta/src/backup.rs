@@ -471,7 +471,8 @@ async fn read_running_groups(node: &Node) -> Result<Cut, BackupError> {
     let groups = node.groups();
     try_join_all(groups.iter().map(|group| catch_up(node, group))).await?;
     if node.term_as_root_leader().is_none() {
-        let (group, reason) = (GroupId::ROOT, "this node no longer leads it".to_owned());
+        let group = GroupId::ROOT;
+        let reason = "this node no longer leads it".to_owned();
         return Err(BackupError::Behind { group, reason });
     }
     let coverage = Coverage::read(node)?;

@@ -77,7 +77,8 @@ mod tests {
     #[test]
     fn replica_is_up_to_date_only_after_a_confirmation_and_while_no_other_is_ahead() {
         let frontiers = Frontiers::default();
-        let (own, other) = (frontiers.of(1), frontiers.of(1));
+        let own = frontiers.of(1);
+        let other = frontiers.of(1);
         own.advance(5);
         assert!(!own.is_reached_by(5));
         own.confirm(7);

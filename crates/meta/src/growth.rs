@@ -128,7 +128,8 @@ fn is_working(node: &Node, root: &Group, group: &Group) -> bool {
 
 /// Takes steps 3 and 4 as far as this node leads.
 async fn open(node: &Node, added: RangeInclusive<u16>) {
-    let (groups, total) = (node.groups(), *added.end());
+    let groups = node.groups();
+    let total = *added.end();
     let [root, first, ..] = groups.as_slice() else {
         return;
     };
@@ -144,7 +145,8 @@ async fn open(node: &Node, added: RangeInclusive<u16>) {
         if !has_clock && group.is_leader() {
             propose(node, &group, Mutation::Data(DataMutation::RunCleanup)).await;
         }
-        let (members, all) = (group.membership(), root.membership());
+        let members = group.membership();
+        let all = root.membership();
         are_ready &= has_clock
             && is_working(node, root, &group)
             && all.nodes().all(|(id, _)| members.get_node(id).is_some());

@@ -36,7 +36,8 @@ const LOG_INTERVAL: Duration = Duration::from_millis(500);
 pub(crate) fn start(node: &Arc<Node>, tasks: &Tasks, log_bytes: u64) {
     let clock = Arc::clone(node);
     tasks.spawn_essential("meta clock", async move {
-        let (mut blocked_checks, mut wrong_checks) = (0_u32, 0_u32);
+        let mut blocked_checks = 0_u32;
+        let mut wrong_checks = 0_u32;
         let count = |checks: u32, again: bool| if again { checks.saturating_add(1) } else { 0 };
         loop {
             tokio::time::sleep(CLOCK_INTERVAL).await;
@@ -139,7 +140,8 @@ pub(crate) async fn expire_records(node: &Node, group: &Group) -> Result<(), Str
 }
 
 fn needs_command(node: &Node, group: &Group) -> Result<bool, StoreError> {
-    let (rows, now) = (group.tables().freeze(), node.clock().now());
+    let rows = group.tables().freeze();
+    let now = node.clock().now();
     let Some(uptime) = node.uptime() else {
         return cairn_catalog::has_pending_cleanup(&rows, now);
     };

@@ -135,8 +135,10 @@ impl Keeper {
         for (group, target) in &groups {
             let announced = self.announced.insert(group.id(), target.clone());
             if announced.as_ref() != Some(target) {
-                let (voters, learners) = (target.voters.keys(), target.learners.keys());
-                let (voters, learners): (Vec<_>, Vec<_>) = (voters.collect(), learners.collect());
+                let voters = target.voters.keys();
+                let learners = target.learners.keys();
+                let voters: Vec<_> = voters.collect();
+                let learners: Vec<_> = learners.collect();
                 tracing::info!(
                     group = group.id().get(),
                     ?voters,
@@ -277,7 +279,8 @@ impl Keeper {
     /// Plans one leadership transfer if an available voter leads too few groups. Returns `None` while any
     /// group has no leader or is changing its voters.
     fn plan_transfer(&self, root: &Group, targets: &[Target]) -> Option<plan::Transfer> {
-        let (mut leaders, mut voters) = (BTreeMap::new(), BTreeMap::new());
+        let mut leaders = BTreeMap::new();
+        let mut voters = BTreeMap::new();
         for (group, target) in targets {
             if !group.has_live_leader() || group.voter_sets().len() > 1 {
                 return None;

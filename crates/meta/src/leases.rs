@@ -81,7 +81,8 @@ impl IdentityLeases {
         self.table.send_if_modified(|table| {
             let is_new = Some(term) > table.term;
             if is_new {
-                (table.term, table.complete_at) = (Some(term), now + LEASE_GRACE);
+                table.term = Some(term);
+                table.complete_at = now + LEASE_GRACE;
             }
             is_new
         });

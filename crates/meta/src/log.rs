@@ -65,7 +65,8 @@ impl GroupLog {
         writer: Writer,
     ) -> Result<Self, AccessError> {
         let ends = stored_ends(&database, group)?;
-        let (from, to) = (entry_key(group, 0), entry_key(group, u64::MAX));
+        let from = entry_key(group, 0);
+        let to = entry_key(group, u64::MAX);
         let len = database.log_len(&from, &to);
         let tail_len = database.space().resources().log_tail_len();
         Ok(Self {

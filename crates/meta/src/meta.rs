@@ -107,8 +107,10 @@ impl Meta {
         metrics: &'a Metrics,
     ) -> BoxFuture<'a, Result<Self, OpenError>> {
         Box::pin(async move {
-            let (dir, data_groups) = (config.dir.clone(), config.data_groups);
-            let (tasks, log_bytes) = (tasks.child(), config.log_bytes);
+            let dir = config.dir.clone();
+            let data_groups = config.data_groups;
+            let tasks = tasks.child();
+            let log_bytes = config.log_bytes;
             let scrub_period = config.scrub_period;
             let backup = config.backup.clone();
             let opened = open(config, clock, tasks.clone(), metrics).await?;
@@ -293,7 +295,8 @@ impl Meta {
                  set s3.region to {created}"
             )
         } else if info.data_group_count != identity.data_groups {
-            let (created, expected) = (info.data_group_count, identity.data_groups);
+            let created = info.data_group_count;
+            let expected = identity.data_groups;
             format!("it was created with {created} data groups, not {expected}")
         } else {
             return Ok(());

@@ -42,7 +42,8 @@ impl FailedChecks {
 
 /// Checks the registered metadata nodes and the groups until the node closes.
 pub(crate) async fn run(node: Arc<Node>) {
-    let (mut peers, mut leaders) = (BTreeMap::new(), FailedChecks::default());
+    let mut peers = BTreeMap::new();
+    let mut leaders = FailedChecks::default();
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         // An unreadable topology is not logged here, because the keeper already reports it.
@@ -65,7 +66,8 @@ async fn check_peers(node: &Node, peers: &[MetaNode], failed: &mut BTreeMap<Node
         .iter()
         .map(|peer| node.peers().identify(GroupId::ROOT, peer.id));
     for (peer, identity) in peers.iter().zip(join_all(calls).await) {
-        let (name, address) = (&peer.name, &peer.address);
+        let name = &peer.name;
+        let address = &peer.address;
         match failed
             .entry(peer.id)
             .or_default()

@@ -149,7 +149,8 @@ impl OpenError {
 
     /// Classifies an error that occurred while a group was read.
     pub(crate) fn group(dir: &Path, group: u16, error: &(dyn std::error::Error + 'static)) -> Self {
-        let (dir, reason) = (dir.to_owned(), error_chain(error));
+        let dir = dir.to_owned();
+        let reason = error_chain(error);
         let is_undecodable = matches!(
             error.downcast_ref(),
             Some(AccessError::Row { .. } | AccessError::Entry { .. })
@@ -224,14 +225,17 @@ pub(crate) async fn open(
     let prepare_histograms = || drop(base2histogram::Histogram::<()>::new());
     threads::spawn_blocking_on(&runtime.handle(), prepare_histograms);
     let recovery = {
-        let (config, metrics, failure) = (config.clone(), metrics.clone(), failure.clone());
+        let config = config.clone();
+        let metrics = metrics.clone();
+        let failure = failure.clone();
         let recovery = move || recover(&config, &metrics, &failure);
         threads::spawn_blocking_on(&runtime.handle(), recovery)
     };
     let recovered = recovery
         .await
         .unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()))?;
-    let (pool, request_pool) = (start_pool(POOL_THREADS)?, start_pool(REQUEST_THREADS)?);
+    let pool = start_pool(POOL_THREADS)?;
+    let request_pool = start_pool(REQUEST_THREADS)?;
     let activated = Arc::new(AtomicU32::new(1));
     let skew = Arc::new(ClockSkew::new(Arc::clone(&clock)));
     let shared = config.frontiers.clone().unwrap_or_default();

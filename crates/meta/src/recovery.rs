@@ -81,12 +81,14 @@ mod tests {
 
     #[test]
     fn replay_stops_where_an_older_log_file_has_lost_whole_records() {
-        let (running, cut) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let running = tempfile::tempdir().unwrap();
+        let cut = tempfile::tempdir().unwrap();
         let open = |dir: &Path| {
             let space = Arc::new(Space::open(dir, 1).unwrap());
             open_database(dir, None, &space).unwrap()
         };
-        let (source, target) = (running.path().join("db"), cut.path().join("db"));
+        let source = running.path().join("db");
+        let target = cut.path().join("db");
         let copy = |file: &Path| fs::copy(file, target.join(file.file_name().unwrap())).unwrap();
         let database = open(running.path());
         database.rocks().put("before", "").unwrap();

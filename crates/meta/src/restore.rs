@@ -165,7 +165,8 @@ impl Restore {
             let mut warnings = Vec::new();
             while let Some((_, snapshot)) = snapshots.pop() {
                 let draft = Salvage::empty(&target.dir)?;
-                let (dir, resources) = (draft.draft_dir(), Resources::default());
+                let dir = draft.draft_dir();
+                let resources = Resources::default();
                 match Replay::run(&folder, &snapshot, dir, resources, &|_| Ok(())).await {
                     Ok(replay) => {
                         let mut report =
@@ -404,7 +405,8 @@ fn edit_rows(
         while step(stored, drain.clone())? == Reply::Data(DataReply::Drained { more: true }) {}
     }
     for tables in data {
-        let (view, group) = (tables.latest(), GroupId::new(tables.group()));
+        let view = tables.latest();
+        let group = GroupId::new(tables.group());
         let mut overlay = Overlay::new(&view);
         cairn_catalog::restore_shares(&mut overlay, group, &root.latest())
             .map_err(io::Error::other)?;
@@ -472,7 +474,8 @@ fn execute(tables: &Tables, mutation: Mutation) -> io::Result<Reply> {
 
 /// Stores the Raft state of a group whose whole log is purged, and returns its position for the watermark.
 fn make_only_voter(tables: &Tables, node: &MetaNode) -> io::Result<Position> {
-    let (group, id) = (tables.group(), node.id.get());
+    let group = tables.group();
+    let id = node.id.get();
     let last = tables.applied().log_id;
     let last = last.ok_or_else(|| io::Error::other(format!("group {group} has no data")))?;
     let members = BTreeMap::from([(id, BasicNode::new(&node.address))]);

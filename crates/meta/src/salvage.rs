@@ -129,7 +129,8 @@ impl Salvage {
         fs::create_dir_all(target)?;
         for file in fs::read_dir(self.dir.join("db"))? {
             let file = file?;
-            let (from, to) = (file.path(), target.join(file.file_name()));
+            let from = file.path();
+            let to = target.join(file.file_name());
             let name = file.file_name().to_string_lossy().into_owned();
             let extension = from.extension().unwrap_or_default();
             if extension == "sst" || extension == "blob" {
@@ -184,7 +185,8 @@ impl Salvage {
         database.drop_log()?;
         watermark::create(draft, &durable)?;
         // Reports damaged files under their original paths, because the draft's paths are temporary.
-        let (draft_text, dir_text) = (draft.to_string_lossy(), self.dir.to_string_lossy());
+        let draft_text = draft.to_string_lossy();
+        let dir_text = self.dir.to_string_lossy();
         for reason in &mut self.report.remaining_damage {
             *reason = reason.replace(&*draft_text, &dir_text);
         }

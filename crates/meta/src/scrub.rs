@@ -152,7 +152,8 @@ impl Scrubber {
     }
 
     async fn live_files(&self, database: &Arc<Database>) -> io::Result<Vec<LiveFile>> {
-        let (node, database) = (Arc::clone(&self.node), Arc::clone(database));
+        let node = Arc::clone(&self.node);
+        let database = Arc::clone(database);
         on_thread(move || live_files(node.dir(), &database)).await?
     }
 
@@ -163,7 +164,8 @@ impl Scrubber {
         file: &LiveFile,
         rate: u64,
     ) -> io::Result<()> {
-        let (tasks, subject) = (self.tasks.clone(), file.clone());
+        let tasks = self.tasks.clone();
+        let subject = file.clone();
         let counter = self
             .metrics
             .counter("cairn_meta_scrub_read_bytes_total", &[]);
@@ -224,7 +226,8 @@ impl Scrubber {
     }
 
     async fn store(&self) {
-        let (node, position) = (Arc::clone(&self.node), self.position.clone());
+        let node = Arc::clone(&self.node);
+        let position = self.position.clone();
         // Fails only while the process ends.
         let _ = on_thread(move || position.write(node.dir(), node.id())).await;
         self.publish();
@@ -232,7 +235,8 @@ impl Scrubber {
 
     /// Updates the node's status and the metrics from the position.
     fn publish(&self) {
-        let (position, node) = (&self.position, self.node.id().to_string());
+        let position = &self.position;
+        let node = self.node.id().to_string();
         self.node.update_scrub(|status| {
             status.is_running = !position.files.is_empty();
             status.finished_ms = position.finished_ms;

@@ -200,7 +200,8 @@ mod tests {
     fn step_of_the_own_clock_voids_the_observations() {
         for stepped in [NOW + 60_000, NOW - 60_000] {
             let clock = Arc::new(SteppingClock(Mutex::new(NOW)));
-            let (skew, three) = (ClockSkew::new(clock.clone()), voters(&[1, 2, 3]));
+            let skew = ClockSkew::new(clock.clone());
+            let three = voters(&[1, 2, 3]);
             observe(&skew, 2, NOW);
             observe(&skew, 3, NOW);
             *clock.0.lock() = stepped;

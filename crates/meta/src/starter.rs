@@ -90,7 +90,9 @@ impl GroupStarter {
             Ok(stored) => stored?,
             Err(error) => std::panic::resume_unwind(error.into_panic()),
         };
-        let (starter, id, peers) = (Arc::clone(self), node.id(), node.peers().clone());
+        let starter = Arc::clone(self);
+        let id = node.id();
+        let peers = node.peers().clone();
         let starting = async move {
             let starts = stored
                 .into_iter()
@@ -189,7 +191,8 @@ impl GroupStarter {
     /// Sends the heartbeats of all groups that the node leads, until the node has no groups. They are sent at
     /// the same moment, so that heartbeats to the same peer share one message.
     pub(crate) fn start_heartbeats(&self, node: &Arc<Node>) {
-        let (node, interval) = (Arc::downgrade(node), self.parts.heartbeat);
+        let node = Arc::downgrade(node);
+        let interval = self.parts.heartbeat;
         self.runtime().spawn(async move {
             loop {
                 tokio::time::sleep(interval).await;
@@ -214,7 +217,8 @@ impl GroupStarter {
         let labels = [("group", label.as_str()), ("node", &node_label)];
         let leads = self.parts.metrics.gauge("cairn_raft_is_leader", &labels);
         // Unlike the full metrics, the server metrics do not change with each message.
-        let (metrics, mut changes) = (group.raft().metrics(), group.raft().server_metrics());
+        let metrics = group.raft().metrics();
+        let mut changes = group.raft().server_metrics();
         let node = Arc::clone(node);
         let tasks = &self.parts.tasks;
         tasks.spawn_essential("meta group watch", async move {

@@ -38,7 +38,8 @@ impl Storage {
     /// Opens a replica in the same process as the others that got these `frontiers`.
     pub(crate) fn open_beside(dir: &Path, frontiers: &Frontiers) -> Self {
         let database = Database::open_for_test(&dir.join("db"), Some(GROUP)).unwrap();
-        let (failure, syncs) = (FailureCell::new(), Counter::default());
+        let failure = FailureCell::new();
+        let syncs = Counter::default();
         let (watermark, durable, keeper) =
             Watermark::open(dir, false, Counter::default(), failure.clone()).unwrap();
         let counters = WriterCounters {

@@ -144,7 +144,8 @@ async fn reasons_to_wait(node: &Node, topology: &Topology, version: u32, term: u
     };
     let is_new_cluster = is_new_cluster(node);
     let mut gate = node.gate();
-    let (storage, skipped) = (&topology.nodes, &gate.skipped);
+    let storage = &topology.nodes;
+    let skipped = &gate.skipped;
     reasons.extend(holdouts::storage_nodes(
         storage, &processes, skipped, version,
     ));

@@ -140,7 +140,8 @@ pub fn policy(
     text: &str,
 ) -> Result<ManagedPolicy, MappingError> {
     let mut policy: ManagedPolicy = stored_or_new(transaction, name)?;
-    let (document, original) = (translate(text)?, Some(text.to_owned()));
+    let document = translate(text)?;
+    let original = Some(text.to_owned());
     let current = policy.version(policy.default_version);
     if current.is_some_and(|version| {
         version.effective_document() == document && version.original == original

@@ -181,7 +181,8 @@ fn document(line: &str) -> String {
 
 fn evaluate(translation: &Translation, action: Action, path: &str, keys: &[&str]) -> Evaluation {
     let (bucket, key) = path.split_once('/').unwrap_or((path, ""));
-    let (bucket, key) = (BucketName::parse(bucket), ObjectKey::parse(key));
+    let bucket = BucketName::parse(bucket);
+    let key = ObjectKey::parse(key);
     let mut context = Context::new();
     for (key, value) in keys.iter().filter_map(|pair| pair.split_once('=')) {
         context.add_text(key, value);

@@ -180,7 +180,8 @@ impl Arn {
             Convention::Ceph if self.account.is_default() => "",
             _ => self.account.as_str(),
         };
-        let (service, kind) = (self.kind.service(), self.kind.word());
+        let service = self.kind.service();
+        let kind = self.kind.word();
         format!(
             "arn:aws:{service}::{account}:{kind}{}{}",
             self.path, self.name

@@ -96,7 +96,8 @@ fn parse_clock(text: &str) -> Option<i64> {
         None => (clock, None),
     };
     let mut parts = clock.split(':');
-    let (hour, minute): (i64, i64) = (digits(parts.next()?, 2)?, digits(parts.next()?, 2)?);
+    let hour: i64 = digits(parts.next()?, 2)?;
+    let minute: i64 = digits(parts.next()?, 2)?;
     let second = parts.next().map(|part| digits(part, 2));
     if parts.next().is_some() || (fraction.is_some() && second.is_none()) {
         return None;
@@ -117,7 +118,8 @@ fn split_offset(text: &str) -> Option<(&str, i64)> {
     }
     let (clock, offset) = text.split_at(text.rfind(['+', '-'])?);
     let (hours, minutes) = offset.get(1..)?.split_once(':')?;
-    let (hours, minutes): (i64, i64) = (digits(hours, 2)?, digits(minutes, 2)?);
+    let hours: i64 = digits(hours, 2)?;
+    let minutes: i64 = digits(minutes, 2)?;
     if hours > 23 || minutes > 59 {
         return None;
     }

@@ -164,7 +164,8 @@ mod tests {
 
     #[test]
     fn new_object_belongs_to_writer_or_bucket_owner() {
-        let (writer, bucket) = (id("a"), id("b"));
+        let writer = id("a");
+        let bucket = id("b");
         let full_control = Some(CannedAcl::BucketOwnerFullControl);
         for (ownership, canned, expected) in [
             (Ownership::BucketOwnerEnforced, None, &bucket),
@@ -194,7 +195,8 @@ mod tests {
 
     #[test]
     fn enforced_ownership_gives_stored_objects_to_the_bucket_owner() {
-        let (writer, bucket) = (id("a"), id("b"));
+        let writer = id("a");
+        let bucket = id("b");
         assert_eq!(
             Ownership::BucketOwnerEnforced.owner_of_stored(&writer, &bucket),
             &bucket

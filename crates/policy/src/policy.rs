@@ -150,7 +150,9 @@ impl Policy {
         let Json::Object(elements) = json else {
             return Err(PolicyError::FirstByte);
         };
-        let (mut version, mut id, mut statement) = (None, None, None);
+        let mut version = None;
+        let mut id = None;
+        let mut statement = None;
         for (name, value) in &elements {
             match name.as_str() {
                 "Version" => version = Some(value),
@@ -266,7 +268,8 @@ impl Policy {
     /// Cost: one pass over the statements; a copy of the resource's name for each statement whose principal
     /// and action match.
     pub fn evaluate(&self, request: &PolicyRequest<'_>) -> Evaluation {
-        let (mut result, mut strongest) = (Evaluation::Implicit, None);
+        let mut result = Evaluation::Implicit;
+        let mut strongest = None;
         for (index, statement) in self.statements.iter().enumerate() {
             if statement.effect == Effect::Allow && strongest == Some(PrincipalMatch::Direct) {
                 continue;

@@ -123,7 +123,8 @@ mod tests {
         let owner = CanonicalId::parse(&"a".repeat(64)).unwrap();
         let public_acl = CannedAcl::AuthenticatedRead.for_bucket(&owner);
         let private_acl = CannedAcl::Private.for_bucket(&owner);
-        let (public, private) = (policy("*"), policy("123456789012"));
+        let public = policy("*");
+        let private = policy("123456789012");
         for bits in 0..16 {
             let block = switches(bits);
             assert_eq!(block.check_acl(&public_acl).is_err(), bits & 1 != 0);

@@ -41,7 +41,8 @@ fn letters(resource: Resource<'_>, bucket: BucketFacts<'_>, object: ObjectFacts<
     let mut letters = String::new();
     for caller in &callers {
         for action in ACTIONS.map(Action::new) {
-            let (requester, context) = (&caller.as_ref().into(), &Context::new());
+            let requester = &caller.as_ref().into();
+            let context = &Context::new();
             let request = Request {
                 requester,
                 action,
@@ -61,10 +62,8 @@ fn letters(resource: Resource<'_>, bucket: BucketFacts<'_>, object: ObjectFacts<
 }
 
 fn decisions(elements: &str) -> String {
-    let (name, key) = (
-        BucketName::parse("photos").unwrap(),
-        ObjectKey::parse("key").unwrap(),
-    );
+    let name = BucketName::parse("photos").unwrap();
+    let key = ObjectKey::parse("key").unwrap();
     let text = format!(
         r#"{{"Version":"2012-10-17","Statement":{{"Action":"*","Resource":"*",{elements}}}}}"#
     );

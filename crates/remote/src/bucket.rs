@@ -240,7 +240,8 @@ impl Bucket {
         let bytes = format!("bytes={}-{}", range.start, range.end - 1);
         let request = Request::get(self.path(name)).header(header::RANGE, bytes);
         let body = self.call(request, Bytes::new()).await?.into_body();
-        let (got, expected) = (body.len() as u64, range.end - range.start);
+        let got = body.len() as u64;
+        let expected = range.end - range.start;
         if got != expected {
             let reason = format!("the server returned {got} bytes instead of {expected}");
             return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
@@ -328,7 +329,8 @@ impl Bucket {
         if let Some(token) = &keys.session_token {
             parts.headers.insert("x-amz-security-token", token.clone());
         }
-        let (config, now) = (&self.config, self.clock.now());
+        let config = &self.config;
+        let now = self.clock.now();
         let purpose = Purpose {
             service: "s3",
             region: &config.region,
@@ -371,7 +373,8 @@ pub(crate) fn successful(
 
 /// Converts an error response to an error.
 fn rejection(method: &Method, response: &Response<Bytes>) -> io::Error {
-    let (status, body) = (response.status(), Reply::parse(response.body()).document);
+    let status = response.status();
+    let body = Reply::parse(response.body()).document;
     let code = body.find("Code").unwrap_or_default();
     let kind = match code {
         "NoSuchKey" | "NoSuchUpload" => io::ErrorKind::NotFound,

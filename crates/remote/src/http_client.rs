@@ -139,7 +139,8 @@ impl HttpClient {
     #[must_use]
     pub fn proxied(mut self, proxy: Proxy) -> Self {
         if !matches!(self.route, Route::Guarded(_)) {
-            (self.route, self.idle) = (Route::Proxied(Arc::new(proxy)), Arc::default());
+            self.route = Route::Proxied(Arc::new(proxy));
+            self.idle = Arc::default();
         }
         self
     }

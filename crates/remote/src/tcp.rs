@@ -72,7 +72,8 @@ pub async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
 }
 
 pub(crate) async fn connect_to_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
-    let (mut untried, mut attempts) = (addresses.into_iter(), FuturesUnordered::new());
+    let mut untried = addresses.into_iter();
+    let mut attempts = FuturesUnordered::new();
     let mut failure = io::Error::other("the host has no address");
     loop {
         attempts.extend(untried.next().map(TcpStream::connect));

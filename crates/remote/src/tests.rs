@@ -19,7 +19,8 @@ use server::Server;
 /// Returns a stream with parts of 4 bytes and volumes of 12.
 fn volumes(server: &Server) -> Volumes<'_> {
     let mut volumes = Volumes::new(&server.bucket, "copy".to_owned());
-    (volumes.part_len, volumes.volume_len) = (4, 12);
+    volumes.part_len = 4;
+    volumes.volume_len = 12;
     volumes
 }
 
@@ -32,7 +33,8 @@ async fn write(server: &Server, bytes: &[u8]) -> io::Result<u64> {
 }
 
 async fn read(server: &Server, len: u64) -> io::Result<Vec<u8>> {
-    let (mut reader, mut all) = (volumes(server).reader(len), Vec::new());
+    let mut reader = volumes(server).reader(len);
+    let mut all = Vec::new();
     while let Some(bytes) = reader.next().await? {
         all.extend(bytes);
     }
@@ -141,10 +143,8 @@ async fn only_a_complete_response_outlasts_the_failure_of_its_connection() {
 
 #[tokio::test]
 async fn session_is_renewed_halfway_or_after_a_rejection_and_outlasts_an_outage() {
-    let (server, token) = (
-        Server::start().await,
-        tempfile::NamedTempFile::new().unwrap(),
-    );
+    let server = Server::start().await;
+    let token = tempfile::NamedTempFile::new().unwrap();
     let identity = WebIdentity {
         sts: server.http.clone(),
         role_arn: String::new(),

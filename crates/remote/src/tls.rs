@@ -154,7 +154,8 @@ mod tests {
         params.not_before = date_time_ymd(2020, 1, 1);
         params.not_after = date_time_ymd(2030, 1, 1);
         let issue = || params.self_signed(&KeyPair::generate().unwrap()).unwrap();
-        let (trusted, other) = (issue(), issue());
+        let trusted = issue();
+        let other = issue();
         let verifier = Verifier::new(vec![trusted.der().clone()]).unwrap();
         for (own, name, year, expected) in [
             (&trusted, "a.test", 2025, "Ok"),

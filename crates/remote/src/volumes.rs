@@ -138,7 +138,8 @@ impl VolumeWriter<'_> {
     }
 
     async fn send_part(&mut self, ends_volume: bool) -> io::Result<()> {
-        let (bucket, name) = (self.volumes.bucket, self.volumes.name_at(self.offset));
+        let bucket = self.volumes.bucket;
+        let name = self.volumes.name_at(self.offset);
         let part = self.part.split().freeze();
         let volume_len = self.offset % self.volumes.volume_len + part.len() as u64;
         self.offset += part.len() as u64;
@@ -171,10 +172,8 @@ impl VolumeReader<'_> {
         if len == 0 {
             return Ok(None);
         }
-        let (name, start) = (
-            volumes.name_at(self.offset),
-            self.offset % volumes.volume_len,
-        );
+        let name = volumes.name_at(self.offset);
+        let start = self.offset % volumes.volume_len;
         let bytes = volumes.bucket.get_range(&name, start..start + len).await?;
         self.offset += len;
         Ok(Some(bytes))

@@ -300,7 +300,8 @@ impl Comparison<'_> {
     }
 
     async fn check_original(&self, listed: &ListedVersion) -> Result<Verdict, CopyError> {
-        let (link, key) = (&self.link, &listed.key);
+        let link = &self.link;
+        let key = &listed.key;
         let version = link
             .source
             .version(key, listed.version, listed.is_null)

@@ -72,7 +72,8 @@ struct PassResults {
 impl Handler for Replication {
     fn handle<'a>(&'a self, work: &'a Work) -> BoxFuture<'a, Step> {
         Box::pin(async move {
-            let (mut state, mut step) = (SavedState::of(&work.consumer), Step::default());
+            let mut state = SavedState::of(&work.consumer);
+            let mut step = Step::default();
             let cursor = work.consumer.progress.cursor.sequence - work.missed;
             let handled = *state.caught_up_at.get_or_insert(cursor);
             if work.missed > 0 {
@@ -204,7 +205,8 @@ impl Pass {
         self.count("failed");
         let state = &mut self.results().state;
         if state.failed == 0 {
-            let (bucket, destination) = (self.link.source.bucket.name.as_str(), &self.link.name);
+            let bucket = self.link.source.bucket.name.as_str();
+            let destination = &self.link.name;
             tracing::warn!(bucket, destination, reason, "failed to replicate a version");
         }
         state.failed += 1;

@@ -89,7 +89,8 @@ impl Destination {
                 .permitted(name, owner, *owner == services.root_owner);
             return Ok(remote?.client(&self.bucket));
         }
-        let (gateway, sender) = (Arc::clone(&services.local), sender.clone());
+        let gateway = Arc::clone(&services.local);
+        let sender = sender.clone();
         let serve = move |connection| {
             Arc::clone(&gateway).serve_as(sender.clone(), SecretKey::new(LOCAL_KEY), connection)
         };
@@ -147,7 +148,8 @@ impl Remotes {
         actor: &Actor,
     ) -> Result<Vec<Subscription>, S3Error> {
         let mut destinations = rules::by_destination(configuration)?;
-        let (mut checks, mut subscriptions) = (Vec::new(), Vec::new());
+        let mut checks = Vec::new();
+        let mut subscriptions = Vec::new();
         for (destination, rules) in &mut destinations {
             rules.set_actor(actor);
             if let Some(name) = &destination.remote {

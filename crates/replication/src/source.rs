@@ -222,7 +222,8 @@ impl ObjectReader<'_> {
     }
 
     pub(crate) async fn md5(&self, range: Range<u64>) -> Result<[u8; 16], CopyError> {
-        let (mut download, mut digest) = (self.download(range).await?, Md5::new());
+        let mut download = self.download(range).await?;
+        let mut digest = Md5::new();
         while let Some(piece) = download.next().await? {
             let cpu = self.source.services.engine.cpu();
             digest = cpu.run(move || digest.chain_update(piece)).await;

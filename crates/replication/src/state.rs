@@ -86,7 +86,8 @@ impl SavedState {
     /// Starts a walk at the first key. It also covers what a running walk covers.
     pub(crate) fn restart_walk(&mut self) -> &mut Walk {
         let walk = self.walk.get_or_insert_default();
-        (walk.after, walk.checked) = (String::new(), 0);
+        walk.after = String::new();
+        walk.checked = 0;
         walk
     }
 }

@@ -135,7 +135,9 @@ pub(crate) async fn destinations(
         .settings(&buckets.lookup(bucket).await?)
         .await?
         .value;
-    let (feeds, group, mut batches) = (buckets.feeds(), current.bucket.group_of(""), Vec::new());
+    let feeds = buckets.feeds();
+    let group = current.bucket.group_of("");
+    let mut batches = Vec::new();
     if current
         .settings
         .documents
@@ -173,10 +175,12 @@ async fn start_resync(
     let feeds = buckets.feeds();
     for _ in 0..SAVE_ATTEMPTS {
         let mut state = SavedState::of(&consumer);
-        (state.failed, state.last_failure) = (0, None);
+        state.failed = 0;
+        state.last_failure = None;
         state.skipped.clear();
         let walk = state.restart_walk();
-        (walk.is_resync, walk.includes_replicas) = (true, includes_replicas);
+        walk.is_resync = true;
+        walk.includes_replicas = includes_replicas;
         let progress = Progress {
             state: state.encode(),
             is_busy: true,
@@ -205,8 +209,10 @@ async fn status_of(
     group: GroupId,
     batch: &Batch,
 ) -> Result<DestinationStatus, CopyError> {
-    let (consumer, now) = (&batch.consumer, buckets.meta().clock().now());
-    let (progress, state) = (&consumer.progress, SavedState::of(consumer));
+    let consumer = &batch.consumer;
+    let now = buckets.meta().clock().now();
+    let progress = &consumer.progress;
+    let state = SavedState::of(consumer);
     let (rules, is_exact) = backlog_by_rule(buckets, group, batch, now).await?;
     // A consumer with new rules is busy until its first step has decided about a walk.
     let walk = progress.is_busy.then(|| state.walk.unwrap_or_default());
@@ -242,16 +248,14 @@ async fn backlog_by_rule(
     batch: &Batch,
     now: Timestamp,
 ) -> Result<(Vec<RuleStatus>, bool), CopyError> {
-    let (
-        rules,
-        Consumer {
-            id,
-            progress,
-            head,
-            tail,
-            ..
-        },
-    ) = (RuleSet::of(&batch.periods)?, &batch.consumer);
+    let rules = RuleSet::of(&batch.periods)?;
+    let Consumer {
+        id,
+        progress,
+        head,
+        tail,
+        ..
+    } = &batch.consumer;
     let mut backlog: Vec<_> = rules
         .iter()
         .map(|rule| RuleStatus {
@@ -259,7 +263,9 @@ async fn backlog_by_rule(
             ..RuleStatus::default()
         })
         .collect();
-    let (mut read, mut seconds, mut is_exact) = (progress.cursor.max(*tail), 0, true);
+    let mut read = progress.cursor.max(*tail);
+    let mut seconds = 0;
+    let mut is_exact = true;
     for _ in 0..PAGES_MAX {
         if read >= *head {
             break;

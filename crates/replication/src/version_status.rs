@@ -57,7 +57,8 @@ impl Rules {
         if state.is_some_and(|state| state.replica.is_some()) {
             return Some("REPLICA");
         }
-        let (change, mut highest) = (state.map_or(0, |state| state.change), None);
+        let change = state.map_or(0, |state| state.change);
+        let mut highest = None;
         for destination in &self.0 {
             let status =
                 if let Some(copy) = state.and_then(|state| state.current_copy(&destination.name)) {
@@ -99,10 +100,8 @@ impl DestinationRules {
         else {
             return 0;
         };
-        let (progress, start) = (
-            batch.consumer.progress,
-            batch.periods.last().map_or(0, |period| period.after),
-        );
+        let progress = batch.consumer.progress;
+        let start = batch.periods.last().map_or(0, |period| period.after);
         if progress.cursor.sequence < start || (progress.is_busy && progress.missed > 0) {
             return 0;
         }

@@ -86,7 +86,8 @@ impl AccessLogs {
 
     /// Starts to append lines, and returns the handler for the consumers of both kinds of logs.
     pub fn start(self: &Arc<Self>, store: Arc<dyn LogStore>, tasks: &Tasks) -> Arc<dyn Handler> {
-        let (logs, stop) = (Arc::clone(self), tasks.clone());
+        let logs = Arc::clone(self);
+        let stop = tasks.clone();
         tasks.spawn_essential_until_done(
             "access logs",
             async move { logs.appender.run(&stop).await },

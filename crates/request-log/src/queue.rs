@@ -117,7 +117,8 @@ mod tests {
 
     #[tokio::test]
     async fn full_queue_counts_losses_until_its_items_are_written() {
-        let (queue, tasks) = (Queue::new("access", &Metrics::new()), Tasks::new());
+        let queue = Queue::new("access", &Metrics::new());
+        let tasks = Tasks::new();
         queue.push(1, QUEUE_BYTES / 2);
         let in_progress = queue.take(&tasks).await;
         queue.push(2, QUEUE_BYTES / 2);

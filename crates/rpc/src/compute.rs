@@ -249,7 +249,8 @@ impl TryFrom<proto::InvalidData> for DecodeError {
     type Error = Status;
 
     fn try_from(message: proto::InvalidData) -> Result<Self, Status> {
-        let (expected, actual) = (message.expected, message.actual);
+        let expected = message.expected;
+        let actual = message.actual;
         Ok(match message.kind() {
             Kind::Unspecified => return Err(invalid("kind of invalid data")),
             Kind::Undecodable => Self::Reported(message.text),

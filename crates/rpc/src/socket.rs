@@ -149,7 +149,8 @@ mod tests {
 
     #[tokio::test]
     async fn bytes_are_counted_by_client_and_server() {
-        let (client_metrics, server_metrics) = (Metrics::new(), Metrics::new());
+        let client_metrics = Metrics::new();
+        let server_metrics = Metrics::new();
         let (address, incoming) = listen("127.0.0.1:0", &server_metrics).await.unwrap();
         let routes = tonic::service::Routes::default();
         let server = crate::server::builder(&server_metrics).add_routes(routes);

@@ -30,7 +30,8 @@ struct DelayedServer {
 
 impl DelayedServer {
     async fn start() -> (Arc<Self>, Channel) {
-        let (metrics, tasks) = (Metrics::new(), Tasks::new());
+        let metrics = Metrics::new();
+        let tasks = Tasks::new();
         let (address, incoming) = listen("127.0.0.1:0", &metrics).await.unwrap();
         let routes = tonic::service::Routes::default();
         let serving = cairn_rpc::server::builder(&metrics).add_routes(routes);

@@ -86,7 +86,8 @@ fn params(uri: &str, (from, to): (i64, i64)) -> CertificateParams {
         rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(now.saturating_add_signed(seconds))
     };
     let mut params = CertificateParams::default();
-    (params.not_before, params.not_after) = (time(from), time(to));
+    params.not_before = time(from);
+    params.not_after = time(to);
     params.subject_alt_names = vec![SanType::URI(uri.try_into().unwrap())];
     params
 }
@@ -140,7 +141,8 @@ struct Server {
 
 impl Server {
     async fn start(tls: Option<&Tls>) -> Self {
-        let (metrics, echo) = (Metrics::new(), Echo::default());
+        let metrics = Metrics::new();
+        let echo = Echo::default();
         let (address, incoming) = listen("127.0.0.1:0", &metrics).await.unwrap();
         let incoming = incoming.with_tls(tls.cloned());
         let router = cairn_rpc::server::builder(&metrics).add_service(echo.clone());
@@ -209,7 +211,8 @@ fn assert_refused(called: Result<String, Status>, reason: &str) {
 
 #[tokio::test]
 async fn handshake_is_refused_unless_both_sides_are_the_expected_ones() {
-    let (ca, foreign) = (Ca::new(), Ca::new());
+    let ca = Ca::new();
+    let foreign = Ca::new();
     let trusting = |uri| Tls::new(foreign.credentials(uri, LONG, &[&ca, &foreign]));
     let gateway = || ca.tls(GATEWAY);
     for (server, client, reason) in [
@@ -277,7 +280,9 @@ async fn call_must_claim_the_role_and_a_node_of_its_certificate() {
 async fn name_of_a_server_is_checked_as_soon_as_it_is_known() {
     let ca = Ca::new();
     let server = Server::start(Some(&ca.tls(STORAGE))).await;
-    let (tls, node, address) = (ca.tls(GATEWAY), NodeId::new(1), server.address.to_string());
+    let tls = ca.tls(GATEWAY);
+    let node = NodeId::new(1);
+    let address = server.address.to_string();
     let connect = |role| dialer(Some(&tls)).connect_node(role, node, &address);
     let as_meta = connect(Role::Meta).unwrap();
     assert_refused(call(&as_meta).await, "expected a meta node");
@@ -309,7 +314,8 @@ async fn certificate_that_expires_ends_the_use_of_open_connections() {
 #[tokio::test]
 async fn removed_ca_loses_open_connections_but_calls_in_flight_finish() {
     const RENEWED: &str = "cairn://test/gateway/gateway-*";
-    let (old, new) = (Ca::new(), Ca::new());
+    let old = Ca::new();
+    let new = Ca::new();
     let both = [&old, &new];
     let tls = Tls::new(new.credentials(STORAGE, LONG, &both));
     let server = Server::start(Some(&tls)).await;
@@ -337,7 +343,8 @@ async fn removed_ca_loses_open_connections_but_calls_in_flight_finish() {
 
 #[tokio::test]
 async fn server_of_a_removed_ca_gets_no_further_call() {
-    let (old, new) = (Ca::new(), Ca::new());
+    let old = Ca::new();
+    let new = Ca::new();
     let server = Tls::new(old.credentials(STORAGE, LONG, &[&old, &new]));
     let server = Server::start(Some(&server)).await;
     let client = Tls::new(new.credentials(GATEWAY, LONG, &[&old, &new]));
@@ -350,7 +357,8 @@ async fn server_of_a_removed_ca_gets_no_further_call() {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_call_fails_while_credentials_change_all_the_time() {
     let ca = Ca::new();
-    let (tls, client) = (ca.tls(STORAGE), ca.tls(GATEWAY));
+    let tls = ca.tls(STORAGE);
+    let client = ca.tls(GATEWAY);
     let channel = Server::start(Some(&tls)).await.channel(Some(&client));
     let callers = (0..8).map(async |_| {
         for round in 0..100 {
@@ -403,7 +411,8 @@ fn unusable_files_are_refused_with_the_reason() {
     let mut two_names = good.clone();
     let second = SanType::URI(GATEWAY.try_into().unwrap());
     two_names.subject_alt_names.push(second);
-    let ((certificate, key), (_, other_key)) = (ca.sign(&good), ca.sign(&good));
+    let (certificate, key) = ca.sign(&good);
+    let (_, other_key) = ca.sign(&good);
     let half = |text: &str| text.split_at(text.len() / 2).0.to_owned();
     let refused = |ca: &str, certificate: &str, key: &str| load(ca, certificate, key).unwrap_err();
     let half_bundle = trusted.clone() + &half(&trusted);

@@ -50,10 +50,13 @@ mod tests {
 
     #[test]
     fn values_stay_available_after_a_panic_under_the_locks() {
-        let (mutex, shared) = (Mutex::new(1), RwLock::new(1));
+        let mutex = Mutex::new(1);
+        let shared = RwLock::new(1);
         let result = std::panic::catch_unwind(|| {
-            let (mut first, mut second) = (mutex.lock(), shared.write());
-            (*first, *second) = (2, 3);
+            let mut first = mutex.lock();
+            let mut second = shared.write();
+            *first = 2;
+            *second = 3;
             panic!("both locks are held");
         });
         assert!(result.is_err());

@@ -53,7 +53,8 @@ const RENAMED: &[(&str, &str)] = &[
 /// suggests a mistyped level.
 pub fn normalize(filter: &str) -> Option<String> {
     let mut directives = Vec::new();
-    let (mut has_level, mut has_unknown_word) = (false, false);
+    let mut has_level = false;
+    let mut has_unknown_word = false;
     for directive in filter
         .split(',')
         .map(text::trim)

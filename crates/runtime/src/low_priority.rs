@@ -269,7 +269,8 @@ mod tests {
 
     #[tokio::test]
     async fn threads_start_on_demand_and_only_they_have_low_priority() {
-        let (pool, before) = (LowPriorityPool::new("test", 2), own_nice());
+        let pool = LowPriorityPool::new("test", 2);
+        let before = own_nice();
         assert_eq!(pool.idle.lock().threads + pool.nice.lock().threads, 0);
         let barrier = Arc::new(Barrier::new(2));
         let meet = || {

@@ -227,7 +227,8 @@ mod tests {
     #[tokio::test]
     async fn only_panics_of_essential_tasks_fail_the_whole_set() {
         let tasks = Tasks::new();
-        let (child, sibling) = (tasks.child(), tasks.child());
+        let child = tasks.child();
+        let sibling = tasks.child();
         child.spawn("request", async { panic!("on purpose") });
         child.spawn_until_done("connection", async { panic!("on purpose") });
         child.spawn_essential("short", async {});

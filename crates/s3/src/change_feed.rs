@@ -129,7 +129,8 @@ impl ListChangesInput {
     /// `PositionExpired` if changes after the start may be missing.
     pub fn select(&self, bucket: &BucketEntry, page: &FeedPage) -> Result<ChangeList, S3Error> {
         let position = |sequence| ChangePosition::new(bucket, sequence);
-        let (tail, head) = (page.tail.sequence, page.head.sequence);
+        let tail = page.tail.sequence;
+        let head = page.head.sequence;
         let mut next = match self.start {
             ChangesStart::Oldest => position(tail),
             ChangesStart::Now => position(head),
@@ -216,7 +217,8 @@ pub fn feed_status(
     limits: Option<FeedLimits>,
     page: &FeedPage,
 ) -> Response<Bytes> {
-    let (tail, head) = (page.tail.sequence, page.head.sequence);
+    let tail = page.tail.sequence;
+    let head = page.head.sequence;
     let effective = limits.unwrap_or_default();
     let document = json!({
         "is_configured": limits.is_some(),

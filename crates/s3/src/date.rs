@@ -34,7 +34,9 @@ pub fn parse_http_date(text: &str) -> Option<Timestamp> {
         }
         [day, date, time, zone] if day.ends_with(',') && is_utc(zone) => {
             let mut fields = date.split('-');
-            let (date, month, year) = (fields.next()?, fields.next()?, fields.next()?);
+            let date = fields.next()?;
+            let month = fields.next()?;
+            let year = fields.next()?;
             let year = digits(year, 2)?;
             let century = if year < 70 { 2000 } else { 1900 };
             fields.next().is_none().then_some(())?;
@@ -144,7 +146,9 @@ fn civil(year: i16, month: &str, day: &str, time: &str) -> Option<Timestamp> {
     let day = digits(day, day.len().clamp(1, 2))?;
     let mut fields = time.split(':');
     let mut field = || i8::try_from(digits(fields.next()?, 2)?).ok();
-    let (hour, minute, second) = (field()?, field()?, field()?);
+    let hour = field()?;
+    let minute = field()?;
+    let second = field()?;
     fields.next().is_none().then_some(())?;
     let at = DateTime::new(
         year,

@@ -120,7 +120,8 @@ impl Rule {
     pub(crate) fn conflicts_with(&self, other: &Self) -> bool {
         let is_exclusive = self.destination.arn == other.destination.arn
             || [self, other].map(|rule| rule.destination.format) == [EventFormat::Aws; 2];
-        let (prefix, suffix) = (self.prefix.as_ref(), self.suffix.as_ref());
+        let prefix = self.prefix.as_ref();
+        let suffix = self.suffix.as_ref();
         let is_shared = |own: &EventType| other.events.iter().any(|event| own.overlaps(*event));
         is_exclusive
             && overlap(prefix, other.prefix.as_ref(), |key, part| {

@@ -234,7 +234,8 @@ fn meta_node() -> MetaNode {
 }
 
 fn membership_fixtures() -> Vec<(&'static str, RootMutation)> {
-    let (node, pool) = (NodeId::new(5), PoolId::new(1));
+    let node = NodeId::new(5);
+    let pool = PoolId::new(1);
     let set_voter = RootMutation::SetMetaVoter {
         node,
         is_voter: true,
@@ -252,7 +253,9 @@ fn membership_fixtures() -> Vec<(&'static str, RootMutation)> {
 fn directory_fixtures() -> Vec<(&'static str, RootMutation)> {
     let name = BucketName::parse("my-bucket").expect("a valid name");
     let owner = "owner".to_owned();
-    let (bucket, version, epoch) = (BUCKET, 2, Epoch::new(7));
+    let bucket = BUCKET;
+    let version = 2;
+    let epoch = Epoch::new(7);
     vec![
         (
             "reserve_bucket",
@@ -651,7 +654,8 @@ fn upload_fixtures() -> Vec<(&'static str, DataMutation)> {
 fn blob_fixtures() -> Vec<(&'static str, DataMutation)> {
     let blobs = || vec![blob(1), blob(2)];
     let horizon = Timestamp::from_millis(1_699_999_999_999);
-    let (old, new) = (blob(1), vec![extent("2+1", 2), extent("1+1", 3)]);
+    let old = blob(1);
+    let new = vec![extent("2+1", 2), extent("1+1", 3)];
     vec![
         (
             "condemn_blobs",

@@ -59,7 +59,8 @@ impl Roles {
         secrets: &Secrets,
         context: &ProcessContext,
     ) -> Result<Self> {
-        let (client_tasks, server_tasks) = (context.tasks.child(), context.tasks.child());
+        let client_tasks = context.tasks.child();
+        let server_tasks = context.tasks.child();
         let replicas = Replicas::start(config, &mut directories, context, &server_tasks).await?;
         let cluster = replicas.cluster();
         let clock = Arc::clone(&context.clock);
@@ -174,7 +175,8 @@ impl Roles {
         admin: &Admin,
         secrets: &Secrets,
     ) -> Result<()> {
-        let (clients, tasks) = (&self.clients, &self.client_tasks);
+        let clients = &self.clients;
+        let tasks = &self.client_tasks;
         if let Some(due) = self.machine.directories.roster.due_history {
             let cause = match due {
                 NewHistory::AcceptedOutdated => Cause::AcceptedOutdated,
@@ -206,7 +208,8 @@ impl Roles {
 
     /// Starts the workers, and the backup of everything if it is configured.
     pub(crate) fn start_workers(&self, config: &Config, secrets: &Secrets, remotes: &Remotes) {
-        let (all, tasks) = (Arc::new(|_| true), &self.client_tasks);
+        let all = Arc::new(|_| true);
+        let tasks = &self.client_tasks;
         let activity = self.clients.start_workers(
             config,
             self.clients.recoder(self.engine.clone()),
@@ -255,7 +258,8 @@ async fn open_storage(
     storage_config.leave_free = directories.space_for_metadata();
     storage_config.memory.clone_from(&directories.memory);
     let clock = Arc::clone(&context.clock);
-    let (tasks, metrics) = (tasks.clone(), context.metrics.clone());
+    let tasks = tasks.clone();
+    let metrics = context.metrics.clone();
     // Opening the storage blocks on disk I/O, and spawns background tasks on this runtime.
     let opening = threads::spawn_blocking(move || {
         Storage::open(&storage_config, NODE, cluster, clock, &tasks, &metrics)

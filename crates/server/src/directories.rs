@@ -134,7 +134,8 @@ impl Directories {
     /// # Errors
     /// When a directory cannot be used, a known store is not found, or the operator has to choose a history.
     pub(crate) fn discover_keeping(config: &Config, kept: Option<&Path>) -> Result<Self> {
-        let (state, replaces_lost) = (config.state_directory(), config.storage.replace_lost);
+        let state = config.state_directory();
+        let replaces_lost = config.storage.replace_lost;
         let mut found = Contents::of_configured(config)?;
         if let Some(state) = state.as_ref().filter(|_| config.is_for_real_data) {
             let added = discovery::add_from_witness(&mut found, state);
@@ -281,7 +282,8 @@ impl Directories {
         if let Some((_, first)) = self.replicas.first()
             && self.cluster != Some(cluster)
         {
-            let (first, second) = (first.display(), dir.display());
+            let first = first.display();
+            let second = dir.display();
             bail!(
                 "{first} and {second} hold the metadata of different clusters: start a separate server for each"
             );
@@ -289,7 +291,8 @@ impl Directories {
         self.cluster = Some(cluster);
         let twin = self.replicas.iter().find(|(known, _)| *known == node);
         if let Some((_, first)) = twin {
-            let (first, second) = (first.display(), dir.display());
+            let first = first.display();
+            let second = dir.display();
             bail!("{second} is a copy of {first}: leave one of them out");
         }
         self.replicas.push((node, dir.to_owned()));

@@ -90,7 +90,8 @@ pub(crate) async fn create_missing_key(keys: &Keys, name: &str) {
 /// Warns in the background about each entry of `encryption.key_owners` whose key or owner does not exist. A key
 /// whose name is misspelled there stays open to all accounts.
 pub(crate) fn check_key_owners(services: &Services, config: &Config, tasks: &Tasks) {
-    let (keys, identities) = (services.keys.clone(), services.identities.clone());
+    let keys = services.keys.clone();
+    let identities = services.identities.clone();
     let entries = config.encryption.owners_by_key();
     tasks.spawn("check the owners of keys", async move {
         for (key, owner) in entries {

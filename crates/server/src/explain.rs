@@ -64,13 +64,15 @@ impl Decider {
     async fn explain(&self, question: Question) -> Result<Explanation, ChangeError> {
         let action = parse_action(&question.action)?;
         let directory = self.identities.latest().await?;
-        let (user, resource) = (question.user.as_str(), question.resource.as_str());
+        let user = question.user.as_str();
+        let resource = question.resource.as_str();
         let federated = sign_on::find_user(user, action, resource)?;
         let caller = match federated {
             Some(_) => Caller::UNSIGNED,
             None => Caller::find(&self.identities, &directory, user)?,
         };
-        let (identity, now) = (caller.identity.as_ref(), self.meta.clock().now());
+        let identity = caller.identity.as_ref();
+        let now = self.meta.clock().now();
         let keys =
             conditions::complete(question.context, action, identity.is_some(), &self.s3, now)?;
         let context = conditions::parse(&keys)?;

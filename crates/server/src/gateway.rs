@@ -62,7 +62,8 @@ impl GatewayParts<'_> {
         dev: Option<DevOptions>,
         tasks: &Tasks,
     ) -> Arc<Gateway> {
-        let (config, metrics) = (self.config, &self.context.metrics);
+        let config = self.config;
+        let metrics = &self.context.metrics;
         let identities = &self.services.identities;
         let notifier_config = config.notifier(self.remotes.targets.clone());
         let meta = self.services.clients.meta.clone();
@@ -83,7 +84,8 @@ impl GatewayParts<'_> {
         };
         let s3_port = s3_addresses.last().unwrap_or(&config.s3.address).port();
         let gateway_config = gateway_config(config, s3_addresses, dev);
-        let (engine, clock) = (self.engine.clone(), Arc::clone(&self.context.clock));
+        let engine = self.engine.clone();
+        let clock = Arc::clone(&self.context.clock);
         let importer = Importer::new(engine.clone(), self.services.keys.clone(), tasks.clone());
         let gateway = Gateway::new(engine, services, gateway_config, clock, metrics.clone())
             .with_imports(importer.clone())

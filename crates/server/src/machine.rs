@@ -175,7 +175,8 @@ impl Machine {
 
     /// Marks the directories whose disks were removed or replaced, and forgets those that the server no longer has.
     fn record_removals(&mut self) {
-        let (layout, open) = (self.topology.current(), self.storage.disks());
+        let layout = self.topology.current();
+        let open = self.storage.disks();
         let drained = &mut self.progress.drained_disks;
         drained.retain(|disk| layout.disk(*disk).is_none());
         let disks = open.iter().map(|info| info.id);
@@ -244,7 +245,8 @@ impl Machine {
 
     /// Opens the replicas that are lacking, makes them voters, and then closes all others.
     async fn place_replicas(&mut self, secrets: &Secrets) {
-        let (voters, mut places) = (self.replicas.voters(), self.places());
+        let voters = self.replicas.voters();
+        let mut places = self.places();
         let count = replica_count(places.len());
         // Replicas that vote or exist have less to catch up with.
         places.sort_by_key(|one| {
@@ -264,14 +266,17 @@ impl Machine {
                 self.open_replica(place, secrets).await;
             }
         }
-        let (eligible, change) = (running(&self.replicas), &mut self.progress.voters);
+        let eligible = running(&self.replicas);
+        let change = &mut self.progress.voters;
         if !self.replicas.adjust_voters(&eligible, count, change) {
             return;
         }
-        let (voters, holders) = (self.replicas.voters(), &mut self.directories.roster.holders);
+        let voters = self.replicas.voters();
+        let holders = &mut self.directories.roster.holders;
         let ids: BTreeSet<u64> = voters.iter().map(|node| node.get()).collect();
         if *holders == ids || holders.is_empty() || self.replicas.are_voters_up_to_date(change) {
-            (*holders, *change) = (ids, VoterChange::default());
+            *holders = ids;
+            *change = VoterChange::default();
             for node in &self.replicas.nodes() - &voters {
                 if !eligible.contains(&node) || voters.len() >= count {
                     self.replicas.close_one(node, !eligible.contains(&node));
@@ -290,7 +295,8 @@ impl Machine {
         if *failures >= ATTEMPTS || self.replicas.node_in(&dir).is_some() {
             return;
         }
-        let (secrets, directory) = (secrets.clone(), place.path.clone());
+        let secrets = secrets.clone();
+        let directory = place.path.clone();
         let opening = async {
             // The key is durable before the replica can be the only one.
             threads::spawn_blocking(move || secrets.copy_master_key_to(&directory)).await??;
@@ -345,7 +351,8 @@ impl Machine {
         };
         let facts = self.directories.in_each(Directory::is_present, read).await;
         secrets.forget_absent_copies(|path| facts.contains_key(path));
-        let (voters, holders) = (self.replicas.voters(), &self.directories.roster.holders);
+        let voters = self.replicas.voters();
+        let holders = &self.directories.roster.holders;
         let is_current = |node: NodeId| {
             voters.contains(&node) && (holders.is_empty() || holders.contains(&node.get()))
         };

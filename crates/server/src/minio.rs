@@ -18,19 +18,16 @@ pub(crate) fn api(parts: &GatewayParts<'_>, is_drop_in: bool) -> Option<AdminApi
         Switch::Auto => is_drop_in,
         Switch::On => true,
     };
-    let (monitor, clock) = (
-        parts.admin.monitor.clone(),
-        Arc::clone(&parts.context.clock),
-    );
+    let monitor = parts.admin.monitor.clone();
+    let clock = Arc::clone(&parts.context.clock);
     let started = clock.monotonic();
     let describe: DescribeServers = Arc::new(move || {
-        let (monitor, uptime) = (monitor.clone(), clock.monotonic().saturating_sub(started));
+        let monitor = monitor.clone();
+        let uptime = clock.monotonic().saturating_sub(started);
         Box::pin(async move { describe(&monitor.check().await, uptime.as_secs()) })
     });
-    let (identities, buckets) = (
-        parts.services.identities.clone(),
-        parts.engine.buckets().clone(),
-    );
+    let identities = parts.services.identities.clone();
+    let buckets = parts.engine.buckets().clone();
     Some(AdminApi::new(identities, buckets, describe, is_always_on))
 }
 

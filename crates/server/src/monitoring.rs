@@ -71,7 +71,8 @@ impl<'a> MonitoredProcess<'a> {
         remotes: &Remotes,
         context: &ProcessContext,
     ) -> Result<(AuditLog, Tasks)> {
-        let (section, tasks) = (&config.audit, context.tasks.child());
+        let section = &config.audit;
+        let tasks = context.tasks.child();
         let audit_config = AuditConfig {
             file: Some(section.file.clone()).filter(|file| !file.as_os_str().is_empty()),
             stdout: section.stdout,

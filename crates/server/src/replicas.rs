@@ -315,7 +315,8 @@ impl Replicas {
             let groups = replica.meta.status().unwrap_or_default();
             let entries: u64 = groups.iter().map(|group| group.last_log_index).sum();
             if members.contains(&replica.node) && most_entries < Some(entries) {
-                (most, most_entries) = (replica, Some(entries));
+                most = replica;
+                most_entries = Some(entries);
             }
         }
         Ok(most)
@@ -346,7 +347,8 @@ impl Replicas {
             }
             members = self.nodes();
         }
-        let (present, count) = (members.intersection(&self.nodes()).count(), members.len());
+        let present = members.intersection(&self.nodes()).count();
+        let count = members.len();
         let first = self.most_advanced(&members)?;
         if members.len() > 1 {
             first.meta.stand_for_election().await;

@@ -122,7 +122,8 @@ async fn prepare_node(
     // The cluster may have nodes that the configuration lacks, and one may have started meanwhile.
     for node in &restore.report().former_nodes {
         if members.iter().all(|member| member.address != node.address) {
-            let (name, address) = (node.name.clone(), node.address.clone());
+            let name = node.name.clone();
+            let address = node.address.clone();
             members.push(Member { name, address });
         }
     }

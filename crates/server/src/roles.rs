@@ -135,7 +135,9 @@ impl RoleSetup {
 }
 
 async fn serve(setup: RoleSetup, signals: StopSignals) -> Result<()> {
-    let (role, config, secrets) = (setup.role, setup.config, setup.secrets);
+    let role = setup.role;
+    let config = setup.config;
+    let secrets = setup.secrets;
     secrets.root.log_warnings();
     let remotes = Remotes::of_role(role, &config)?;
     crate::processor::log_build_and_kernels();
@@ -262,13 +264,16 @@ impl Process {
         clients: &Clients,
         federation: Option<&Federation>,
     ) -> Services {
-        let (config, secrets, remotes) = (&self.config, &self.secrets, &self.remotes);
+        let config = &self.config;
+        let secrets = &self.secrets;
+        let remotes = &self.remotes;
         Services::new(clients, config, secrets, remotes, cluster, federation)
     }
 
     /// Starts the monitor, and creates the admin API.
     fn start_admin(&self, role: Role, services: &Services, tasks: &Tasks) -> Admin {
-        let (config, clients) = (&self.config, &services.clients);
+        let config = &self.config;
+        let clients = &services.clients;
         let process = MonitoredProcess::new(role, config);
         let monitor = process.monitor(
             services,

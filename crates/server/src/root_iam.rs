@@ -73,7 +73,9 @@ fn members(element: &Element) -> IamOutput {
 
 /// XML has no types, but the names that IAM uses imply them.
 fn value(element: &Element) -> Value {
-    let (name, text, children) = (element.name(), element.text(), element.elements());
+    let name = element.name();
+    let text = element.text();
+    let children = element.elements();
     let is_json = name.starts_with("Is")
         || ["Count", "Duration", "Document"]
             .iter()

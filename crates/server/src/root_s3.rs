@@ -36,13 +36,11 @@ impl LocalS3 for RootS3 {
         ] {
             parts.headers.insert(name, HeaderValue::from_static(value));
         }
-        let (keys, purpose) = (
-            self.identities.config(),
-            Purpose {
-                service: "s3",
-                region: &self.region,
-            },
-        );
+        let keys = self.identities.config();
+        let purpose = Purpose {
+            service: "s3",
+            region: &self.region,
+        };
         sign_request(
             &mut parts,
             &keys.root_key,

@@ -44,7 +44,8 @@ impl Services {
         cluster: ClusterId,
         federation: Option<&Federation>,
     ) -> Self {
-        let (meta, section) = (&clients.meta, &config.encryption);
+        let meta = &clients.meta;
+        let section = &config.encryption;
         let master_keys = secrets.ring().map(|ring| MasterKeys {
             ring: ring.clone(),
             meta: meta.clone(),
@@ -106,7 +107,8 @@ impl Services {
             identities,
             ..
         } = self;
-        let (clock, roots) = (Arc::clone(clients.meta.clock()), identities.clone());
+        let clock = Arc::clone(clients.meta.clock());
+        let roots = identities.clone();
         let bucket_options = BucketOptions {
             root_id: identities.config().root.identity.id.clone(),
             dialect: config.s3.dialect.into(),

@@ -64,7 +64,8 @@ impl Clients {
             tasks.spawn_essential("abort uploads", expiry.run());
         }
         let activity = Arc::<Activity>::default();
-        let (backup, leads) = (Arc::clone(&activity), Arc::clone(&is_responsible));
+        let backup = Arc::clone(&activity);
+        let leads = Arc::clone(&is_responsible);
         let workers = Workers::new(
             Arc::new(move |group| leads(group) && !backup.holds_blobs()),
             Blobs::new(self.meta.clone()),

@@ -118,7 +118,8 @@ pub(crate) fn access(
     if !matches!(identify(dir), Ok(Some((_, _, found))) if found == disk) {
         return Err(io::Error::other("the label of the disk cannot be read"));
     }
-    let (folder, name) = (dir.join(DIRECTORY), request.name.as_str());
+    let folder = dir.join(DIRECTORY);
+    let name = request.name.as_str();
     let mut reply = PieceReply::default();
     match &request.action {
         Some(Action::List(_)) => return list(&folder, name),
@@ -217,7 +218,8 @@ mod tests {
     #[test]
     fn pieces_are_written_only_into_their_folder_on_the_right_disk_with_room() {
         let scratch = tempfile::tempdir().unwrap();
-        let (dir, disk) = (scratch.path(), DiskId::new(3));
+        let dir = scratch.path();
+        let disk = DiskId::new(3);
         let request = |name: &str| PieceRequest {
             name: name.to_owned(),
             action: Some(Action::Write("content".into())),

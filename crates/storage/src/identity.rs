@@ -78,7 +78,8 @@ pub(crate) fn run_on_each<T: Send + 'static>(
 ) -> Receiver<(usize, T)> {
     let (answers, received) = channel(paths.len().max(1));
     for (index, path) in paths.iter().cloned().enumerate() {
-        let (answers, job) = (answers.clone(), job.clone());
+        let answers = answers.clone();
+        let job = job.clone();
         let started = threads::spawn("disk-open", move || {
             // Ignore a send error: the receiver may have stopped waiting.
             let _ = answers.try_send((index, job(index, &path)));

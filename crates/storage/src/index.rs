@@ -200,7 +200,8 @@ impl Index {
         let mut slot = self.db.write();
         self.digests.clear();
         let old = slot.take().ok_or(IndexError::Lost)?;
-        let (dir, changes) = (old.path().to_owned(), old.latest_sequence_number());
+        let dir = old.path().to_owned();
+        let changes = old.latest_sequence_number();
         drop(old);
         let (db, result) = match DB::open(&options, &dir) {
             Ok(db) => (db, Ok(())),

@@ -447,7 +447,8 @@ impl Ledger {
         now_ms: u64,
     ) -> Result<u64, IndexError> {
         let mut backlog = self.begin_change()?;
-        let (mut change, mut misplaced) = (Change::default(), Vec::new());
+        let mut change = Change::default();
+        let mut misplaced = Vec::new();
         for &blob in blobs {
             for (shard, row) in self.index.shards_of(blob)? {
                 if shard != own_shard && row.removed_at.is_none() && row.epoch <= epoch {
@@ -771,7 +772,8 @@ mod tests {
     fn move_cannot_overtake_a_removal_that_is_not_committed_yet() {
         let dir = tempfile::tempdir().unwrap();
         let ledger = empty_ledger(dir.path());
-        let (blob, root) = (BlobId::from_bits(1), [7; HASH_LEN]);
+        let blob = BlobId::from_bits(1);
+        let root = [7; HASH_LEN];
         let begin = |purpose| ledger.begin(blob, 0, Epoch::new(1), purpose).unwrap();
         let prepare = |sequence| ledger.prepare(sequence, root).unwrap();
         let original = begin(Purpose::Store);

@@ -80,7 +80,8 @@ impl Memory {
 fn allocated_bytes() -> Option<u64> {
     let text = fs::read_to_string("/proc/self/statm").ok()?;
     let mut pages = text.split(' ').skip(1).map(str::parse::<u64>);
-    let (resident, of_files) = (pages.next()?.ok()?, pages.next()?.ok()?);
+    let resident = pages.next()?.ok()?;
+    let of_files = pages.next()?.ok()?;
     Some(resident.saturating_sub(of_files) * u64::try_from(rustix::param::page_size()).ok()?)
 }
 

@@ -237,8 +237,10 @@ impl Header {
             return None;
         }
         bytes.advance(4);
-        let (version, kind) = (bytes.get_u8(), RecordKind::from_code(bytes.get_u8())?);
-        let (shard, hash_id) = (bytes.get_u8(), bytes.get_u8());
+        let version = bytes.get_u8();
+        let kind = RecordKind::from_code(bytes.get_u8())?;
+        let shard = bytes.get_u8();
+        let hash_id = bytes.get_u8();
         let header = Self {
             kind,
             shard,
@@ -249,7 +251,8 @@ impl Header {
             sequence: bytes.get_u64_le(),
             segment: bytes.get_u32_le(),
         };
-        let (frames, zero) = (bytes.get_u16_le(), bytes.get_u16_le());
+        let frames = bytes.get_u16_le();
+        let zero = bytes.get_u16_le();
         let is_complete = !kind.is_cell() || (1..=CELL_LEN_MAX).contains(&header.data_len());
         let is_format = version == VERSION && hash_id == HASH_ID && zero == 0 && is_complete;
         (is_format && usize::from(frames) == header.frame_count()).then(|| UnverifiedHeader {

@@ -330,7 +330,8 @@ impl<'a> Recovery<'a> {
             let Some(tail) = self.segments.get(&number) else {
                 continue;
             };
-            let (from, len) = (tail.from, tail.len);
+            let from = tail.from;
+            let len = tail.len;
             if from == len {
                 continue;
             }
@@ -350,7 +351,8 @@ impl<'a> Recovery<'a> {
                 from,
                 verify_from,
             };
-            let (disk, seed) = (self.disk, self.seed);
+            let disk = self.disk;
+            let seed = self.seed;
             let mut completed = Vec::new();
             let summary = scan(disk, seed, range, |record| {
                 completed.extend(self.add_record(range, record));

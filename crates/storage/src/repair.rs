@@ -177,7 +177,9 @@ impl Repair {
         mut writer: ShardWriter,
     ) -> Result<(u64, Duration), RebuildError> {
         let disk = &order.disk;
-        let (mut root, mut len, mut synced_len) = (ShardRoot::new(), 0, 0);
+        let mut root = ShardRoot::new();
+        let mut len = 0;
+        let mut synced_len = 0;
         for stripe in 0..order.stripe_count {
             let due = sources.resume_at().saturating_duration_since(timer_now());
             take_pause(due).await;

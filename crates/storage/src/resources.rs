@@ -108,11 +108,9 @@ mod tests {
         let mut config = StorageConfig::new(vec!["disk".into(); 4]);
         assert_eq!(sizes(&config, 256 << 20, 1, 1024), [2, 3, 128, 32]);
         assert_eq!(sizes(&config, 64 << 30, 64, 480_000), [512, 8, 4128, 1032]);
-        (
-            config.index_cache_bytes,
-            config.disk_threads,
-            config.open_files,
-        ) = (8 << 20, 16, 500);
+        config.index_cache_bytes = 8 << 20;
+        config.disk_threads = 16;
+        config.open_files = 500;
         assert_eq!(sizes(&config, 64 << 30, 64, 480_000), [1, 16, 400, 100]);
         assert_eq!(sizes(&config, 64 << 30, 64, 1024), [1, 16, 128, 32]);
     }

@@ -233,7 +233,8 @@ impl Window<'_> {
                 // The unreadable block may lie in data that is not needed, so read only the needed bytes.
                 // The page cache would fail for the whole page, which has up to 16 blocks on arm64.
                 Err(error) if is_unreadable(&error) => {
-                    (self.has_failed, self.read_len) = (true, WINDOW_LEN);
+                    self.has_failed = true;
+                    self.read_len = WINDOW_LEN;
                     self.bypass_cache();
                     self.read(at, len)?
                 }

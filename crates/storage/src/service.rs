@@ -195,7 +195,8 @@ impl proto::storage_server::Storage for StorageService {
     ) -> Result<Response<Self::ReadShardStream>, Status> {
         let request = request.into_inner();
         let shards = self.shards(&request.disk)?;
-        let (blob, shard) = (blob(&request.blob)?, shard_index(request.shard)?);
+        let blob = blob(&request.blob)?;
+        let shard = shard_index(request.shard)?;
         if request.slices.len() > SLICES_MAX {
             return Err(Status::invalid_argument("too many slices"));
         }
@@ -228,7 +229,8 @@ impl proto::storage_server::Storage for StorageService {
             .map_err(|error| read_status(&error))?;
         let answers = stream::iter(slices)
             .map(move |slice| {
-                let (shards, located) = (Arc::clone(&shards), located.clone());
+                let shards = Arc::clone(&shards);
+                let located = located.clone();
                 async move {
                     shards.record_client_use();
                     read_response(shards.read(located, slice).await)
@@ -276,7 +278,8 @@ impl proto::storage_server::Storage for StorageService {
             .by_placement_group
             .then(|| PlacementGroupId::new(request.placement_group));
         let pages = stream::try_unfold(Some(after), move |state| {
-            let (shards, skipped) = (Arc::clone(&shards), request.skipped_groups.clone());
+            let shards = Arc::clone(&shards);
+            let skipped = request.skipped_groups.clone();
             async move {
                 let Some(after) = state else {
                     return Ok(None);
@@ -303,7 +306,8 @@ impl proto::storage_server::Storage for StorageService {
         request: Request<proto::DigestShardsRequest>,
     ) -> Result<Response<proto::DigestShardsResponse>, Status> {
         let request = request.into_inner();
-        let (shards, mut selections) = (self.shards(&request.disk)?, Vec::new());
+        let shards = self.shards(&request.disk)?;
+        let mut selections = Vec::new();
         for selection in &request.selections {
             selections.push(Selection {
                 recent_from: blob(&selection.recent_from)?,
@@ -375,7 +379,8 @@ async fn next(
 }
 
 fn begin(shards: &Arc<Shards>, header: &proto::ShardHeader) -> Result<ShardWriter, Status> {
-    let (blob, shard) = (blob(&header.blob)?, shard_index(header.shard)?);
+    let blob = blob(&header.blob)?;
+    let shard = shard_index(header.shard)?;
     shards
         .begin(blob, shard, Epoch::new(header.epoch))
         .map_err(|error| write_status(&error))

@@ -376,7 +376,8 @@ impl Shards {
             .expect("there is at least one writer");
         for batch in blobs.chunks(REMOVAL_BLOBS_MAX) {
             if batch.len() >= PREFETCH_BLOBS_MIN {
-                let (core, blobs) = (Arc::clone(&self.core), batch.to_vec());
+                let core = Arc::clone(&self.core);
+                let blobs = batch.to_vec();
                 let prefetching = self.threads.run(move || core.prefetch_rows(blobs));
                 prefetching.await.map_err(OutOfService::from)?;
             }

@@ -350,7 +350,8 @@ impl Storage {
     }
 
     fn start_collecting(&self, slot: &Arc<DiskSlot>) {
-        let (slot, disks) = (Arc::clone(slot), Arc::clone(&self.disks));
+        let slot = Arc::clone(slot);
+        let disks = Arc::clone(&self.disks);
         self.tasks.spawn_essential("disk-collect", async move {
             loop {
                 tokio::time::sleep(COLLECT_INTERVAL).await;

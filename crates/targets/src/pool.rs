@@ -57,7 +57,8 @@ impl Pool {
     pub(crate) fn new(receiver: Receiver) -> Self {
         let mut limits = Limits::of(receiver.kind, &receiver.settings);
         if receiver.guard.is_some() {
-            (limits.queues, limits.connections) = (USER_CONNECTIONS_MAX, USER_CONNECTIONS_MAX);
+            limits.queues = USER_CONNECTIONS_MAX;
+            limits.connections = USER_CONNECTIONS_MAX;
         }
         Self {
             permits: Semaphore::new(limits.connections),
@@ -153,7 +154,8 @@ impl Pool {
     }
 
     async fn connect_to(&self, address: &Address) -> Result<PooledConnection, String> {
-        let (settings, has_tls) = (self.receiver.settings.clone(), address.has_tls);
+        let settings = self.receiver.settings.clone();
+        let has_tls = address.has_tls;
         let reading = threads::spawn_blocking(move || Credentials::read(&settings, has_tls));
         let credentials = in_time(async { Ok(reading.await??) }).await;
         let credentials = credentials.map_err(|failure| describe(&failure, None))?;
@@ -174,7 +176,8 @@ impl Pool {
     }
 
     fn take_idle(&self) -> Option<PooledConnection> {
-        let (mut idle, now) = (self.idle.lock(), timer_now());
+        let mut idle = self.idle.lock();
+        let now = timer_now();
         idle.retain(|pooled| now < pooled.expiry && pooled.connection.is_open());
         idle.pop()
     }

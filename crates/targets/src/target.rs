@@ -211,7 +211,8 @@ fn divide(messages: &[Message], count: usize) -> Vec<Queue<'_>> {
 
 /// Returns the longest prefix that fits into one batch, and at least one message.
 pub(crate) fn first_batch<'a>(messages: &'a [&'a Message], limits: &Limits) -> &'a [&'a Message] {
-    let (mut bytes, mut keys) = (0, HashSet::new());
+    let mut bytes = 0;
+    let mut keys = HashSet::new();
     let fitting = messages.iter().take(limits.messages).take_while(|message| {
         bytes += message.key.len() + message.body.len();
         bytes <= limits.bytes

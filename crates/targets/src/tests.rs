@@ -62,7 +62,8 @@ impl Hook {
             address: listener.local_addr().unwrap(),
             requests: Arc::default(),
         };
-        let (tasks, serving) = (Tasks::new(), hook.clone());
+        let tasks = Tasks::new();
+        let serving = hook.clone();
         tasks.clone().spawn("listener", async move {
             while let Ok((stream, _)) = listener.accept().await {
                 let hook = serving.clone();
@@ -138,7 +139,8 @@ async fn messages_arrive_once_and_in_order_per_key() {
 #[tokio::test]
 async fn rejected_message_ends_the_prefix_and_is_retried_alone() {
     let hook = Hook::start().await;
-    let (target, mut messages) = (hook.target(""), numbered(100, 10));
+    let target = hook.target("");
+    let mut messages = numbered(100, 10);
     messages[55].body = "reject".into();
     let delivery = target.send(&messages).await;
     assert_eq!(delivery.acknowledged, 55);
@@ -179,7 +181,8 @@ async fn batch_merges_events_and_joins_other_messages_as_lines() {
 
 #[tokio::test]
 async fn token_is_read_again_after_a_failure() {
-    let (hook, file) = (Hook::start().await, tempfile::NamedTempFile::new().unwrap());
+    let hook = Hook::start().await;
+    let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, "first").unwrap();
     let target = hook.target(&format!("token_file={}", file.path().display()));
     for (token, expected) in [("old\n", "Bearer old"), ("Splunk new", "Splunk new")] {
@@ -193,7 +196,8 @@ async fn token_is_read_again_after_a_failure() {
 
 #[tokio::test]
 async fn webhook_of_a_user_reaches_only_allowed_networks() {
-    let (hook, messages) = (Hook::start().await, numbered(1, 1));
+    let hook = Hook::start().await;
+    let messages = numbered(1, 1);
     let url = format!("http://me:p%40ss@{}", hook.address);
     let closed = Target::guarded_webhook(&url, AddressGuard::default(), None).unwrap();
     let error = closed.send(&messages).await.error.unwrap();
@@ -235,7 +239,8 @@ fn batch_respects_the_limits_of_its_protocol() {
         (Kind::Sqs, large(90_000), 2),
         (Kind::Sqs, large(300_000), 1),
     ] {
-        let (messages, limits) = (Vec::from_iter(&messages), Limits::of(kind, &settings("")));
+        let messages = Vec::from_iter(&messages);
+        let limits = Limits::of(kind, &settings(""));
         assert_eq!(first_batch(&messages, &limits).len(), expected, "{kind}");
     }
 }

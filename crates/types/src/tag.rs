@@ -127,7 +127,8 @@ mod tests {
             Err(TagsError::TooMany { most: 10 })
         );
         assert!(Tags::new(numbered(50), Tags::MAX_PER_BUCKET).is_ok());
-        let (key, value) = ("é".repeat(128), "→".repeat(256));
+        let key = "é".repeat(128);
+        let value = "→".repeat(256);
         assert!(Tags::of_object(pairs(&[(&key, &value)])).is_ok());
         for (key, value, error) in [
             ("", "", TagsError::KeyLength),

@@ -144,7 +144,8 @@ impl<'a> Round<'a> {
 
     /// Removes the orphans that a disk has of placement groups which no longer exist.
     async fn clear_removed_groups(&self, disk: DiskId) -> Result<(), CollectError> {
-        let (layout, mut after) = (self.workers.topology.current(), None);
+        let layout = self.workers.topology.current();
+        let mut after = None;
         let is_removed = |blob: &BlobId| layout.placement_group(blob.placement_group()).is_none();
         loop {
             let page = self

@@ -122,7 +122,8 @@ impl Converter {
     /// Runs rounds until the future is dropped.
     pub fn run(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let (mut fallback, mut retiring) = (Pass::default(), Pass::default());
+            let mut fallback = Pass::default();
+            let mut retiring = Pass::default();
             let mut backoff = BACKOFF;
             let mut has_maintenance = false;
             loop {
@@ -279,7 +280,8 @@ impl Converter {
             };
         }
         if job.state == ConversionState::Done {
-            let (blobs, failed) = (job.converted.blobs, job.failed.blobs);
+            let blobs = job.converted.blobs;
+            let failed = job.failed.blobs;
             tracing::info!(bucket = job.bucket, blobs, failed, "finished a conversion");
             journal.current = None;
             journal.finished.push(job);
@@ -296,7 +298,8 @@ impl Converter {
         from: BlobId,
         job: &mut Conversion,
     ) -> Result<Option<BlobId>, QueryError> {
-        let (blobs, deadline) = (Blobs::new(self.meta.clone()), self.now() + ROUND_INTERVAL);
+        let blobs = Blobs::new(self.meta.clone());
+        let deadline = self.now() + ROUND_INTERVAL;
         let mut next = job.count_page(&blobs, layout, from).await?;
         while let Some(from) = next
             && self.now() < deadline
@@ -319,7 +322,8 @@ impl Converter {
         let layout = destinations.layout();
         let is_selected =
             |group: &PlacementGroup| is_source(group) && destinations.may_have_due(group);
-        let (mut next, mut deadline) = (Some(from), None);
+        let mut next = Some(from);
+        let mut deadline = None;
         // The search for the next blob has its own time, so that the last blob ends the work without a rest.
         let mut search_deadline = self.now() + ROUND_INTERVAL;
         while let Some(from) = next
@@ -354,8 +358,11 @@ impl Converter {
         end: Duration,
         job: &mut Conversion,
     ) -> Option<(RoundResult, BlobId)> {
-        let (mut running, mut results, mut stop) = (FuturesUnordered::new(), BTreeMap::new(), None);
-        let (mut is_stalled, mut note) = (false, None);
+        let mut running = FuturesUnordered::new();
+        let mut results = BTreeMap::new();
+        let mut stop = None;
+        let mut is_stalled = false;
+        let mut note = None;
         for entry in entries {
             while running.len() >= BLOBS_PER_NODE * self.recoder.node_count()
                 && let Some((blob, (entry, result))) = running.next().await
@@ -381,7 +388,8 @@ impl Converter {
                 break;
             }
             running.push(async move {
-                let (extent, class) = (&entry.extent, entry.storage_class);
+                let extent = &entry.extent;
+                let class = entry.storage_class;
                 let result = self.recoder.recode(extent, class, None).await;
                 ((extent.blob, class), (entry, result))
             });
@@ -424,7 +432,8 @@ impl Converter {
             }
             Err(error) => error,
         };
-        let (blob, reason) = (entry.extent.blob, &error as &dyn Error);
+        let blob = entry.extent.blob;
+        let reason = &error as &dyn Error;
         let causes = std::iter::successors(Some(reason), |&cause| cause.source());
         let causes: Vec<String> = causes.map(ToString::to_string).collect();
         job.note = causes.join(": ").chars().take(MAX_NOTE_LEN).collect();

@@ -77,7 +77,8 @@ impl Decisions {
         census: &Census,
         now: Duration,
     ) -> Vec<MaintenanceMutation> {
-        let (disks, absences) = (&self.disks, &self.absences);
+        let disks = &self.disks;
+        let absences = &self.absences;
         absences.record(&layout.topology().maintenance.conditions, now);
         let situation = Situation {
             layout,
@@ -98,7 +99,8 @@ impl Decisions {
         has_lost_shards: bool,
         now: Duration,
     ) -> Vec<MaintenanceMutation> {
-        let (disks, absences) = (&self.disks, &self.absences);
+        let disks = &self.disks;
+        let absences = &self.absences;
         let situation = Situation {
             layout,
             disks,
@@ -135,7 +137,8 @@ impl<'a> Situation<'a> {
     ///
     /// Cost: linear in the disks and in the affected groups.
     pub(crate) fn groups_with_leaving_members(self) -> Vec<&'a PlacementGroup> {
-        let (layout, mut ids) = (self.layout, BTreeSet::new());
+        let layout = self.layout;
+        let mut ids = BTreeSet::new();
         let maintenance = &layout.topology().maintenance;
         for condition in maintenance
             .conditions
@@ -172,7 +175,8 @@ impl<'a> Situation<'a> {
         groups: &[&'a PlacementGroup],
         census: Option<&Census>,
     ) -> (Vec<MaintenanceMutation>, Vec<(&'a PlacementGroup, NoPlace)>) {
-        let (mut openings, mut blocked) = (Vec::new(), Vec::new());
+        let mut openings = Vec::new();
+        let mut blocked = Vec::new();
         if groups.is_empty() {
             return (openings, blocked);
         }

@@ -101,9 +101,11 @@ impl DiskStates {
 
     /// Returns the changes of health that the last reports call for, and the replaced disks that hold nothing.
     pub(crate) fn due_changes(&self, layout: &Layout) -> (Vec<MaintenanceMutation>, Vec<DiskId>) {
-        let (mut changes, mut unused) = (Vec::new(), Vec::new());
+        let mut changes = Vec::new();
+        let mut unused = Vec::new();
         for (disk, (health, reason)) in &self.findings.borrow().verdicts {
-            let (disk, health) = (*disk, *health);
+            let disk = *disk;
+            let health = *health;
             if layout.disk(disk).is_none() {
                 continue;
             }
@@ -219,7 +221,8 @@ async fn query_nodes(term: &Term<'_>) {
         };
         // Queries that are still open continue in the next round.
         let _ = tokio::time::timeout(ROUND_TIMEOUT, replies).await;
-        let (layout, now) = (term.topology.current(), term.now());
+        let layout = term.topology.current();
+        let now = term.now();
         term.disks.update(&layout, &mut reports, term.absences, now);
     }
 }
@@ -248,7 +251,8 @@ async fn commit(term: &Term<'_>, replaced_nodes: Vec<NodeId>) -> Result<(), Step
             reason,
         } = change
         {
-            let (node, health) = (node_name(*disk), health.name());
+            let node = node_name(*disk);
+            let health = health.name();
             tracing::info!(%disk, node, health, reason, "health of a disk has changed");
         }
     };

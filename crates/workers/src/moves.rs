@@ -54,7 +54,8 @@ pub(crate) async fn run(term: &Term<'_>) {
                     .set_obstacles(&term.topology.current(), Vec::new());
                 return Ok(());
             }
-            let (started, epoch) = (term.now(), term.topology.current().topology().epoch);
+            let started = term.now();
+            let epoch = term.topology.current().topology().epoch;
             replace_leaving_members(term, &mut losses).await?;
             mark_filled_groups(term, &mut marked_at).await?;
             rebalancer.run_round(term).await?;
@@ -96,7 +97,8 @@ async fn replace_leaving_members(term: &Term<'_>, losses: &mut Losses) -> Result
         let layout = term.topology.current();
         let awaits_disk = has_unreported_disk(term, &layout);
         let situation = term.situation(&layout);
-        let (mut groups, mut blocked) = (Vec::new(), Vec::new());
+        let mut groups = Vec::new();
+        let mut blocked = Vec::new();
         let leaving = situation.groups_with_leaving_members();
         losses.keep_only(&leaving);
         for group in leaving {

@@ -146,7 +146,8 @@ impl Recoder {
 
     /// Pauses a node. Of the blobs that fail together, only the first is logged.
     fn record_failure(&self, node: NodeId, error: &str) {
-        let (mut loads, now) = (self.loads.lock(), self.now());
+        let mut loads = self.loads.lock();
+        let now = self.now();
         let load = loads.entry(node).or_default();
         if load.resume_at <= now {
             tracing::warn!(%node, %error, "another node failed to re-encode a blob");
@@ -181,7 +182,8 @@ impl Recoder {
     }
 
     fn available(&self, loads: &BTreeMap<NodeId, NodeLoad>) -> Vec<NodeId> {
-        let (layout, now) = (self.topology.current(), self.now());
+        let layout = self.topology.current();
+        let now = self.now();
         let nodes = layout.topology().meta_nodes.iter().map(|node| node.id);
         nodes
             .filter(|node| loads.get(node).is_none_or(|load| load.resume_at <= now))

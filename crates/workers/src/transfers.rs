@@ -130,7 +130,8 @@ impl Transfers {
         class: StorageClass,
     ) -> Result<Prepared, TransferError> {
         let moving = async {
-            let (version, layout) = (self.load(target).await?, self.topology.current());
+            let version = self.load(target).await?;
+            let layout = self.topology.current();
             if version.archive.is_none() {
                 if let Some(tier) = layout.tier_of(class) {
                     return self.archive(target, &version, class, tier).await;
@@ -199,7 +200,8 @@ impl Transfers {
         if let TransferError::Tier(error) = &error {
             self.tiers.count_failure(error);
         }
-        let (bucket_id, key) = (target.bucket.get(), target.key.as_str());
+        let bucket_id = target.bucket.get();
+        let key = target.key.as_str();
         let reason = &error as &dyn Error;
         tracing::warn!(
             operation,

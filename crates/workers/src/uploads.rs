@@ -83,12 +83,11 @@ impl UploadExpiry {
 
     /// Visits the buckets of a group that have open uploads.
     async fn search_group(&self, group: GroupId) -> Result<(), QueryError> {
-        let (buckets, schedule) = (
-            Buckets::new(self.meta.clone()),
-            Schedule::new(self.meta.clone()),
-        );
+        let buckets = Buckets::new(self.meta.clone());
+        let schedule = Schedule::new(self.meta.clone());
         let uploads = Uploads::new(buckets.clone());
-        let (mut after, mut deadlines) = (BucketId::new(0), Deadlines::new());
+        let mut after = BucketId::new(0);
+        let mut deadlines = Deadlines::new();
         while let Some(id) = schedule.bucket_with_uploads(group, after).await? {
             after = id;
             let bucket = match buckets.directory_entry_by_id(id).await {
@@ -168,7 +167,8 @@ impl UploadExpiry {
             Err(MutateError::Refused(Refusal::NoSuchUpload)) => return Ok(()),
             aborted => aborted?,
         };
-        let (bucket, key) = (bucket.name.as_str(), upload.key.as_str());
+        let bucket = bucket.name.as_str();
+        let key = upload.key.as_str();
         tracing::info!(bucket, key, "aborted a forgotten upload");
         let aborted = self
             .metrics

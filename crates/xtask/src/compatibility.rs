@@ -89,7 +89,9 @@ impl<'a> Compatibility<'a> {
 
     /// Formats the numbers of passed, failed and skipped tests as one sentence.
     pub fn headline(&self) -> String {
-        let (mut passed, mut failed, mut skipped) = (0_usize, 0_usize, 0_usize);
+        let mut passed = 0_usize;
+        let mut failed = 0_usize;
+        let mut skipped = 0_usize;
         for row in &self.rows {
             match row.own {
                 Own::Pass => passed += 1,

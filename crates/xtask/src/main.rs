@@ -58,10 +58,8 @@ fn run_tidy(root: &Path) -> Result<ExitCode, Box<dyn Error>> {
 
 fn run_docs(root: &Path) -> Result<ExitCode, Box<dyn Error>> {
     let read = |file: &str| fs::read_to_string(root.join(file));
-    let (published, results) = (
-        read(compatibility::PUBLISHED)?,
-        read(compatibility::RESULTS)?,
-    );
+    let published = read(compatibility::PUBLISHED)?;
+    let results = read(compatibility::RESULTS)?;
     let results = Compatibility::read(&published, &results).ok_or_else(|| {
         format!(
             "{} or {} is not a table of test results",

@@ -71,7 +71,8 @@ impl Counters {
     /// `operations` operations and transferred `bytes` bytes of object data.
     pub(crate) fn between(before: &Scrape, after: &Scrape, operations: u64, bytes: u64) -> Self {
         let increase = |name, labels: &[_]| after.sum(name, labels) - before.sum(name, labels);
-        let (operations, bytes) = (as_float(operations.max(1)), as_float(bytes));
+        let operations = as_float(operations.max(1));
+        let bytes = as_float(bytes);
         let per_operation = |value: f64| value / operations;
         let per_byte = |value: f64| (bytes > 0.0).then(|| value / bytes);
         let syncs = [DISK_SYNCS, LOG_SYNCS, WATERMARK_SYNCS];

@@ -122,7 +122,8 @@ impl Variant {
         plan: Plan,
         received: &mut watch::Receiver<u64>,
     ) -> Result<(), Failure> {
-        let (before, workload) = (*received.borrow(), self.workload.clone());
+        let before = *received.borrow();
+        let workload = self.workload.clone();
         let round = drive(plan, move |index| {
             let workload = workload.clone();
             async move { workload.perform(index).await }

@@ -118,12 +118,15 @@ impl ExpiringBucket {
         let rule = prefix_rule(&format!("{EXPIRING_LEN}/"), EXPIRE_NOW);
         let sent = self.client.send(put_rules(&self.name, &[rule])).await;
         expect(sent, 200).map_err(failed("set the lifecycle rule"))?;
-        let (mut tally, mut left, mut deadline) = (Tally::new(), self.count, STALL_TIMEOUT);
+        let mut tally = Tally::new();
+        let mut left = self.count;
+        let mut deadline = STALL_TIMEOUT;
         while left > 0 {
             tally.add(self.read_and_write().await);
             let now_left = self.check_counters()?;
             if now_left < left {
-                (left, deadline) = (now_left, tally.elapsed + STALL_TIMEOUT);
+                left = now_left;
+                deadline = tally.elapsed + STALL_TIMEOUT;
             } else if tally.elapsed > deadline {
                 return Err(Failure::Check(format!("{left} objects do not expire")));
             }
@@ -144,10 +147,13 @@ impl ExpiringBucket {
             rate: None,
             limit: Limit::Time(CHECK_INTERVAL),
         };
-        let (client, name) = (self.client.clone(), self.name.clone());
+        let client = self.client.clone();
+        let name = self.name.clone();
         let body = Pattern::of("live", 0, LIVE_LEN).bytes();
         drive(plan, move |index| {
-            let (client, name, body) = (client.clone(), name.clone(), body.clone());
+            let client = client.clone();
+            let name = name.clone();
+            let body = body.clone();
             async move {
                 let key = live_key(pseudo_random(index) % LIVE_COUNT);
                 let sent = match index % 2 {

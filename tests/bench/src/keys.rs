@@ -79,9 +79,11 @@ async fn write(
         limit: Limit::Count(args.count),
     };
     let before = target.scrape();
-    let (client, name) = (target.client().clone(), bucket.to_owned());
+    let client = target.client().clone();
+    let name = bucket.to_owned();
     let tally = drive(plan, move |index| {
-        let (client, name) = (client.clone(), name.clone());
+        let client = client.clone();
+        let name = name.clone();
         async move {
             let put = Request::key("PUT", &name, &key(0, index, per_prefix));
             expect(client.send(put).await, 200)?;
@@ -110,9 +112,12 @@ async fn list(target: &Target, bucket: &str, pages: u64, name: &str, page: Page)
         limit: Limit::Count(pages),
     };
     let before = target.scrape();
-    let (client, bucket) = (target.client().clone(), bucket.to_owned());
+    let client = target.client().clone();
+    let bucket = bucket.to_owned();
     let tally = drive(plan, move |_| {
-        let (client, bucket, page) = (client.clone(), bucket.clone(), page.clone());
+        let client = client.clone();
+        let bucket = bucket.clone();
+        let page = page.clone();
         async move { one_page(&client, &bucket, &page).await }
     })
     .await;

@@ -115,7 +115,9 @@ async fn closed_loop<Work, Running>(
     let issued = Arc::new(AtomicU64::new(0));
     let mut clients = JoinSet::new();
     for _ in 0..plan.clients {
-        let (issued, tally, work) = (Arc::clone(&issued), Arc::clone(tally), work.clone());
+        let issued = Arc::clone(&issued);
+        let tally = Arc::clone(tally);
+        let work = work.clone();
         clients.spawn(async move {
             loop {
                 let index = issued.fetch_add(1, Ordering::Relaxed);
@@ -154,7 +156,8 @@ async fn open_loop<Work, Running>(
         tokio::time::sleep_until(due.into()).await;
         let permit = Arc::clone(&in_flight).acquire_owned().await;
         let permit = permit.expect("never closed");
-        let (tally, operation) = (Arc::clone(tally), work(index));
+        let tally = Arc::clone(tally);
+        let operation = work(index);
         let due_time = due;
         running.spawn(async move {
             let outcome = operation.await;

@@ -70,7 +70,8 @@ enum Failure {
 }
 
 async fn perform(args: Args) -> Result<(), Failure> {
-    let (json, target) = (args.json, args.target);
+    let json = args.json;
+    let target = args.target;
     let reports = match args.command {
         Command::Run(run) => run::perform(&target, &run).await?,
         Command::Suite(suite) => suite::perform(&target, &suite).await?,

@@ -52,7 +52,9 @@ async fn measure_new_servers(
     args: &StartArgs,
     store: Store,
 ) -> Result<[Report; 3], Failure> {
-    let (mut from_start, mut from_port, mut resets) = (Tally::new(), Tally::new(), Tally::new());
+    let mut from_start = Tally::new();
+    let mut from_port = Tally::new();
+    let mut resets = Tally::new();
     let mut idle_mib = Vec::new();
     for round in 0..args.rounds {
         let (_scratch, options) = new_server_options(target, store, round);
@@ -117,7 +119,8 @@ fn reset(options: &Options) -> Result<Duration, Failure> {
     if (200..300).contains(&response.status) {
         Ok(took)
     } else {
-        let (status, text) = (response.status, response.text());
+        let status = response.status;
+        let text = response.text();
         Err(Failure::Check(format!("reset the store: {status} {text}")))
     }
 }

@@ -228,9 +228,12 @@ pub(crate) async fn remove_bucket(client: &S3Client, bucket: &str) -> Result<(),
         rate: None,
         limit: Limit::Count(u64::try_from(keys.len()).unwrap_or(u64::MAX)),
     };
-    let (deleter, name) = (client.clone(), bucket.to_owned());
+    let deleter = client.clone();
+    let name = bucket.to_owned();
     let tally = drive(plan, move |index| {
-        let (client, name, keys) = (deleter.clone(), name.clone(), Arc::clone(&keys));
+        let client = deleter.clone();
+        let name = name.clone();
+        let keys = Arc::clone(&keys);
         async move {
             let key = usize::try_from(index).ok().and_then(|at| keys.get(at));
             let key = key.ok_or("no such key")?;

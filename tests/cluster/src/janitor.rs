@@ -56,7 +56,8 @@ mod tests {
                 .arg(path.join("config"));
             sleeper.process_group(0).spawn().unwrap()
         };
-        let (mut inside, mut outside) = (start(&directory), start(&neighbour));
+        let mut inside = start(&directory);
+        let mut outside = start(&neighbour);
         drop(Janitor::over(&directory));
         assert!(!inside.wait().unwrap().success());
         assert!(outside.try_wait().unwrap().is_none());

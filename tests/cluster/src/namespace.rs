@@ -173,7 +173,8 @@ pub fn isolate(description: &Description, name: &str) -> Isolation {
 /// If `iptables` rejects a rule, or a name is unknown.
 pub fn separate(description: &Description, name: &str, others: &[String]) -> Isolation {
     let rule = |from: &str, to: &str| {
-        let (group, port) = (group_of(from), description.process(to).address.port());
+        let group = group_of(from);
+        let port = description.process(to).address.port();
         format!("OUTPUT -p tcp -m connmark --mark {group} -m multiport --ports {port} -j DROP")
     };
     let rules = others
@@ -188,7 +189,8 @@ pub fn separate(description: &Description, name: &str, others: &[String]) -> Iso
 /// # Panics
 /// If `iptables` rejects a rule, or no process has this name.
 pub fn drop_incoming(description: &Description, name: &str) -> Isolation {
-    let (group, port) = (group_of(name), description.process(name).address.port());
+    let group = group_of(name);
+    let port = description.process(name).address.port();
     Isolation::insert(&[
         format!("OUTPUT -p tcp --dport {port} -j DROP"),
         format!("OUTPUT -p tcp -m connmark --mark {group} -m conntrack --ctdir REPLY -j DROP"),
@@ -272,9 +274,11 @@ mod tests {
         namespace.run(|| {
             mark_connections(3);
             let listen = || TcpListener::bind("127.0.0.1:0").unwrap();
-            let (meta, storage) = (listen(), listen());
+            let meta = listen();
+            let storage = listen();
             let port = |listener: &TcpListener| listener.local_addr().unwrap().port();
-            let (meta_port, storage_port) = (port(&meta), port(&storage));
+            let meta_port = port(&meta);
+            let storage_port = port(&storage);
             let process = |name: &str, role: &str, port: u16| {
                 format!(
                     r#"{{"name": "{name}", "role": "{role}", "pid": null, "address": "127.0.0.1:{port}", "admin": "127.0.0.1:1",

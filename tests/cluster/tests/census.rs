@@ -12,7 +12,8 @@ const OBJECTS: u64 = 6;
 fn forecast_of_a_loss_equals_the_census_after_it() {
     let size = ["--meta=1", "--gateways=1", "--storage=3", "--profile=2+1"];
     let cluster = start_cluster("census", &size);
-    let (runtime, client) = (runtime(), first_client(&cluster));
+    let runtime = runtime();
+    let client = first_client(&cluster);
     let buckets = create_buckets(&runtime, &cluster, "census", 2);
     for (number, bucket) in (0..OBJECTS).zip(buckets.iter().cycle()) {
         let put = runtime.block_on(client.put(bucket, &number.to_string(), vec![7; 50_000].into()));

@@ -95,7 +95,8 @@ fn objects_of_a_fallback_pool_move_to_the_write_pool_once_it_is_whole() {
     let cluster = start_cluster("fallback", &arguments);
     let client = first_client(&cluster);
     let bucket = create_buckets(&runtime, &cluster, "fallback", 1).remove(0);
-    let (away, holders) = (["storage-1", "storage-2"], ["storage-3", "storage-4"]);
+    let away = ["storage-1", "storage-2"];
+    let holders = ["storage-3", "storage-4"];
     cluster.kill(&away);
     cluster.wait_for_status("two nodes are down", |status| status.nodes_in("down") == 2);
     put_all(&runtime, &client, &bucket);

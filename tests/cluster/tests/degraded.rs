@@ -65,7 +65,8 @@ fn requests_wait_for_restarting_storage_nodes() {
     let bucket = create_buckets(&runtime, &cluster, "restart", 1).remove(0);
     let nodes = cluster.description().names(Role::Storage);
     // One object has a single stripe, the other has several.
-    let (old, new) = (object(8), object(9));
+    let old = object(8);
+    let new = object(9);
     let client = first_client(&cluster);
     let put = runtime.block_on(client.put(&bucket, "old", old.bytes()));
     assert_eq!(put.unwrap().status, 200);
@@ -75,7 +76,8 @@ fn requests_wait_for_restarting_storage_nodes() {
         .clients()
         .into_iter()
         .map(|client| {
-            let (bucket, body) = (bucket.clone(), new.bytes());
+            let bucket = bucket.clone();
+            let body = new.bytes();
             runtime.spawn(async move {
                 let put = client.put(&bucket, "new", body);
                 tokio::join!(client.get(&bucket, "old"), put)
@@ -85,7 +87,8 @@ fn requests_wait_for_restarting_storage_nodes() {
     cluster.control("start", &nodes);
     for responses in waiting {
         let (get, put) = runtime.block_on(responses).unwrap();
-        let (get, put) = (get.unwrap(), put.unwrap());
+        let get = get.unwrap();
+        let put = put.unwrap();
         assert_eq!(get.status, 200, "{}", get.text());
         assert_eq!(old.check(0, &get.body), Ok(()));
         assert_eq!(put.status, 200, "{}", put.text());

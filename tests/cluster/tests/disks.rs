@@ -85,7 +85,8 @@ fn added_disk_outlasts_a_restart_and_removed_disk_stays_out() {
     assert!(cluster.admin_stdout(&dry_run).contains("as a new disk"));
     assert_eq!(fs::read_dir(&new).unwrap().count(), 0);
     let add = || serde_json::from_str::<Value>(&cluster.admin_stdout(&add)).unwrap();
-    let (first, second) = (add(), add());
+    let first = add();
+    let second = add();
     assert!(first["is_new"] == true && second["is_new"] == false);
     assert_eq!(first["disk"], second["disk"]);
     restart(&cluster, "storage-1");

@@ -145,7 +145,8 @@ fn blob_that_is_committed_after_its_move_is_on_the_new_disk() {
     // A blob has at most 16,384 stripes, which makes 1 MiB with these cells.
     let small_blobs = ["--profile=1+0", "--meta=1", "--set=pool.cell_len_bytes=64"];
     let cluster = start("late-commit", 1, &small_blobs);
-    let (runtime, client) = (runtime(), first_client(&cluster));
+    let runtime = runtime();
+    let client = first_client(&cluster);
     let bucket = create_buckets(&runtime, &cluster, "late-commit", 1).remove(0);
     let body = Pattern::of("late", 0, STORED_MIB + 2).bytes();
     let request = Request::key("PUT", &bucket, "late").body(body.clone());
@@ -216,7 +217,8 @@ fn wait_for(cluster: &Cluster, what: &str, holds: impl Fn(&Value) -> bool) -> Va
 }
 
 fn is_whole(status: &Value) -> bool {
-    let (census, repair) = (&status["census"], &status["repair"]);
+    let census = &status["census"];
+    let repair = &status["repair"];
     census["under_replicated_versions"] == 0
         && census["is_outdated"] == false
         && repair["open_moves"] == 0
@@ -253,16 +255,19 @@ fn object(number: u64) -> Pattern {
 }
 
 fn write(cluster: &Cluster, bucket: &str, numbers: std::ops::Range<u64>) {
-    let (runtime, client) = (runtime(), first_client(cluster));
+    let runtime = runtime();
+    let client = first_client(cluster);
     for number in numbers {
-        let (key, body) = (number.to_string(), object(number).bytes());
+        let key = number.to_string();
+        let body = object(number).bytes();
         let put = runtime.block_on(client.put(bucket, &key, body)).unwrap();
         assert_eq!(put.status, 200, "{number}: {}", put.text());
     }
 }
 
 fn check(cluster: &Cluster, bucket: &str) {
-    let (runtime, client) = (runtime(), first_client(cluster));
+    let runtime = runtime();
+    let client = first_client(cluster);
     for number in 0..OBJECTS {
         let get = runtime.block_on(client.get(bucket, &number.to_string()));
         let get = get.unwrap();

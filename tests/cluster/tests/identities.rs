@@ -142,7 +142,8 @@ fn name_is_created_once_by_concurrent_requests_to_two_gateways() {
         let mut responses = thread::scope(|scope| {
             let requests = [(0, "user"), (1, "user"), (0, "USER"), (1, "User")];
             let running = requests.map(|(gateway, name)| {
-                let (root, name) = (&roots[gateway], format!("{name}-{round}"));
+                let root = &roots[gateway];
+                let name = format!("{name}-{round}");
                 scope.spawn(move || root.iam("CreateUser", &[("UserName", &name)]))
             });
             running.map(|request| request.join().unwrap())

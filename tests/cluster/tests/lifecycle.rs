@@ -21,7 +21,8 @@ fn expiry_is_finished_by_the_successor_of_a_killed_leader() {
     let client = first_client(&cluster);
     let bucket = &create_buckets(&runtime, &cluster, "expiry", 1).remove(0);
     let put = |key: String| {
-        let (client, bucket) = (client.clone(), bucket.clone());
+        let client = client.clone();
+        let bucket = bucket.clone();
         async move {
             let response = client.put(&bucket, &key, "body".into()).await.unwrap();
             assert_eq!(response.status, 200, "{}", response.text());
@@ -76,7 +77,8 @@ fn leader_whose_clock_jumps_ahead_expires_nothing_early() {
             .map(|(name, path)| (name.to_owned(), path.display().to_string()))
             .into()
     });
-    let (runtime, client) = (runtime(), first_client(&cluster));
+    let runtime = runtime();
+    let client = first_client(&cluster);
     let buckets = create_buckets(&runtime, &cluster, "clock", 8);
     let rules = [("soon", 1), ("later", 3600)]
         .map(|(prefix, days)| prefix_rule(prefix, &expire_after(days)));

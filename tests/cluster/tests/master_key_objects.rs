@@ -12,7 +12,8 @@ const SMALL: [&str; 4] = ["--meta=1", "--storage=1", "--gateways=2", "--profile=
 
 #[test]
 fn encryption_begins_when_all_gateways_have_the_master_key_and_follows_its_rotation() {
-    let (cluster, runtime) = (start_cluster("shared-key", &SMALL), runtime());
+    let cluster = start_cluster("shared-key", &SMALL);
+    let runtime = runtime();
     let config = cluster.description().process("gateway-2").config.clone();
     let with_key = fs::read_to_string(&config).unwrap();
     let without_key = with_key.replace("master_key_file", "#");
@@ -60,7 +61,8 @@ fn encryption_begins_when_all_gateways_have_the_master_key_and_follows_its_rotat
     assert!(wait::until(TIMEOUT, is_put_encrypted));
     let rotated = cluster.admin_stdout(&["key", "rotate", "default"]);
     assert!(rotated.contains("resealed 1 data key"), "{rotated}");
-    let (file, new_key) = (cluster.directory().join("master.key"), "0f".repeat(32));
+    let file = cluster.directory().join("master.key");
+    let new_key = "0f".repeat(32);
     let both = format!("{new_key}\n{}", fs::read_to_string(&file).unwrap());
     fs::write(&file, both).unwrap();
     wait_for_json(&cluster, "the old key seals nothing", |status| {

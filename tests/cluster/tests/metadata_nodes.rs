@@ -30,7 +30,8 @@ fn root_leader(cluster: &Cluster) -> String {
 /// Writes and reads an object in each bucket, without retries.
 #[track_caller]
 fn assert_serves(cluster: &Cluster, buckets: &[String]) {
-    let (runtime, client) = (runtime(), first_client(cluster));
+    let runtime = runtime();
+    let client = first_client(cluster);
     for bucket in buckets {
         let put = client.put(bucket, "key", Bytes::from_static(b"content"));
         let put = runtime.block_on(put).unwrap();
@@ -90,7 +91,8 @@ fn moved_group_has_only_the_chosen_voters_until_one_of_them_is_removed() {
     let user = SdkUser::start(&runtime, &cluster, "gateway-1");
     let voters = |group| cluster.status().group(group).unwrap().voters.clone();
     let move_to = |nodes: &[&str]| cluster.admin_stdout(&[&["move-group", "1"], nodes].concat());
-    let (all, chosen) = (voters(0), ["meta-3", "meta-4", "meta-5"]);
+    let all = voters(0);
+    let chosen = ["meta-3", "meta-4", "meta-5"];
     for (command, reason) in [
         ("1 meta-3 meta-4 meta-4", "at least 3 different"),
         ("0 meta-3 meta-4 meta-5", "all metadata nodes vote"),
@@ -204,7 +206,8 @@ fn majority_replaces_a_leader_that_reaches_only_one_follower() {
             vec![("CLUSTER_EXEC".to_owned(), wrapper)]
         });
         let buckets = create_buckets(&runtime(), &cluster, "partial", DATA_GROUPS);
-        let (leader, description) = (root_leader(&cluster), cluster.description());
+        let leader = root_leader(&cluster);
+        let description = cluster.description();
         cluster.admin_stdout(&["transfer-leader", "1", &leader]);
         let mut followers = description.names(Role::Meta);
         followers.retain(|name| *name != leader);
@@ -249,7 +252,8 @@ fn slow_disk_warnings(cluster: &Cluster) -> usize {
 #[test]
 fn disks_slower_than_the_election_timeout_cause_a_warning() {
     let (cluster, buckets) = with_slow_disks(&[]);
-    let (runtime, client) = (runtime(), first_client(&cluster));
+    let runtime = runtime();
+    let client = first_client(&cluster);
 
     let has_warned = wait::until(TIMEOUT, || {
         runtime

@@ -20,7 +20,8 @@ fn other_gateway_continues_at_the_cursor_of_a_killed_one() {
         &format!("--set=events.targets.hook.url={}", hook.url),
     ];
     let cluster = start_cluster("notifications", &arguments);
-    let (roots, mut expected) = (cluster.roots(), Vec::new());
+    let roots = cluster.roots();
+    let mut expected = Vec::new();
     let mut write = |through: &[Caller]| {
         for (root, key) in through.iter().cycle().zip(["a", "b", "c"].repeat(4)) {
             root.send(Request::key("PUT", "bucket", key)).ok();

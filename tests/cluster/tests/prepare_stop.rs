@@ -22,7 +22,8 @@ fn storage_nodes_take_turns_and_get_no_new_shards() {
         &[&SMALL[..], &["--profile", "2+2"]].concat(),
     );
     let bucket = create_buckets(&runtime, &cluster, "stop", 1).swap_remove(0);
-    let (client, body) = (first_client(&cluster), vec![7; 100_000]);
+    let client = first_client(&cluster);
+    let body = vec![7; 100_000];
 
     let (first, (second, waiting)) = race(&cluster, ["storage-1", "storage-2"]);
     let written = || {

@@ -75,7 +75,8 @@ fn gateways_share_the_rate_of_a_bucket_before_and_after_an_election() {
     let is_admitted = |root: &Caller| root.send(Request::new("HEAD", "/photos")).status == 200;
     // The requests need the full token bucket and three more seconds. With a rate per gateway, one would do.
     let check_rate = |rate: usize| {
-        let (start, mut admitted) = (Instant::now(), 0);
+        let start = Instant::now();
+        let mut admitted = 0;
         assert!(wait::until(TIMEOUT, || {
             let callers = roots.iter().cycle().take(rate);
             admitted += callers.filter(|root| is_admitted(root)).count();

@@ -48,8 +48,10 @@ fn conditional_create_by_64_writers_has_one_winner() {
     let mut rng = Rng::from_environment("races");
     let runtime = runtime();
     let cluster = start_cluster("races", &STANDARD_CLUSTER);
-    let (clients, buckets) = (cluster.clients(), race_buckets(&runtime, &cluster));
-    let (mut conflicts, started) = (0, Instant::now());
+    let clients = cluster.clients();
+    let buckets = race_buckets(&runtime, &cluster);
+    let mut conflicts = 0;
+    let started = Instant::now();
     for round in 0..rounds() {
         let race = race(&buckets, round, &mut rng);
         let results = runtime.block_on(race.run(&clients));
@@ -90,7 +92,8 @@ fn conditional_create_has_one_winner_while_leaders_and_gateways_are_killed() {
     let mut rng = Rng::from_environment("races with kills");
     let runtime = runtime();
     let cluster = start_cluster("race-deaths", &STANDARD_CLUSTER);
-    let (clients, buckets) = (cluster.clients(), race_buckets(&runtime, &cluster));
+    let clients = cluster.clients();
+    let buckets = race_buckets(&runtime, &cluster);
     let counter = Counter::start(&runtime, &buckets[0], &clients, COUNTERS);
     let background_races = BackgroundRaces::start(&runtime, &clients, &buckets, rng.fork());
 
@@ -191,7 +194,8 @@ impl BackgroundRaces {
             over: Mutex::default(),
         });
         let running = Arc::clone(&shared);
-        let (clients, buckets) = (clients.to_vec(), buckets.to_vec());
+        let clients = clients.to_vec();
+        let buckets = buckets.to_vec();
         let task = runtime.spawn(async move {
             for round in 0.. {
                 if running.stops.load(Ordering::Relaxed) {

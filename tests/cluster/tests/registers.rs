@@ -109,12 +109,14 @@ impl Registers {
             violations: Mutex::default(),
         });
         let writers = (0..count).map(|number| {
-            let (shared, rng) = (Arc::clone(&shared), rng.fork());
+            let shared = Arc::clone(&shared);
+            let rng = rng.fork();
             runtime.spawn(async move { shared.write(number, rng).await })
         });
         let mut tasks: Vec<_> = writers.collect();
         tasks.extend((0..readers).map(|_| {
-            let (shared, rng) = (Arc::clone(&shared), rng.fork());
+            let shared = Arc::clone(&shared);
+            let rng = rng.fork();
             runtime.spawn(async move { shared.read(rng).await })
         }));
         Self { shared, tasks }

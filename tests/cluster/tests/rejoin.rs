@@ -57,7 +57,8 @@ fn wiped_metadata_node_rejoins_by_snapshots_despite_kills() {
     let mut after = before.clone();
     cluster.kill(&[&victim]);
     wipe(&cluster, &victim);
-    let (mut interrupted, mut attempts) = (0, 0);
+    let mut interrupted = 0;
+    let mut attempts = 0;
     while interrupted < short_or_full(3, 10) {
         attempts += 1;
         assert!(

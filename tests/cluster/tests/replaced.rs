@@ -132,7 +132,8 @@ fn wait_until_rebuilt(cluster: &Cluster) {
 }
 
 fn write_objects(cluster: &Cluster, buckets: &[String]) {
-    let (runtime, client) = (runtime(), first_client(cluster));
+    let runtime = runtime();
+    let client = first_client(cluster);
     for (number, bucket) in (0..OBJECTS).zip(buckets.iter().cycle()) {
         let put = runtime.block_on(client.put(bucket, &number.to_string(), vec![7; 50_000].into()));
         assert_eq!(put.unwrap().status, 200);

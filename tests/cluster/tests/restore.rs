@@ -24,8 +24,10 @@ const LENS: [u64; 2] = [2 * KIB, 100 * KIB];
 
 #[test]
 fn lost_majority_is_restored_from_a_directory_and_then_from_one_replica() {
-    let (runtime, scratch) = (runtime(), Scratch::new("backup-directory"));
-    let (place, away) = (scratch.path().join("place"), scratch.path().join("away"));
+    let runtime = runtime();
+    let scratch = Scratch::new("backup-directory");
+    let place = scratch.path().join("place");
+    let away = scratch.path().join("away");
     fs::create_dir(&place).unwrap();
     let cluster = start("restore", &[format!("backup.url={}", place.display())]);
     let mut kept = write(&runtime, &cluster, "in-snapshot");
@@ -143,8 +145,10 @@ fn disks_alone_restore_all_metadata_after_an_election_a_drain_and_the_loss_of_a_
 
 #[test]
 fn objects_that_were_converted_or_drained_while_the_backup_was_away_survive_a_restore() {
-    let (runtime, scratch) = (runtime(), Scratch::new("backup-away"));
-    let (place, away) = (scratch.path().join("place"), scratch.path().join("away"));
+    let runtime = runtime();
+    let scratch = Scratch::new("backup-away");
+    let place = scratch.path().join("place");
+    let away = scratch.path().join("away");
     fs::create_dir(&place).unwrap();
     let url = format!("--set=backup.url={}", place.display());
     let arguments = [
@@ -218,7 +222,8 @@ fn objects_that_were_converted_or_drained_while_the_backup_was_away_survive_a_re
 
 #[test]
 fn groups_that_were_added_while_a_node_was_down_get_the_new_buckets_and_are_restored() {
-    let (runtime, place) = (runtime(), Scratch::new("added-groups"));
+    let runtime = runtime();
+    let place = Scratch::new("added-groups");
     let cluster = start(
         "add-groups",
         &[format!("backup.url={}", place.path().display())],
@@ -297,7 +302,8 @@ fn status_warns_until_the_first_backup_exists() {
 
 #[test]
 fn backup_in_a_bucket_outlasts_an_outage_longer_than_the_log() {
-    let (runtime, scratch) = (runtime(), Scratch::new("backup-bucket"));
+    let runtime = runtime();
+    let scratch = Scratch::new("backup-bucket");
     let issued = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     let file = |name: &str, content: &str| {
         let path = scratch.path().join(name);
@@ -360,7 +366,8 @@ fn backup_in_a_bucket_outlasts_an_outage_longer_than_the_log() {
 
 #[test]
 fn flipped_bits_are_found_in_a_table_by_the_scrub_and_in_the_backup_by_a_trial_restore() {
-    let (runtime, scratch) = (runtime(), Scratch::new("backup-damage"));
+    let runtime = runtime();
+    let scratch = Scratch::new("backup-damage");
     let cluster = start(
         "meta-scrub",
         &[format!("backup.url={}", scratch.path().display())],
@@ -426,7 +433,8 @@ fn flipped_bits_are_found_in_a_table_by_the_scrub_and_in_the_backup_by_a_trial_r
 
 #[test]
 fn old_snapshots_expire_and_a_damaged_log_is_restored_only_with_consent() {
-    let (runtime, scratch) = (runtime(), Scratch::new("backup-loss"));
+    let runtime = runtime();
+    let scratch = Scratch::new("backup-loss");
     let url = format!("backup.url={}", scratch.path().display());
     let cluster = start("accept-loss", &[url, "backup.retention=0".to_owned()]);
     let in_folder = |folder: &str| {
@@ -492,10 +500,8 @@ fn come_up(cluster: &Cluster) {
 
 /// Creates a bucket in each data group with objects of both `LENS`, and returns the buckets.
 fn write(runtime: &Runtime, cluster: &Cluster, label: &str) -> Vec<String> {
-    let (buckets, client) = (
-        create_buckets(runtime, cluster, label, 2),
-        first_client(cluster),
-    );
+    let buckets = create_buckets(runtime, cluster, label, 2);
+    let client = first_client(cluster);
     for bucket in &buckets {
         for (key, len) in LENS.into_iter().enumerate() {
             let body = Pattern::of(bucket, 0, len).bytes();

@@ -30,7 +30,8 @@ impl SdkUser {
         let description = cluster.description();
         let client = sdk::client(&description, description.process(gateway));
         let bucket = format!("sdk-{gateway}");
-        let (stops, requests) = (Arc::<AtomicBool>::default(), Arc::<AtomicU64>::default());
+        let stops = Arc::<AtomicBool>::default();
+        let requests = Arc::<AtomicU64>::default();
         let task = runtime.spawn(work(
             client,
             bucket,

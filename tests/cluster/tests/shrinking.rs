@@ -142,7 +142,8 @@ fn start(label: &str, nodes: &str, profile: &str) -> Cluster {
 }
 
 fn write_objects(cluster: &Cluster, count: u32, len: u64) {
-    let (runtime, client) = (runtime(), first_client(cluster));
+    let runtime = runtime();
+    let client = first_client(cluster);
     let bucket = create_buckets(&runtime, cluster, "objects", 1).swap_remove(0);
     for number in 0..count {
         let body = vec![7; usize::try_from(len).unwrap()];

@@ -75,7 +75,8 @@ fn class_stays_on_its_nodes_through_an_outage_growth_and_a_drain() {
 
 #[test]
 fn next_leader_restores_and_deletes_what_its_predecessor_has_archived() {
-    let (runtime, scratch) = (runtime(), Scratch::new("class-remote"));
+    let runtime = runtime();
+    let scratch = Scratch::new("class-remote");
     let tier = Server::start(&Options::new(&scratch, scratch.disks(1)));
     runtime
         .block_on(tier.client().create_bucket("cold"))

@@ -116,11 +116,10 @@ fn kill_storage(cluster: &Cluster, traffic: &Traffic, rng: &mut Rng) -> Vec<Stri
 /// killed one.
 fn kill_gateway_in_upload(runtime: &Runtime, cluster: &Cluster, traffic: &Traffic) {
     let description = cluster.description();
-    let (victim, other) = (
-        description.process("gateway-1"),
-        description.process("gateway-2"),
-    );
-    let (killed_client, client) = (description.client(victim), description.client(other));
+    let victim = description.process("gateway-1");
+    let other = description.process("gateway-2");
+    let killed_client = description.client(victim);
+    let client = description.client(other);
     let bucket = create_buckets(runtime, cluster, "interrupted", 1).remove(0);
     let old = Pattern::of("old", 1, 5 * MIB);
     let put = runtime.block_on(client.put(&bucket, "overwritten", old.bytes()));

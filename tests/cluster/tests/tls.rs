@@ -103,13 +103,12 @@ fn wait_for_log(cluster: &Cluster, name: &str, text: &str) {
 
 #[test]
 fn certificates_and_their_ca_are_exchanged_under_load_without_a_failed_request() {
-    let (mut rng, runtime) = (Rng::from_environment("tls"), runtime());
+    let mut rng = Rng::from_environment("tls");
+    let runtime = runtime();
     let size = ["--meta=3", "--storage=3", "--gateways=1", "--profile=2+1"];
     let cluster = start_cluster("tls", &size);
-    let (old, new) = (
-        cluster.directory().join("ca"),
-        cluster.directory().join("new-ca"),
-    );
+    let old = cluster.directory().join("ca");
+    let new = cluster.directory().join("new-ca");
     let issue_all = |directory: &Path| {
         exchange(&cluster, |process, out| {
             issue(directory, &role(process), &process.name, out);
@@ -192,10 +191,8 @@ fn plain_cluster_moves_to_tls_and_mistakes_are_explained() {
     );
 
     cluster.control("stop", &["storage-1"]);
-    let (own, foreign) = (
-        cluster.directory().join("ca"),
-        cluster.directory().join("foreign"),
-    );
+    let own = cluster.directory().join("ca");
+    let foreign = cluster.directory().join("foreign");
     let out = files(&cluster, &storage);
     let assert_no_start = |reason: &str| {
         let message = cluster

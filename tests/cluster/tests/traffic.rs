@@ -122,7 +122,8 @@ impl Traffic {
     /// Waits until `count` more operations are acknowledged. Returns the time until the first of them.
     #[track_caller]
     pub(crate) fn wait_for_operations(&self, count: u64) -> Duration {
-        let (started, from) = (Instant::now(), self.done());
+        let started = Instant::now();
+        let from = self.done();
         let first = wait::until(TIMEOUT, || self.done() > from);
         let latency = started.elapsed();
         let served = first && wait::until(TIMEOUT, || self.done() >= from + count);

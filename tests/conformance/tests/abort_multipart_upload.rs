@@ -37,10 +37,8 @@ async fn aborted_upload_and_its_parts_no_longer_exist() {
 async fn abort_keeps_other_uploads_and_object_of_the_key() {
     let bucket = Bucket::create().await;
     bucket.put("key", b"object".to_vec()).await;
-    let (one, two) = (
-        bucket.create_upload("key").await,
-        bucket.create_upload("key").await,
-    );
+    let one = bucket.create_upload("key").await;
+    let two = bucket.create_upload("key").await;
     let part = bucket.put_part("key", &two, 1, content("2", 1_000)).await;
     let abort = bucket.abort_multipart_upload("key").upload_id(one);
     abort.send().await.unwrap();

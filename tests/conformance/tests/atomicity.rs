@@ -23,9 +23,11 @@ async fn readers_during_overwrites_get_complete_versions_in_order() {
     bucket.put("key", Pattern::of("key", 0, LEN).bytes()).await;
     let readers: Vec<_> = (0..3)
         .map(|_| {
-            let (client, name) = (bucket.client().clone(), bucket.name().to_owned());
+            let client = bucket.client().clone();
+            let name = bucket.name().to_owned();
             tokio::spawn(async move {
-                let (mut newest, mut reads) = (0, 0);
+                let mut newest = 0;
+                let mut reads = 0;
                 while newest < VERSIONS - 1 {
                     let get = client.get_object().bucket(&name).key("key");
                     let body = get.send().await.unwrap().body.collect().await.unwrap();

@@ -8,7 +8,8 @@ use cairn_dev_tests::xml;
 #[tokio::test]
 async fn sdk_reads_empty_configurations() {
     let bucket = Bucket::create().await;
-    let (client, name) = (bucket.client(), bucket.name());
+    let client = bucket.client();
+    let name = bucket.name();
     let get = client.get_bucket_notification_configuration().bucket(name);
     assert_eq!(get.send().await.unwrap().queue_configurations, None);
     let list = client.list_bucket_analytics_configurations();

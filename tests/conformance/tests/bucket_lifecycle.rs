@@ -70,7 +70,8 @@ fn sdk_rules() -> Vec<LifecycleRule> {
 #[tokio::test]
 async fn rules_are_returned_as_written_until_deleted() {
     let bucket = Bucket::create().await;
-    let (client, name) = (bucket.client(), bucket.name());
+    let client = bucket.client();
+    let name = bucket.name();
     let get = || client.get_bucket_lifecycle_configuration().bucket(name);
     let rules = BucketLifecycleConfiguration::builder().set_rules(Some(sdk_rules()));
     let minimum = Some(TransitionDefaultMinimumObjectSize::VariesByStorageClass);

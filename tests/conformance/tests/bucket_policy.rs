@@ -95,7 +95,8 @@ fn policy_is_returned_byte_for_byte_until_deleted() {
 
 #[test]
 fn invalid_policy_is_rejected_and_keeps_old_policy() {
-    let (bucket, other) = (Bucket::create_blocking(), Bucket::create_blocking());
+    let bucket = Bucket::create_blocking();
+    let other = Bucket::create_blocking();
     let kept = [allow(&bucket, "s3:GetObject", "/*")];
     set(&bucket, &kept);
     for bad in [
@@ -341,7 +342,8 @@ fn delete_objects_authorizes_each_key_separately() {
 
 #[test]
 fn copy_needs_read_permission_for_source() {
-    let (from, to) = (Bucket::create_blocking(), Bucket::create_blocking());
+    let from = Bucket::create_blocking();
+    let to = Bucket::create_blocking();
     for name in ["public/a", "private/a"] {
         put(&from, name);
     }

@@ -190,7 +190,8 @@ fn two_checksums_or_unknown_algorithm_are_rejected() {
 fn checksum_is_returned_on_request_but_not_for_ranges() {
     let endpoint = endpoint();
     let bucket = Bucket::create_blocking();
-    let (body, name) = (content("key", 1_000), "x-amz-checksum-crc32c");
+    let body = content("key", 1_000);
+    let name = "x-amz-checksum-crc32c";
     let value = Algorithm::Crc32c.value(&body);
     let put = Request::key("PUT", bucket.name(), "key").body(body);
     assert_eq!(
@@ -304,7 +305,8 @@ fn completion_with_wrong_object_checksum_is_rejected() {
         .header("x-amz-checksum-type", "FULL_OBJECT");
     let created = endpoint.exchange(create);
     let upload = cairn_dev_tests::xml::text(&created.body, "UploadId").unwrap();
-    let (body, header) = (content("1", 100), Algorithm::Crc64Nvme.header());
+    let body = content("1", 100);
+    let header = Algorithm::Crc64Nvme.header();
     let put = Request::key("PUT", bucket.name(), "key")
         .query("partNumber", "1")
         .query("uploadId", &upload)

@@ -174,15 +174,18 @@ async fn old_object_is_readable_until_upload_is_completed() {
 #[tokio::test]
 async fn concurrent_completion_and_abort_have_one_winner() {
     let bucket = Bucket::create().await;
-    let (mut completed_rounds, mut aborted_rounds) = (0, 0);
+    let mut completed_rounds = 0;
+    let mut aborted_rounds = 0;
     for round in 0..20 {
         let upload = bucket.create_upload("key").await;
         let body = content(&format!("{round}"), 50_000);
         let part = bucket.put_part("key", &upload, 1, body.clone()).await;
         let completing = complete(&bucket, &upload, vec![part]).send();
         let aborting = bucket.abort_multipart_upload("key").upload_id(&upload);
-        let (completing, aborting) = (tokio::spawn(completing), tokio::spawn(aborting.send()));
-        let (completion, aborted) = (completing.await.unwrap(), aborting.await.unwrap());
+        let completing = tokio::spawn(completing);
+        let aborting = tokio::spawn(aborting.send());
+        let completion = completing.await.unwrap();
+        let aborted = aborting.await.unwrap();
         match (completion, aborted) {
             (Ok(_), aborted) => {
                 completed_rounds += 1;

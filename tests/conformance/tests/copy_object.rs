@@ -16,7 +16,8 @@ fn copy(from: &Bucket, key: &str, to: &Bucket, copied: &str) -> CopyObjectFluent
 
 #[tokio::test]
 async fn copies_within_and_between_buckets_have_exact_bytes() {
-    let (one, two) = (Bucket::create().await, Bucket::create().await);
+    let one = Bucket::create().await;
+    let two = Bucket::create().await;
     for len in [0, 1, 16_384, 16_385, 1_048_577, 10_000_000] {
         let body = content("source", len);
         let put = one.put("source", body.clone()).await;

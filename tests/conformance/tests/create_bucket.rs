@@ -5,7 +5,8 @@ use cairn_conformance::{
 
 #[tokio::test]
 async fn create_bucket_returns_location_of_existing_bucket() {
-    let (client, name) = (sdk_client(), unique_name());
+    let client = sdk_client();
+    let name = unique_name();
     let created = client.create_bucket().bucket(&name).send().await.unwrap();
     assert_eq!(created.location(), Some(format!("/{name}").as_str()));
     client.head_bucket().bucket(&name).send().await.unwrap();
@@ -74,7 +75,8 @@ async fn longest_and_dotted_bucket_names_are_accepted() {
 
 #[tokio::test]
 async fn unknown_location_constraint_is_rejected() {
-    let (client, name) = (sdk_client(), unique_name());
+    let client = sdk_client();
+    let name = unique_name();
     let nowhere = CreateBucketConfiguration::builder()
         .location_constraint(BucketLocationConstraint::from("nowhere-9"))
         .build();

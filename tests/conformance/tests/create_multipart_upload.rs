@@ -4,10 +4,8 @@ use cairn_conformance::{Bucket, completed_upload};
 async fn new_upload_has_unique_id_and_keeps_object() {
     let bucket = Bucket::create().await;
     bucket.put("key", b"old".to_vec()).await;
-    let (one, two) = (
-        bucket.create_upload("key").await,
-        bucket.create_upload("key").await,
-    );
+    let one = bucket.create_upload("key").await;
+    let two = bucket.create_upload("key").await;
     assert_ne!(one, two);
     assert!(!one.is_empty());
     assert_eq!(bucket.get("key").await, b"old");

@@ -2,7 +2,8 @@ use cairn_conformance::{Bucket, assert_refused, sdk_client, unique_name};
 
 #[tokio::test]
 async fn name_of_deleted_bucket_can_be_used_again() {
-    let (client, name) = (sdk_client(), unique_name());
+    let client = sdk_client();
+    let name = unique_name();
     client.create_bucket().bucket(&name).send().await.unwrap();
     client.delete_bucket().bucket(&name).send().await.unwrap();
     let head = client.head_bucket().bucket(&name).send().await;
@@ -24,7 +25,8 @@ async fn delete_of_non_empty_bucket_is_rejected() {
 
 #[tokio::test]
 async fn emptied_bucket_can_be_deleted() {
-    let (client, name) = (sdk_client(), unique_name());
+    let client = sdk_client();
+    let name = unique_name();
     client.create_bucket().bucket(&name).send().await.unwrap();
     for key in ["a", "b/c"] {
         let put = client.put_object().bucket(&name).key(key);
@@ -37,7 +39,8 @@ async fn emptied_bucket_can_be_deleted() {
 
 #[tokio::test]
 async fn bucket_with_open_uploads_can_be_deleted() {
-    let (client, name) = (sdk_client(), unique_name());
+    let client = sdk_client();
+    let name = unique_name();
     client.create_bucket().bucket(&name).send().await.unwrap();
     let create = client.create_multipart_upload().bucket(&name).key("key");
     let upload = create.send().await.unwrap().upload_id.unwrap();
@@ -55,7 +58,8 @@ async fn bucket_with_open_uploads_can_be_deleted() {
 
 #[tokio::test]
 async fn put_into_deleted_bucket_returns_no_such_bucket() {
-    let (client, name) = (sdk_client(), unique_name());
+    let client = sdk_client();
+    let name = unique_name();
     client.create_bucket().bucket(&name).send().await.unwrap();
     client.delete_bucket().bucket(&name).send().await.unwrap();
     let put = client.put_object().bucket(&name).key("key");

@@ -38,10 +38,13 @@ fn conditions_apply_alone_and_combined() {
     let object = object();
     let bare = object.etag.trim_matches('"').to_owned();
     let several = format!("\"x\", {}", object.etag);
-    let (etag, now) = (object.etag.as_str(), object.modified.as_str());
+    let etag = object.etag.as_str();
+    let now = object.modified.as_str();
     let old = SigningTime::now().shifted(-86_400).http_date();
-    let (matches, none) = ("if-match", "if-none-match");
-    let (since, unchanged) = ("if-modified-since", "if-unmodified-since");
+    let matches = "if-match";
+    let none = "if-none-match";
+    let since = "if-modified-since";
+    let unchanged = "if-unmodified-since";
     let cases: &[(&[(&str, &str)], u16)] = &[
         (&[(matches, etag)], 200),
         (&[(matches, &bare)], 200),

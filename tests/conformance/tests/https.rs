@@ -161,7 +161,8 @@ impl HttpsServer {
 async fn read_response_parts(
     response: http::Response<hyper::body::Incoming>,
 ) -> (http::Version, u16, Bytes) {
-    let (version, status) = (response.version(), response.status().as_u16());
+    let version = response.version();
+    let status = response.status().as_u16();
     let body = response.into_body().collect().await.unwrap().to_bytes();
     (version, status, body)
 }

@@ -28,7 +28,8 @@ async fn buckets_are_listed_in_order_with_constant_creation_date() {
 
 #[tokio::test]
 async fn deleted_bucket_is_not_listed() {
-    let (client, name) = (sdk_client(), unique_name());
+    let client = sdk_client();
+    let name = unique_name();
     client.create_bucket().bucket(&name).send().await.unwrap();
     client.delete_bucket().bucket(&name).send().await.unwrap();
     let list = client.list_buckets().send().await.unwrap();

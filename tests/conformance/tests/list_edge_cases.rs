@@ -24,7 +24,8 @@ fn list(bucket: &Bucket, query: &[(&str, &str)]) -> Request {
 /// pair in `markers` names a response element and the query parameter that passes its value to the next
 /// request.
 fn names(first: &Request, markers: &[(&str, &str)]) -> Vec<String> {
-    let (mut names, mut request) = (Vec::new(), first.clone());
+    let mut names = Vec::new();
+    let mut request = first.clone();
     for _ in 0..20 {
         let page = endpoint().exchange(request.query("encoding-type", "url"));
         assert_eq!(page.status, 200, "{}", page.text());

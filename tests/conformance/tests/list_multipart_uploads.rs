@@ -61,20 +61,24 @@ async fn pages_contain_all_uploads_once() {
     let keys = ["a", "a", "a", "b", "c/1", "c/1", "d"];
     let (bucket, uploads) = bucket_with(&keys).await;
     for max_uploads in [1, 2, 3, 7, 8] {
-        let (mut found, mut key, mut upload) = (Vec::new(), None, None);
+        let mut found = Vec::new();
+        let mut key = None;
+        let mut upload = None;
         loop {
             let list = bucket.list_multipart_uploads();
             let list = list.max_uploads(max_uploads).set_key_marker(key);
             let page = list.set_upload_id_marker(upload).send().await.unwrap();
             assert!(page.uploads().len() <= usize::try_from(max_uploads).unwrap());
             found.extend(page.uploads().iter().map(|upload| {
-                let (key, id) = (upload.key().unwrap(), upload.upload_id().unwrap());
+                let key = upload.key().unwrap();
+                let id = upload.upload_id().unwrap();
                 (key.to_owned(), id.to_owned())
             }));
             if page.is_truncated() == Some(false) {
                 break;
             }
-            (key, upload) = (page.next_key_marker, page.next_upload_id_marker);
+            key = page.next_key_marker;
+            upload = page.next_upload_id_marker;
             assert!(key.is_some());
         }
         assert_eq!(found, uploads, "{max_uploads}");

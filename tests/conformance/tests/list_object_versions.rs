@@ -53,7 +53,8 @@ async fn pages_of_any_size_contain_every_version_once() {
     let rows = write_versions(&bucket).await;
     for size in [1, 2, 3, 5, 11, 12, 13] {
         let mut seen = Vec::new();
-        let (mut key, mut version) = (None, None);
+        let mut key = None;
+        let mut version = None;
         loop {
             let list = bucket.list_object_versions();
             let list = list.max_keys(size).set_key_marker(key.clone());
@@ -67,7 +68,8 @@ async fn pages_of_any_size_contain_every_version_once() {
                 assert_eq!(page.next_key_marker(), None);
                 break;
             }
-            (key, version) = (page.next_key_marker, page.next_version_id_marker);
+            key = page.next_key_marker;
+            version = page.next_version_id_marker;
         }
         seen.sort_by_key(|row| rows.iter().position(|known| known == row));
         assert_eq!(seen, rows, "pages of {size}");

@@ -15,7 +15,8 @@ async fn pages_are_continued_with_last_key_as_marker() {
     let all = ["a", "b/1", "b/2", "c", "d/1", "e"];
     let bucket = bucket_with(&all).await;
     for max_keys in 1..=6 {
-        let (mut keys, mut marker) = (Vec::new(), String::new());
+        let mut keys = Vec::new();
+        let mut marker = String::new();
         loop {
             let list = bucket.list_objects().max_keys(max_keys).marker(&marker);
             let page = list.send().await.unwrap();
@@ -39,7 +40,8 @@ async fn pages_are_continued_with_last_key_as_marker() {
 async fn next_marker_with_delimiter_may_be_common_prefix() {
     let bucket = bucket_with(&["a", "b/1", "b/2", "c", "d/1", "e"]).await;
     for max_keys in 1..=5 {
-        let (mut names, mut marker) = (Vec::new(), None);
+        let mut names = Vec::new();
+        let mut marker = None;
         loop {
             let list = bucket.list_objects();
             let list = list.delimiter("/").max_keys(max_keys).set_marker(marker);

@@ -18,7 +18,8 @@ async fn pages(
     start_after: Option<&str>,
     max_keys: i32,
 ) -> (Vec<String>, Vec<String>) {
-    let (mut keys, mut prefixes) = (Vec::new(), Vec::new());
+    let mut keys = Vec::new();
+    let mut prefixes = Vec::new();
     let mut token = None;
     loop {
         let list = bucket.list_objects_v2().prefix(prefix).max_keys(max_keys);
@@ -54,7 +55,8 @@ fn expected(
     delimiter: Option<&str>,
     start_after: &str,
 ) -> (Vec<String>, Vec<String>) {
-    let (mut plain, mut common) = (BTreeSet::new(), BTreeSet::new());
+    let mut plain = BTreeSet::new();
+    let mut common = BTreeSet::new();
     for key in keys {
         let Some(rest) = key.strip_prefix(prefix).filter(|_| *key > start_after) else {
             continue;

@@ -46,7 +46,8 @@ async fn pages_contain_all_parts_once() {
         bucket.put_part("key", &upload, number, b"x".to_vec()).await;
     }
     for max_parts in [1, 2, 3, 7, 8] {
-        let (mut found, mut marker) = (Vec::new(), None);
+        let mut found = Vec::new();
+        let mut marker = None;
         loop {
             let list = bucket
                 .list_parts("key")

@@ -231,7 +231,8 @@ async fn completed_upload_creates_new_version() {
 
 #[tokio::test]
 async fn copy_reads_requested_source_version_and_returns_its_id() {
-    let (bucket, plain) = (Bucket::versioned().await, Bucket::create().await);
+    let bucket = Bucket::versioned().await;
+    let plain = Bucket::create().await;
     let first = put(&bucket, "a?b&c", b"first").await;
     let second = put(&bucket, "a?b&c", b"second").await;
     for (version, body) in [

@@ -99,7 +99,8 @@ async fn concurrent_conditional_increments_lose_no_update() {
     bucket.put("counter", b"0".to_vec()).await;
     let counters: Vec<_> = (0..4)
         .map(|_| {
-            let (client, name) = (bucket.client().clone(), bucket.name().to_owned());
+            let client = bucket.client().clone();
+            let name = bucket.name().to_owned();
             tokio::spawn(async move {
                 let mut counted = 0_u32;
                 while counted < 10 {

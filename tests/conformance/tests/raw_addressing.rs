@@ -40,7 +40,8 @@ fn host_selects_bucket_for_each_domain_with_or_without_port() {
 
 #[test]
 fn path_is_key_when_host_names_bucket() {
-    let (bucket, other) = (Bucket::create_blocking(), Bucket::create_blocking());
+    let bucket = Bucket::create_blocking();
+    let other = Bucket::create_blocking();
     let host = format!("{}.s3.localhost", bucket.name());
     let path = format!("/{}/key", other.name());
     assert_eq!(

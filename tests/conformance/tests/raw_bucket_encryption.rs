@@ -39,10 +39,12 @@ fn put_around(
 #[test]
 fn default_applies_to_all_writes_until_it_is_deleted() {
     for (dialect, bucket) in buckets_of_both_dialects() {
-        let (bucket, name) = (&bucket, bucket.name());
+        let bucket = &bucket;
+        let name = bucket.name();
         let put = || object("PUT", bucket).body("body");
         let assert_unconfigured = || {
-            let (stored, get) = (succeed(bucket, put()), configuration("GET", name));
+            let stored = succeed(bucket, put());
+            let get = configuration("GET", name);
             if dialect == Dialect::Aws {
                 Sse::S3.assert_reported(&stored);
                 assert_eq!(element(&succeed(bucket, get), "SSEAlgorithm"), "AES256");
@@ -75,7 +77,8 @@ fn default_applies_to_all_writes_until_it_is_deleted() {
 
 #[test]
 fn object_gets_the_default_that_holds_at_its_commit() {
-    let (bucket, endpoint) = (&Bucket::create_blocking(), endpoint());
+    let bucket = &Bucket::create_blocking();
+    let endpoint = endpoint();
     for len in LENGTHS {
         let body = content("key", len);
         let put = object("PUT", bucket).header("expect", "100-continue");

@@ -21,7 +21,8 @@ struct Upload {
 
 /// Encodes a body with signed chunks. Also returns the signature of the last, empty chunk.
 fn signed_chunks(upload: &Upload, chunks: &[&[u8]]) -> (Vec<u8>, String) {
-    let (mut body, mut previous) = (Vec::new(), upload.seed.clone());
+    let mut body = Vec::new();
+    let mut previous = upload.seed.clone();
     for chunk in chunks.iter().copied().chain([b"".as_slice()]) {
         let signer = &upload.signer;
         previous = signer.chunk_signature(upload.time, &previous, chunk);
@@ -183,7 +184,8 @@ fn unsigned_trailing_checksums_are_verified() {
         for len in [0, 1, 65_536, 1_500_000] {
             let body = content("key", len);
             let chunks: Vec<&[u8]> = body.chunks(65_537).collect();
-            let (name, value) = (algorithm.header(), algorithm.value(&body));
+            let name = algorithm.header();
+            let value = algorithm.value(&body);
             let upload = unsigned(&bucket, algorithm, body.len());
             let wrong = algorithm.value(b"other");
             let refused = upload.send(with_trailer(&chunks, name, &wrong));
@@ -208,7 +210,8 @@ fn unsigned_trailing_checksums_are_verified() {
 #[test]
 fn trailer_is_optional_unless_announced_and_excludes_checksum_header() {
     let bucket = Bucket::create_blocking();
-    let (name, value) = (Algorithm::Crc32.header(), Algorithm::Crc32.value(b"body"));
+    let name = Algorithm::Crc32.header();
+    let value = Algorithm::Crc32.value(b"body");
     let no_trailer = [plain_chunks(&[b"body"]), b"\r\n".to_vec()].concat();
     let missing = unsigned(&bucket, Algorithm::Crc32, 4).send(no_trailer.clone());
     assert_eq!(missing.code().unwrap(), "MalformedTrailerError");
@@ -235,7 +238,8 @@ fn trailer_is_optional_unless_announced_and_excludes_checksum_header() {
 fn missing_wrong_or_malformed_trailer_stores_nothing() {
     let bucket = Bucket::create_blocking();
     let body = content("key", 100_000);
-    let (name, algorithm) = (Algorithm::Crc32.header(), Algorithm::Crc32);
+    let name = Algorithm::Crc32.header();
+    let algorithm = Algorithm::Crc32;
     let value = algorithm.value(&body);
     let end = |text: String| [plain_chunks(&[&body]), text.into_bytes()].concat();
     for (what, framed) in [
@@ -268,7 +272,8 @@ fn signed_trailers_are_verified() {
     let bucket = Bucket::create_blocking();
     let body = content("key", 700_000);
     let chunks: Vec<&[u8]> = body.chunks(262_144).collect();
-    let (name, value) = (Algorithm::Sha256.header(), Algorithm::Sha256.value(&body));
+    let name = Algorithm::Sha256.header();
+    let value = Algorithm::Sha256.value(&body);
     for forged in [false, true] {
         let request = put(&bucket).header("x-amz-trailer", name);
         let upload = Upload::new(request, STREAMING_TRAILER, body.len());
@@ -346,7 +351,8 @@ fn wrong_head_signature_is_rejected_with_unsigned_chunks() {
     let part = put(&bucket)
         .query("partNumber", "1")
         .query("uploadId", upload_id);
-    let (body, name) = (content("key", 10), Algorithm::Crc32.header());
+    let body = content("key", 10);
+    let name = Algorithm::Crc32.header();
     for request in [put(&bucket), part] {
         let request = request.header("x-amz-trailer", name);
         let mut upload = Upload::new(request, STREAMING_UNSIGNED_TRAILER, body.len());
@@ -478,7 +484,8 @@ fn unsigned_trailer_may_end_as_minio_go_ends_it() {
 #[test]
 fn streamed_key_that_resembles_a_bucket_is_an_object_in_virtual_hosted_style() {
     let bucket = Bucket::create_blocking();
-    let (key, algorithm) = (cairn_conformance::unique_name(), Algorithm::Crc32);
+    let key = cairn_conformance::unique_name();
+    let algorithm = Algorithm::Crc32;
     let body = with_trailer(&[b"body"], algorithm.header(), &algorithm.value(b"body"));
     let put = Request::new("PUT", format!("/{key}"))
         .payload(STREAMING_UNSIGNED_TRAILER)

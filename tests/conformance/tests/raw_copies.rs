@@ -59,7 +59,8 @@ fn copy_of_old_version_keeps_its_metadata() {
 
 #[test]
 fn large_multipart_object_gets_an_md5_etag_from_a_copy_onto_itself() {
-    let (bucket, body) = (&Bucket::create_blocking(), vec![7_u8; 17 << 20]);
+    let bucket = &Bucket::create_blocking();
+    let body = vec![7_u8; 17 << 20];
     succeed(bucket, Upload::create(bucket, &[]).fill(&body, None));
     let copy = copying(bucket, object("PUT", bucket)).header("x-amz-metadata-directive", "REPLACE");
     succeed(bucket, copy);

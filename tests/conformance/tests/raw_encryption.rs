@@ -110,7 +110,8 @@ fn parts_and_repeated_completions_satisfy_a_policy_by_the_form_of_their_upload()
     ] {
         let bucket = &Bucket::create_blocking();
         let other_form = if sse == Sse::S3 { Sse::Kms } else { Sse::S3 };
-        let (upload, other) = (sse.create_upload(bucket), other_form.create_upload(bucket));
+        let upload = sse.create_upload(bucket);
+        let other = other_form.create_upload(bucket);
         let create = sse.select(creation(bucket));
         require_header(bucket, header, create.value(header).unwrap());
 
@@ -130,7 +131,8 @@ fn parts_and_repeated_completions_satisfy_a_policy_by_the_form_of_their_upload()
 #[test]
 fn reads_of_an_sse_c_object_need_its_key() {
     for (dialect, bucket) in buckets_of_both_dialects() {
-        let (bucket, wrong) = (&bucket, Sse::Customer(2));
+        let bucket = &bucket;
+        let wrong = Sse::Customer(2);
         let put = object("PUT", bucket).body("body");
         succeed(bucket, Sse::Customer(1).select(put));
         let copy = copying(bucket, Request::key("PUT", bucket.name(), "other"));
@@ -158,7 +160,9 @@ fn reads_of_an_sse_c_object_need_its_key() {
 #[test]
 fn parts_of_an_sse_c_upload_need_its_key() {
     for (dialect, bucket) in buckets_of_both_dialects() {
-        let (bucket, sse, wrong) = (&bucket, Sse::Customer(1), Sse::Customer(2));
+        let bucket = &bucket;
+        let sse = Sse::Customer(1);
+        let wrong = Sse::Customer(2);
         let upload = sse.create_upload(bucket);
         let part = upload.part(1, b"body", None);
         let complete = completion(&upload, etag(&succeed(bucket, sse.unlock(part.clone()))));
@@ -180,7 +184,8 @@ fn parts_of_an_sse_c_upload_need_its_key() {
 #[test]
 fn kms_key_has_several_ids_and_a_disabled_one_opens_nothing() {
     for (dialect, bucket) in buckets_of_both_dialects() {
-        let (bucket, name) = (&bucket, bucket.name());
+        let bucket = &bucket;
+        let name = bucket.name();
         let Some(server) = bucket.endpoint().server() else {
             return cairn_dev_tests::skip::report("needs a server of its own");
         };
@@ -229,13 +234,12 @@ fn presigned_url_carries_the_encryption_in_its_query() {
 #[test]
 fn signature_errors_and_the_log_contain_no_customer_key() {
     let bucket = &Bucket::create_blocking();
-    let (endpoint, key) = (bucket.endpoint(), customer_key(3));
+    let endpoint = bucket.endpoint();
+    let key = customer_key(3);
     let mut signer = endpoint.signer.clone();
     signer.secret_key.push('x');
-    let (get, now) = (
-        Sse::Customer(3).unlock(object("GET", bucket)),
-        SigningTime::now(),
-    );
+    let get = Sse::Customer(3).unlock(object("GET", bucket));
+    let now = SigningTime::now();
     let in_query = object("GET", bucket).query(CUSTOMER_KEY, &key);
     let version_two = get.clone().header("date", now.http_date());
     let authorization = format!("AWS {}:{}", signer.access_key, signer.sign_v2(""));

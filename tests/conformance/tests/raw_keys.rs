@@ -30,7 +30,8 @@ fn keys_may_contain_every_character_below_u_0800() {
 }
 
 fn listed(bucket: &Bucket) -> Vec<String> {
-    let (mut found, mut token) = (Vec::new(), None);
+    let mut found = Vec::new();
+    let mut token = None;
     loop {
         let list = Request::new("GET", format!("/{}", bucket.name()));
         let mut list = list.query("list-type", "2").query("encoding-type", "url");
@@ -110,7 +111,8 @@ fn wrongly_encoded_path_is_rejected() {
 #[test]
 fn dots_and_slashes_in_keys_do_not_traverse_paths() {
     let endpoint = endpoint();
-    let (bucket, other) = (Bucket::create_blocking(), Bucket::create_blocking());
+    let bucket = Bucket::create_blocking();
+    let other = Bucket::create_blocking();
     let secret = Request::key("PUT", other.name(), "secret").body("secret");
     assert_eq!(endpoint.exchange(secret).status, 200);
     for key in [

@@ -15,7 +15,8 @@ use crate::upload_requests::{Upload, copying, fail, object, succeed};
 #[test]
 fn payload_hash_need_not_be_a_signed_header_but_cannot_be_changed() {
     const NAME: &str = "x-amz-content-sha256";
-    let (bucket, endpoint) = (Bucket::create_blocking(), endpoint());
+    let bucket = Bucket::create_blocking();
+    let endpoint = endpoint();
     succeed(&bucket, object("PUT", &bucket));
     let link = || {
         object("GET", &bucket).presigned(&endpoint.signer, &endpoint.host, SigningTime::now(), "60")
@@ -65,7 +66,8 @@ async fn errors_have_the_recorded_codes_and_texts() {
     fail(bucket, long_key("GET"), 403, "AccessDenied");
     let part = Upload::create(bucket, &[]).part(1, b"", None);
     let other_algorithm = secret("PUT").with(CUSTOMER_ALGORITHM, "KMS");
-    let (declared, computed) = (md5_base64(b"a"), md5_base64(b"b"));
+    let declared = md5_base64(b"a");
+    let computed = md5_base64(b"b");
     let damaged = object("PUT", bucket)
         .header("content-md5", &declared)
         .body("b");

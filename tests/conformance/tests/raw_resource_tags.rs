@@ -30,7 +30,8 @@ fn numbered(prefix: &str, count: usize) -> Vec<String> {
 #[test]
 fn concurrent_changes_of_tags_are_all_applied() {
     let bucket = Bucket::create_blocking();
-    let (old, new) = (numbered("old", 12), numbered("new", 12));
+    let old = numbered("old", 12);
+    let new = numbered("new", 12);
     assert_eq!(endpoint().exchange(tag(&bucket, &old)).status, 204);
     let untag = |key| Request::resource_tags("DELETE", bucket.name()).query("tagKeys", key);
     let additions = new.chunks(1).map(|keys| tag(&bucket, keys));

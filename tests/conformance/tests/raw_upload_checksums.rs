@@ -36,7 +36,8 @@ fn assert_error(bucket: &Bucket, request: Request, code: &str, message: &str) {
 #[test]
 fn upload_without_algorithm_gets_crc64nvme_and_shows_no_part_checksums() {
     let bucket = &Bucket::create_blocking();
-    let (first, second) = (content("1", MIN_PART_BYTES), content("2", MIN_PART_BYTES));
+    let first = content("1", MIN_PART_BYTES);
+    let second = content("2", MIN_PART_BYTES);
     succeed(bucket, object("PUT", bucket).body("copied"));
     let upload = Upload::create(bucket, &[]);
     let crc32 = Algorithm::Crc32;
@@ -181,12 +182,11 @@ async fn ceph_dialect_computes_missing_checksums_of_composite_upload() {
 #[test]
 fn presigned_writes_ignore_checksum_in_query_and_need_none() {
     let bucket = &Bucket::create_blocking();
-    let (endpoint, sha256) = (bucket.endpoint(), Algorithm::Sha256);
+    let endpoint = bucket.endpoint();
+    let sha256 = Algorithm::Sha256;
     let upload = Upload::create(bucket, &[(ALGORITHM, "SHA256")]);
-    let (part, put) = (
-        upload.part(1, b"body", None),
-        object("PUT", bucket).body("body"),
-    );
+    let part = upload.part(1, b"body", None);
+    let put = object("PUT", bucket).body("body");
     let of_empty_body = |request: &Request, algorithm: Algorithm| {
         request
             .clone()

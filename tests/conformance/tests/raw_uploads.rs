@@ -58,7 +58,8 @@ fn condition_of_creation_is_checked_at_creation_and_at_completion() {
         ("If-Match", &first_etag, "second"),
     ] {
         let create = || Upload::create(bucket, &[(name, value)]);
-        let (winner, loser) = (create(), create());
+        let winner = create();
+        let loser = create();
         succeed(
             bucket,
             winner.fill(body.as_bytes(), None).header(name, value),

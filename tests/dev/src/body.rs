@@ -147,10 +147,8 @@ mod tests {
         let whole = pattern.bytes();
         for (start, end) in [(0, 1), (1, 9), (7, 8), (8, 16), (13, 999), (999, 1_000)] {
             let piece = pattern.range(start..end);
-            let (from, to) = (
-                usize::try_from(start).unwrap(),
-                usize::try_from(end).unwrap(),
-            );
+            let from = usize::try_from(start).unwrap();
+            let to = usize::try_from(end).unwrap();
             assert_eq!(piece, whole.slice(from..to), "{start}..{end}");
             assert_eq!(pattern.check(start, &piece), Ok(()));
         }

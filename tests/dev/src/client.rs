@@ -169,7 +169,8 @@ impl S3Client {
         if answer_outcome(&response) == Outcome::Done {
             return Ok(response);
         }
-        let (status, headers) = (response.status, &response.headers);
+        let status = response.status;
+        let headers = &response.headers;
         Err(format!("{name}: {status} {} {headers:?}", response.text()))
     }
 

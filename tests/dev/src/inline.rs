@@ -159,7 +159,8 @@ pub fn damage(meta: &Path, extension: &str, number: u32, mask: u8) -> PathBuf {
 /// If the file has no such byte.
 pub fn flip(path: &Path, offset: u64, mask: u8) {
     let file = fs::File::options().read(true).write(true).open(path);
-    let (file, mut byte) = (file.expect("open the file"), [0]);
+    let file = file.expect("open the file");
+    let mut byte = [0];
     file.read_exact_at(&mut byte, offset)
         .expect("read the byte");
     file.write_all_at(&[byte[0] ^ mask], offset)

@@ -369,7 +369,8 @@ impl Server {
     /// # Panics
     /// If the command fails.
     pub fn add_with_key(&self, name: &str, command: &[&str]) -> Caller {
-        let (access_key, secret_key) = (format!("{name}key"), format!("{name}-secret"));
+        let access_key = format!("{name}key");
+        let secret_key = format!("{name}-secret");
         let file = tempfile::NamedTempFile::new().expect("create a temporary file");
         std::fs::write(&file, &secret_key).expect("write the secret key");
         let path = file.path().to_string_lossy();

@@ -230,7 +230,8 @@ pub fn encode_query(query: &[(String, String)]) -> String {
     let mut pairs: Vec<(String, String)> = query
         .iter()
         .map(|(name, value)| {
-            let (name, value) = (name.as_bytes(), value.as_bytes());
+            let name = name.as_bytes();
+            let value = value.as_bytes();
             (encode(name, false), encode(value, false))
         })
         .collect();

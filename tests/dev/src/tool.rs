@@ -45,7 +45,8 @@ pub fn run(program: &Path, configure: impl FnOnce(&mut Command), timeout: Durati
         let _ = child.wait();
     }
     let text = |reader: thread::JoinHandle<String>| reader.join().unwrap_or_default();
-    let (stdout, stderr) = (text(stdout), text(stderr));
+    let stdout = text(stdout);
+    let stderr = text(stderr);
     let status = status.unwrap_or_else(|| {
         panic!(
             "{} has not exited after {timeout:?}; its output:\n{stdout}\n{stderr}",

@@ -52,7 +52,8 @@ impl Webhook {
         let serving = webhook.clone();
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                let (serving, mut stream) = (serving.clone(), BufReader::new(stream));
+                let serving = serving.clone();
+                let mut stream = BufReader::new(stream);
                 thread::spawn(move || while serving.serve(&mut stream).is_some() {});
             }
         });
@@ -85,7 +86,8 @@ impl Webhook {
     /// After a timeout.
     #[track_caller]
     pub fn records(&self, count: usize) -> Vec<Value> {
-        let (mut records, mut seen) = (Vec::new(), 0);
+        let mut records = Vec::new();
+        let mut seen = 0;
         let is_complete = wait::until(DELIVERY_TIMEOUT, || {
             for post in self.inbox().posts.iter().skip(seen) {
                 seen += 1;
@@ -148,7 +150,8 @@ impl Webhook {
         });
         let mut body = vec![0; len?];
         stream.read_exact(&mut body).ok()?;
-        let (body, mut inbox) = (String::from_utf8_lossy(&body), self.inbox());
+        let body = String::from_utf8_lossy(&body);
+        let mut inbox = self.inbox();
         let status = if inbox
             .rejected_text
             .as_ref()

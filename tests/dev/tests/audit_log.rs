@@ -60,7 +60,8 @@ fn calls_of_all_apis_are_recorded_with_caller_and_outcome() {
         fields["client"] = "127.0.0.1".into();
         record_with(&server, &fields);
     };
-    let (ann, arn) = (root.create_user("ann"), root.arn());
+    let ann = root.create_user("ann");
+    let arn = root.arn();
     let mistyped = root.with_key(ACCESS_KEY, "wrong");
     let url = format!("http://{}/{BUCKET}/key", server.options().s3);
     let sum = Request::new("POST", "/v2/sum").header("content-type", "application/json");
@@ -118,7 +119,8 @@ fn broken_transfers_are_recorded_with_the_bytes_that_passed() {
     let wire = Wire::start_with("audit-broken", Protocol::Http1, |options| {
         options.env(TO_FILE.0, FILE)
     });
-    let (server, root) = (&wire.server, wire.server.root());
+    let server = &wire.server;
+    let root = wire.server.root();
     wire.ok(Request::new("PUT", format!("/{BUCKET}")));
     let mut connection = Connection::connect(server.options().s3);
     connection.send(&[&root.sign(put("partial")).head()[..], b"123"].concat());
@@ -161,10 +163,8 @@ fn neither_log_has_a_secret() {
     let (_scratch, server, root) = start("audit-secrets", &[TO_FILE], "");
     let bob = server.add_standalone_user("bob");
     let session = root.with_credentials(&root.sts("GetSessionToken", &[]));
-    let (name, key) = (
-        "x-amz-server-side-encryption-customer",
-        "A".repeat(43) + "=",
-    );
+    let name = "x-amz-server-side-encryption-customer";
+    let key = "A".repeat(43) + "=";
     let encrypted = get("key")
         .query(&format!("{name}-algorithm"), "AES256")
         .query(&format!("{name}-key"), &key);
@@ -215,7 +215,8 @@ fn outputs_are_complete_after_a_rotation_an_outage_and_a_stop() {
         ("CAIRN_EVENTS_TARGETS_SIEM_URL", &webhook.url),
     ];
     let (_scratch, server) = one_disk_server("audit-outputs", &environment);
-    let (root, home) = (server.root(), server.options().home.clone());
+    let root = server.root();
+    let home = server.options().home.clone();
     webhook.reject(Some("first"));
     root.send(get("first"));
     webhook.wait_for_rejections(1);

@@ -169,7 +169,8 @@ fn census_lists_no_shards_of_whole_groups_but_finds_a_damaged_one() {
 
     // Background work also lists shards now and then.
     assert!(wait::until(TIMEOUT, || {
-        let (before, census) = (lists(), run(&server, "census", 0));
+        let before = lists();
+        let census = run(&server, "census", 0);
         for field in ["versions_by_lost_shards", "buckets", "placement_groups"] {
             assert_eq!(census[field], by_rows[field], "{field}");
         }
@@ -191,7 +192,8 @@ fn census_lists_no_shards_of_whole_groups_but_finds_a_damaged_one() {
 fn shard_that_a_working_disk_lacks_counts_in_census_and_what_if() {
     let (scratch, options) = six_disks_without_narrow_blobs("census-missing");
     assert!(Server::start(&options).terminate(TIMEOUT).success());
-    let (disk, empty) = (options.disks[0].join("disk"), scratch.path().join("empty"));
+    let disk = options.disks[0].join("disk");
+    let empty = scratch.path().join("empty");
     copy(&disk, &empty);
     let server = Server::start(&options);
     write_whole_blob(&server);
@@ -226,7 +228,8 @@ fn fsck_lists_shards_without_a_version_and_leaves_them_alone() {
     let server = Server::start(&options);
     write_blobs(&server, 1);
     assert!(server.terminate(TIMEOUT).success());
-    let (meta, older) = (options.disks[0].join("meta"), scratch.path().join("older"));
+    let meta = options.disks[0].join("meta");
+    let older = scratch.path().join("older");
     copy(&meta, &older);
     let server = Server::start(&options);
     let put = runtime().block_on(server.client().put(
@@ -352,7 +355,8 @@ fn status_text(server: &Server) -> String {
 }
 
 fn write_blobs(server: &Server, count: usize) {
-    let (runtime, client) = (runtime(), server.client());
+    let runtime = runtime();
+    let client = server.client();
     runtime.block_on(client.create_bucket(BUCKET)).unwrap();
     for number in 0..count {
         let put = runtime.block_on(client.put(

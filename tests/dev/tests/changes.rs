@@ -197,7 +197,8 @@ fn long_poll_ends_with_a_matching_change_its_time_or_the_server() {
         );
     }
 
-    let (mut poll, start) = (begin_poll(&root), Instant::now());
+    let mut poll = begin_poll(&root);
+    let start = Instant::now();
     let idle = json(&root.send(changes("now").query("wait", "1")));
     assert!(start.elapsed() >= Duration::from_secs(1) && column(&idle, "key").is_empty());
     assert!(server.terminate(WAKE_TIMEOUT).success());

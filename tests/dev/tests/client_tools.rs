@@ -153,7 +153,8 @@ fn write_aged(path: &Path, content: &[u8]) {
 
 /// Returns all files of a tree, as relative path and content.
 fn files(root: &Path) -> Vec<(PathBuf, Vec<u8>)> {
-    let (mut found, mut directories) = (Vec::new(), vec![root.to_path_buf()]);
+    let mut found = Vec::new();
+    let mut directories = vec![root.to_path_buf()];
     while let Some(directory) = directories.pop() {
         for entry in fs::read_dir(&directory).unwrap() {
             let path = entry.unwrap().path();
@@ -171,7 +172,8 @@ fn files(root: &Path) -> Vec<(PathBuf, Vec<u8>)> {
 
 #[track_caller]
 fn assert_same_tree(left: &Path, right: &Path) {
-    let (left, right) = (files(left), files(right));
+    let left = files(left);
+    let right = files(right);
     let names = |files: &[(PathBuf, Vec<u8>)]| -> Vec<PathBuf> {
         files.iter().map(|(name, _)| name.clone()).collect()
     };
@@ -188,7 +190,8 @@ fn boto3_completes_typical_workload() {
     fs::write(&script, include_str!("boto3_round.py")).unwrap();
     let files = fixture.path("files");
     fs::create_dir(&files).unwrap();
-    let (script, files) = (script.display().to_string(), files.display().to_string());
+    let script = script.display().to_string();
+    let files = files.display().to_string();
     let stdout = fixture.run(&python(), &[&script, &fixture.endpoint(), &files]);
     assert!(stdout.contains("boto3 round: done"), "{stdout}");
     fixture.finish();
@@ -206,7 +209,8 @@ fn boto3_changes_bucket_tags_through_s3_control() {
 fn aws_cli_syncs_file_tree() {
     let fixture = ToolFixture::new("awscli-tree");
     let aws = |arguments: &[&str]| fixture.aws(arguments);
-    let (tree, down) = (fixture.path("tree"), fixture.path("down"));
+    let tree = fixture.path("tree");
+    let down = fixture.path("down");
     make_tree(&tree);
     let upload = [
         "s3",

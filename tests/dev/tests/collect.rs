@@ -30,7 +30,8 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 fn collector_removes_data_of_killed_writers_and_keeps_live_objects() {
     let (_scratch, options) = six_disks("collect");
     let options = options.env("CAIRN_STORAGE_READ_GRACE_MS", "500");
-    let (runtime, test_objects) = (runtime(), test_objects());
+    let runtime = runtime();
+    let test_objects = test_objects();
     let disk_usage = || {
         options
             .disks

@@ -20,7 +20,8 @@ fn start(options: &Options, profile: &str) -> Server {
 
 /// Stores an object under one profile, and then stops the server.
 fn store(options: &Options, profile: &str, object: &Pattern) {
-    let (server, runtime) = (start(options, profile), runtime());
+    let server = start(options, profile);
+    let runtime = runtime();
     runtime
         .block_on(server.client().create_bucket(BUCKET))
         .unwrap();

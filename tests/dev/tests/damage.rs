@@ -31,7 +31,8 @@ fn all_objects_are_readable_with_two_of_six_directories_lost() {
     // The first five directories also hold the metadata.
     for lost in [[4, 5], [0, 1], [2, 3]] {
         let (_scratch, options) = six_disks("lost");
-        let (runtime, test_objects) = (runtime(), test_objects());
+        let runtime = runtime();
+        let test_objects = test_objects();
         let server = Server::start(&options);
         runtime.block_on(write_all(&server.client(), &test_objects));
         admin(&server, &["repair", "pause"], 0);
@@ -56,7 +57,8 @@ fn all_objects_are_readable_with_two_of_six_directories_lost() {
 fn all_objects_are_readable_with_two_of_six_directories_damaged() {
     let mut rng = Rng::from_environment("damage at rest");
     let (_scratch, options) = six_disks("damaged");
-    let (runtime, test_objects) = (runtime(), test_objects());
+    let runtime = runtime();
+    let test_objects = test_objects();
     let server = Server::start(&options);
     runtime.block_on(write_all(&server.client(), &test_objects));
     assert!(server.terminate(EXIT_TIMEOUT).success());
@@ -73,7 +75,8 @@ fn all_objects_are_readable_with_two_of_six_directories_damaged() {
 #[test]
 fn two_damaged_metadata_replicas_of_five_are_replaced() {
     let (_scratch, options) = six_disks("damaged-metadata");
-    let (runtime, test_objects) = (runtime(), test_objects());
+    let runtime = runtime();
+    let test_objects = test_objects();
     let mut server = Server::start(&options);
     runtime.block_on(write_all(&server.client(), &test_objects));
     // Two rounds: the second one needs the replicas that the first one created.
@@ -109,7 +112,8 @@ fn overwrite_metadata(database: &Path) {
 fn running_server_never_returns_damaged_data() {
     let mut rng = Rng::from_environment("damage while running");
     let (_scratch, options) = six_disks("damaged-live");
-    let (runtime, test_objects) = (runtime(), test_objects());
+    let runtime = runtime();
+    let test_objects = test_objects();
     let server = Server::start(&options);
     runtime.block_on(write_all(&server.client(), &test_objects));
     for pair in [[3, 4], [3, 4]] {
@@ -131,7 +135,8 @@ fn running_server_never_returns_damaged_data() {
 #[test]
 fn damaged_data_header_and_hashes_each_cost_one_shard() {
     let (_scratch, options) = six_disks_without_narrow_blobs("damaged-records");
-    let (runtime, server) = (runtime(), Server::start(&options));
+    let runtime = runtime();
+    let server = Server::start(&options);
     let mut objects = test_objects();
     objects.retain(|object| object.pattern.len_bytes() == 100 * KIB);
     runtime.block_on(write_all(&server.client(), &objects));
@@ -168,7 +173,8 @@ fn damaged_data_header_and_hashes_each_cost_one_shard() {
 #[test]
 fn scrub_finds_damage_that_no_read_touches_and_repair_heals_it() {
     let (_scratch, options) = six_disks_without_narrow_blobs("scrubbed");
-    let (runtime, server) = (runtime(), Server::start(&options));
+    let runtime = runtime();
+    let server = Server::start(&options);
     let mut objects = test_objects();
     objects.retain(|object| object.pattern.len_bytes() == MIB);
     runtime.block_on(write_all(&server.client(), &objects));
@@ -235,7 +241,8 @@ fn scrub_finds_damage_that_no_read_touches_and_repair_heals_it() {
 #[track_caller]
 fn admin(server: &Server, arguments: &[&str], code: i32) {
     let output = server.admin(arguments);
-    let (stdout, stderr) = (&output.stdout, &output.stderr);
+    let stdout = &output.stdout;
+    let stderr = &output.stderr;
     assert_eq!(output.status.code(), Some(code), "{stdout}{stderr}");
 }
 
@@ -272,7 +279,8 @@ fn assert_healthy(server: &Server) {
 fn damage_in_all_directories_causes_errors_but_no_wrong_bytes() {
     let mut rng = Rng::from_environment("damage everywhere");
     let (_scratch, options) = six_disks("damaged-all");
-    let (runtime, test_objects) = (runtime(), test_objects());
+    let runtime = runtime();
+    let test_objects = test_objects();
     let server = Server::start(&options);
     runtime.block_on(write_all(&server.client(), &test_objects));
     assert!(server.terminate(EXIT_TIMEOUT).success());
@@ -287,7 +295,8 @@ fn damage_in_all_directories_causes_errors_but_no_wrong_bytes() {
 #[test]
 fn no_object_is_reported_missing_with_three_of_six_directories_lost() {
     let (_scratch, options) = six_disks("too-many-lost");
-    let (runtime, test_objects) = (runtime(), test_objects());
+    let runtime = runtime();
+    let test_objects = test_objects();
     let server = Server::start(&options);
     runtime.block_on(write_all(&server.client(), &test_objects));
     assert!(server.terminate(EXIT_TIMEOUT).success());
@@ -354,7 +363,9 @@ pub(crate) fn flip_bits(disks: &[PathBuf], stretch: u64, rng: &mut Rng) -> u64 {
 }
 
 fn flip_bits_of_file(file: &File, stretch: u64, rng: &mut Rng) -> u64 {
-    let (len, mut flipped, mut start) = (file.metadata().unwrap().len(), 0, 0);
+    let len = file.metadata().unwrap().len();
+    let mut flipped = 0;
+    let mut start = 0;
     while start + stretch <= len {
         let offset = start + rng.below(stretch);
         let mut byte = [0];

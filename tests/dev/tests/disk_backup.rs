@@ -139,10 +139,8 @@ fn one_directory_survives_a_damaged_table_and_then_the_loss_of_its_metadata() {
     backup(&server, &["now", "--wait"]);
     stop(server);
     stop(Server::start(&options));
-    let (meta, key) = (
-        options.disks[0].join("meta"),
-        options.disks[0].join("master.key"),
-    );
+    let meta = options.disks[0].join("meta");
+    let key = options.disks[0].join("master.key");
     damage(&meta, "blob", 0, 255);
     // A store this small could also be salvaged, and the backup may lack its last start.
     restore(&accepting_loss(&options), 0, "damaged-1");
@@ -250,10 +248,8 @@ fn newer_metadata_is_replaced_only_on_request_and_can_be_put_back() {
     backup(&server, &["now", "--wait"]);
     stop(server);
 
-    let (meta, abandoned) = (
-        options.disks[0].join("meta"),
-        scratch.path().join("abandoned"),
-    );
+    let meta = options.disks[0].join("meta");
+    let abandoned = scratch.path().join("abandoned");
     fs::rename(&meta, &abandoned).unwrap();
     fs::rename(abandoned.join("damaged-1"), &meta).unwrap();
     let server = Server::start(&options);

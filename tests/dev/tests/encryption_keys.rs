@@ -60,7 +60,8 @@ fn rotation_reseals_the_versions_and_uploads_of_its_key_and_changes_no_object() 
     succeed(&server, Request::new("PUT", "/second"));
     succeed(&server, Request::key("PUT", "second", "inline").body("x"));
     let parts = [content("parts").bytes()];
-    let (runtime, client) = (runtime(), server.client());
+    let runtime = runtime();
+    let client = server.client();
     let upload = runtime.block_on(client.upload_parts(BUCKET, "parts", &parts));
     let before = assert_readable(&server, "a");
 

@@ -55,7 +55,8 @@ fn create_bucket(server: &Server) -> Caller {
 
 /// Creates callers of all kinds, and returns each with a way to name it.
 fn create_callers(server: &Server) -> Vec<(String, Caller)> {
-    let (root, acme) = (server.root(), server.add_account("acme", ACME));
+    let root = server.root();
+    let acme = server.add_account("acme", ACME);
     let [alice, bounded, suspended] = ["alice", "bounded", "suspended"].map(|name| {
         let user = root.create_user(name);
         root.put_policy("User", name, &allow("*", "*"));

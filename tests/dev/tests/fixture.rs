@@ -100,7 +100,8 @@ pub(crate) async fn write_all(client: &S3Client, test_objects: &[TestObject]) {
     in_batches(test_objects, 4, |object| {
         let client = client.clone().with_unsigned_bodies();
         async move {
-            let (key, pattern) = (&object.key, &object.pattern);
+            let key = &object.key;
+            let pattern = &object.pattern;
             let write = if let Some(part_bytes) = object.part_bytes {
                 let parts = pattern.parts(part_bytes);
                 let (upload, document) = client.upload_parts(BUCKET, key, &parts).await.unwrap();

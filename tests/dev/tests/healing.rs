@@ -31,15 +31,18 @@ fn replaced_directories_are_filled_and_leave_the_status() {
 #[test]
 fn small_objects_of_all_groups_are_rebuilt_together_and_give_a_rate() {
     let (_scratch, options) = six_disks("healing-batches");
-    let (runtime, server) = (runtime(), Server::start(&options));
-    let (client, buckets) = (server.client(), ["one", "two", "three"]);
+    let runtime = runtime();
+    let server = Server::start(&options);
+    let client = server.client();
+    let buckets = ["one", "two", "three"];
     for bucket in buckets {
         let created = runtime.block_on(client.create_bucket(bucket));
         assert_eq!(created.unwrap().status, 200);
     }
     let objects = || (0..120_u8).zip(buckets.into_iter().cycle());
     for (number, bucket) in objects() {
-        let (key, body) = (number.to_string(), vec![number; 200_000]);
+        let key = number.to_string();
+        let body = vec![number; 200_000];
         let put = runtime.block_on(client.put(bucket, &key, body.into()));
         assert_eq!(put.unwrap().status, 200);
     }
@@ -97,7 +100,8 @@ fn cells_that_reads_find_damaged_are_rewritten() {
 #[test]
 fn damage_that_reads_find_leads_to_the_repair_of_parity_too() {
     let (_scratch, options) = six_disks("healing-parity");
-    let (runtime, server) = (runtime(), Server::start(&options));
+    let runtime = runtime();
+    let server = Server::start(&options);
     let client = server.client();
     let created = runtime.block_on(client.create_bucket(BUCKET));
     assert_eq!(created.unwrap().status, 200);

@@ -71,7 +71,8 @@ fn keys_and_sessions_survive_a_rotation_of_the_master_key_and_a_crash() {
     let sessions = users.each_ref().map(session);
     let options = server.options().clone();
     let key_file = options.disks[0].join("master.key");
-    let (old_key, new_key) = (fs::read_to_string(&key_file).unwrap(), "5a".repeat(32));
+    let old_key = fs::read_to_string(&key_file).unwrap();
+    let new_key = "5a".repeat(32);
     let assert_all_can_read = || {
         for caller in users.iter().chain(&sessions) {
             caller.send(get("object")).ok();

@@ -14,7 +14,8 @@ use crate::fixture::{BUCKET, KIB, runtime};
 
 #[test]
 fn index_follows_the_setting_and_is_never_used_when_outdated() {
-    let (scratch, runtime) = (Scratch::new("index-directory"), runtime());
+    let scratch = Scratch::new("index-directory");
+    let runtime = runtime();
     let plain = Options::new(&scratch, scratch.disks(1));
     let disk = plain.disks[0].join("disk");
     let [ssd, outdated, remounted] =
@@ -49,7 +50,8 @@ fn index_follows_the_setting_and_is_never_used_when_outdated() {
     // Adds an object, reads all, and kills the server.
     let mut serve = |options: &Options| {
         let server = Server::start(options);
-        let (client, key) = (server.client(), keys.len().to_string());
+        let client = server.client();
+        let key = keys.len().to_string();
         let body = |key: &str| Pattern::of(key, 0, 100 * KIB).bytes();
         runtime.block_on(client.create_bucket(BUCKET)).unwrap();
         runtime

@@ -32,7 +32,8 @@ fn make(checkout: &Path, arguments: &[&str]) -> String {
 
 #[test]
 fn installed_binary_runs_without_the_checkout_and_uninstall_removes_only_that() {
-    let (checkout, root) = (Scratch::new("checkout"), Scratch::new("staging root"));
+    let checkout = Scratch::new("checkout");
+    let root = Scratch::new("staging root");
     let release = checkout.path().join("target/release");
     fs::create_dir_all(&release).unwrap();
     symlink(binary().unwrap(), release.join("cairn")).unwrap();

@@ -21,7 +21,8 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Creates options for a server on a disk that has `left_bytes` free.
 fn small_server(left_bytes: u64) -> Option<(SmallDisk, Scratch, Options)> {
-    let (disk, scratch) = (SmallDisk::mount(DISK_BYTES)?, Scratch::new("full"));
+    let disk = SmallDisk::mount(DISK_BYTES)?;
+    let scratch = Scratch::new("full");
     disk.fill(left_bytes);
     let mut options = Options::new(&scratch, vec![disk.mount_point().join("data")]);
     options.prefix = disk.prefix();

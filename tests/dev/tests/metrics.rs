@@ -59,7 +59,8 @@ fn metrics_describe_the_process_and_its_disks() {
 fn bucket_has_metrics_until_it_is_deleted() {
     let scratch = Scratch::new("metrics-bucket");
     let server = Server::start(&Options::new(&scratch, scratch.disks(1)));
-    let (runtime, client) = (runtime(), server.client());
+    let runtime = runtime();
+    let client = server.client();
     runtime.block_on(client.create_bucket(BUCKET)).unwrap();
     runtime
         .block_on(client.put(BUCKET, "key", vec![1; 700].into()))

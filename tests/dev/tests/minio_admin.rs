@@ -52,7 +52,8 @@ fn status(caller: &Caller, line: &'static str) -> u16 {
 
 /// Encrypts a short document with the cheapest algorithm. Salt and nonce are zero.
 fn encrypted(caller: &Caller, document: &Value) -> Vec<u8> {
-    let (password, mut key) = (caller.signer.secret_key.as_bytes(), [0; 32]);
+    let password = caller.signer.secret_key.as_bytes();
+    let mut key = [0; 32];
     pbkdf2::derive(
         PBKDF2_HMAC_SHA256,
         8192.try_into().unwrap(),
@@ -91,7 +92,8 @@ fn add_user(root: &Caller, name: &str, policy: &str) -> Caller {
 }
 
 fn add_key(caller: &Caller, id: &str, mut body: Value) -> Caller {
-    (body["accessKey"], body["secretKey"]) = (id.into(), SECRET.into());
+    body["accessKey"] = id.into();
+    body["secretKey"] = SECRET.into();
     send(caller, ADD_KEY, &body).ok();
     caller.with_key(id, SECRET)
 }
@@ -254,10 +256,8 @@ fn sessions_and_limited_keys_cannot_create_or_change_keys() {
 #[test]
 fn users_reach_only_their_own_keys_and_admins_only_their_own_account() {
     let (_scratch, server, root) = start();
-    let (user, admin) = (
-        add_user(&root, "user", "readwrite"),
-        add_user(&root, "admin", "consoleAdmin"),
-    );
+    let user = add_user(&root, "user", "readwrite");
+    let admin = add_user(&root, "admin", "consoleAdmin");
     add_key(&user, "own", json!({}));
     add_key(&admin, "foreign", json!({}));
     assert_eq!(

@@ -111,7 +111,8 @@ fn export() -> Value {
 
 #[test]
 fn keys_keep_their_rights_and_later_runs_change_only_what_is_requested() {
-    let (cairn, mut files) = (Destination::start(), export());
+    let cairn = Destination::start();
+    let mut files = export();
     cairn.import(&files, &["--dry-run"], 0, &["6 created", "dry run"]);
     assert_eq!(cairn.access("ann"), [403, 403]);
 
@@ -149,7 +150,8 @@ fn keys_keep_their_rights_and_later_runs_change_only_what_is_requested() {
 
 #[test]
 fn revocation_on_one_side_is_reported_and_never_undone() {
-    let (cairn, mut files) = (Destination::start(), export());
+    let cairn = Destination::start();
+    let mut files = export();
     cairn.import(&files, &[], 0, &[]);
     files["svcaccts"] = json!({});
     cairn.import(&files, &[], 2, &["access key of-bob: only on Cairn"]);
@@ -171,7 +173,8 @@ fn revocation_on_one_side_is_reported_and_never_undone() {
 
 #[test]
 fn service_accounts_keep_their_limits_and_only_those_of_the_root_get_its_rights() {
-    let (cairn, mut files) = (Destination::start(), export());
+    let cairn = Destination::start();
+    let mut files = export();
     let external = |claim: &str| json!({"sa-policy": "inherited-policy", claim: "x"});
     let cases = [
         (
@@ -233,7 +236,8 @@ fn service_accounts_keep_their_limits_and_only_those_of_the_root_get_its_rights(
 
 #[test]
 fn namesakes_stay_and_nobody_is_imported_without_a_denial() {
-    let (cairn, mut files) = (Destination::start(), export());
+    let cairn = Destination::start();
+    let mut files = export();
     let root = cairn.server.root();
     root.create_policy("freeze", &policy("Allow", "s3:*").to_string());
     root.iam("CreateUser", &[("UserName", "ann")]).ok();
@@ -269,7 +273,8 @@ fn namesakes_stay_and_nobody_is_imported_without_a_denial() {
 
 #[test]
 fn damaged_export_is_refused_as_a_whole() {
-    let (cairn, whole) = (Destination::start(), archive(&export()));
+    let cairn = Destination::start();
+    let whole = archive(&export());
     let with = |name: &str, content: Value| {
         let mut files = export();
         files[name] = content;

@@ -34,7 +34,8 @@ struct Fixture {
 
 impl Fixture {
     fn start(further: &[(&str, &str)]) -> Self {
-        let (hook, other) = (Webhook::start(), Webhook::start());
+        let hook = Webhook::start();
+        let other = Webhook::start();
         let targets = [
             ("CAIRN_EVENTS_TARGETS_HOOK_TYPE", "webhook"),
             ("CAIRN_EVENTS_TARGETS_HOOK_URL", &hook.url),

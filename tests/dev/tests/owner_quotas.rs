@@ -142,7 +142,8 @@ fn provisioned_quotas_hold_and_a_reset_frees_their_room() {
 fn default_account_has_a_quota_that_spares_standalone_users() {
     let scratch = Scratch::new("owner-quota-default");
     let server = Server::start(&Options::new(&scratch, scratch.disks(1)));
-    let (root, user) = (server.root(), server.add_standalone_user("app"));
+    let root = server.root();
+    let user = server.add_standalone_user("app");
     admin(&server, "account quota 000000000000 --objects 0");
     root.send(Request::new("PUT", "/one")).ok();
     assert_full(&root, put("one", "a", 0));
@@ -169,10 +170,8 @@ fn default_account_has_a_quota_that_spares_standalone_users() {
 fn rates_limit_accounts_and_buckets_and_strangers_cannot_use_them_up() {
     let scratch = Scratch::new("rates");
     let server = Server::start(&Options::new(&scratch, scratch.disks(1)));
-    let (account, stranger) = (
-        server.add_account("acme", ACCOUNT),
-        server.add_standalone_user("other"),
-    );
+    let account = server.add_account("acme", ACCOUNT);
+    let stranger = server.add_standalone_user("other");
     let user = account.create_user("ann");
     account.send(Request::new("PUT", "/one")).ok();
     account.send(put("one", "a", 1)).ok();

@@ -65,8 +65,10 @@ fn parameters_come_in_a_form_or_the_query_signed_for_any_region() {
 fn signature_must_be_for_the_service_and_cover_all_parameters() {
     let (_scratch, server) = one_disk_server("query-signatures", &[]);
     let root = server.root();
-    let (ann, ben) = (|| create_user("ann"), create_user("ben").body);
-    let (host, long_ago) = (root.address.to_string(), SigningTime::now().shifted(-3_600));
+    let ann = || create_user("ann");
+    let ben = create_user("ben").body;
+    let host = root.address.to_string();
+    let long_ago = SigningTime::now().shifted(-3_600);
     let with_hash = ann().payload(&sha256_hex(&ann().body));
     let mismatch = (403, "SignatureDoesNotMatch");
     let incomplete = (400, "IncompleteSignature");

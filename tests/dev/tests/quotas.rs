@@ -69,8 +69,8 @@ fn concurrent_writers_fill_a_bucket_exactly_to_its_quota() {
         for (bucket, len, expected) in [("objects", 10, 5), ("bytes", 25_000, 4)] {
             let writers: Vec<_> = (0..24)
                 .map(|number| {
-                    let (client, request) =
-                        (server.client(), put(bucket, &format!("{number}"), len));
+                    let client = server.client();
+                    let request = put(bucket, &format!("{number}"), len);
                     tokio::spawn(async move { fits(&client, request).await })
                 })
                 .collect();
@@ -86,7 +86,8 @@ fn concurrent_writers_fill_a_bucket_exactly_to_its_quota() {
 
 #[test]
 fn overwrites_and_copies_count_exactly_also_after_a_crash() {
-    let (scratch, runtime) = (Scratch::new("quota-overwrites"), runtime());
+    let scratch = Scratch::new("quota-overwrites");
+    let runtime = runtime();
     let server = start(&scratch);
     runtime.block_on(async {
         let client = server.client();

@@ -33,7 +33,8 @@ fn setup(label: &str) -> Setup {
     let (scratch, options) = six_disks(label);
     let options = options.env("CAIRN_STORAGE_READ_GRACE_MS", "500");
     let server = Server::start(&options);
-    let (runtime, client) = (runtime(), server.client());
+    let runtime = runtime();
+    let client = server.client();
     let created = runtime.block_on(client.create_bucket(BUCKET)).unwrap();
     assert_eq!(created.status, 200);
     Setup {
@@ -124,7 +125,8 @@ fn deleted_objects_free_their_disk_space() {
         setup.put(&format!("{number}"), LARGE_BYTES);
     }
     setup.put("kept", LARGE_BYTES);
-    let (full, written) = (setup.disk_usage(), stored_bytes(OBJECTS * LARGE_BYTES));
+    let full = setup.disk_usage();
+    let written = stored_bytes(OBJECTS * LARGE_BYTES);
     assert!(
         full - empty >= written,
         "{full} bytes do not hold what was written"
@@ -139,7 +141,8 @@ fn deleted_objects_free_their_disk_space() {
 #[test]
 fn deleted_small_objects_free_space_in_partly_live_segments() {
     let setup = setup("reclaim-small");
-    let (count, len) = (1_500, 128 * KIB);
+    let count = 1_500;
+    let len = 128 * KIB;
     for number in 0..count {
         setup.put(&format!("{number}"), len);
     }
@@ -174,7 +177,8 @@ fn overwritten_objects_free_their_disk_space() {
 #[test]
 fn aborted_uploads_and_replaced_parts_free_their_disk_space() {
     let setup = setup("reclaim-abort");
-    let (runtime, client) = (&setup.runtime, &setup.client);
+    let runtime = &setup.runtime;
+    let client = &setup.client;
     let part = |number: u64| Pattern::of("part", number, LARGE_BYTES).bytes();
     let mut uploads = Vec::new();
     for number in 0..OBJECTS / 4 {
@@ -206,7 +210,8 @@ fn slow_reader_gets_complete_object_after_its_deletion() {
     let len = 48 * MIB;
     setup.put("long", len);
     let full = setup.disk_usage();
-    let (address, signer) = (setup.options.s3, setup.server.signer());
+    let address = setup.options.s3;
+    let signer = setup.server.signer();
     let get = Request::key("GET", BUCKET, "long").signed(&signer, &address.to_string());
     let mut connection = cairn_dev_tests::connection::Connection::connect(address);
     connection.send(&get.head());

@@ -56,8 +56,10 @@ impl Site {
 
     /// Starts two sites, each with the other as its peer.
     fn pair(label: &str) -> (Self, Self) {
-        let (east, west) = (Self::new(label), Self::new(&format!("{label}-west")));
-        let (to_east, to_west) = (east.options.s3, west.options.s3);
+        let east = Self::new(label);
+        let west = Self::new(&format!("{label}-west"));
+        let to_east = east.options.s3;
+        let to_west = west.options.s3;
         (east.start(to_west), west.start(to_east))
     }
 

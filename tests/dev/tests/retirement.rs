@@ -16,7 +16,8 @@ fn groups_follow_a_shrinking_server_and_objects_stay_readable() {
     let (_scratch, options) = six_disks("retirement");
     let options = options.env("CAIRN_DEV_PROFILE", "1+1");
     let server = Server::start(&options.env("CAIRN_STORAGE_READ_GRACE_MS", "1500"));
-    let (runtime, client) = (runtime(), server.client());
+    let runtime = runtime();
+    let client = server.client();
     let list = |command| {
         let listed = server.admin(&[command, "--json"]).stdout;
         serde_json::from_str::<Vec<Value>>(&listed).unwrap()

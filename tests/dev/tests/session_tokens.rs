@@ -29,11 +29,13 @@ fn get() -> Request {
 
 /// Returns one signed request for each way in which a token can reach objects.
 fn all_paths(session: &Caller) -> [(&'static str, Request); 8] {
-    let (signer, token) = (&session.signer, session.token.as_ref().unwrap());
+    let signer = &session.signer;
+    let token = session.token.as_ref().unwrap();
     let key = &signer.access_key;
     let sign_v2 =
         |time: &str| signer.sign_v2(&format!("GET\n\n\n{time}\n{TOKEN}:{token}\n/bucket/array"));
-    let (date, expires) = (SigningTime::now().http_date(), "4000000000");
+    let date = SigningTime::now().http_date();
+    let expires = "4000000000";
     let v2_header = get()
         .header(TOKEN, token)
         .header("authorization", format!("AWS {key}:{}", sign_v2(&date)))
@@ -61,7 +63,8 @@ fn all_paths(session: &Caller) -> [(&'static str, Request); 8] {
 }
 
 fn chunked(session: &Caller, token: &str) -> Request {
-    let (signer, now) = (&session.signer, SigningTime::now());
+    let signer = &session.signer;
+    let now = SigningTime::now();
     let (request, seed) = Request::new("PUT", "/bucket/chunked")
         .header(TOKEN, token)
         .header("content-encoding", "aws-chunked")
@@ -91,7 +94,8 @@ fn assert_refused_on_all_paths(session: &Caller, part_of_error: &str) {
 #[test]
 fn every_path_accepts_limits_and_revokes_a_session() {
     let (_scratch, server) = one_disk_server("token-paths", &[]);
-    let ([session, other], root) = (sessions(&server), server.root());
+    let [session, other] = sessions(&server);
+    let root = server.root();
     for (path, request) in all_paths(&session) {
         let response = session.send_as_is(request);
         assert_eq!(response.status / 100, 2, "{path}: {}", response.text());

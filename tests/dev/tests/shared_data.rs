@@ -48,7 +48,9 @@ pub(crate) fn write_shared(server: &Server) -> Vec<TestObject> {
     });
     runtime().block_on(write_all(&server.client(), &originals));
     let written = || server.scrape().count("cairn_disk_written_bytes_total", &[]);
-    let (root, before, mut objects) = (server.root(), written(), Vec::new());
+    let root = server.root();
+    let before = written();
+    let mut objects = Vec::new();
     for original in originals {
         let keys = ["copied", "renamed"].map(|kind| format!("{kind}/{}", original.key));
         root.send(copy(&original.key, &keys[0])).ok();

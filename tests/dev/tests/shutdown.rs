@@ -69,7 +69,8 @@ fn put_in_flight_completes_during_shutdown_and_persists() {
 fn get_in_flight_completes_during_shutdown() {
     let (_scratch, options) = six_disks("get-end");
     let server = Server::start(&options);
-    let (runtime, client) = (runtime(), server.client());
+    let runtime = runtime();
+    let client = server.client();
     let created = runtime.block_on(client.create_bucket(BUCKET)).unwrap();
     assert_eq!(created.status, 200);
     let pattern = Pattern::of("key", 0, 32 * MIB);

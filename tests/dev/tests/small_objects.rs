@@ -121,7 +121,8 @@ fn start_with_objects(options: &Options) -> (Server, Vec<TestObject>) {
         pattern: Pattern::of("mixed", len, len),
         part_bytes: len.is_multiple_of(3).then_some(5 * MIB),
     };
-    let (server, objects): (_, Vec<_>) = (Server::start(options), lens.map(object).collect());
+    let server = Server::start(options);
+    let objects: Vec<_> = lens.map(object).collect();
     runtime().block_on(write_all(&server.client(), &objects));
     (server, objects)
 }

@@ -21,7 +21,8 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Starts a server with a bucket. Only its shards are on the small disk.
 fn start(label: &str, runtime: &Runtime) -> Option<(SmallDisk, Scratch, Server)> {
-    let (disk, scratch) = (SmallDisk::mount(256 * MIB)?, Scratch::new(label));
+    let disk = SmallDisk::mount(256 * MIB)?;
+    let scratch = Scratch::new(label);
     let mut options = Options::new(&scratch, scratch.disks(1))
         .env("CAIRN_STORAGE_READ_GRACE_MS", "0")
         .env("CAIRN_WORKERS_RECLAIM_INTERVAL_MS", "100");
@@ -49,10 +50,8 @@ fn for_each(
         let numbers: Vec<u64> = numbers.iter().skip(first).step_by(8).copied().collect();
         runtime.spawn(async move {
             for key in numbers.iter().map(u64::to_string) {
-                let (mut request, body) = (
-                    Request::key(method, BUCKET, &key),
-                    Pattern::of(&key, 0, len),
-                );
+                let mut request = Request::key(method, BUCKET, &key);
+                let body = Pattern::of(&key, 0, len);
                 if method == "PUT" {
                     request = request.body(body.bytes());
                 }
@@ -73,7 +72,8 @@ fn space_between_small_objects_comes_back() {
     let Some((disk, _scratch, server)) = start("space-small", &runtime) else {
         return;
     };
-    let (count, len) = (2400, 17 * KIB);
+    let count = 2400;
+    let len = 17 * KIB;
     let metric = |name| server.scrape().count(name, &[]);
     for_each(&runtime, &server, "PUT", 0..count, len);
     // Deletions at different times leave a partly used block each. Every fourth object stays.
@@ -86,9 +86,8 @@ fn space_between_small_objects_comes_back() {
         assert!(until(TIMEOUT, is_freed));
     }
 
-    let (live, used) = (count / 4 * len, || {
-        disk_usage(&disk.path().join("segments"))
-    });
+    let live = count / 4 * len;
+    let used = || disk_usage(&disk.path().join("segments"));
     let is_compacted =
         || metric("cairn_disk_compacted_bytes_total") > 0 && used() <= live * 13 / 10;
     assert!(until(TIMEOUT, is_compacted), "{} for {live}", used());
@@ -140,7 +139,8 @@ fn upload_is_aborted_some_time_after_its_last_part_unless_the_collector_is_off()
     let scratch = Scratch::new("space-uploads");
     let options = Options::new(&scratch, scratch.disks(1));
     let server = Server::start(&options.env("CAIRN_CLUSTER_ABORT_UPLOADS_AFTER", "3s"));
-    let (runtime, client) = (runtime(), server.client());
+    let runtime = runtime();
+    let client = server.client();
     let send = |request| runtime.block_on(client.send(request)).unwrap().status;
     let collector = |arguments: &[&str]| server.admin(&[&["collector"], arguments].concat()).stdout;
     let part = Pattern::of("part", 0, 20 * KIB).bytes();
@@ -155,7 +155,8 @@ fn upload_is_aborted_some_time_after_its_last_part_unless_the_collector_is_off()
         |key, upload: &str| send(Request::key("GET", BUCKET, key).query("uploadId", upload)) == 200;
     assert_eq!(send(Request::new("PUT", format!("/{BUCKET}"))), 200);
     assert!(collector(&[]).contains("is on"));
-    let (active, forgotten) = (create("active"), create("forgotten"));
+    let active = create("active");
+    let forgotten = create("forgotten");
 
     let is_aborted = || {
         let request = Request::key("PUT", BUCKET, "active").query("uploadId", &active);

@@ -78,7 +78,8 @@ fn damaged_cells_count_once_and_across_restarts_until_they_are_deleted() {
     let scratch = Scratch::new("status-damage");
     let options =
         Options::new(&scratch, scratch.disks(1)).env("CAIRN_STORAGE_READ_GRACE_MS", "500");
-    let (runtime, server) = (runtime(), start_with_objects(&options));
+    let runtime = runtime();
+    let server = start_with_objects(&options);
     let disk = options.disks[0].join("disk");
     // Both frames of each cell are damaged.
     for offset in [1_000, 70_000] {
@@ -191,7 +192,8 @@ fn watch_prints_changes_and_outlasts_an_outage() {
         let lines = BufReader::new(child.stdout.take().unwrap()).lines();
         (child, lines.map(Result::unwrap))
     };
-    let ((mut text_command, mut text), (mut json_command, json)) = (watch(&[]), watch(&["--json"]));
+    let (mut text_command, mut text) = watch(&[]);
+    let (mut json_command, json) = watch(&["--json"]);
     let mut events = json.map(|line| serde_json::from_str::<Value>(&line).unwrap());
     assert!(text.any(|line| line.ends_with("Z healthy")));
     assert!(events.next().unwrap()["status"]["problems"].is_array());
@@ -285,7 +287,8 @@ fn start_with_objects(options: &Options) -> Server {
 }
 
 fn write_objects(server: &Server) {
-    let (runtime, client) = (runtime(), server.client());
+    let runtime = runtime();
+    let client = server.client();
     for key in KEYS {
         let put = runtime.block_on(client.put(BUCKET, key, vec![FILL; 100_000].into()));
         assert_eq!(put.unwrap().status, 200);

@@ -64,10 +64,8 @@ pub(crate) fn can_sign(server: &Server, access_key: &str, secret_key: &str) -> b
         secret_key: secret_key.to_owned(),
         ..server.signer()
     };
-    let (runtime, client) = (
-        runtime(),
-        S3Client::new(server.options().s3.to_string(), signer),
-    );
+    let runtime = runtime();
+    let client = S3Client::new(server.options().s3.to_string(), signer);
     let accepted = wait::poll(STEP_TIMEOUT, || {
         let listed = runtime.block_on(client.send(Request::new("GET", "/")));
         listed.ok().filter(|response| response.status == 200)

@@ -17,7 +17,8 @@ const EXIT_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Creates a bucket unless it exists, and returns the region that the server reports for it.
 fn region(server: &Server) -> String {
-    let (runtime, client) = (runtime(), server.client());
+    let runtime = runtime();
+    let client = server.client();
     runtime.block_on(client.create_bucket(BUCKET)).unwrap();
     let head = runtime.block_on(client.send(Request::new("HEAD", format!("/{BUCKET}"))));
     head.unwrap()

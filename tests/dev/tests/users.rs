@@ -253,7 +253,8 @@ fn operator_creates_users_and_revokes_their_keys() {
     let runtime = runtime();
     let json = server.admin(&["user", "add", "carol", "--email", "c@example.com", "--json"]);
     let text = |name: &str| text_of(&json.stdout, name).unwrap_or_else(|| panic!("{json:?}"));
-    let (access_key, secret_key) = (text("access_key"), text("secret_key"));
+    let access_key = text("access_key");
+    let secret_key = text("secret_key");
     let carol = UserClient(&runtime, client(&server, [&access_key, &secret_key]));
     // The new key works immediately.
     assert_eq!(carol.send(Request::new("PUT", "/of-carol")), ok());

@@ -49,7 +49,8 @@ fn status_has_a_problem_while_the_clock_is_behind_the_collection_horizon() {
         .clone()
         .env("CAIRN_WORKERS_COLLECT_INTERVAL_MS", "100")
         .env("CAIRN_WORKERS_COLLECT_AGE_MS", "10000");
-    let (runtime, server) = (runtime(), Server::start(&collecting));
+    let runtime = runtime();
+    let server = Server::start(&collecting);
     let created = runtime.block_on(server.client().create_bucket(BUCKET));
     assert_eq!(created.unwrap().status, 200);
     assert!(server.terminate(TIMEOUT).success());

@@ -18,7 +18,8 @@ fuzz_target!(|input: &[u8]| {
     let Some(input_body) = SplitInput::parse(rest) else {
         return;
     };
-    let (signed, trailing) = (flags & 1 != 0, flags & 2 != 0);
+    let signed = flags & 1 != 0;
+    let trailing = flags & 2 != 0;
     let decode = |pieces| decode(ChunkDecoder::new(signed, trailing), pieces);
     assert_eq!(decode(input_body.whole()), decode(input_body.pieces()));
 
@@ -35,7 +36,8 @@ fn decode(
     mut decoder: ChunkDecoder,
     pieces: PiecewiseBody,
 ) -> (Vec<ChunkEvent>, Vec<u8>, bool, Option<ChunkError>) {
-    let (mut events, mut data) = (Vec::new(), Vec::new());
+    let mut events = Vec::new();
+    let mut data = Vec::new();
     for mut piece in pieces {
         loop {
             match decoder.next(&mut piece) {

@@ -45,7 +45,8 @@ fn check_evaluations(policy: &Policy, bucket: &BucketName, may_be_public: bool) 
     let identity = Identity::standalone(id, "111122223333", "Ann");
     let user = Requester::Principal(&identity);
     let key = ObjectKey::parse("a/b*?${aws:username}").expect("a key");
-    let (full, empty) = (context(), Context::new());
+    let full = context();
+    let empty = Context::new();
     for requester in [
         Requester::Anonymous,
         user,

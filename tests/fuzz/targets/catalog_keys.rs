@@ -34,15 +34,14 @@ fn encode(text: &str) -> Vec<u8> {
 /// Checks that encoded texts sort like their bytes, even with a suffix, and that encoded prefixes remain
 /// prefixes.
 fn check_order(left: &str, right: &str) {
-    let (left_key, right_key) = (encode(left), encode(right));
+    let left_key = encode(left);
+    let right_key = encode(right);
     let expected = left.as_bytes().cmp(right.as_bytes());
     assert_eq!(left_key.cmp(&right_key), expected);
     assert_eq!(text::decode(&left_key), Some((left.to_owned(), &[][..])));
     if left != right {
-        let (last, first) = (
-            [left_key, vec![0xff; 8]].concat(),
-            [right_key, vec![0; 8]].concat(),
-        );
+        let last = [left_key, vec![0xff; 8]].concat();
+        let first = [right_key, vec![0; 8]].concat();
         assert_eq!(
             last.cmp(&first),
             expected,

@@ -51,7 +51,8 @@ fn check_identity_policy(policy: Policy) {
         policy: policy.into(),
     }];
     let allows = |policies, limit| {
-        let (identity, action) = (role_session(policies, limit), Action::new("iam:GetUser"));
+        let identity = role_session(policies, limit);
+        let action = Action::new("iam:GetUser");
         decide_action(&identity, action, "arn:aws:iam:::user/red", &Context::new()).is_allowed()
     };
     assert!(!allows(&[], named.first()));

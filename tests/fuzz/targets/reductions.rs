@@ -59,7 +59,8 @@ fn spec(head: [u8; HEAD_LEN - 2]) -> ReductionSpec {
         end: signed(end),
         stride: signed(stride),
     };
-    let (number, zero) = (Number::Signed(signed(number)), Number::Signed(0));
+    let number = Number::Signed(signed(number));
+    let zero = Number::Signed(0);
     let is_reduced = |axis: &u64| axes & (1 << axis) != 0;
     ReductionSpec {
         operation: Operation::ALL[usize::from(operation) % Operation::ALL.len()],

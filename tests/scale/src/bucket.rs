@@ -48,8 +48,9 @@ pub(crate) fn run(args: &Args) -> Result<bool> {
         fs::remove_dir_all(&small_dir)?;
     }
     let (small, small_load) = load(args, small_dir, args.small)?;
-    let (mut stores, loads, mut table) =
-        ([small, large], [small_load, large_load], Table::default());
+    let mut stores = [small, large];
+    let loads = [small_load, large_load];
+    let mut table = Table::default();
     let name = format!("objects, {} % of them blobs", args.blob_percent);
     table.add(
         &name,
@@ -95,7 +96,8 @@ fn load(args: &Args, dir: PathBuf, objects: u64) -> Result<(Store, Cost)> {
     let mut last = Cost::default();
     while store.objects < objects {
         let cost = store.put(STEP.min(objects - store.objects))?;
-        let (left, bytes) = (objects - store.objects, allocated_bytes(&data));
+        let left = objects - store.objects;
+        let bytes = allocated_bytes(&data);
         if left < 1_000_000 {
             last.add(cost);
         }

@@ -136,7 +136,8 @@ pub(crate) fn measure_requests(
         let mut turn = |store: &mut Store| {
             if operation == Operation::Put {
                 // The CPU time includes the compactions that follow.
-                let (before, cost) = (store.cpu_seconds(), store.put(puts)?);
+                let before = store.cpu_seconds();
+                let cost = store.put(puts)?;
                 args.settle(store);
                 let cpu_seconds = store.cpu_seconds() - before;
                 return Ok(Cost {
@@ -203,7 +204,8 @@ pub(crate) fn measure_restarts(
     // A start writes the rows of the write-ahead log to a file. As at any other time, every fourth new file is
     // merged into the first level, so one of three restarts may compact that level.
     let clean = both(stores, |store| {
-        let (mut longest, mut compacted) = (0.0, [0; 3]);
+        let mut longest = 0.0;
+        let mut compacted = [0; 3];
         for bytes in &mut compacted {
             longest = store.restart(0, false)?.max(longest);
             args.settle(store);

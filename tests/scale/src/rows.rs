@@ -50,7 +50,9 @@ pub(crate) struct Args {
 /// Returns whether all goals are met.
 pub(crate) fn run(args: &Args) -> Result<bool> {
     let (dir, _temporary) = args.run.directory()?;
-    let (rows, every_row, args) = (args.rows, args.every_row, &args.run);
+    let rows = args.rows;
+    let every_row = args.every_row;
+    let args = &args.run;
     let few_rows = FEW_ROWS.min(rows / 10);
     let mut stores = [load(args, &dir, few_rows)?, load(args, &dir, rows)?];
     let are_rates_met = args.load_only || compare_rates(args, &mut stores)?;
@@ -233,7 +235,8 @@ fn spawn(args: &RunArgs, store: &mut Store, role: &str, name: &str, extra: &[&st
         }
         fs::read_to_string(file)
     };
-    let (dir, mut members) = (store.dir.display(), format!("meta={}", address("meta")?));
+    let dir = store.dir.display();
+    let mut members = format!("meta={}", address("meta")?);
     if name == NEWCOMER {
         members = format!("{members},{name}={}", address(name)?);
     }

@@ -54,7 +54,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     prepare_process()?;
     let is_interrupted = || IS_INTERRUPTED.load(Ordering::Relaxed);
     report!("seeds {first} to {last}");
-    let (seeds, reports) = (Mutex::new(first..=last), Mutex::new(Vec::<Report>::new()));
+    let seeds = Mutex::new(first..=last);
+    let reports = Mutex::new(Vec::<Report>::new());
     let next_seed = || {
         let has_failed = reports.lock().iter().any(|report| report.failure.is_some());
         seeds
@@ -106,7 +107,8 @@ fn prepare_process() -> Result<()> {
     for signal in SIGNALS {
         signal_hook::flag::register(signal, Arc::clone(&IS_INTERRUPTED))?;
     }
-    let (current, maximum) = (Some(OPEN_FILES), Some(OPEN_FILES));
+    let current = Some(OPEN_FILES);
+    let maximum = Some(OPEN_FILES);
     setrlimit(Resource::Nofile, Rlimit { current, maximum })
         .with_context(|| format!("raise the limit of open files (ulimit -Hn) to {OPEN_FILES}"))
 }

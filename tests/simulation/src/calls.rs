@@ -118,7 +118,8 @@ pub(crate) async fn eventually<T>(attempt: impl AsyncFn() -> Result<T>) -> Resul
 
 /// Returns the contents of all XML elements with a name.
 pub(crate) fn elements<'a>(xml: &'a str, name: &str) -> Vec<&'a str> {
-    let (open, close) = (format!("<{name}>"), format!("</{name}>"));
+    let open = format!("<{name}>");
+    let close = format!("</{name}>");
     xml.split(&open)
         .skip(1)
         .filter_map(|rest| Some(rest.split_once(&close)?.0))

@@ -151,10 +151,12 @@ impl Node {
         let environment = self.environment()?;
         let mut setup = RoleSetup::new(self.role, Config::load(None, &environment)?, &environment)?;
         coverage::watch(&setup.metrics);
-        let ((stop, stopped), (end, ended)) = (oneshot::channel(), oneshot::channel());
+        let (stop, stopped) = oneshot::channel();
+        let (end, ended) = oneshot::channel();
         self.running.set(Some((stop, ended)));
         self.machine.start(async move {
-            (setup.clock, setup.mount) = (clock::start(), disk::mount);
+            setup.clock = clock::start();
+            setup.mount = disk::mount;
             let signals = futures::stream::once(stopped).map(|_| "SIGTERM");
             let served = setup.serve(signals.boxed()).await;
             // A node that is removed during its start ends in this way. If that is too early, groups fail.

@@ -55,7 +55,8 @@ async fn all(kind: &str, clock: SharedClock, port: u16, mount: Mount) -> Result<
 }
 
 async fn clocks_follow_the_timers(clock: &SharedClock) -> Result<()> {
-    let (date, start) = (clock.now(), clock.monotonic());
+    let date = clock.now();
+    let start = clock.monotonic();
     tokio::time::sleep(PAUSE).await;
     ensure!(clock.monotonic() >= start + PAUSE);
     ensure!(clock.now() > date);
@@ -92,7 +93,8 @@ async fn sockets_carry_bytes_and_report_ends(port: u16) -> Result<()> {
 
     let (mut client, (mut server, _)) =
         tokio::try_join!(TcpStream::connect(address), listener.accept())?;
-    let (sent, mut received) = (content(1 << 20), Vec::new());
+    let sent = content(1 << 20);
+    let mut received = Vec::new();
     let sending = async {
         client.write_all(&sent).await?;
         client.shutdown().await
@@ -145,7 +147,8 @@ fn disks_store_segments(drive: &Drive, mount: Mount) -> Result<()> {
 }
 
 fn power_cut_keeps_what_rocksdb_has_synced() -> Result<()> {
-    let (dir, mut losses) = (databases::path("database"), 0);
+    let dir = databases::path("database");
+    let mut losses = 0;
     let open = || {
         anyhow::Ok(&*Box::leak(Box::new(rocksdb::DB::open_default(
             databases::alias(&dir)?,

@@ -145,7 +145,8 @@ impl Fault {
                     .await;
             }
             Self::FullMetadata => {
-                let (space, left) = (&meta.machine.available_bytes, pick(&[10, 25]) << 20);
+                let space = &meta.machine.available_bytes;
+                let left = pick(&[10, 25]) << 20;
                 self.set(meta, space, world::CAPACITY_BYTES, left).await;
             }
             Self::SlowReads => {
@@ -309,7 +310,8 @@ fn metadata_links(cluster: &Cluster) -> BTreeSet<Link> {
 /// Returns the links between two sides, in both directions or in one, or else any links. Machines on neither side
 /// form a bridge.
 fn some_links(cluster: &Cluster) -> BTreeSet<Link> {
-    let (mut left, mut right) = (Vec::new(), Vec::new());
+    let mut left = Vec::new();
+    let mut right = Vec::new();
     let sides = pick(&[2, 2, 3]);
     for node in cluster.nodes() {
         match fastrand::u8(..sides) {

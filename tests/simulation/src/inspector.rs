@@ -101,10 +101,8 @@ impl Inspector {
             .iter()
             .filter(|disk| !layout.condition(disk.id).is_replaced());
         let lists = disks.map(|disk| async {
-            let (mut list, mut shards) = (
-                self.shards.list_blobs(disk.id, None, None).await?,
-                Vec::new(),
-            );
+            let mut list = self.shards.list_blobs(disk.id, None, None).await?;
+            let mut shards = Vec::new();
             while let Some(page) = list.next().await? {
                 shards.extend(page.into_iter().map(|shard| (disk.id, shard)));
             }
@@ -119,7 +117,8 @@ impl Inspector {
                 .map(|placement| (*group, placement.id))
         });
         let pages = pairs.map(|(group, placement)| async move {
-            let (mut next, mut entries) = (Some(BlobId::first_in(placement)), Vec::new());
+            let mut next = Some(BlobId::first_in(placement));
+            let mut entries = Vec::new();
             while let Some(from) = next {
                 let page = blobs.page(group, from, 1000).await?;
                 entries.extend(page.0);

@@ -36,7 +36,8 @@ pub(crate) async fn run(cluster: &'static Cluster) -> Result<()> {
         return Ok(());
     };
     sleep_ms(0..=millis(cluster.plan.storm) / 2).await;
-    let (node, meta) = (cluster.any(Role::Storage), cluster.any(Role::Meta));
+    let node = cluster.any(Role::Storage);
+    let meta = cluster.any(Role::Meta);
     let drive = pick(&node.drives.borrow());
     tracing::info!("operator: {change:?}");
     match change {

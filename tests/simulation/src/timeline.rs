@@ -54,7 +54,8 @@ impl<'a> Timeline<'a> {
             .filter(|one| one.request.bucket == bucket)
             .collect();
         operations.sort_by_key(|one| one.start);
-        let (mut commits, mut last) = (Vec::<Commit<'_>>::new(), Contents::default());
+        let mut commits = Vec::<Commit<'_>>::new();
+        let mut last = Contents::default();
         for entry in feed {
             let Payload::Change(change) = entry.payload else {
                 bail!("feed: {entry:?} is no change")

@@ -50,7 +50,8 @@ impl Subscriber for Trace {
     }
 
     fn event(&self, event: &Event<'_>) {
-        let (source, seconds) = (event.metadata(), world::elapsed().as_secs_f64());
+        let source = event.metadata();
+        let seconds = world::elapsed().as_secs_f64();
         let mut line = format!(
             "{seconds:8.3} {:10} {:5}",
             world::running().name.borrow(),

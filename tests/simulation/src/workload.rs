@@ -122,7 +122,8 @@ impl Workload {
                 .text(self.cluster)
                 .await?;
             for upload in elements(&uploads, "Upload") {
-                let (key, id) = (element(upload, "Key")?, element(upload, "UploadId")?);
+                let key = element(upload, "Key")?;
+                let id = element(upload, "UploadId")?;
                 Call::new("DELETE", &format!("/{name}/{key}?uploadId={id}"))
                     .text(self.cluster)
                     .await?;
@@ -200,7 +201,8 @@ impl Workload {
         );
         let page: FeedPage =
             serde_json::from_str(&Call::new("GET", &target).text(self.cluster).await?)?;
-        let (mut consumed, len) = (self.consumed.borrow_mut(), page.changes.len());
+        let mut consumed = self.consumed.borrow_mut();
+        let len = page.changes.len();
         let all = consumed.entry(bucket).or_default();
         all.changes.extend(page.changes);
         all.next = page.next;

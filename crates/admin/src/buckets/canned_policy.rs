@@ -37,7 +37,8 @@ impl CannedPolicy {
         if self == Self::None {
             return None;
         }
-        let (mut on_bucket, mut on_objects) = (vec!["s3:GetBucketLocation"], Vec::new());
+        let mut on_bucket = vec!["s3:GetBucketLocation"];
+        let mut on_objects = Vec::new();
         if matches!(self, Self::Download | Self::Public) {
             on_bucket.push("s3:ListBucket");
             on_objects.push("s3:GetObject");

@@ -198,10 +198,8 @@ async fn fetch(admin: &Admin, node: &NodeStatus) -> Result<ProcessActivity, Stri
             )
         };
         let console = console.ok_or_else(unreachable)?;
-        let (signer, now) = (
-            &admin.monitor.inspector.keys.root,
-            admin.manager.meta.clock().now(),
-        );
+        let signer = &admin.monitor.inspector.keys.root;
+        let now = admin.manager.meta.clock().now();
         let response = signer
             .send(console, peer::get(PROCESS_PATH), now, RESPONSE_TIMEOUT)
             .await;

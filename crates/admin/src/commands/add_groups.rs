@@ -46,7 +46,8 @@ pub struct AddedGroups {
 
 /// Requests the groups, and waits up to a minute until they are in use.
 pub(crate) async fn run(admin: &Admin, request: AddGroups) -> Result<AddedGroups, ChangeError> {
-    let (manager, AddGroups { total, is_dry_run }) = (&admin.manager, request);
+    let manager = &admin.manager;
+    let AddGroups { total, is_dry_run } = request;
     let layout = manager.layout().await?;
     if layout.topology().meta_nodes.is_empty() {
         return Err(ChangeError::refused(

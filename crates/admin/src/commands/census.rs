@@ -104,7 +104,8 @@ pub(crate) async fn step(admin: &Admin, request: StepRequest) -> Result<Step, Ch
     let manager = &admin.manager;
     manager.require_maintenance().await?;
     let clock = manager.meta.clock();
-    let (started, deadline) = (clock.now(), clock.monotonic() + STEP_INTERVAL);
+    let started = clock.now();
+    let deadline = clock.monotonic() + STEP_INTERVAL;
     let layout = manager.layout().await?;
     let buckets = Buckets::new(manager.meta.clone());
     let bucket = match &request.scope.bucket {
@@ -123,7 +124,8 @@ pub(crate) async fn step(admin: &Admin, request: StepRequest) -> Result<Step, Ch
 
     let mut tally = Tally::new(started, layout.topology().epoch);
     let mut namer = Namer::new(buckets.clone(), request.list_limit);
-    let (mut scans, mut scanned) = (Vec::new(), 0);
+    let mut scans = Vec::new();
+    let mut scanned = 0;
     loop {
         let mut starts = cursor.take(concurrency - scans.len());
         if uses_digests {
@@ -174,11 +176,10 @@ async fn count_by_digests(
     mut starts: Vec<BlobId>,
     tally: &mut Tally,
 ) -> Result<Vec<BlobId>, QueryError> {
-    let (layout, strays) = (admin.manager.topology.current(), BTreeSet::new());
-    let (surveyor, now) = (
-        &admin.monitor.inspector.surveyor,
-        admin.manager.meta.clock().now(),
-    );
+    let layout = admin.manager.topology.current();
+    let strays = BTreeSet::new();
+    let surveyor = &admin.monitor.inspector.surveyor;
+    let now = admin.manager.meta.clock().now();
     let mut comparisons = Vec::new();
     for &start in &starts {
         if let Some(group) = layout.placement_group(start.placement_group())

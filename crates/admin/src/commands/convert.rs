@@ -129,7 +129,8 @@ async fn start(manager: &ClusterManager, mut new: Conversion) -> Result<Conversi
 }
 
 async fn count(manager: &ClusterManager, mut job: Conversion) -> Result<Conversion, ChangeError> {
-    let (layout, blobs) = (manager.layout().await?, Blobs::new(manager.meta.clone()));
+    let layout = manager.layout().await?;
+    let blobs = Blobs::new(manager.meta.clone());
     let clock = manager.meta.clock();
     let deadline = clock.monotonic() + COUNT_TIMEOUT;
     let mut next = Some(BlobId::from_bits(0));

@@ -191,7 +191,8 @@ pub(crate) async fn add(admin: &Admin, request: AddDisk) -> Result<DiskChange, C
     let manager = &admin.manager;
     let node = &find_node(manager, &request).await?;
     let AddedDisk { disk, is_new } = bring_into_service(manager, node, &request.path, None).await?;
-    let (name, path) = (name_of(node), request.path);
+    let name = name_of(node);
+    let path = request.path;
     let warning = mount_warning(manager, &path).await.unwrap_or_default();
     Ok(DiskChange {
         done: format!("{name} uses {path} as disk {disk}, also after a restart{warning}"),
@@ -333,7 +334,8 @@ async fn describe(
 ) -> Result<NodeDescription, ChangeError> {
     let description = manager.shards.query_description(node).await;
     description.map_err(|error| {
-        let (name, reason) = (&node.name, error.reason);
+        let name = &node.name;
+        let reason = error.reason;
         ChangeError::Unavailable(format!("{name} is unreachable ({reason}): start it first"))
     })
 }

@@ -47,7 +47,8 @@ pub(crate) fn targets(admin: &Admin) -> Result<Vec<Target>, ChangeError> {
 }
 
 pub(crate) async fn test(admin: &Admin, request: TargetName) -> Result<Target, ChangeError> {
-    let (targets, name) = (&admin.outbound()?.targets, request.name);
+    let targets = &admin.outbound()?.targets;
+    let name = request.name;
     let found = targets.get(&cairn_events::target_name(&name));
     let target = found.ok_or_else(|| {
         ChangeError::NoSuch(format!(

@@ -99,7 +99,8 @@ pub(crate) async fn change(admin: &Admin, request: KeyChange) -> Result<Key, Cha
         IDENTITY_KEY => IDENTITY_KEY,
         typed => key_name(typed).ok_or(KeyError::InvalidName)?,
     };
-    let (keys, action) = (admin.keys.cluster_keys(), request.action);
+    let keys = admin.keys.cluster_keys();
+    let action = request.action;
     if let (KeyAction::Create | KeyAction::Rotate, Some(master)) = (action, &admin.master_keys) {
         master.check(
             admin.users.directory().await?.accounts(),

@@ -97,7 +97,8 @@ pub(crate) async fn page(admin: &Admin, from: u32) -> Result<PlacementPage, Chan
 fn page_of(layout: &Layout, status: &ClusterStatus, from: u32) -> PlacementPage {
     let all = layout.topology().placement_groups.iter();
     let mut rest = all.skip_while(|group| group.id.get() < from);
-    let (mut groups, mut members) = (Vec::new(), 0);
+    let mut groups = Vec::new();
+    let mut members = 0;
     while members < PAGE_MEMBERS
         && let Some(group) = rest.next()
     {
@@ -118,7 +119,8 @@ fn describe<'a>(
     let disks: HashMap<_, _> = status.disks.iter().map(|one| (&one.disk, one)).collect();
     let groups = groups.map(|group| {
         let members = group.members.iter().zip(0..).map(|(id, shard)| {
-            let (disk, sources) = (id.to_string(), layout.sources(group.id, shard));
+            let disk = id.to_string();
+            let sources = layout.sources(group.id, shard);
             Member {
                 node: node_name(layout, *id),
                 is_in_service: disks.get(&disk).is_some_and(|disk| disk.is_in_service()),
@@ -147,8 +149,10 @@ mod tests {
 
     #[test]
     fn pages_list_each_of_22000_groups_once_and_stay_below_a_mebibyte() {
-        let (layout, status) = (Layout::new(large_topology(22_000)), example());
-        let (mut ids, mut next) = (Vec::new(), Some(0));
+        let layout = Layout::new(large_topology(22_000));
+        let status = example();
+        let mut ids = Vec::new();
+        let mut next = Some(0);
         while let Some(from) = next {
             let page = page_of(&layout, &status, from);
             assert!(serde_json::to_vec_pretty(&page).unwrap().len() < 1 << 20);

@@ -100,7 +100,8 @@ pub(crate) async fn set_weight(
     admin: &Admin,
     request: WeightChange,
 ) -> Result<Balance, ChangeError> {
-    let (manager, weight_percent) = (&admin.manager, request.weight_percent);
+    let manager = &admin.manager;
+    let weight_percent = request.weight_percent;
     if !(1..=DiskCondition::MAX_WEIGHT_PERCENT).contains(&weight_percent) {
         return Err(ChangeError::Refused(format!(
             "the weight must be 1 to {} percent; to empty a disk, use `cairn admin drain`",
@@ -161,7 +162,8 @@ fn obstacles(outlook: &Outlook) -> Vec<Obstacle> {
 
 fn forecast(outlook: &Outlook) -> Balance {
     let Outlook { layout, usage, .. } = outlook;
-    let (topology, controls) = (layout.topology(), layout.controls());
+    let topology = layout.topology();
+    let controls = layout.controls();
     let planned = balance(layout, usage, |disk| outlook.is_usable(disk));
     let open = &topology.maintenance.moves;
     let open_bytes = open.iter().map(|open| usage.member_bytes(open.group)).sum();

@@ -90,7 +90,8 @@ pub(crate) async fn check_node(
     admin: &Admin,
     request: NodeRemovalCheck,
 ) -> Result<Removal, ChangeError> {
-    let (manager, name) = (&admin.manager, &request.node);
+    let manager = &admin.manager;
+    let name = &request.node;
     let layout = manager.layout().await?;
     let nodes = match manager.nodes_to_remove(&layout, name).await? {
         NodesToRemove::Storage(nodes) => nodes,

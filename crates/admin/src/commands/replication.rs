@@ -79,10 +79,8 @@ pub(crate) async fn resync(admin: &Admin, request: Resync) -> Result<Vec<String>
             "this store is quiet, so it replicates nothing: if it is now the real one, run `cairn admin promote` first".to_owned(),
         ));
     }
-    let (name, destination) = (
-        bucket_name(&request.bucket)?,
-        request.destination.as_deref(),
-    );
+    let name = bucket_name(&request.bucket)?;
+    let destination = request.destination.as_deref();
     let started =
         cairn_replication::resync(admin.buckets.client(), &name, destination, request.replicas)
             .await?;

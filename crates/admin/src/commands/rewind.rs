@@ -74,7 +74,8 @@ pub fn step<'a>(
         let now_ms = clock.now().as_millis();
         let position = position.unwrap_or_else(|| Position::at_start(now_ms));
         if rewind.time_ms / 1000 > position.started_ms / 1000 {
-            let (time, now) = (Time(rewind.time_ms), Time(now_ms));
+            let time = Time(rewind.time_ms);
+            let now = Time(now_ms);
             return Err(RewindError::refused(format!(
                 "{time} is in the future: the server's time is {now}"
             )));

@@ -98,7 +98,9 @@ impl ScrubStatus {
     pub fn remaining(&self, requested_ms: u64) -> Option<(u64, u64)> {
         let is_scrubbed =
             |disk: &&DiskScrub| matches!(disk.state, ScrubActivity::Running | ScrubActivity::Idle);
-        let (mut is_pending, mut left, mut total) = (false, 0, 0);
+        let mut is_pending = false;
+        let mut left = 0;
+        let mut total = 0;
         let mut add = |served_ms: u64, done_bytes: u64, total_bytes: u64| {
             total += total_bytes;
             if served_ms < requested_ms {
@@ -120,7 +122,8 @@ impl ScrubStatus {
 
     /// Returns whether any damage is not repaired or searched for yet, or anything cannot be scrubbed.
     pub fn has_problems(&self) -> bool {
-        let (mut disks, mut nodes) = (self.disks.iter(), self.metadata.iter());
+        let mut disks = self.disks.iter();
+        let mut nodes = self.metadata.iter();
         disks.any(|disk| {
             disk.damaged_cells > 0
                 || disk.is_unconfirmed

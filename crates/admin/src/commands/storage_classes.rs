@@ -124,11 +124,9 @@ pub(crate) async fn map(admin: &Admin, request: ClassChange) -> Result<ClassMapp
 }
 
 fn describe(layout: &Layout, class: StorageClass, meta_nodes: &[ProcessReport]) -> ClassMapping {
-    let (name, mapped, tier) = (
-        class.name(),
-        layout.mapped_pool(class),
-        layout.tier_of(class),
-    );
+    let name = class.name();
+    let mapped = layout.mapped_pool(class);
+    let tier = layout.tier_of(class);
     let pool = layout
         .pool(layout.pool_of(class))
         .filter(|_| tier.is_none());

@@ -89,9 +89,11 @@ pub fn bucket(
             .await?;
         let counting = admin.buckets.client().counters(&found.bucket);
         let (counters, samples) = futures::join!(counting, history::read(meta));
-        let (counters, quota) = (counters?, found.settings.quota);
+        let counters = counters?;
+        let quota = found.settings.quota;
         let stored_bytes = counters.version_bytes.saturating_add(counters.part_bytes);
-        let (id, now) = (found.bucket.bucket.get(), meta.clock().now().as_millis());
+        let id = found.bucket.bucket.get();
+        let now = meta.clock().now().as_millis();
         let trend = |select: fn(&(u64, u64)) -> u64, limit| {
             let samples = samples.as_ref()?.iter();
             let past = samples.map(|sample| (sample.time_ms, sample.buckets.get(&id).map(select)));

@@ -38,7 +38,8 @@ impl ClockReport {
                 message: "the system clock agrees with the time that has passed".to_owned(),
             };
         };
-        let (system_ms, clock_ms) = (step.system_time.as_millis(), clock.as_millis());
+        let system_ms = step.system_time.as_millis();
+        let clock_ms = clock.as_millis();
         let len_ms = system_ms.abs_diff(clock_ms);
         let signed_ms = i64::try_from(len_ms).unwrap_or(i64::MAX);
         let (step_ms, direction) = if system_ms > clock_ms {

@@ -44,7 +44,8 @@ pub(super) struct ReportCache {
 impl ReportCache {
     /// Returns the report, which is current unless there are many consumers.
     pub(super) async fn read(&self, buckets: &Buckets) -> Result<Report, QueryError> {
-        let (clock, cached) = (buckets.meta().clock(), self.report.lock().clone());
+        let clock = buckets.meta().clock();
+        let cached = self.report.lock().clone();
         if let Some((_, report)) = cached.filter(|(expiry, _)| clock.monotonic() < *expiry) {
             return Ok(report);
         }
@@ -69,7 +70,8 @@ pub(crate) fn check<'a>(
     consumers: impl Iterator<Item = &'a Consumer>,
     now: Timestamp,
 ) -> (FeedsSummary, Vec<Finding>) {
-    let (mut summary, mut findings) = (FeedsSummary::default(), Vec::<Finding>::new());
+    let mut summary = FeedsSummary::default();
+    let mut findings = Vec::<Finding>::new();
     for consumer in consumers {
         let status = ConsumerStatus::new(consumer, now);
         summary.consumers += 1;
@@ -178,7 +180,8 @@ pub struct ConsumerStatus {
 
 impl ConsumerStatus {
     pub(crate) fn new(consumer: &Consumer, now: Timestamp) -> Self {
-        let (progress, head) = (&consumer.progress, consumer.head);
+        let progress = &consumer.progress;
+        let head = consumer.head;
         let start = consumer.tail.min(head).max(progress.cursor);
         let age_ms = |time: Timestamp| now.as_millis().saturating_sub(time.as_millis());
         let failure = progress.failure.as_ref();

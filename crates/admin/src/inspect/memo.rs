@@ -39,7 +39,8 @@ mod tests {
 
     #[test]
     fn pass_is_repeated_only_after_a_change_of_the_epoch_or_the_inputs() {
-        let (memo, mut passes) = (Memo::<u8, u32>::default(), 0);
+        let memo = Memo::<u8, u32>::default();
+        let mut passes = 0;
         for (epoch, inputs, expected) in [(1, 0, 1), (1, 0, 1), (1, 7, 2), (2, 7, 3), (2, 7, 3)] {
             let mut topology = large_topology(1);
             topology.epoch = Epoch::new(epoch);

@@ -60,7 +60,8 @@ impl GroupView<'_> {
     /// Returns the number of entries that a running voter lacks, if they are many or it needs a snapshot.
     fn lag_of(&self, voter: NodeId) -> Option<u64> {
         let replica = |wanted| self.replicas.iter().find(|(node, _)| *node == wanted);
-        let ((_, leader), (_, own)) = (replica(self.leader?)?, replica(voter)?);
+        let (_, leader) = replica(self.leader?)?;
+        let (_, own) = replica(voter)?;
         let lag = leader.applied_index.saturating_sub(own.applied_index);
         let is_behind = lag > LAG_ENTRIES_MAX || own.last_log_index < leader.purged_index;
         (is_behind && self.voters.contains(&voter) && own.state != "stopped").then_some(lag)
@@ -264,7 +265,8 @@ impl MetadataReport {
             }
         }
         let findings = former.into_iter().map(|(voter, groups)| {
-            let (count, all) = (groups.len(), views.len());
+            let count = groups.len();
+            let all = views.len();
             let message = format!(
                 "the removed or replaced metadata node {voter} is still a voter in {count} of {all} groups: stop no other \
                  metadata node until it has left them"
@@ -309,7 +311,9 @@ fn find_lag(report: &MetaNodeReport, views: &[(GroupId, GroupView<'_>)]) -> Opti
         .iter()
         .filter_map(|(_, view)| view.lag_of(report.id))
         .collect();
-    let (name, count, all) = (report.name(), lags.len(), views.len());
+    let name = report.name();
+    let count = lags.len();
+    let all = views.len();
     let changes = lags.into_iter().reduce(u64::saturating_add)?;
     let message = format!(
         "metadata node {name} lacks {changes} changes in {count} of {all} groups: stop no other metadata node until it \
@@ -407,7 +411,8 @@ pub(crate) mod tests {
 
     #[test]
     fn replaced_node_is_a_problem_while_any_replica_counts_its_vote() {
-        let (joint, done): (&[u64], &[u64]) = (&[1, 2, 3, 4], &[1, 2, 4]);
+        let joint: &[u64] = &[1, 2, 3, 4];
+        let done: &[u64] = &[1, 2, 4];
         let problems = |leader, follower| {
             let nodes = vec![
                 report(1, Some(replica("leader", 3, 9, leader))),

@@ -98,7 +98,8 @@ pub(super) fn check_format(format: &FormatStatus) -> Option<Finding> {
     if format.waiting_for.is_empty() {
         return None;
     }
-    let (next, reasons) = (format.active + 1, format.waiting_for.join("; "));
+    let next = format.active + 1;
+    let reasons = format.waiting_for.join("; ");
     let message = format!("metadata format {next} is not active yet: {reasons}");
     Some(FindingKind::UpgradeWaiting.about("", message))
 }

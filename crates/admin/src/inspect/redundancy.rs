@@ -62,7 +62,8 @@ pub(super) fn add(status: &mut ClusterStatus, layout: &Layout, records: Records,
             .push(FindingKind::CensusOutdated.about("", message));
     }
     status.findings.extend(check_controls(layout, &repair));
-    (status.census, status.repair) = (census, Some(repair));
+    status.census = census;
+    status.repair = Some(repair);
 }
 
 /// Warns if the disks hold data that no recent census has counted. `uptime` is that of this process.

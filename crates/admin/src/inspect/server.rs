@@ -20,7 +20,8 @@ pub(super) fn check(server: Option<&ServerStatus>, disks: &[DiskStatus]) -> Vec<
         );
         findings.push(FindingKind::MetaNodeUnreachable.about(path, message));
     }
-    let (copies, required) = (server.metadata_copies(), server.metadata_copies_wanted);
+    let copies = server.metadata_copies();
+    let required = server.metadata_copies_wanted;
     let has_failed = |one: &DirectoryStatus| {
         // A directory without a readable label may hold any of them.
         let mut failed = disks.iter().filter(|disk| !disk.is_in_service());

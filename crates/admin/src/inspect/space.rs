@@ -16,11 +16,9 @@ const NEARLY_FULL_PERCENT: u64 = 15;
 
 /// Checks a storage disk that is in service.
 pub(super) fn check_disk(name: &str, summary: &DiskSummary) -> Option<Finding> {
-    let (id, free, size) = (
-        summary.disk,
-        summary.available_bytes,
-        summary.capacity_bytes,
-    );
+    let id = summary.disk;
+    let free = summary.available_bytes;
+    let size = summary.capacity_bytes;
     let left = space_left(&summary.path, free, size);
     let action = "delete objects or add disks";
     if free < FULL_BYTES {

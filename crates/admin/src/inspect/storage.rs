@@ -79,7 +79,8 @@ impl<'a> StorageReport<'a> {
     }
 
     fn add_node(&mut self, node: &StorageNode) {
-        let (inventory, name) = (self.inventory, &node.name);
+        let inventory = self.inventory;
+        let name = &node.name;
         let disks = inventory.layout.topology().disks.iter();
         let disks: Vec<&Disk> = disks.filter(|disk| disk.node == node.id).collect();
         let replaced = inventory.is_replaced(node);
@@ -161,7 +162,8 @@ impl<'a> StorageReport<'a> {
             self.blobs_in(|group| self.inventory.layout.holders(group.id).contains(&id))
         };
         let loss = lost_shards(blobs);
-        let (condition, directory) = (self.condition(id), self.directory_of(id));
+        let condition = self.condition(id);
+        let directory = self.directory_of(id);
         let (state, reason, summary) = match self.inventory.state(id) {
             DiskState::Replaced if blobs == Some(0) => return,
             DiskState::Replaced => {
@@ -315,7 +317,8 @@ impl<'a> StorageReport<'a> {
         condition: &DiskCondition,
         loss: &str,
     ) {
-        let (id, path) = (summary.disk, &summary.path);
+        let id = summary.disk;
+        let path = &summary.path;
         let name = self.name_of(id, node);
         if let Some(reason) = &summary.out_of_service {
             let in_cluster = || {
@@ -359,7 +362,8 @@ impl<'a> StorageReport<'a> {
 
     fn add_pools(&mut self, groups: &GroupSummary) {
         let layout = self.inventory.layout;
-        let (topology, written) = (layout.topology(), layout.written_pools());
+        let topology = layout.topology();
+        let written = layout.written_pools();
         for pool in &topology.pools {
             let (all, whole) = groups.pools.get(&pool.id).copied().unwrap_or_default();
             // Other pools receive no new blobs. Problems of existing blobs are reported per disk.
@@ -401,7 +405,8 @@ fn check_health(name: &str, condition: &DiskCondition) -> Option<Finding> {
         ),
         DiskHealth::In | DiskHealth::Full | DiskHealth::Failed | DiskHealth::Gone => return None,
     };
-    let (id, reason) = (condition.disk, &condition.reason);
+    let id = condition.disk;
+    let reason = &condition.reason;
     Some(kind.about(id, format!("{name} is {state} ({reason}): {action}")))
 }
 

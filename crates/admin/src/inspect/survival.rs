@@ -217,7 +217,9 @@ fn data_margin(
     inputs: &MarginInputs,
     counted_loss: usize,
 ) -> Margin {
-    let (mut nodes, mut zones, mut lost) = (BTreeMap::new(), BTreeMap::new(), 0);
+    let mut nodes = BTreeMap::new();
+    let mut zones = BTreeMap::new();
+    let mut lost = 0;
     let mut physical_disks = BTreeMap::new();
     let mut damaged = 0;
     for (member, shard) in group.members.iter().zip(0..=u8::MAX) {
@@ -322,7 +324,8 @@ mod tests {
         for (file_systems, storable) in
             [(&[1, 1, 1, 1][..], 60), (&[1, 1, 1], 60), (&[1, 2, 3], 240)]
         {
-            let (mut status, mut server) = (example(), ServerStatus::default());
+            let mut status = example();
+            let mut server = ServerStatus::default();
             let template = std::mem::take(&mut status.disks).remove(0);
             for (file_system, id) in file_systems.iter().zip(1..) {
                 let disk = DiskId::new(id).to_string();

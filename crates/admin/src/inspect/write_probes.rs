@@ -29,7 +29,8 @@ pub(super) fn check(
         .chain([own])
         .filter(|report| !report.write_failure.is_empty());
     let findings = failing.map(|report| {
-        let (name, failure) = (&report.name, &report.write_failure);
+        let name = &report.name;
+        let failure = &report.write_failure;
         let message = format!("{name} cannot store objects above the inline limit: {failure}");
         FindingKind::WritesRefused.about(name, message)
     });

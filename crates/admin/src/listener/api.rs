@@ -303,7 +303,8 @@ async fn change_user(
 ) -> Result<UserChangeResult, ErrorResponse> {
     let done = change.apply(admin, body).await?;
     // The result's text (`done.done`) may contain a secret, so it is not logged.
-    let (id, changed) = (&done.id, done.changed);
+    let id = &done.id;
+    let changed = done.changed;
     tracing::info!(path, id, changed, "applied a user change");
     Ok(done)
 }

@@ -123,7 +123,8 @@ impl SharedRecord {
             && let Ok(call) = serde_json::from_slice::<IamCall>(body)
         {
             // As on the S3 endpoint, so that one filter finds all changes of identities.
-            (record.api, record.operation) = ("iam", format!("{:.64}", call.action));
+            record.api = "iam";
+            record.operation = format!("{:.64}", call.action);
             let names = call
                 .parameters
                 .into_iter()

@@ -38,7 +38,8 @@ impl BaseUrl {
     pub fn parse(text: &str) -> Result<Self, UrlError> {
         let url: Uri = text.parse().map_err(|_| UrlError::Form)?;
         let authority = url.authority().ok_or(UrlError::Form)?;
-        let (host, port) = (authority.host(), authority.port_u16());
+        let host = authority.host();
+        let port = authority.port_u16();
         let has_valid_port = authority == host || port > Some(0);
         if text.contains(['?', '#', '@'])
             || !has_valid_port

@@ -246,7 +246,8 @@ mod tests {
 
     /// Returns the address of a new console, and the counter of requests for its pages.
     async fn start(browser_slots: usize, tasks: &Tasks) -> (SocketAddr, Arc<Semaphore>) {
-        let (console, requests) = (console(), Arc::new(Semaphore::new(0)));
+        let console = console();
+        let requests = Arc::new(Semaphore::new(0));
         console.mount(requests.clone(), browser_slots);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -274,7 +275,8 @@ mod tests {
 
     #[tokio::test]
     async fn slow_pages_and_unused_connections_do_not_block_probes() {
-        let (tasks, mut open) = (Tasks::new(), Vec::new());
+        let tasks = Tasks::new();
+        let mut open = Vec::new();
         let (address, requests) = start(MAX_CONNECTIONS, &tasks).await;
         for _ in 0..MAX_CONNECTIONS {
             open.push(get(address, "/slow").await);
@@ -289,7 +291,8 @@ mod tests {
 
     #[tokio::test]
     async fn idle_connections_leave_room_for_further_ones() {
-        let (tasks, mut open) = (Tasks::new(), Vec::new());
+        let tasks = Tasks::new();
+        let mut open = Vec::new();
         let (address, _) = start(8, &tasks).await;
         for path in ["/page", "/-/ready"].repeat(MAX_CONNECTIONS + 1) {
             let mut stream = get(address, path).await;

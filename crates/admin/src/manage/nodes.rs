@@ -190,7 +190,8 @@ pub(crate) fn check_majority_without(
     for group in metadata.groups() {
         let voters = metadata.group(group).map_or(&[][..], |view| view.voters);
         let up = voters.iter().filter(|voter| metadata.is_up(**voter));
-        let (up, all) = (up.count(), voters.len());
+        let up = up.count();
+        let all = voters.len();
         if voters.contains(&node.id) && up * 2 <= all {
             return Err(ChangeError::Refused(format!(
                 "only {up} of the {all} voters of group {group} are reachable, so it could not give up {}: start the others; \
@@ -271,7 +272,8 @@ mod tests {
 
     #[test]
     fn removal_requires_a_reachable_majority_of_the_other_voters() {
-        let (up, down) = (Some("follower"), None);
+        let up = Some("follower");
+        let down = None;
         let node = |id: usize, metadata: &MetadataReport| metadata.nodes()[id].row.clone().unwrap();
         let one_down = three([up, up, down]);
         let result = check_majority_without(&node(0, &one_down), &one_down);

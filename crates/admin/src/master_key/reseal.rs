@@ -25,7 +25,8 @@ impl MasterKeys {
         Box::pin(async move {
             let meta = self.meta.clone();
             let cluster_keys = ClusterKeys::new(meta.clone(), Some(Arc::new(self.clone())), false);
-            let (accounts, cache) = (Accounts::new(meta.clone()), IdentityCache::new(meta));
+            let accounts = Accounts::new(meta.clone());
+            let cache = IdentityCache::new(meta);
             let mut damaged = HashSet::new();
             loop {
                 tokio::time::sleep(BATCH_INTERVAL).await;

@@ -162,7 +162,9 @@ mod tests {
 
     #[test]
     fn years_of_samples_fit_into_64_records_that_thin_out_with_age() {
-        let (mut stored, mut writes, hours) = (BTreeMap::new(), 0, 700 * 24);
+        let mut stored = BTreeMap::new();
+        let mut writes = 0;
+        let hours = 700 * 24;
         for time_ms in (0..hours).map(|hour| hour * HOUR_MS) {
             for name in due_records(&stored, time_ms) {
                 writes += 1;

@@ -41,14 +41,18 @@ impl Traffic {
     pub fn percentile(&self, percent: u64) -> Option<Duration> {
         let ended = self.durations.last().copied().filter(|ended| *ended > 0)?;
         let rank = ended.saturating_mul(percent).div_ceil(100).max(1);
-        let (mut lower, mut upper, mut faster) = (Duration::ZERO, FIRST_BOUND, 0);
+        let mut lower = Duration::ZERO;
+        let mut upper = FIRST_BOUND;
+        let mut faster = 0;
         for within in self.durations {
             if within >= rank {
                 let thousandths = (rank - faster).saturating_mul(1000) / (within - faster);
                 let width = upper.saturating_sub(lower);
                 return Some(lower + width * u32::try_from(thousandths).ok()? / 1000);
             }
-            (lower, upper, faster) = (upper, upper * 2, within);
+            lower = upper;
+            upper = upper * 2;
+            faster = within;
         }
         None
     }
@@ -177,7 +181,8 @@ mod tests {
 
     #[test]
     fn each_request_counts_once_in_its_interval_for_a_day() {
-        let (metrics, clock) = (Metrics::new(), ManualClock::new(Timestamp::default()));
+        let metrics = Metrics::new();
+        let clock = ManualClock::new(Timestamp::default());
         let recorder = TrafficRecorder::new(metrics.clone(), clock.clone());
         let after = |millis| -> Vec<_> {
             clock.advance(Duration::from_millis(millis));

@@ -25,7 +25,8 @@ pub(crate) struct UserForecast<'a> {
 
 impl<'a> UserForecast<'a> {
     pub(crate) fn new(users: &'a Users, directory: &'a Arc<Directory>) -> Self {
-        let (mut key_owners, mut email_owners) = (HashMap::new(), HashMap::new());
+        let mut key_owners = HashMap::new();
+        let mut email_owners = HashMap::new();
         for entry in directory.accounts().entries() {
             let id = &entry.account.id;
             key_owners.extend(entry.keys.iter().map(|key| (key.id.clone(), id.clone())));
@@ -56,7 +57,8 @@ impl<'a> UserForecast<'a> {
         spec.check(subject)?;
         self.users.checked_master_key(self.directory.accounts())?;
         let account = spec.account(subject)?;
-        let (id, stored) = (account.id.clone(), &self.principals.stored);
+        let id = account.id.clone();
+        let stored = &self.principals.stored;
         check_distinct(&account, stored.values(), |id| stored.get(id))?;
         let named = self.directory.check_standalone_name(&account);
         named.map_err(|error| Conflict::of("id", format!("IAM {error}")))?;

@@ -126,10 +126,12 @@ impl Users {
         &self,
         new: &NewKey,
     ) -> Result<UserChangeResult, ChangeError> {
-        let (pair, terms) = (self.key_pair(new)?, new.terms.to_stored());
+        let pair = self.key_pair(new)?;
+        let terms = new.terms.to_stored();
         let directory = self.directory().await?;
         self.checked_master_key(directory.accounts())?;
-        let (user, key) = (self.find_holder(&directory, &new.id)?, pair.id.as_str());
+        let user = self.find_holder(&directory, &new.id)?;
+        let key = pair.id.as_str();
         let has_secret = self.service.has_secret(user, &pair).await?;
         if has_secret && user.key_terms.get(key) == Some(&terms) {
             return Ok(done(&key, false, format!("access key {key} is up to date")));

@@ -27,10 +27,8 @@ impl Users {
             return None;
         }
         // ACLs that are disabled now count again once they are enabled.
-        let (places, subject) = (
-            self.references(id).await.unwrap_or(IN_OBJECTS),
-            self.subject,
-        );
+        let places = self.references(id).await.unwrap_or(IN_OBJECTS);
+        let subject = self.subject;
         Some(format!(
             "{id} is the id of a deleted {subject}, and {places}"
         ))

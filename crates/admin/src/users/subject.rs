@@ -74,7 +74,8 @@ pub(super) fn check_attributes(account: &Account) -> Result<(), ChangeError> {
     if !account.is_account_root {
         return Ok(());
     }
-    let (id, name) = (account.id.as_str(), account.display_name.as_str());
+    let id = account.id.as_str();
+    let name = account.display_name.as_str();
     let number =
         AccountNumber::parse(id).map_err(|error| ChangeError::refused(format!("id: {error}")))?;
     let reason = if number.is_default() {

@@ -90,7 +90,8 @@ fn update_email<S: Store>(
     account: &Account,
 ) -> Result<(), Error> {
     let lowercase = |account: &Account| account.email.as_ref().map(EmailAddress::to_lowercase);
-    let (before, after) = (old.and_then(lowercase), lowercase(account));
+    let before = old.and_then(lowercase);
+    let after = lowercase(account);
     if before == after {
         return Ok(());
     }

@@ -186,7 +186,8 @@ impl<'a, S: Store> CommandContext<'a, S> {
 
     /// Like `put`, and returns the length of the row's key and value in bytes.
     pub(super) fn put_and_measure<R: Record>(&mut self, key: RowKey<R>, row: &R) -> usize {
-        let (key, value) = (key.into_bytes(), record::encode(row));
+        let key = key.into_bytes();
+        let value = record::encode(row);
         let len = key.len() + value.len();
         self.rows.put(key, value);
         len

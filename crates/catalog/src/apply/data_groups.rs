@@ -30,7 +30,8 @@ pub(super) fn add<S: Store>(
         total <= MAX_DATA_GROUPS,
         "a cluster can have at most 1000 data groups",
     )?;
-    let (in_use, last) = (cluster.info.data_group_count, cluster.founding.as_ref());
+    let in_use = cluster.info.data_group_count;
+    let last = cluster.founding.as_ref();
     let requested = last.map_or(in_use, |last| last.total.max(in_use));
     if total == requested {
         return Ok(());

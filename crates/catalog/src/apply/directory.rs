@@ -82,7 +82,8 @@ pub(super) fn activate<S: Store>(
 ) -> Result<RootReply, Error> {
     let entry = entry_for_step(context, bucket, epoch)?;
     context.delete(key::root::pending_bucket(bucket));
-    let (from, to) = (BucketState::Creating, BucketState::Active);
+    let from = BucketState::Creating;
+    let to = BucketState::Active;
     change_state(context, entry, epoch, from, to)
 }
 
@@ -93,7 +94,8 @@ pub(super) fn begin_delete<S: Store>(
     epoch: Epoch,
 ) -> Result<RootReply, Error> {
     let entry = entry_for_step(context, bucket, epoch)?;
-    let (from, to) = (BucketState::Active, BucketState::Deleting);
+    let from = BucketState::Active;
+    let to = BucketState::Deleting;
     change_state(context, entry, epoch, from, to)
 }
 
@@ -104,7 +106,8 @@ pub(super) fn revive<S: Store>(
     epoch: Epoch,
 ) -> Result<RootReply, Error> {
     let entry = entry_for_step(context, bucket, epoch)?;
-    let (from, to) = (BucketState::Deleting, BucketState::Active);
+    let from = BucketState::Deleting;
+    let to = BucketState::Active;
     change_state(context, entry, epoch, from, to)
 }
 

@@ -76,7 +76,8 @@ fn check_limits(transaction: &IdentityTransaction, value_len_max: usize) -> Resu
         is_valid,
         "a transaction can have at most 1000 items of each kind",
     )?;
-    let (mut written, mut len) = (BTreeSet::new(), 0);
+    let mut written = BTreeSet::new();
+    let mut len = 0;
     for (record, value) in &transaction.writes {
         require(written.insert(record), "a record is written twice")?;
         let is_valid = (1..=NAME_LEN_MAX).contains(&record.name.len());

@@ -220,7 +220,8 @@ fn mirror<S: Store>(
                 return Err(Refusal::ReplicaConflict.into());
             }
             state.settings_changed = changed;
-            (object.settings.tags, object.settings.lock) = (tags.clone(), lock);
+            object.settings.tags = tags.clone();
+            object.settings.lock = lock;
             context.put(
                 key::data::version(bucket, key, version.order()),
                 &VersionRow::Object(object),

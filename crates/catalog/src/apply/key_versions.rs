@@ -185,7 +185,8 @@ impl<'a> KeyVersions<'a> {
             owner,
             replication: None,
         };
-        let (random, is_null) = (marker.random, marker.is_null);
+        let random = marker.random;
+        let is_null = marker.is_null;
         let order = self.add(context, &mut VersionRow::DeleteMarker(marker))?;
         let version = VersionId::new(order, random);
         Ok(Deleted::Marked { version, is_null })
@@ -257,7 +258,8 @@ impl<'a> KeyVersions<'a> {
         context: &mut CommandContext<'_, S>,
         version: &mut VersionRow,
     ) -> Result<Order, StoreError> {
-        let (bucket, key) = (self.bucket, self.key);
+        let bucket = self.bucket;
+        let key = self.key;
         let mut range = context.range(bucket)?;
         let order = match version.replication().and_then(ReplicationState::identity) {
             Some(replica) => {

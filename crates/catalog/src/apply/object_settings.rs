@@ -175,13 +175,15 @@ fn edit<S: Store>(
     import::check_writer(context, target.bucket, &bucket, &target.key, Cause::Request)?;
     let (order, mut row) =
         object::find(context.rows(), target.bucket, &target.key, target.version)?;
-    let (tags, lock) = (row.settings.tags.clone(), row.settings.lock);
+    let tags = row.settings.tags.clone();
+    let lock = row.settings.lock;
     edit(&mut row)?;
     if row.settings.tags != tags || row.settings.lock != lock {
         let change = KeyChange::Invalidating;
         schedule::record_change(context, target.bucket, &bucket, &target.key, change)?;
     }
-    let (version, is_null) = (row.id(order), row.is_null);
+    let version = row.id(order);
+    let is_null = row.is_null;
     let mut row = VersionRow::Object(row);
     let recorder = Recorder::new(target.bucket, &bucket, Cause::Request);
     recorder.record(context, kind, &target.key, order, &mut row)?;

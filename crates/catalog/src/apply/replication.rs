@@ -108,7 +108,9 @@ fn record_copy<S: Store>(
     recorder: Recorder,
     copy: &RecordedCopy,
 ) -> Result<bool, Error> {
-    let (key, order, new) = (&copy.key, copy.version.order(), &copy.state);
+    let key = &copy.key;
+    let order = copy.version.order();
+    let new = &copy.state;
     let mut texts = new
         .foreign_version
         .iter()

@@ -89,7 +89,8 @@ pub(super) fn remember_token<S: Store>(
     token: RenameToken,
     reply: &DataReply,
 ) -> Result<(), StoreError> {
-    let (now, result) = (context.clock(), Ok(Reply::Data(reply.clone())));
+    let now = context.clock();
+    let result = Ok(Reply::Data(reply.clone()));
     for id in [token.id, token.parameters].map(RequestId::new) {
         // Unlike a request id, a token can be used again before the cleanup has reached its expired row.
         if let Some(expired) = context.get(&key::request(id))? {

@@ -114,7 +114,8 @@ fn check_consumer<S: Store>(
     feed: &FeedRow,
 ) -> Result<(), StoreError> {
     let consumer: ConsumerRow = row.decode()?;
-    let (cursor, head) = (consumer.progress.cursor.sequence, feed.head.sequence);
+    let cursor = consumer.progress.cursor.sequence;
+    let head = feed.head.sequence;
     let problem = "a consumer's feed is off, or ends before its cursor";
     row.require(feed.limits.is_some() && cursor <= head, problem);
     let is_counted = consumer.revision <= feed_stamp(row.audit.store)?;

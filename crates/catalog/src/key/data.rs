@@ -457,7 +457,8 @@ impl DataKey {
                 Self::Version(bucket, key, order)
             }
             FOREIGN_IDS => {
-                let (bucket, key) = (read_bucket(&mut reader)?, read_object_key(&mut reader)?);
+                let bucket = read_bucket(&mut reader)?;
+                let key = read_object_key(&mut reader)?;
                 return Ok(Some(Self::ForeignId(bucket, key, reader.read_rest()?)));
             }
             ADOPTIONS => Self::Adoption(read_bucket(&mut reader)?, read_object_key(&mut reader)?),

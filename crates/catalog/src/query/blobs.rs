@@ -84,10 +84,13 @@ pub(super) fn count<S: Store>(store: &S, from: BlobId) -> Result<DataView, Error
         && let Some(digest) = super::digest::stored(store, from.placement_group())?
         && digest.blobs > 0
     {
-        let (referenced, next) = (digest.blobs, None);
+        let referenced = digest.blobs;
+        let next = None;
         return Ok(DataView::BlobCount { referenced, next });
     }
-    let (mut visited, mut referenced, mut next) = (0, 0, None);
+    let mut visited = 0;
+    let mut referenced = 0;
+    let mut next = None;
     let mut cursor = record::table_cursor_at(store, key::data::blob(from).as_bytes())?;
     while let Some((row_key, value)) = cursor.current()
         && let Some(blob) = key::data::parse_blob(row_key)?

@@ -13,7 +13,8 @@ const COUNTERS_PAGE_LEN: usize = 1_000;
 
 /// Returns a page of the counters of all buckets. Each bucket has one key range.
 pub(super) fn all_counters<S: Store>(store: &S, from: BucketId) -> Result<DataView, Error> {
-    let (mut buckets, mut next) = (Vec::new(), None);
+    let mut buckets = Vec::new();
+    let mut next = None;
     let mut cursor = record::table_cursor_at(store, key::data::range(from, "").as_bytes())?;
     while let Some((row_key, value)) = cursor.current()
         && let Some(bucket) = key::data::parse_range_bucket(row_key)?

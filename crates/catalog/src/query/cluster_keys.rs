@@ -17,7 +17,8 @@ const MAX_READ_LEN: usize = 2 << 20;
 pub(super) fn page<S: Store>(store: &S, from: &str, limit: u32) -> Result<RootView, Error> {
     let limit = check_limit(limit, 1, MAX_PAGE_LEN)?;
     let table = key::root::cluster_keys();
-    let (mut keys, mut read_len) = (Vec::new(), 0);
+    let mut keys = Vec::new();
+    let mut read_len = 0;
     let mut cursor = record::cursor_at(store, &table, key::root::cluster_key(from).as_bytes())?;
     while let Some((row_key, value)) = cursor.current()
         && row_key.starts_with(&table)

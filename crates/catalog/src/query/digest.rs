@@ -85,7 +85,8 @@ fn rows<S: Store>(
     limit: usize,
 ) -> Result<Vec<(Vec<u8>, Bytes)>, StoreError> {
     let (prefix, _) = from.split_at(GROUP_PREFIX_LEN);
-    let (mut cursor, mut rows) = (record::cursor_at(store, prefix, from)?, Vec::new());
+    let mut cursor = record::cursor_at(store, prefix, from)?;
+    let mut rows = Vec::new();
     while let Some((row_key, value)) = cursor.current()
         && row_key.starts_with(prefix)
         && rows.len() <= limit

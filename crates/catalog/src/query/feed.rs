@@ -46,7 +46,8 @@ pub fn feed_head<S: Store>(store: &S, id: FeedId) -> Result<u64, StoreError> {
 /// # Errors
 /// The rows cannot be read.
 pub fn feed_sizes<S: Store>(store: &S) -> Result<Vec<(FeedId, u64)>, StoreError> {
-    let (prefix, mut sizes) = ([FEEDS], Vec::new());
+    let prefix = [FEEDS];
+    let mut sizes = Vec::new();
     let mut cursor = record::cursor_at(store, &prefix, &prefix)?;
     while let Some((row_key, value)) = cursor.current()
         && row_key.starts_with(&prefix)
@@ -115,7 +116,8 @@ fn entries<S: Store>(
 ) -> Result<Vec<Entry>, StoreError> {
     let after = after.max(row.tail.sequence);
     let last = last.min(after.saturating_add(limit.into()));
-    let (mut entries, mut len) = (Vec::new(), 0);
+    let mut entries = Vec::new();
+    let mut len = 0;
     if after >= last {
         return Ok(entries);
     }
@@ -148,7 +150,8 @@ fn batch<S: Store>(store: &S, id: &ConsumerId, limit: u32) -> Result<Option<Batc
     let periods = record::get(store, &key::feed::periods(id))?.ok_or(StoreError::Inconsistent {
         reason: "a consumer has no periods",
     })?;
-    let (after, last) = (consumer.progress.cursor.sequence, consumer.head.sequence);
+    let after = consumer.progress.cursor.sequence;
+    let last = consumer.head.sequence;
     Ok(Some(Batch {
         consumer,
         periods: periods.0,

@@ -40,7 +40,8 @@ pub fn identity_growth<S: Store>(
     store: &S,
     transaction: &IdentityTransaction,
 ) -> Result<usize, StoreError> {
-    let (mut before, mut after) = (0, 0_usize);
+    let mut before = 0;
+    let mut after = 0_usize;
     for (record, value) in &transaction.writes {
         let len = |value: &Bytes| record.name.len() + value.len();
         after += value.as_ref().map_or(0, len);

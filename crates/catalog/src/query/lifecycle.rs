@@ -117,7 +117,8 @@ fn due<S: Store>(
         from = from.max(key::after_prefix(last.into_bytes()));
     }
     let end = key::after_prefix(key::lifecycle::due_at(until));
-    let (mut keys, mut read_len) = (Vec::new(), 0);
+    let mut keys = Vec::new();
+    let mut read_len = 0;
     let mut last_reader: Option<HistoryReader> = None;
     let mut cursor = store.cursor_before(&end);
     cursor.seek(&from)?;

@@ -40,10 +40,8 @@ pub(super) fn topology<S: Store>(
     }
     let from = page.unwrap_or(PlacementGroupId::new(0));
     let limit = page.map_or(usize::MAX, |_| PAGE_GROUPS + 1);
-    let (table, first) = (
-        key::root::placement_groups(),
-        key::root::placement_group(from),
-    );
+    let table = key::root::placement_groups();
+    let first = key::root::placement_group(from);
     let mut groups: Vec<(_, PlacementGroupRow)> =
         record::scan(store, &table, first.as_bytes(), limit)?;
     let next = if groups.len() == limit {

@@ -29,7 +29,8 @@ pub(super) fn versions<S: Store>(store: &S, query: &ListVersions) -> Result<Data
         delimiter: &query.delimiter,
     };
     let mut page = PageBuilder::new(limit);
-    let (mut next_version, mut copies_len) = (None, 0);
+    let mut next_version = None;
+    let mut copies_len = 0;
     let table = key::data::version_prefix(query.bucket, &query.prefix);
     let mut newest = NewestVersion::default();
     let mut cursor = store.cursor_before(&key::after_prefix(table.clone()));

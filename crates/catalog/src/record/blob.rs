@@ -198,7 +198,8 @@ impl Record for BlobRow {
     type Message = proto::BlobRecord;
 
     fn to_message(&self) -> proto::BlobRecord {
-        let (mut sharers, mut was_replaced) = (Vec::new(), false);
+        let mut sharers = Vec::new();
+        let mut was_replaced = false;
         let state = match self {
             Self::Referenced(referrers) => {
                 sharers.extend(referrers.others.iter().map(|other| blob_record::Sharer {

@@ -203,7 +203,8 @@ fn account_that_owns_bucket_cannot_be_deleted() {
         refused(AccountRefusal::OwnsBuckets)
     );
     assert_eq!(delete(&mut group, "b"), Ok(RootReply::Done));
-    let (bucket, mut epoch) = (entry.bucket, 1);
+    let bucket = entry.bucket;
+    let mut epoch = 1;
     for step in [
         |bucket, epoch| RootMutation::ActivateBucket { bucket, epoch },
         |bucket, epoch| RootMutation::BeginDeleteBucket { bucket, epoch },
@@ -256,7 +257,8 @@ fn accounts_and_keys_beyond_limits_are_refused() {
         Ok(RootReply::Done)
     );
     for limit in [0, 501] {
-        let (known, after) = (Epoch::new(0), None);
+        let known = Epoch::new(0);
+        let after = None;
         let query = RootQuery::Identities {
             known,
             after,

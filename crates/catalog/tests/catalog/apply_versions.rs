@@ -166,10 +166,8 @@ fn features_of_version_2_are_refused_under_version_1() {
 
 #[test]
 fn requests_of_the_older_release_get_their_old_form_under_version_1() {
-    let (crc32, default) = (
-        ChecksumAlgorithm::Crc32,
-        checksum(ChecksumAlgorithm::DEFAULT),
-    );
+    let crc32 = ChecksumAlgorithm::Crc32;
+    let default = checksum(ChecksumAlgorithm::DEFAULT);
     let refined = [
         (put_part(crc32, Some(default)), put_part(crc32, None)),
         (delete(true), delete(false)),
@@ -184,7 +182,8 @@ fn requests_of_the_older_release_get_their_old_form_under_version_1() {
 
 #[test]
 fn features_of_version_3_are_refused_under_older_versions() {
-    let (bucket, epoch) = (BUCKET, Epoch::new(2));
+    let bucket = BUCKET;
+    let epoch = Epoch::new(2);
     let quota = DataMutation::ChangeSettings {
         bucket,
         epoch,
@@ -222,7 +221,9 @@ fn maintenance_and_repair_are_refused_before_version_5() {
 
 #[test]
 fn encryption_lifecycle_and_class_targets_are_refused_before_version_6() {
-    let (bucket, epoch, change) = (BUCKET, Epoch::new(1), rules(true));
+    let bucket = BUCKET;
+    let epoch = Epoch::new(1);
+    let change = rules(true);
     let scan = LifecycleMutation::StartScan { bucket };
     for mutation in [
         put(|object| object.headers = encrypted_headers(b"key")),

@@ -468,7 +468,8 @@ fn initial_settings() -> InitialSettings {
 }
 
 fn message(step: Step, entry: &BucketEntry) -> Message {
-    let (bucket, epoch) = (entry.bucket, entry.epoch);
+    let bucket = entry.bucket;
+    let epoch = entry.epoch;
     let group = entry.ranges[0].group;
     match step {
         Step::Open => Message::Data(

@@ -123,7 +123,8 @@ fn month_without_power_is_caught_up_after_a_day_of_uptime_in_any_number_of_runs(
 #[test]
 fn only_small_steps_and_downtimes_are_accepted_without_an_operator() {
     type Change = fn(&mut Group, i64);
-    let (step, restart): (Change, Change) = (Group::step, Group::restart);
+    let step: Change = Group::step;
+    let restart: Change = Group::restart;
     for (change, millis, wait) in [
         (step, HOUR, Some(2 * MINUTE)),
         (step, HOUR + 1, None),
@@ -153,7 +154,8 @@ fn ordered_at(group: &mut Group, key: &str) -> Timestamp {
 #[test]
 fn order_follows_the_date_only_if_a_stop_explains_the_step() {
     type Change = fn(&mut Group, i64);
-    let (step, restart): (Change, Change) = (Group::step, Group::restart);
+    let step: Change = Group::step;
+    let restart: Change = Group::restart;
     for (apply_version, change, millis, follows) in [
         (10, restart, 12 * HOUR, true),
         (10, restart, 300 * DAY, true),
@@ -216,7 +218,8 @@ fn version_from_a_clock_that_was_set_back_gets_its_whole_retention() {
 #[test]
 fn confirmation_needs_the_date_of_the_system_clock() {
     let (mut group, version) = locked_at(START);
-    let (today, was_behind) = (group.now, false);
+    let today = group.now;
+    let was_behind = false;
     group.step(YEAR);
     let refused = group.mutate(DataMutation::ConfirmClock { today, was_behind });
     assert_eq!(refused, Err(malformed()));
@@ -306,7 +309,8 @@ fn retry_is_not_applied_again_after_a_step_and_its_correction() {
     group.step(YEAR);
     group.run(1_000);
     group.step(-YEAR);
-    (command.proposed, command.random) = (group.now, 7);
+    command.proposed = group.now;
+    command.random = 7;
     assert_eq!(apply_data(&mut group.store, &command), first);
 }
 
@@ -351,7 +355,8 @@ fn random_steps_of_up_to_ten_years_never_age_anything() {
         let mut dice = Dice(seed);
         let mut below = |end: i64| i64::try_from(dice.below(end.try_into().unwrap())).unwrap();
         let (mut group, version) = locked_at(START);
-        let (mut error, mut real) = (0, group.now);
+        let mut error = 0;
+        let mut real = group.now;
         for _ in 0..100 {
             let size = DAY + below((10 * YEAR) >> (seed % 10));
             let next = size * (below(3) - 1);

@@ -44,7 +44,8 @@ fn raise_horizon(group: &mut Group, horizon: Timestamp) -> MutationResult {
 #[test]
 fn overwritten_and_deleted_objects_free_their_blobs_once() {
     let mut group = Group::with_bucket();
-    let (first, second) = (group.blob(), group.blob());
+    let first = group.blob();
+    let second = group.blob();
     assert!(put_blob(&mut group, "a", first).is_ok());
     group.now = group.now.plus_millis(10);
     assert!(put_blob(&mut group, "a", second).is_ok());
@@ -126,7 +127,9 @@ fn referenced_blobs_of_one_placement_group_are_counted_in_pages() {
 #[test]
 fn referenced_blobs_are_not_condemned_and_condemned_blobs_not_committed() {
     let mut group = Group::with_bucket();
-    let (used, freed, late) = (group.blob(), group.blob(), group.blob());
+    let used = group.blob();
+    let freed = group.blob();
+    let late = group.blob();
     assert!(put_blob(&mut group, "a", used).is_ok());
     assert!(put_blob(&mut group, "b", freed).is_ok());
     assert!(group.delete(&["b"]).is_ok());
@@ -221,7 +224,8 @@ fn condemned_blobs_before_horizon_are_forgotten_in_batches() {
 #[test]
 fn refused_commit_leaves_no_writes() {
     let mut group = Group::with_bucket();
-    let (good, condemned) = (group.blob(), group.blob());
+    let good = group.blob();
+    let condemned = group.blob();
     assert!(condemn(&mut group, &[condemned]).is_ok());
     let extents = vec![extent(good, 1), extent(condemned, 1)];
     let refused = group.put("a", object(2, Content::Extents(extents)));
@@ -309,7 +313,8 @@ fn older_store_gets_its_digests_in_steps_while_it_changes() {
     }
     let mut degraded = extent(blob(2_000), 7);
     degraded.profile = cairn_types::cluster::Profile::new(4, 2).unwrap();
-    (degraded.roots, degraded.missing_shards) = (vec![[1; 16]; 6], vec![1]);
+    degraded.roots = vec![[1; 16]; 6];
+    degraded.missing_shards = vec![1];
     group
         .put("short", object(7, Content::Extents(vec![degraded])))
         .unwrap();

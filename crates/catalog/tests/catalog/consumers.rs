@@ -15,7 +15,8 @@ use crate::purge::{drain, fence, purge};
 
 /// Returns the names of the consumers on each page.
 fn pages(group: &Group, only_pending: bool) -> Vec<Vec<String>> {
-    let (mut pages, mut after) = (Vec::new(), None);
+    let mut pages = Vec::new();
+    let mut after = None;
     loop {
         let view = group.feed_view(FeedQuery::Consumers {
             bucket: None,
@@ -61,7 +62,8 @@ fn each_consumer_gets_exactly_the_entries_of_its_configurations_with_their_rules
     const NAMES: [&str; 2] = ["x", "y"];
     for seed in 0..20 {
         println!("seed {seed}");
-        let (mut group, mut dice) = (Group::with_bucket(), Dice(seed));
+        let mut group = Group::with_bucket();
+        let mut dice = Dice(seed);
         let mut configured = BTreeMap::new();
         let mut queues = BTreeMap::from(NAMES.map(|name| (name, VecDeque::new())));
         for _ in 0..150 {

@@ -21,7 +21,8 @@ fn open(total: u16) -> RootMutation {
 
 /// Returns a root group with three data groups and the voter 1.
 fn with_voter() -> Group {
-    let (mut group, node) = (root(), meta(1, "m1", 1));
+    let mut group = root();
+    let node = meta(1, "m1", 1);
     let vote = RootMutation::SetMetaVoter {
         node: node.id,
         is_voter: true,
@@ -97,7 +98,8 @@ fn buckets_avoid_large_and_unreachable_groups_and_spread_over_the_others() {
 
 #[test]
 fn deleted_bucket_leaves_room_in_its_group() {
-    let (mut group, sizes) = (root(), [(1, 0), (2, 0), (3, 0)]);
+    let mut group = root();
+    let sizes = [(1, 0), (2, 0), (3, 0)];
     assert_eq!(place(&mut group, "first", 3, &sizes), [2, 3, 1]);
     let bucket = BucketId::new(2);
     for step in [

@@ -82,7 +82,8 @@ fn reseal(group: &mut Group, listed: &[ListedDataKey], new: &'static [u8]) -> Mu
 fn body_must_match_the_encryption_of_its_version_or_upload() {
     let mut blobs = Group::new();
     let mut encrypted = |lens: &[u64]| encrypted_extents(&mut blobs, lens);
-    let (mut unknown_cipher, mut without_tag) = (encrypted(&[7]), encrypted(&[7]));
+    let mut unknown_cipher = encrypted(&[7]);
+    let mut without_tag = encrypted(&[7]);
     unknown_cipher[0].cipher = 2;
     without_tag[0].stored_len = 7;
     // Plain length, content, and whether the content is valid without and with encryption.
@@ -148,7 +149,8 @@ fn replacements_and_restored_bodies_stay_encrypted() {
     for part in [0, 1] {
         let mut group = Group::with_rules();
         let extents = encrypted_extents(&mut group, &[len]);
-        let (old, content) = (extents[0].blob, Content::Extents(extents));
+        let old = extents[0].blob;
+        let content = Content::Extents(extents);
         if part == 0 {
             group.put("a", encrypted_object(len, content)).unwrap();
         } else {
@@ -206,7 +208,8 @@ fn resealing_changes_only_a_key_that_is_still_stored() {
         .put("replaced", encrypted_object(0, zeros(0)))
         .unwrap();
     group.delete(&["deleted"]).unwrap();
-    let (mut expected, history) = (group.newest("kept"), group.history("kept"));
+    let mut expected = group.newest("kept");
+    let history = group.history("kept");
     assert_eq!(reseal(&mut group, &listed, b""), Err(malformed()));
     reseal(&mut group, &listed, b"new").unwrap();
     reseal(&mut group, &listed, b"late").unwrap();
@@ -252,14 +255,16 @@ fn page_of_data_keys_is_limited_by_visited_rows_and_their_length() {
         let long = encrypted_object(65_536, zeros(65_600));
         group.put(&format!("b{number}"), long).unwrap();
     }
-    let (mut lens, mut position) = (Vec::new(), Some(Bytes::new()));
+    let mut lens = Vec::new();
+    let mut position = Some(Bytes::new());
     while let Some(from) = position {
         let (entries, next) = data_keys(&group, from);
         lens.push(entries.len());
         position = next;
     }
     assert_eq!(lens, [0, 32, 8]);
-    let (bucket, from) = (BUCKET, Bytes::from_static(b"other"));
+    let bucket = BUCKET;
+    let from = Bytes::from_static(b"other");
     assert_eq!(
         group.query(DataQuery::DataKeys { bucket, from }),
         Err(malformed())

@@ -85,7 +85,8 @@ fn lifecycle_actions_are_recorded() {
     let version = begin_restoring(&mut group);
     let body = group.new_body(7);
     group.restore_body("a", version, 1, 0, &body).unwrap();
-    let (class, expires) = (StorageClass::Glacier, group.now);
+    let class = StorageClass::Glacier;
+    let expires = group.now;
     assert!(group.act("a", finish(version, 1, expires)));
     assert!(group.act("a", KeyAction::EndRestore(version)));
     assert!(group.act("a", KeyAction::ExpireCurrent(version)));
@@ -237,7 +238,8 @@ fn restore_keeps_the_backlog_and_reuses_no_sequence_number() {
     group.set(hooks(&[("x", "new")]));
     group.delete(&["c"]).unwrap();
     group.consume(&hook("x"), 1);
-    let (with_backlog, backlog) = (group.store.clone(), group.changes(1));
+    let with_backlog = group.store.clone();
+    let backlog = group.changes(1);
     group.delete(&["lost"; 10]).unwrap();
     let (_, lost_head) = group.ends();
 

@@ -95,7 +95,8 @@ impl Group {
     }
 
     pub(crate) fn batch(&self, id: &ConsumerId) -> Option<Batch> {
-        let (id, limit) = (id.clone(), 1_000);
+        let id = id.clone();
+        let limit = 1_000;
         match self.feed_view(FeedQuery::Batch { id, limit }) {
             FeedView::Batch(batch) => batch.map(|batch| *batch),
             other => panic!("{other:?}"),
@@ -151,7 +152,8 @@ impl Group {
 
     /// Lists all versions, in pages of three.
     pub(crate) fn all_versions(&self) -> Vec<ListedVersion> {
-        let (mut all, mut position) = (Vec::new(), Some((String::new(), None)));
+        let mut all = Vec::new();
+        let mut position = Some((String::new(), None));
         while let Some((after_key, after_version)) = position {
             let page = self.query(DataQuery::ListVersions(ListVersions {
                 bucket: BUCKET,

@@ -319,7 +319,8 @@ proptest! {
     /// The conditions come from a copy that is only sometimes up to date, as at a gateway.
     #[test]
     fn transactions_and_copies_agree_with_the_model(steps in vec((transaction(), any::<[bool; 3]>()), 1..40)) {
-        let (mut group, mut copy) = (group(), Model::default());
+        let mut group = group();
+        let mut copy = Model::default();
         copy.version.accounts = Epoch::new(1);
         copy.follow(&group);
         let mut model = copy.clone();

@@ -59,7 +59,8 @@ impl Group {
     }
 
     pub(crate) fn try_set(&mut self, change: SettingChange) -> MutationResult {
-        let (bucket, epoch) = (BUCKET, Epoch::new(1));
+        let bucket = BUCKET;
+        let epoch = Epoch::new(1);
         let mutation = DataMutation::ChangeSettings {
             bucket,
             epoch,
@@ -157,7 +158,8 @@ impl Group {
     }
 
     pub(crate) fn history_after(&self, key: &str, after: Option<VersionId>) -> KeyHistory {
-        let (bucket, key) = (BUCKET, object_key(key));
+        let bucket = BUCKET;
+        let key = object_key(key);
         match self.view(LifecycleQuery::History { bucket, key, after }) {
             LifecycleView::History(history) => history,
             other => panic!("{other:?}"),
@@ -175,7 +177,8 @@ impl Group {
     }
 
     pub(crate) fn decide(&mut self, decision: KeyDecision) -> Vec<bool> {
-        let (bucket, decisions) = (BUCKET, vec![decision]);
+        let bucket = BUCKET;
+        let decisions = vec![decision];
         match self.lifecycle(LifecycleMutation::Decide { bucket, decisions }) {
             Ok(DataReply::Decided(applied)) => applied,
             other => panic!("{other:?}"),

@@ -153,7 +153,8 @@ fn compliance_can_only_be_extended_and_governance_needs_bypass() {
             mode,
             until: group.now.plus_millis(ms),
         };
-        let (shorter, longer) = (until(9_999), until(10_001));
+        let shorter = until(9_999);
+        let longer = until(10_001);
         let before = head(&group);
         let other = Retention {
             mode: match mode {

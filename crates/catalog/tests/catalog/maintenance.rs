@@ -71,7 +71,8 @@ fn disks(ids: &[u128]) -> Vec<DiskId> {
 }
 
 fn set_health(disk: u128, health: DiskHealth, reason: &str) -> Change {
-    let (disk, reason) = (DiskId::new(disk), reason.to_owned());
+    let disk = DiskId::new(disk);
+    let reason = reason.to_owned();
     Change::SetDiskHealth {
         disk,
         health,
@@ -401,7 +402,8 @@ proptest! {
     ) {
         let mut group = cluster();
         for (kind, shard, disk) in steps {
-            let (epoch, id) = (holders(&group).0, u128::from(disk));
+            let epoch = holders(&group).0;
+            let id = u128::from(disk);
             let topology_epoch = topology(&group).epoch;
             let result = match kind {
                 0..=2 => change(&mut group, open(epoch, shard, id)),

@@ -686,13 +686,16 @@ proptest! {
 
 #[test]
 fn replaying_the_change_feed_gives_the_versions_after_every_command() {
-    let (mut runner, mut entry_count) = (TestRunner::deterministic(), 0);
+    let mut runner = TestRunner::deterministic();
+    let mut entry_count = 0;
     for _ in 0..100 {
         let steps = script::steps(80).new_tree(&mut runner).unwrap().current();
         let (_, _, _, log) = run_history(&steps);
-        let (mut group, mut mirror) = (Group::new(), Mirror::default());
+        let mut group = Group::new();
+        let mut mirror = Mirror::default();
         apply_data(&mut group.store, &log[0].0).unwrap();
-        (group.now, group.serial) = (log[0].0.proposed, 1 << 40);
+        group.now = log[0].0.proposed;
+        group.serial = 1 << 40;
         group.set(limits(600, 1 << 20));
         for (command, _) in &log[1..] {
             if matches!(

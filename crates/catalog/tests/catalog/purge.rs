@@ -10,12 +10,14 @@ use cairn_types::version::Versioning;
 use crate::group::{BUCKET, Group, MutationResult, extent, inline, object};
 
 pub(crate) fn purge(group: &mut Group, epoch: u64) -> MutationResult {
-    let (bucket, epoch) = (BUCKET, Epoch::new(epoch));
+    let bucket = BUCKET;
+    let epoch = Epoch::new(epoch);
     group.mutate(DataMutation::PurgeBucket { bucket, epoch })
 }
 
 pub(crate) fn fence(group: &mut Group, epoch: u64) -> MutationResult {
-    let (bucket, epoch) = (BUCKET, Epoch::new(epoch));
+    let bucket = BUCKET;
+    let epoch = Epoch::new(epoch);
     group.mutate(DataMutation::FenceBucket { bucket, epoch })
 }
 
@@ -35,7 +37,8 @@ fn thousand_locked_versions_and_their_bucket_are_removed_by_one_command() {
         SettingChange::Versioning(Versioning::Enabled),
         SettingChange::Lock(BucketLock::default()),
     ] {
-        let (bucket, epoch) = (BUCKET, Epoch::new(1));
+        let bucket = BUCKET;
+        let epoch = Epoch::new(1);
         let mutation = DataMutation::ChangeSettings {
             bucket,
             epoch,
@@ -70,7 +73,8 @@ fn reverted_purge_does_not_let_a_later_deletion_remove_versions() {
     // The directory has reverted the purge, but the fence is still in place.
     assert_eq!(fence(&mut group, 4), Err(Refusal::BucketNotEmpty));
 
-    let (bucket, epoch) = (BUCKET, Epoch::new(5));
+    let bucket = BUCKET;
+    let epoch = Epoch::new(5);
     let unfence = DataMutation::UnfenceBucket { bucket, epoch };
     group.mutate(unfence).unwrap();
     assert_eq!(purge(&mut group, 2), stale);

@@ -10,7 +10,8 @@ use cairn_types::version::{NamedVersion, Versioning};
 use crate::group::{BUCKET, Group, extent, inline, object, object_key};
 
 fn change(group: &mut Group, change: SettingChange) {
-    let (bucket, epoch) = (BUCKET, Epoch::new(1));
+    let bucket = BUCKET;
+    let epoch = Epoch::new(1);
     let mutation = DataMutation::ChangeSettings {
         bucket,
         epoch,
@@ -61,7 +62,8 @@ fn bucket_above_its_quota_accepts_changes_that_raise_no_count() {
 fn refused_overwrite_keeps_the_old_blob_and_leaves_the_new_one_unreferenced() {
     let mut group = Group::with_bucket();
     set_quota(&mut group, Some(100), None);
-    let (old, new) = (group.blob(), group.blob());
+    let old = group.blob();
+    let new = group.blob();
     let of = |blob, len| object(len, Content::Extents(vec![extent(blob, len)]));
     group.put("a", of(old, 100)).unwrap();
     assert_eq!(group.put("a", of(new, 101)), Err(Refusal::QuotaExceeded));

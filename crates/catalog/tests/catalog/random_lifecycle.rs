@@ -139,7 +139,8 @@ impl Simulation {
                 put_part(group, &upload, 1, 3).unwrap();
             }
             6 => {
-                let (target, legal_hold) = (target(key, version), LegalHold::On);
+                let target = target(key, version);
+                let legal_hold = LegalHold::On;
                 _ = group.mutate(DataMutation::SetLegalHold { target, legal_hold });
             }
             _ => _ = group.request_restore(key, version, group.now.plus_millis(5 * STEP_MS)),
@@ -195,7 +196,8 @@ impl Simulation {
 
     fn send(&mut self, pending: &PendingDecision) {
         let decision = &pending.decision;
-        let (key, action) = (decision.key.as_str(), &decision.actions[0]);
+        let key = decision.key.as_str();
+        let action = &decision.actions[0];
         let before = self.group.history(key);
         let expected = pending.is_valid && self.has_precondition(&before, action);
         let applied = self.group.decide(decision.clone());

@@ -123,7 +123,8 @@ impl Model {
                 command.apply_version >= 9 && matches!(mutation, DataMutation::ReplaceBlob { .. });
             for (blob, extent) in self.referenced() {
                 if !referenced.contains_key(&blob) {
-                    let (freed, mut replaced_at) = (next.clock, 0);
+                    let freed = next.clock;
+                    let mut replaced_at = 0;
                     if counts {
                         let shard_len = extent.stored_len.div_ceil(extent.profile.k() as u64);
                         next.replaced_bytes += shard_len * extent.roots.len() as u64;
@@ -216,13 +217,15 @@ impl Model {
                     return Err(Refusal::BucketNotEmpty);
                 }
                 bucket.is_purging &= bucket.epoch == epoch.get();
-                (bucket.is_fenced, bucket.epoch) = (true, epoch.get());
+                bucket.is_fenced = true;
+                bucket.epoch = epoch.get();
                 Ok(DataReply::Done)
             }
             DataMutation::PurgeBucket { bucket, epoch } => self.purge(*bucket, epoch.get()),
             DataMutation::UnfenceBucket { bucket, epoch } => {
                 let bucket = self.bucket_for_step(*bucket, epoch.get(), false)?;
-                (bucket.is_fenced, bucket.epoch) = (false, epoch.get());
+                bucket.is_fenced = false;
+                bucket.epoch = epoch.get();
                 bucket.is_purging = false;
                 Ok(DataReply::Done)
             }
@@ -484,7 +487,8 @@ impl Model {
         new: NewObject,
         parts: BTreeMap<u16, NewPart>,
     ) -> MutationResult {
-        let (at, tag) = (self.clock, self.order_tag(random));
+        let at = self.clock;
+        let tag = self.order_tag(random);
         let bucket = self.bucket(bucket)?;
         let mut new = new;
         new.settings.lock = bucket.initial_lock(new.settings.lock, at);
@@ -501,7 +505,8 @@ impl Model {
         targets: &[DeleteTarget],
         random: u128,
     ) -> MutationResult {
-        let (at, tag) = (self.clock, self.order_tag(random));
+        let at = self.clock;
+        let tag = self.order_tag(random);
         let bucket = self.bucket(bucket)?;
         let names_no_version = targets.iter().any(|target| target.version.is_none());
         if bucket.is_fenced && bucket.settings.versioning.is_some() && names_no_version {

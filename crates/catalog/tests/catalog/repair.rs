@@ -122,7 +122,8 @@ fn blobs_of_open_and_completed_uploads_are_listed_and_replaced() {
 fn replacement_can_be_repeated_and_loses_against_a_deletion() {
     let mut group = Group::with_bucket();
     let old = put_blobs(&mut group, "key", 2);
-    let (first, second) = ([extent(group.blob(), 7)], [extent(group.blob(), 7)]);
+    let first = [extent(group.blob(), 7)];
+    let second = [extent(group.blob(), 7)];
     for _ in 0..2 {
         assert_eq!(replace(&mut group, old[0], &first), Ok(DataReply::Done));
     }

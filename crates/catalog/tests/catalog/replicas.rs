@@ -57,7 +57,8 @@ fn put_replica(group: &mut Group, key: &str, replica: &Replica) -> MutationResul
 }
 
 fn upload_replica(group: &mut Group, key: &str, replica: &Replica) -> UploadKey {
-    let (bucket, key) = (BUCKET, object_key(key));
+    let bucket = BUCKET;
+    let key = object_key(key);
     let created = group.mutate(DataMutation::CreateUpload {
         bucket,
         key: key.clone(),
@@ -84,7 +85,8 @@ fn receive(
     version: VersionId,
     change: ReplicatedChange,
 ) -> MutationResult {
-    let (bucket, key) = (BUCKET, object_key(key));
+    let bucket = BUCKET;
+    let key = object_key(key);
     group.mutate(DataMutation::Replication(ReplicationMutation::Apply {
         bucket,
         key,
@@ -121,7 +123,9 @@ fn snapshot(group: &Group) -> Vec<(ListedVersion, Tags)> {
 
 /// Sends a version as it was at some time.
 fn deliver(to: &mut Group, (listed, tags): (ListedVersion, Tags), is_multipart: bool) {
-    let (key, version, last_modified) = (listed.key.as_str(), listed.version, listed.last_modified);
+    let key = listed.key.as_str();
+    let version = listed.version;
+    let last_modified = listed.last_modified;
     let Some(content) = listed.object else {
         receive(to, key, version, marker(last_modified)).unwrap();
         return;
@@ -164,10 +168,12 @@ fn change_at_random(group: &mut Group, dice: &mut Dice) {
 fn buckets_that_exchange_replicas_in_any_order_and_repeatedly_converge() {
     for seed in 0..30 {
         println!("seed {seed}");
-        let (mut dice, mut sites) = (Dice(seed), [site(0), site(1)]);
+        let mut dice = Dice(seed);
+        let mut sites = [site(0), site(1)];
         sites[1].now = sites[1].now.plus_millis(seed % 2 * 3_600_000);
         let mut mirrors = [Mirror::default(), Mirror::default()];
-        let (mut in_flight, mut changes_left) = (Vec::new(), 30);
+        let mut in_flight = Vec::new();
+        let mut changes_left = 30;
         while changes_left > 0 || !in_flight.is_empty() {
             let mut side = dice.below(2);
             let is_local = changes_left > 0 && (in_flight.is_empty() || dice.below(5) < 2);
@@ -286,7 +292,8 @@ fn replica_between_two_versions_outdates_a_lifecycle_decision() {
 #[test]
 fn lock_survives_replicated_changes_and_concurrent_tags() {
     let mut group = site(0);
-    let (version, now) = (group.put_blob("a"), group.now);
+    let version = group.put_blob("a");
+    let now = group.now;
     group.tag("a", version, "later").unwrap();
     let lock = |until, legal_hold| ObjectLock {
         retention: Some(Retention {
@@ -303,7 +310,8 @@ fn lock_survives_replicated_changes_and_concurrent_tags() {
             settings(changed, Tags::default(), Some(lock)),
         )
     };
-    let (earlier, later) = (Timestamp::from_millis(1), now.plus_millis(1));
+    let earlier = Timestamp::from_millis(1);
+    let later = now.plus_millis(1);
     let strong = lock(FAR_FUTURE, Some(LegalHold::On));
     assert_eq!(
         send(&mut group, earlier, strong),
@@ -337,7 +345,8 @@ fn state_of_a_copy_covers_one_change_and_reaches_the_feed_with_a_failure_or_dele
             foreign_version: None,
             failure: failure.map(str::to_owned),
         };
-        let (bucket, key) = (BUCKET, object_key("a"));
+        let bucket = BUCKET;
+        let key = object_key("a");
         let copies = vec![RecordedCopy {
             key,
             version,
@@ -352,7 +361,8 @@ fn state_of_a_copy_covers_one_change_and_reaches_the_feed_with_a_failure_or_dele
     };
     record(&mut group, "other", 1, None);
     assert_eq!(current(&group), Some(1));
-    let (target, acl) = (target("a", version), None);
+    let target = target("a", version);
+    let acl = None;
     group
         .mutate(DataMutation::SetObjectAcl { target, acl })
         .unwrap();

@@ -299,11 +299,9 @@ fn step(
     epoch: Epoch,
     opened_below: BucketId,
 ) -> (RootMutation, BucketState, BucketState) {
-    let (creating, active, deleting) = (
-        BucketState::Creating,
-        BucketState::Active,
-        BucketState::Deleting,
-    );
+    let creating = BucketState::Creating;
+    let active = BucketState::Active;
+    let deleting = BucketState::Deleting;
     let draining = BucketState::Draining { opened_below };
     match kind % 4 {
         0 => (

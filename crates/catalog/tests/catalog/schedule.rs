@@ -100,7 +100,8 @@ fn changes_that_no_rule_depends_on_leave_the_key_alone() {
     let version = group.put_blob("a");
     let upload = create(&mut group, "a");
     let decision = group.decision("a", &[]);
-    let (target, acl) = (target("a", version), Some(Acl::default()));
+    let target = target("a", version);
+    let acl = Some(Acl::default());
     group
         .mutate(DataMutation::SetObjectAcl { target, acl })
         .unwrap();
@@ -346,7 +347,8 @@ fn search_for_uploads_finds_each_bucket_with_one_once() {
     let mut group = Group::with_bucket();
     group.put_blob("object");
     let next = |group: &Group, after| group.view(LifecycleQuery::BucketWithUploads { after });
-    let (start, found) = (BucketId::new(0), LifecycleView::BucketWithUploads);
+    let start = BucketId::new(0);
+    let found = LifecycleView::BucketWithUploads;
     assert_eq!(next(&group, start), found(None));
     create(&mut group, "a");
     create(&mut group, "b");

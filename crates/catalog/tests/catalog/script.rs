@@ -356,7 +356,8 @@ impl Script {
         let mut new = self.extents(new, 1);
         // The lengths do not add up if the old blob has fewer bytes than there are new blobs.
         let rest = len.saturating_sub(new.len() as u64 - 1).max(1);
-        (new[0].plain_len, new[0].stored_len) = (rest, rest);
+        new[0].plain_len = rest;
+        new[0].stored_len = rest;
         DataMutation::ReplaceBlob { old, new }
     }
 
@@ -617,7 +618,8 @@ fn choose_version(
     choice: &VersionChoice,
     model: &Model,
 ) -> (ObjectKey, Option<NamedVersion>) {
-    let (key_index, key) = (key, object_key(key));
+    let key_index = key;
+    let key = object_key(key);
     let row = model.buckets.get(&bucket);
     // Ignores `key` and selects a key that has versions, so that the selected version exists.
     let existing = |index: &Index| {

@@ -56,7 +56,8 @@ fn rename(group: &mut Group, request: &Rename) -> MutationResult {
 }
 
 fn replace(group: &mut Group, old: &Extent, sharers: Sharers) -> MutationResult {
-    let (old, new) = (old.blob, vec![extent(group.blob(), old.plain_len)]);
+    let new = vec![extent(group.blob(), old.plain_len)];
+    let old = old.blob;
     change(group, SharingMutation::Replace { old, new, sharers })
 }
 
@@ -117,7 +118,8 @@ fn replacement_reaches_only_the_selected_versions() {
     let (mut group, source) = with_copy();
     copy(&mut group, &source, "c").unwrap();
     copy(&mut group, &source, "d").unwrap();
-    let (version, class) = (group.newest("d").version, StorageClass::StandardIa);
+    let version = group.newest("d").version;
+    let class = StorageClass::StandardIa;
     assert!(group.act("d", KeyAction::SetClass { version, class }));
     let old = entries(&group).remove(0).extent;
     replace(&mut group, &old, Sharers::Version(source.version)).unwrap();
@@ -175,12 +177,14 @@ fn token_repeats_only_a_success_with_the_same_parameters() {
 fn random_sharing_leaves_no_dangling_reference_and_no_leak() {
     const KEYS: [&str; 3] = ["a", "b", "c"];
     for seed in 0..20 {
-        let (mut group, mut dice) = (Group::with_bucket(), Dice(seed));
+        let mut group = Group::with_bucket();
+        let mut dice = Dice(seed);
         for key in KEYS {
             complete_object(&mut group, key, 2);
         }
         for _ in 0..30 {
-            let (from, to) = (KEYS[dice.below(3)], KEYS[dice.below(3)]);
+            let from = KEYS[dice.below(3)];
+            let to = KEYS[dice.below(3)];
             let source = group.newest(from);
             match dice.below(6) {
                 0 => {

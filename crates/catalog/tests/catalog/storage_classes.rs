@@ -109,8 +109,10 @@ fn new_class_applies_to_the_blobs_of_one_version_and_its_parts() {
     let mut group = with_versions();
     group.set(rules(true));
     complete_object(&mut group, "a", 2);
-    let (old, new) = (group.newest("a").version, group.put_blob("a"));
-    let (warm, cold) = (StorageClass::StandardIa, StorageClass::Glacier);
+    let old = group.newest("a").version;
+    let new = group.put_blob("a");
+    let warm = StorageClass::StandardIa;
+    let cold = StorageClass::Glacier;
     for (version, class) in [(new, warm), (old, cold)] {
         assert!(group.act("a", KeyAction::SetClass { version, class }));
     }

@@ -312,7 +312,8 @@ fn draining_reads_each_upload_once() {
 
 /// Lists the ids of all uploads in pages of two.
 fn listed_ids(group: &Group) -> Vec<UploadId> {
-    let (mut ids, mut position) = (Vec::new(), Some((String::new(), None)));
+    let mut ids = Vec::new();
+    let mut position = Some((String::new(), None));
     while let Some((after_key, after_upload)) = position {
         let page = group.query(DataQuery::Uploads(ListUploads {
             bucket: BUCKET,
@@ -337,7 +338,8 @@ fn uploads_of_one_millisecond_are_listed_in_order_after_those_of_earlier_formats
     let mut group = Group::with_bucket();
     let mut ids = Vec::new();
     for (apply_version, serial) in [(8, 900), (9, 700), (9, 800), (9, 500), (9, 600), (9, 400)] {
-        (group.apply_version, group.serial) = (apply_version, serial);
+        group.apply_version = apply_version;
+        group.serial = serial;
         ids.push(create(&mut group, "key").upload);
     }
     assert_eq!(listed_ids(&group), ids);

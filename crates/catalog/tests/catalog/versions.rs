@@ -434,7 +434,8 @@ fn delete_marker_prevents_fence_and_fence_prevents_delete_markers() {
 fn settings_change_with_stale_epoch_is_refused() {
     let mut group = Group::with_bucket();
     let step = |group: &mut Group, fences, epoch| {
-        let (bucket, epoch) = (BUCKET, Epoch::new(epoch));
+        let bucket = BUCKET;
+        let epoch = Epoch::new(epoch);
         let done = group.mutate(if fences {
             DataMutation::FenceBucket { bucket, epoch }
         } else {
@@ -480,7 +481,8 @@ fn version_listing_resumes_after_version_and_seeks_past_keys() {
         assert_eq!((counts.seeks, counts.nexts), (1, rows.len() as u64));
         paged.extend(rows);
         let Some((key, version)) = next else { break };
-        (query.after_key, query.after_version) = (key, version);
+        query.after_key = key;
+        query.after_version = version;
     }
     assert_eq!(paged, all);
 

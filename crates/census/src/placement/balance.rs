@@ -149,7 +149,8 @@ impl<'a> Balancer<'a> {
             (disk.fill(disk.member_bytes + added), disk.member_count)
         };
         // The disks of a node spread a group equally well, so only the best of each node is rated.
-        let (holders, mut targets) = (self.forecast.layout.holders(id), BTreeMap::new());
+        let holders = self.forecast.layout.holders(id);
+        let mut targets = BTreeMap::new();
         for (to, disk) in disks {
             let rank = (fill(disk, group.bytes), *to);
             if targets.get(&disk.node).is_none_or(|best| rank < *best)
@@ -179,8 +180,11 @@ impl<'a> Balancer<'a> {
 
     /// Adds moves to the emptiest disk of a class that can get one, from the fullest disk that has one for it.
     fn even_out(&mut self, class: &str) {
-        let (mut stored, mut capacity, mut largest_bytes) = (0, 0, 1);
-        let (mut sources, mut has_busy_disks) = (BTreeSet::new(), false);
+        let mut stored = 0;
+        let mut capacity = 0;
+        let mut largest_bytes = 1;
+        let mut sources = BTreeSet::new();
+        let mut has_busy_disks = false;
         for (id, disk) in self
             .forecast
             .disks
@@ -270,7 +274,8 @@ impl<'a> Balancer<'a> {
     /// Returns the move between two disks whose size is closest to `ideal`, if possible one that is ready.
     fn evening_move(&self, from: DiskId, to: DiskId, ideal: u64) -> Option<PlannedMove> {
         let disks = &self.forecast.disks;
-        let (source, target) = (disks.get(&from)?, disks.get(&to)?);
+        let source = disks.get(&from)?;
+        let target = disks.get(&to)?;
         let least = least_member_bytes(source);
         if !(is_uneven(source, target)
             && target.has_ample_room(least)
@@ -316,7 +321,8 @@ impl<'a> Balancer<'a> {
         to: DiskId,
     ) -> Option<(PlannedMove, Crowding)> {
         let forecast = &self.forecast;
-        let (group, target) = (forecast.group(id)?, forecast.disks.get(&to)?);
+        let group = forecast.group(id)?;
+        let target = forecast.disks.get(&to)?;
         let from = *group.present_members.get(usize::from(shard))?;
         let is_free_to_move =
             group.members.contains(&from) && forecast.layout.sources(id, shard).is_empty();

@@ -222,8 +222,10 @@ impl<'a> Forecast<'a> {
         let group = self.group(id).ok_or(NoPlace::Unknown)?;
         let from = group.members.get(usize::from(shard));
         let from = *from.ok_or(NoPlace::Unknown)?;
-        let (profile, bytes) = (group.profile, group.bytes);
-        let (holders, sources) = (self.layout.holders(id), self.layout.sources(id, shard));
+        let profile = group.profile;
+        let bytes = group.bytes;
+        let holders = self.layout.holders(id);
+        let sources = self.layout.sources(id, shard);
         let is_lost = !self.disks.contains_key(&from);
         // The disks of a node spread a group equally well, so only the best of each node is rated.
         let mut places = BTreeMap::new();

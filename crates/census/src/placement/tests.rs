@@ -109,7 +109,8 @@ impl Simulation {
     }
 
     fn add_groups(&mut self) {
-        let (layout, profile) = (self.layout(), self.topology.pools[0].profile);
+        let layout = self.layout();
+        let profile = self.topology.pools[0].profile;
         let disks = self.topology.disks.iter();
         let candidates: Vec<Candidate> = disks
             .map(|disk| Candidate {
@@ -289,7 +290,8 @@ fn disks_fill_in_proportion_to_capacity_times_weight() {
         cluster.settle(3);
         // The capacities add up to 13.5 disks, and a member has about 1.5 GiB.
         for (disk, percent) in [(large, 200), (light, 50), (cluster.disks()[1], 100)] {
-            let (stored, fair) = (cluster.stored(disk), 150 * GIB * percent / 1350);
+            let stored = cluster.stored(disk);
+            let fair = 150 * GIB * percent / 1350;
             assert!(
                 stored.abs_diff(fair) < GIB + fair / 6,
                 "seed {seed}: {stored} for {fair}"
@@ -366,7 +368,8 @@ fn members_of_a_lost_disk_go_to_many_disks_of_other_nodes() {
         for at in cluster.groups_of(lost) {
             let group = &cluster.topology.placement_groups[at];
             let shard = group.members.iter().position(|disk| *disk == lost).unwrap();
-            let (group, index) = (group.id, u8::try_from(shard).unwrap());
+            let group = group.id;
+            let index = u8::try_from(shard).unwrap();
             let to = replacement(&cluster.layout(), &cluster.usage(), group, index, |disk| {
                 disk != lost
             });
@@ -388,7 +391,8 @@ fn open_move_takes_room_and_its_source_is_a_place_for_its_own_index_only() {
         .values_mut()
         .for_each(|bytes| *bytes = 60 * GIB);
     let group = &mut cluster.topology.placement_groups[0];
-    let (id, source) = (group.id, std::mem::replace(&mut group.members[0], new));
+    let id = group.id;
+    let source = std::mem::replace(&mut group.members[0], new);
     cluster.topology.maintenance.moves.push(MemberMove {
         group: id,
         shard: 0,
@@ -409,7 +413,8 @@ fn drain_counts_on_the_source_of_an_open_move() {
     let mut cluster = Simulation::filled("1+1", (2, 1), GIB, 1);
     let new = cluster.add_node("", &[100 * GIB])[0];
     let group = &mut cluster.topology.placement_groups[0];
-    let (id, source) = (group.id, std::mem::replace(&mut group.members[0], new));
+    let id = group.id;
+    let source = std::mem::replace(&mut group.members[0], new);
     let drained = group.members[1];
     cluster.topology.maintenance.moves.push(MemberMove {
         group: id,

@@ -13,7 +13,8 @@ pub struct RoundedGroups(Vec<Vec<u64>>);
 
 impl RoundedGroups {
     pub(crate) fn new<'a>(groups: impl Iterator<Item = &'a GroupCensus>) -> Self {
-        let (mut runs, mut next_id) = (Vec::<Vec<u64>>::new(), 0);
+        let mut runs = Vec::<Vec<u64>>::new();
+        let mut next_id = 0;
         for one in groups {
             let id = u64::from(one.group);
             let values = [

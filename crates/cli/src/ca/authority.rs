@@ -67,7 +67,8 @@ impl Authority {
             "{} does not exist: correct --directory, or create a CA with `cairn admin ca init`",
             path.display()
         );
-        let (trusted, key) = (read(&path)?, read_key(directory)?);
+        let trusted = read(&path)?;
+        let key = read_key(directory)?;
         let path = path.display();
         let certificates: Vec<_> = CertificateDer::pem_slice_iter(trusted.as_bytes())
             .collect::<Result<_, _>>()

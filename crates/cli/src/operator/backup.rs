@@ -93,7 +93,8 @@ impl Text for Backup {
             age(self.restorable_ms, "no confirmed time")
         )?;
         if self.snapshot_ms.is_some() {
-            let (taken, size) = (age(self.snapshot_ms, ""), Size(self.snapshot_bytes));
+            let taken = age(self.snapshot_ms, "");
+            let size = Size(self.snapshot_bytes);
             writeln!(f, "snapshot    {taken}, {size}")?;
             writeln!(f, "verified    {}", age(self.verified_ms, "not yet"))?;
         }
@@ -111,7 +112,8 @@ impl Text for Backup {
             writeln!(f, "waiting     {error}")?;
         }
         if self.held_bytes > 0 {
-            let (held, limit) = (Size(self.held_bytes), Size(self.max_held_bytes));
+            let held = Size(self.held_bytes);
+            let limit = Size(self.max_held_bytes);
             writeln!(f, "old copies  {held}, limit {limit}")?;
         }
         match activity_text(self) {

@@ -130,7 +130,8 @@ fn count(
 /// Repeats the count until it finds no short version or the time is over. Returns the last complete census.
 fn count_until_whole(cli: &Cli, scope: Scope, wait: WaitArguments) -> Result<Option<Census>> {
     let mut count = Count::new(scope, None);
-    let (mut last, mut is_between_counts) = (None::<Census>, false);
+    let mut last = None::<Census>;
+    let mut is_between_counts = false;
     // Returns the short versions of the last complete count, and a note on the current one.
     let poll = async || {
         if std::mem::take(&mut is_between_counts) {
@@ -145,7 +146,8 @@ fn count_until_whole(cli: &Cli, scope: Scope, wait: WaitArguments) -> Result<Opt
                     "{} under-replicated",
                     census.counts.under_replicated_versions
                 );
-                (last, is_between_counts) = (Some(*census), true);
+                last = Some(*census);
+                is_between_counts = true;
                 note
             }
         };

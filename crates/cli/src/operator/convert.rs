@@ -117,7 +117,8 @@ fn describe(report: &ConvertReport, action: ConvertAction) -> String {
 }
 
 fn describe_one(conversion: &Conversion, profile: &str, action: ConvertAction) -> String {
-    let (due, converted) = (amount(conversion.due), amount(conversion.converted));
+    let due = amount(conversion.due);
+    let converted = amount(conversion.converted);
     let state = match (action, conversion.state) {
         (ConvertAction::DryRun, ConversionState::Counting) => {
             format!("would convert more than {due} to {profile}; counting stopped after a minute")

@@ -71,7 +71,8 @@ pub(super) struct Progress {
 impl Progress {
     /// Describes work whose whole amount is not known.
     pub(super) fn left(left: u64, unit: Unit, note: impl Into<String>) -> Self {
-        let (total, note) = (0, note.into());
+        let total = 0;
+        let note = note.into();
         Self {
             left,
             total,

@@ -87,7 +87,8 @@ pub(super) fn run(cli: &Cli, arguments: &RepairArguments) -> Result<ExitCode> {
 /// report may be from before a loss, and also counts moves that leave every object whole.
 fn follow(cli: &Cli, wait: WaitArguments) -> Result<Waited<RepairPoll>> {
     let mut count = Count::new(Scope::default(), None);
-    let (mut short, mut polls_to_skip) = (None, 0);
+    let mut short = None;
+    let mut polls_to_skip = 0;
     let poll = async || {
         let body = RepairRequest::default();
         let status: RepairStatus = cli.api.post(repair::PATH, &body).await?;

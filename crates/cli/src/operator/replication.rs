@@ -122,7 +122,8 @@ fn compare(cli: &Cli, arguments: &CompareArguments) -> Result<bool> {
         content: arguments.content,
         after: arguments.after.clone(),
     };
-    let (mut total, mut printed) = (Comparison::default(), Ok(()));
+    let mut total = Comparison::default();
+    let mut printed = Ok(());
     let step = async || {
         let page: ComparePage = cli.api.post_slow(COMPARE_PATH, &body).await?;
         if !cli.json && !page.differences.is_empty() {

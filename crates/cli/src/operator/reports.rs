@@ -23,7 +23,8 @@ pub(super) fn placement_groups(cli: &Cli) -> Result<()> {
 }
 
 async fn read_placement(cli: &Cli) -> Result<Vec<Placement>, CommandError> {
-    let (mut groups, mut next) = (Vec::new(), Some(0_u32));
+    let mut groups = Vec::new();
+    let mut next = Some(0_u32);
     while let Some(from) = next {
         let page: PlacementPage = match cli.api.post(placement::PAGE_PATH, &from).await {
             // Servers of earlier releases return the list only as a whole.
@@ -40,7 +41,8 @@ async fn read_placement(cli: &Cli) -> Result<Vec<Placement>, CommandError> {
 }
 
 fn capacity_text(capacity: &Capacity) -> String {
-    let (used, free) = (Size(capacity.used_bytes), Size(capacity.available_bytes));
+    let used = Size(capacity.used_bytes);
+    let free = Size(capacity.available_bytes);
     let class = disk_class_name(&capacity.class);
     let mut line = format!("disks of class {class}: {used} used, {free} free");
     if capacity.is_incomplete {

@@ -127,7 +127,8 @@ impl Report {
         clear_line();
         self.totals = position.totals;
         if self.undo_time.is_none() && !self.rewind.is_dry_run {
-            let (time, undo) = (Time(self.rewind.time_ms), Time(position.started_ms));
+            let time = Time(self.rewind.time_ms);
+            let undo = Time(position.started_ms);
             report_line(&format!(
                 "Rewinding to {time}. To undo this, rewind with --to {undo}"
             ));

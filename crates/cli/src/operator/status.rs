@@ -99,10 +99,8 @@ fn example() -> ClusterStatus {
 }
 
 fn feeds_text(feeds: FeedsSummary) -> String {
-    let (consumers, lag) = (
-        counted(feeds.consumers, "consumer"),
-        Seconds(feeds.seconds_behind),
-    );
+    let consumers = counted(feeds.consumers, "consumer");
+    let lag = Seconds(feeds.seconds_behind);
     let backlog = match feeds.pending_changes {
         0 => "no backlog".to_owned(),
         count => format!("{} pending for up to {lag}", counted(count, "change")),
@@ -223,7 +221,8 @@ fn write_summary(status: &ClusterStatus, f: &mut fmt::Formatter<'_>) -> fmt::Res
     }
     match &status.census {
         Some(census) => {
-            let (counts, age) = (summary(&census.counts), Seconds(census.age_ms / 1000));
+            let counts = summary(&census.counts);
+            let age = Seconds(census.age_ms / 1000);
             let remark = if census.is_outdated {
                 ", before the present losses"
             } else {
@@ -315,7 +314,8 @@ fn repair_line(repair: &RepairStatus) -> String {
 fn conversion_line(status: &ClusterStatus) -> Option<String> {
     let (first, queued) = status.conversions.split_first()?;
     let bucket = first.bucket.as_deref().unwrap_or("all buckets");
-    let (converted, due) = (Size(first.converted.bytes), Size(first.due.bytes));
+    let converted = Size(first.converted.bytes);
+    let due = Size(first.due.bytes);
     let mut parts = vec![match first.state {
         ConversionState::Converting => format!("{converted} of {due}"),
         _ => "preparing".to_owned(),

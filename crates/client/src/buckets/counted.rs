@@ -21,8 +21,10 @@ impl Buckets {
     pub fn counted(&self) -> BoxFuture<'_, Result<Vec<(BucketEntry, Counters)>, QueryError>> {
         Box::pin(async move {
             let has_pages = self.meta.apply_version().await? >= DIGEST_VERSION;
-            let (mut read_groups, mut known) = (BTreeSet::new(), BTreeMap::new());
-            let (mut all, mut counted) = (self.all(None), Vec::new());
+            let mut read_groups = BTreeSet::new();
+            let mut known = BTreeMap::new();
+            let mut all = self.all(None);
+            let mut counted = Vec::new();
             while let Some(entry) = all.try_next().await? {
                 if entry.state == BucketState::Creating {
                     continue;
@@ -52,7 +54,8 @@ impl Buckets {
         &self,
         group: GroupId,
     ) -> Result<Vec<(BucketId, Counters)>, QueryError> {
-        let (mut all, mut position) = (Vec::new(), Some(BucketId::new(0)));
+        let mut all = Vec::new();
+        let mut position = Some(BucketId::new(0));
         while let Some(from) = position {
             let page = self.meta.query_data(group, DataQuery::AllCounters { from });
             let DataView::AllCounters { buckets, next } = page.await?.value else {

@@ -58,7 +58,8 @@ impl Buckets {
                 return Ok(DeletionResult::Outdated);
             }
             BucketState::Active => {
-                let (bucket, epoch) = (entry.bucket, entry.epoch);
+                let bucket = entry.bucket;
+                let epoch = entry.epoch;
                 let begin = RootMutation::BeginDeleteBucket { bucket, epoch };
                 match self.root_step(begin).await? {
                     Some(deleting) => deleting,
@@ -68,7 +69,8 @@ impl Buckets {
             BucketState::Deleting => entry,
             BucketState::Draining { .. } => return self.finish_delete(&entry).await,
         };
-        let (bucket, epoch) = (deleting.bucket, deleting.epoch);
+        let bucket = deleting.bucket;
+        let epoch = deleting.epoch;
         for group in groups(&deleting) {
             let purge = DataMutation::PurgeBucket { bucket, epoch };
             match self.meta.mutate_data_after_upgrade(group, purge).await {

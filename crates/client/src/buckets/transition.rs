@@ -91,7 +91,8 @@ impl Buckets {
         if let BucketState::Draining { opened_below } = entry.state {
             return self.finish_drain(entry, opened_below).await;
         }
-        let (bucket, epoch) = (entry.bucket, entry.epoch);
+        let bucket = entry.bucket;
+        let epoch = entry.epoch;
         for group in groups(entry) {
             let fence = DataMutation::FenceBucket { bucket, epoch };
             match self.data_step(group, fence).await {
@@ -113,7 +114,8 @@ impl Buckets {
     ) -> Result<DeletionResult, MutateError> {
         // If the deletion was reverted after the bucket was fenced, the epoch has increased, and the
         // directory refuses this step. So if the step succeeds, nothing was written after the fence.
-        let (bucket, epoch) = (entry.bucket, entry.epoch);
+        let bucket = entry.bucket;
+        let epoch = entry.epoch;
         let commit = RootMutation::CommitDeleteBucket { bucket, epoch };
         let draining = self.root_step(commit).await?;
         match draining.map(|entry| (entry.state, entry)) {
@@ -130,7 +132,8 @@ impl Buckets {
         entry: &BucketEntry,
         opened_below: BucketId,
     ) -> Result<DeletionResult, MutateError> {
-        let (bucket, epoch) = (entry.bucket, entry.epoch);
+        let bucket = entry.bucket;
+        let epoch = entry.epoch;
         for group in groups(entry) {
             let drain = DataMutation::DrainBucket {
                 bucket,
@@ -172,7 +175,8 @@ impl Buckets {
     /// Removes the fences that a reverted deletion left on an active bucket. The groups then also refuse
     /// delayed requests of that deletion. Returns `false` if the entry is outdated.
     pub(super) async fn lift_fences(&self, active: &BucketEntry) -> Result<bool, MutateError> {
-        let (bucket, epoch) = (active.bucket, active.epoch);
+        let bucket = active.bucket;
+        let epoch = active.epoch;
         for group in groups(active) {
             let unfence = DataMutation::UnfenceBucket { bucket, epoch };
             if !self.data_step(group, unfence).await? {

@@ -129,7 +129,8 @@ impl<S: IdentitySnapshot> IdentityCopy<S> {
 
 /// Returns the ids of the accounts that differ between two lists.
 fn changed_ids(old: &Identities, new: &Identities) -> Vec<CanonicalId> {
-    let (before, after) = (old.entries().iter(), new.entries().iter());
+    let before = old.entries().iter();
+    let after = new.entries().iter();
     let deleted = before.filter(|entry| new.account(&entry.account.id).is_none());
     let written = after.filter(|entry| old.account(&entry.account.id) != Some(entry));
     let changed = deleted.chain(written);

@@ -138,7 +138,8 @@ impl<'a> Attempts<'a> {
 
     /// Returns the error of a read whose attempts have all failed.
     pub(super) fn query_error(&self) -> QueryError {
-        let (group, reason) = (self.group, self.reason());
+        let group = self.group;
+        let reason = self.reason();
         if self.has_found_damage() {
             QueryError::Damaged { group, reason }
         } else {

@@ -141,7 +141,8 @@ impl Quotas {
     /// The groups are read at different times, so their sum may include both a deleted object and the object
     /// that took its room. A second reading shows how much was freed meanwhile.
     async fn is_exhausted(&self, ledger: &Ledger, growth: Usage) -> Result<bool, QueryError> {
-        let (first, second) = (self.shares(ledger).await?, self.shares(ledger).await?);
+        let first = self.shares(ledger).await?;
+        let second = self.shares(ledger).await?;
         let lower_bounds = first.iter().zip(&second).map(|(first, second)| {
             let freed = second.freed.combine(first.freed, u64::wrapping_sub);
             first.usage.minus(freed)

@@ -146,7 +146,8 @@ pub fn slow_disks(
                 continue;
             };
             if latency.is_slow(median.highest, was_slow(*disk), *is_hard_disk) {
-                let (own, usual) = (latency.highest.as_millis(), median.highest.as_millis() + 1);
+                let own = latency.highest.as_millis();
+                let usual = median.highest.as_millis() + 1;
                 let reason = format!(
                     "a {operation} takes up to {own} ms, but less than {usual} ms on most other disks"
                 );
@@ -354,7 +355,8 @@ mod tests {
         };
         for (name, syncs, was_slow, expected) in cases {
             let disks = (0..).zip(syncs).map(|(id, sync)| {
-                let (sync, read) = (latency(*sync), latency(FAST));
+                let sync = latency(*sync);
+                let read = latency(FAST);
                 let is_hard_disk = id == 0 && name.starts_with("HDD");
                 (
                     DiskId::new(id),

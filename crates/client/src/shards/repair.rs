@@ -166,7 +166,8 @@ impl ShardClient {
         summary: &'a ShardSummary,
     ) -> BoxFuture<'a, Result<Rebuilt, ShardError>> {
         Box::pin(async move {
-            let (shard, root) = (summary.shard, summary.root);
+            let shard = summary.shard;
+            let root = summary.root;
             let on = |disk| shard_message(RootedShard { disk, shard, root });
             let request = proto::RebuildShardRequest {
                 blob: blob_bytes(&summary.blob),
@@ -331,10 +332,8 @@ impl ShardClient {
         shards: Vec<proto::RebuildShardRequest>,
     ) -> Result<Vec<Result<Rebuilt, ShardError>>, ShardError> {
         let (channel, caller) = self.route_to(disk)?;
-        let (mut stub, count) = (
-            RepairClient::with_interceptor(channel, caller),
-            shards.len(),
-        );
+        let mut stub = RepairClient::with_interceptor(channel, caller);
+        let count = shards.len();
         let call = stub.rebuild_shards(proto::RebuildShardsRequest { shards });
         let outcomes = self
             .await_repair(disk, call, |message| Some(message.outcomes))
@@ -431,7 +430,8 @@ fn source_cell(message: proto::ReadSourceCellResponse) -> SourceCell {
 fn rebuild_request(rebuild: &Rebuild) -> Option<proto::RebuildShardRequest> {
     let extent = &rebuild.extent;
     let rooted = |(shard, disk): &(u8, DiskId)| {
-        let (shard, disk) = (*shard, *disk);
+        let shard = *shard;
+        let disk = *disk;
         let root = extent.root_of(shard)?;
         Some(shard_message(RootedShard { disk, shard, root }))
     };

@@ -397,7 +397,8 @@ mod tests {
     #[tokio::test]
     async fn token_of_a_cell_is_dropped_when_that_cell_is_sent() {
         let (sender, mut messages) = messages();
-        let (first, second) = (Arc::new(()), Arc::new(()));
+        let first = Arc::new(());
+        let second = Arc::new(());
         sender.send(cell(), Arc::clone(&first)).await.unwrap();
         sender.send(cell(), Arc::clone(&second)).await.unwrap();
         messages.next().await.unwrap();

@@ -39,7 +39,8 @@ impl Layout {
 
     /// Returns the groups with a member for which `is_foreign` holds.
     pub fn groups_with_foreign_members(&self) -> &[PlacementGroupId] {
-        let (pools, disks) = (&self.topology.pools, &self.topology.disks);
+        let pools = &self.topology.pools;
+        let disks = &self.topology.disks;
         if pools.iter().all(|pool| pool.disk_class.is_none())
             && disks.iter().all(|disk| disk.class.is_empty())
         {
@@ -51,9 +52,11 @@ impl Layout {
     fn member_index(&self) -> &MemberIndex {
         self.members.get_or_init(|| {
             let disks = &self.topology.disks;
-            let (mut by_disk, mut with_foreign) = (vec![Vec::new(); disks.len()], Vec::new());
+            let mut by_disk = vec![Vec::new(); disks.len()];
+            let mut with_foreign = Vec::new();
             for (position, group) in self.topology.placement_groups.iter().enumerate() {
-                let (class, mut has_foreign) = (self.disk_class_of(group.pool), false);
+                let class = self.disk_class_of(group.pool);
+                let mut has_foreign = false;
                 for (shard, member) in (0..).zip(&group.members) {
                     if let Some(&at) = self.disks.get(member)
                         && let (Some(places), Some(disk)) = (by_disk.get_mut(at), disks.get(at))

@@ -42,7 +42,8 @@ impl Spread {
             let (old, _) = earlier.filter(|(_, changed)| !changed.groups.contains(&id))?;
             *old.spread.ratings.get(*old.placement_groups.get(&id)?)?
         };
-        let (groups, mut spread) = (&layout.topology().placement_groups, Self::default());
+        let groups = &layout.topology().placement_groups;
+        let mut spread = Self::default();
         for group in groups {
             let rating = known(group.id).or_else(|| crowding(layout, group.pool, &group.members));
             spread.ratings.push(rating);

@@ -142,10 +142,8 @@ impl Groups {
         };
         let store = &mut self.stores[usize::from(group.get())];
         let result = apply(store, group, &command).unwrap().result;
-        let (before, after) = (
-            self.totals.last().copied().unwrap_or_default(),
-            self.total(),
-        );
+        let before = self.totals.last().copied().unwrap_or_default();
+        let after = self.total();
         if after.bytes > before.bytes.max(self.limit.bytes)
             || after.objects > before.objects.max(self.limit.objects)
         {
@@ -164,7 +162,8 @@ impl MetadataNode for Cluster {
         request: MutationRequest,
     ) -> Result<NodeReply<Reply>, Status> {
         self.groups().calls += 1;
-        let (cluster, (sender, reply)) = (self.clone(), oneshot::channel());
+        let cluster = self.clone();
+        let (sender, reply) = oneshot::channel();
         self.tasks.spawn("apply", async move {
             cluster.delay().await;
             let applied = cluster.groups().apply(group, request);

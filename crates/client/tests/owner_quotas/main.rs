@@ -104,7 +104,8 @@ impl Owner {
             content: Content::Inline(vec![0; usize::try_from(len).unwrap()].into()),
         };
         let bucket = self.buckets.lookup(&bucket_name(bucket)).await?;
-        let (objects, key) = (Objects::new(self.buckets.clone()), object_key(key));
+        let objects = Objects::new(self.buckets.clone());
+        let key = object_key(key);
         objects
             .put(&bucket, &key, &object, &WriteCondition::Always)
             .await
@@ -121,7 +122,8 @@ impl Owner {
 
     async fn delete(&self, bucket: u64, key: u64) -> Result<(), MutateError> {
         let bucket = self.buckets.lookup(&bucket_name(bucket)).await?;
-        let (objects, targets) = (Objects::new(self.buckets.clone()), [object_key(key).into()]);
+        let objects = Objects::new(self.buckets.clone());
+        let targets = [object_key(key).into()];
         objects.delete(&bucket, &targets).await.map(drop)
     }
 
@@ -165,7 +167,8 @@ impl Owner {
             objects: limit(12),
             requests_per_second: None,
         };
-        let (old, new) = (cluster.groups().limit, Usage::limit_of(quota));
+        let old = cluster.groups().limit;
+        let new = Usage::limit_of(quota);
         cluster.groups().limit = old.combine(new, u64::max);
         let writers = |limit, changes| {
             join_all((0..5).map(move |_| async move {

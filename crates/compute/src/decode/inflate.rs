@@ -42,7 +42,8 @@ impl Inflater {
             return Ok(Progress::End);
         }
         let stored = input.peek(PIECE_LEN);
-        let (read_before, written_before) = (self.state.total_in(), self.state.total_out());
+        let read_before = self.state.total_in();
+        let written_before = self.state.total_out();
         let status = self
             .state
             .decompress(stored, &mut self.piece, FlushDecompress::None)

@@ -45,7 +45,8 @@ pub(super) fn unshuffle_bits(bytes: &mut [u8], element_size: usize, scratch: &mu
 
 /// Assembles elements of 8 bytes from two halves. The compiler vectorizes 2 and 4 planes well, but not 8.
 fn interleave_halves(planes: [&[u8]; 8], target: &mut [u8]) {
-    let (mut low, mut high) = ([[0; 4]; TILE_ELEMENTS], [[0; 4]; TILE_ELEMENTS]);
+    let mut low = [[0; 4]; TILE_ELEMENTS];
+    let mut high = [[0; 4]; TILE_ELEMENTS];
     for (tile, elements) in target
         .as_chunks_mut::<8>()
         .0
@@ -53,7 +54,8 @@ fn interleave_halves(planes: [&[u8]; 8], target: &mut [u8]) {
         .enumerate()
     {
         let planes = planes.map(|plane| plane.split_at(tile * TILE_ELEMENTS).1);
-        let ([low_planes @ .., _, _, _, _], [_, _, _, _, high_planes @ ..]) = (planes, planes);
+        let [low_planes @ .., _, _, _, _] = planes;
+        let [_, _, _, _, high_planes @ ..] = planes;
         interleave(
             low_planes,
             low.split_at_mut(elements.len()).0.as_flattened_mut(),
@@ -63,7 +65,8 @@ fn interleave_halves(planes: [&[u8]; 8], target: &mut [u8]) {
             high.split_at_mut(elements.len()).0.as_flattened_mut(),
         );
         for (element, (low, high)) in elements.iter_mut().zip(low.iter().zip(&high)) {
-            let (low, high) = (u32::from_le_bytes(*low), u32::from_le_bytes(*high));
+            let low = u32::from_le_bytes(*low);
+            let high = u32::from_le_bytes(*high);
             *element = (u64::from(low) | (u64::from(high) << 32)).to_le_bytes();
         }
     }
@@ -91,10 +94,8 @@ fn planes<const N: usize>(shuffled: &[u8], first: usize) -> [&[u8]; N] {
 fn scatter(shuffled: &[u8], element_size: usize, offset: usize, target: &mut [u8]) {
     let plane_len = shuffled.len() / element_size;
     for start in 0..element_size.min(target.len()) {
-        let (element, plane) = (
-            (offset + start) / element_size,
-            (offset + start) % element_size,
-        );
+        let element = (offset + start) / element_size;
+        let plane = (offset + start) % element_size;
         let sources = shuffled.split_at(plane * plane_len + element).1;
         let places = target.split_at_mut(start).1.iter_mut();
         for (place, source) in places.step_by(element_size).zip(sources) {

@@ -47,7 +47,8 @@ fn request() -> Request {
 
 /// Builds a chunk of Blosc 2 without filters, whose blocks all refer to the same stream.
 fn craft(codec: u8, block_len: u32, block_count: u32, stream: &[u8]) -> Vec<u8> {
-    let (start, stream_len) = (32 + 4 * block_count, u32::try_from(stream.len()).unwrap());
+    let start = 32 + 4 * block_count;
+    let stream_len = u32::try_from(stream.len()).unwrap();
     let mut chunk = vec![5, 1, (codec << 5) | 0x15, 1];
     let lengths = [block_len * block_count, block_len, start + 4 + stream_len];
     chunk.extend(lengths.into_iter().flat_map(u32::to_le_bytes));
@@ -61,7 +62,8 @@ fn craft(codec: u8, block_len: u32, block_count: u32, stream: &[u8]) -> Vec<u8> 
 /// Builds a zstd frame of `count` blocks that each repeat a byte 1,024 times.
 fn zstd_runs(window_log: u8, count: usize) -> Vec<u8> {
     let header = [0x28, 0xb5, 0x2f, 0xfd, 0, (window_log - 10) << 3];
-    let (block, last_block) = ([0x02, 0x20, 0, 9], [0x03, 0x20, 0, 9]);
+    let block = [0x02, 0x20, 0, 9];
+    let last_block = [0x03, 0x20, 0, 9];
     [&header[..], &block.repeat(count - 1), &last_block].concat()
 }
 

@@ -16,7 +16,8 @@ fn floats(values: &[f64], data_type: DataType) -> Vec<u8> {
 
 #[test]
 fn special_floats_give_the_results_of_numpy() {
-    let (nan, infinity) = (f64::NAN, f64::INFINITY);
+    let nan = f64::NAN;
+    let infinity = f64::INFINITY;
     let cases: [(&[f64], [f64; 3]); 8] = [
         (&[1.0, nan, -1.0], [nan, nan, nan]),
         (&[infinity, -nan, -infinity], [nan, nan, nan]),
@@ -126,7 +127,8 @@ fn float32_is_summed_without_the_errors_of_its_type() {
 #[test]
 fn float64_compensation_survives_a_partial_result() {
     let reduction = valid(spec(Sum, Float64, &[4]));
-    let (mut here, mut there) = (Reducer::new(&reduction), Reducer::new(&reduction));
+    let mut here = Reducer::new(&reduction);
+    let mut there = Reducer::new(&reduction);
     for (offset, value) in [(0, 1e100), (8, 1.0), (16, 2.0)] {
         there.push(offset, &floats(&[value], Float64)).unwrap();
     }

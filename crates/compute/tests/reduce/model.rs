@@ -76,7 +76,8 @@ fn is_missing(value: Value, spec: &ReductionSpec) -> bool {
 }
 
 fn slice_indices(slice: Slice, len: u64) -> Vec<u64> {
-    let (len, stride) = (i128::from(len), i128::from(slice.stride));
+    let len = i128::from(len);
+    let stride = i128::from(slice.stride);
     let (low, high) = if stride > 0 { (0, len) } else { (-1, len - 1) };
     let resolve =
         |bound: i64| (i128::from(bound) + if bound < 0 { len } else { 0 }).clamp(low, high);

@@ -142,7 +142,8 @@ impl Schema {
             Some(key) => format!("did you mean {key}? The keys are"),
             None => "the keys are".to_owned(),
         };
-        let (unknown, keys) = (unknown_key(self.subject, entry), self.keys.join(", "));
+        let unknown = unknown_key(self.subject, entry);
+        let keys = self.keys.join(", ");
         Err(mistake(
             entry.position,
             format!("{unknown}: {advice} {keys}"),

@@ -61,7 +61,8 @@ fn mistakes_in_yaml_name_line_and_remedy_but_no_value() {
 #[test]
 fn depth_and_expansion_of_aliases_are_limited() {
     let nested = format!("{}{}", "[".repeat(40), "]".repeat(40));
-    let (mut chain, mut wide) = ("a0: &a0 x\n".to_owned(), "a0: &a0 x\n".to_owned());
+    let mut chain = "a0: &a0 x\n".to_owned();
+    let mut wide = "a0: &a0 x\n".to_owned();
     for level in 1..40 {
         let below = format!("*a{},", level - 1);
         writeln!(chain, "a{level}: &a{level} [{below}]").unwrap();

@@ -142,7 +142,8 @@ impl<'a> Builder<'a> {
 
     /// Builds a table, and moves `start` to its first key.
     fn table(&mut self, depth: usize, start: &mut Position) -> Result<Value, Mistake> {
-        let (mut entries, mut merged) = (Vec::new(), Vec::new());
+        let mut entries = Vec::new();
+        let mut merged = Vec::new();
         let mut keys = HashSet::new();
         loop {
             let (event, position) = self.next_event()?;

@@ -88,7 +88,8 @@ fn both_formats_give_the_same_entries() {
     };
     assert_eq!(user.secret_key.as_deref(), Some("00123456"));
     assert_eq!(photos.versioning, Some(VersioningSpec::Enabled));
-    let (bytes, objects) = (Some(1 << 30), Some(10_000));
+    let bytes = Some(1 << 30);
+    let objects = Some(10_000);
     assert_eq!(
         photos.quota,
         Some(QuotaLimits {

@@ -114,7 +114,8 @@ pub(crate) async fn submit(context: &Context) -> Result<Response, PageError> {
     if context.field("epoch").parse() != Ok(epoch.get()) {
         return Err(changed_meanwhile());
     }
-    let (mut saved, mut commands) = (Vec::new(), Vec::new());
+    let mut saved = Vec::new();
+    let mut commands = Vec::new();
     for (earlier, (section, stored, document)) in (0..).zip(plan.changes) {
         match section
             .store
@@ -141,7 +142,8 @@ pub(crate) async fn submit(context: &Context) -> Result<Response, PageError> {
 impl Plan {
     /// Changes the policy last, so that nothing is public after a failure.
     async fn on(context: &Context, website: &Stored) -> Result<Self, PageError> {
-        let (bucket, mut plan) = (&website.bucket, Self::default());
+        let bucket = &website.bucket;
+        let mut plan = Self::default();
         let policy = POLICY.store.read(context, bucket).await?;
         let others = without_own(&policy.document);
         let block = context
@@ -189,7 +191,8 @@ impl Plan {
 
     /// Changes the policy first, so that a website which appears to be off has lost its statement.
     async fn off(context: &Context, website: &Stored) -> Result<Self, PageError> {
-        let (bucket, mut plan) = (&website.bucket, Self::default());
+        let bucket = &website.bucket;
+        let mut plan = Self::default();
         let policy = POLICY.store.read(context, bucket).await?;
         let others = without_own(&policy.document);
         let has_public_policy = is_public(bucket, &others);

@@ -111,7 +111,8 @@ async fn may_create(context: &Context, search: &str) -> Result<bool, PageError> 
         return Ok(true);
     }
     let usual = [search, SAMPLE_NAME].map(|name| BucketName::parse(name).ok());
-    let (mentioned, budget) = (own::buckets(context).await?, own::budget());
+    let mentioned = own::buckets(context).await?;
+    let budget = own::budget();
     for name in usual.into_iter().flatten().chain(mentioned) {
         if budget.remains().await
             && context

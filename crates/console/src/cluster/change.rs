@@ -61,7 +61,8 @@ pub(super) async fn submit(context: &Context) -> Result<Response, PageError> {
 }
 
 fn requested(context: &Context) -> Result<Change<'_>, PageError> {
-    let (target, is_dry_run) = (context.query("target"), context.is_checked("dry-run"));
+    let target = context.query("target");
+    let is_dry_run = context.is_checked("dry-run");
     let action = Action::parse(context.query("action"))
         .filter(|action| action.has_target() != target.is_empty())
         .filter(|action| action.has_dry_run() || !is_dry_run)

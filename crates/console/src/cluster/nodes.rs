@@ -102,7 +102,8 @@ pub(super) async fn overview(context: &Context) -> Result<Response, PageError> {
 
 pub(super) async fn node(context: &Context) -> Result<Response, PageError> {
     let status = &super::status(context).await?;
-    let (role, id) = (context.query("role"), context.query("id"));
+    let role = context.query("role");
+    let id = context.query("id");
     let mut nodes = status.nodes.iter().chain(&status.gateways);
     let node = nodes
         .find(|node| node.role.to_string() == role && node.id.to_string() == id)
@@ -125,12 +126,14 @@ pub(super) async fn node(context: &Context) -> Result<Response, PageError> {
 pub(super) async fn disk(context: &Context) -> Result<Response, PageError> {
     let scrubs = context.admin_get::<ScrubStatus>(scrub::STATUS_PATH);
     let (status, scrubs) = futures::join!(super::status(context), scrubs);
-    let (status, id) = (&status?, context.query("id"));
+    let status = &status?;
+    let id = context.query("id");
     let disk = status.disks.iter().find(|disk| disk.disk == id);
     let disk = disk.ok_or_else(|| PageError::not_found(text::nodes::no_such_disk()))?;
     // The state of the scrub needs a leader of the root group. The rest of the page does not.
     let scrubs = scrubs.map(|scrubs| scrubs.disks).unwrap_or_default();
-    let (is_draining, has_others) = (is_draining(disk), status.disks.len() > 1);
+    let is_draining = is_draining(disk);
+    let has_others = status.disks.len() > 1;
     let mut nodes = status.nodes.iter();
     let node = nodes.find(|node| node.role == NodeRole::Storage && node.name == disk.node);
     let is_node_up = node.is_some_and(|node| node.state == NodeState::Up);
@@ -161,7 +164,8 @@ fn node_actions(
     node: &NodeStatus,
     disks: &[&DiskStatus],
 ) -> Vec<Action> {
-    let (is_process, is_up) = (!node.address.is_empty(), node.state == NodeState::Up);
+    let is_process = !node.address.is_empty();
+    let is_up = node.state == NodeState::Up;
     let draining = disks.iter().filter(|disk| is_draining(disk)).count();
     let is_voter = status
         .groups

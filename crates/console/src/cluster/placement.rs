@@ -22,7 +22,8 @@ struct PlacementPage<'a> {
 
 pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
     let mut groups: Vec<Placement> = context.admin_get(placement::PATH).await?;
-    let (disk, pool) = (context.query("disk"), context.query("pool"));
+    let disk = context.query("disk");
+    let pool = context.query("pool");
     let title = if !disk.is_empty() {
         let uses_disk =
             |member: &Member| member.disk == disk || member.sources.iter().any(|one| one == disk);

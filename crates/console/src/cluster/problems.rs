@@ -161,10 +161,8 @@ pub(super) fn repair_work(status: &ClusterStatus) -> Option<String> {
         return Some(text::repair::unknown().to_owned());
     };
     let report = &repair.report;
-    let (size, rate) = (
-        format::size(report.pending_bytes),
-        format::size(report.bytes_per_second),
-    );
+    let size = format::size(report.pending_bytes);
+    let rate = format::size(report.bytes_per_second);
     let sentences = [
         repair.is_paused.then(|| text::repair::paused().to_owned()),
         (report.pending_shards > 0).then(|| text::repair::pending(report.pending_shards, size)),

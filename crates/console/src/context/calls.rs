@@ -196,7 +196,8 @@ fn action_request(service: Service, action: &str, parameters: &[(&str, &str)]) -
 }
 
 fn action_result(action: &str, response: &S3Response) -> Result<Element, PageError> {
-    let (name, root) = (format!("{action}Result"), response.xml()?);
+    let name = format!("{action}Result");
+    let root = response.xml()?;
     let result = root.elements().iter().find(|child| child.name() == name);
     Ok(result.cloned().unwrap_or_default())
 }

@@ -104,7 +104,8 @@ impl Context {
         resource: Resource<'_>,
         keys: &[(&str, &str)],
     ) -> Result<(), PageError> {
-        let (identity, action) = (Some(&**self.identity()?), Action::new(name));
+        let identity = Some(&**self.identity()?);
+        let action = Action::new(name);
         let mut conditions = Conditions::new();
         for (key, value) in keys {
             conditions.add_text(key, value);

@@ -88,8 +88,10 @@ pub(super) async fn download(context: &Context) -> Result<Response, PageError> {
     })?;
     let entries = list(context, folder, &items).await?;
     check_readable(context, &folder.bucket, &entries).await?;
-    let (mut names, mut members) = (Names::default(), Vec::with_capacity(entries.len()));
-    let (mut offset, mut directory_len) = (0, 0);
+    let mut names = Names::default();
+    let mut members = Vec::with_capacity(entries.len());
+    let mut offset = 0;
+    let mut directory_len = 0;
     for entry in entries {
         let len = entry.size.unwrap_or_default();
         let member = Member {
@@ -225,13 +227,16 @@ async fn open(
 
 /// Returns all objects of the items with their sizes, sorted by key.
 async fn list(context: &Context, folder: &Folder, items: &[Item]) -> Result<Vec<Entry>, PageError> {
-    let (mut walk, mut entries, mut keys_len) = (Walk::default(), Vec::new(), 0);
+    let mut walk = Walk::default();
+    let mut entries = Vec::new();
+    let mut keys_len = 0;
     while !walk.is_finished(items) {
         for mut entry in walk.next_batch(context, folder, items, ENTRIES_MAX).await? {
             if entry.size.is_none() {
                 let head = Head::of(context, &Object::new(&folder.bucket, &entry.key)?).await;
                 let head = head.map_err(|error| unreadable(&entry.key, error))?;
-                (entry.size, entry.modified) = (Some(head.size()), head.modified());
+                entry.size = Some(head.size());
+                entry.modified = head.modified();
             }
             if !entry.represents(folder) {
                 keys_len += entry.key.len();

@@ -114,7 +114,8 @@ pub(super) async fn save_metadata(context: &Context) -> Result<Response, PageErr
         "--metadata-directive",
         "REPLACE",
     );
-    let (mut names, mut user_defined) = (BTreeSet::new(), Map::new());
+    let mut names = BTreeSet::new();
+    let mut user_defined = Map::new();
     for (name, value) in submitted(context, &head.metadata())? {
         let header = header_name(name);
         if header.parse::<HeaderName>().is_err() || value.parse::<HeaderValue>().is_err() {

@@ -230,7 +230,8 @@ impl<'a> Sources<'a> {
 
 impl<'a> Job<'a> {
     fn of(sources: &'a Sources<'a>) -> Result<Self, PageError> {
-        let (folder, typed) = (&sources.folder, sources.context.field("to"));
+        let folder = &sources.folder;
+        let typed = sources.context.field("to");
         let Some(item) = sources.renamed() else {
             let Folder { bucket, prefix, .. } = destination(typed)?;
             return Ok(Self {

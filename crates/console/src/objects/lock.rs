@@ -77,7 +77,8 @@ impl<'a> LockCard<'a> {
 pub(super) async fn save_retention(context: &Context) -> Result<Response, PageError> {
     let object = Object::of(context)?;
     let version = object.at(Object::version_in(context.field("version"))?);
-    let (mut document, mut argument) = (XmlWriter::flat("Retention", &[]), json!({}));
+    let mut document = XmlWriter::flat("Retention", &[]);
+    let mut argument = json!({});
     let mut notice = text::retention::retention_removed().to_owned();
     let mode = context.field("mode");
     if mode != "NONE" {

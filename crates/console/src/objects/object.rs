@@ -52,7 +52,8 @@ pub(super) async fn render(
     shared: Option<ShareLink>,
 ) -> Result<Response, PageError> {
     let object = &Object::of(context)?;
-    let (bucket, key) = (&object.bucket, object.key.as_str());
+    let bucket = &object.bucket;
+    let key = object.key.as_str();
     let rights = &Rights::of(context, bucket).await?;
     let lookup = Lookup::of(context, object).await?;
     let is_current = object.version.is_none();

@@ -126,7 +126,9 @@ impl Order {
 impl Neighbors {
     /// Finds the neighbors in the order of the query. Beyond `SORTED_MAX` entries, finds only the next by name.
     pub(super) async fn of(context: &Context, object: &Object) -> Result<Self, PageError> {
-        let (folder, key, mut order) = (object.folder(), object.key.as_str(), Order::of(context));
+        let folder = object.folder();
+        let key = object.key.as_str();
+        let mut order = Order::of(context);
         let listing = Listing {
             bucket: &object.bucket,
             prefix: &folder.prefix,
@@ -169,7 +171,8 @@ async fn read(
     listing: &Listing<'_>,
     until: Option<&str>,
 ) -> Result<EntryPage, PageError> {
-    let (mut entries, mut next) = (Vec::new(), Some(Cursor::default()));
+    let mut entries = Vec::new();
+    let mut next = Some(Cursor::default());
     while entries.len() < SORTED_MAX
         && let Some(cursor) = &next
     {

@@ -50,7 +50,8 @@ impl Walk {
         items: &[Item],
         len: usize,
     ) -> Result<Vec<Entry>, PageError> {
-        let (mut batch, mut listings) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut listings = 0;
         while batch.len() < len
             && listings < LISTINGS_MAX
             && let Some(item) = items.get(self.position)

@@ -144,7 +144,8 @@ async fn simulated(context: &Context, question: &Question) -> Result<Answer, Pag
         .with("PolicySourceArn", &question.user)
         .with("ActionNames.member.1", &question.action)
         .with("ResourceArns.member.1", &question.resource);
-    let (mut command, mut entries) = (call.command(context), Vec::new());
+    let mut command = call.command(context);
+    let mut entries = Vec::new();
     for (number, (key, values)) in (1..).zip(&question.context) {
         let entry = format!("ContextEntries.member.{number}");
         call = call.with(&format!("{entry}.ContextKeyName"), key).with(

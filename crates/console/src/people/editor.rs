@@ -59,7 +59,8 @@ pub(super) async fn submit(context: &Context) -> Result<Response, PageError> {
         editor.is_review = true;
         return editor.respond().await;
     }
-    let (entity, call) = (editor.entity, editor.saving_call());
+    let entity = editor.entity;
+    let call = editor.saving_call();
     let displaced = editor.details.displaced_version();
     let command = managed::send_after_deleting(context, entity, displaced.as_slice(), call).await?;
     let name = editor.name();
@@ -180,7 +181,8 @@ impl<'a> Editor<'a> {
     }
 
     fn saving_call(&self) -> Call {
-        let (action, document) = (self.target.action(self.entity.kind), self.document());
+        let action = self.target.action(self.entity.kind);
+        let document = self.document();
         let call = match self.target {
             Target::NewRole => {
                 return Call::new(action)

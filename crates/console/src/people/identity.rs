@@ -130,10 +130,8 @@ pub(super) async fn create_group(context: &Context) -> Result<Response, PageErro
 
 pub(super) async fn delete(context: &Context) -> Result<Response, PageError> {
     let entity = Entity::requested(context)?;
-    let (list, notice) = (
-        entity.kind.link("people"),
-        text::people::did_delete(entity.label()),
-    );
+    let list = entity.kind.link("people");
+    let notice = text::people::did_delete(entity.label());
     if users::is_administered(context, entity.kind) {
         let command = users::delete(context, entity.name).await?;
         return Ok(context.done(&list, notice, command));

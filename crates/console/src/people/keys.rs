@@ -303,11 +303,9 @@ pub(super) async fn create(context: &Context) -> Result<Response, PageError> {
 }
 
 pub(super) async fn set_status(context: &Context) -> Result<Response, PageError> {
-    let (name, id, status) = (
-        context.query("name"),
-        context.field("key"),
-        context.field("status"),
-    );
+    let name = context.query("name");
+    let id = context.field("key");
+    let status = context.field("status");
     let notice = if status == "Active" {
         text::access_keys::did_activate(id)
     } else {
@@ -320,8 +318,10 @@ pub(super) async fn set_status(context: &Context) -> Result<Response, PageError>
 }
 
 pub(super) async fn delete(context: &Context) -> Result<Response, PageError> {
-    let (name, id) = (context.query("name"), context.field("key"));
-    let (page, notice) = (page_of(name), text::people::did_delete(id));
+    let name = context.query("name");
+    let id = context.field("key");
+    let page = page_of(name);
+    let notice = text::people::did_delete(id);
     if context.is_operator() {
         users::change(context, REMOVE_KEY, json!({"access_key": id})).await?;
         return Ok(context.done(

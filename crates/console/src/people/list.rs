@@ -125,10 +125,8 @@ async fn load(context: &Context, kind: Kind) -> Result<(Vec<Row>, Option<Command
 impl Row {
     fn of_user(user: &User) -> Self {
         let entity = users::entity(user);
-        let (kind, keys) = (
-            users::kind_text(user),
-            text::people::key_count(user.keys.len()),
-        );
+        let kind = users::kind_text(user);
+        let keys = text::people::key_count(user.keys.len());
         let mut details = vec![kind.as_str(), &keys, &user.display_name, &user.email];
         details.retain(|detail| !detail.is_empty() && *detail != entity.label());
         Self {
@@ -143,7 +141,8 @@ impl Row {
     }
 
     fn of_member(kind: Kind, member: &Record) -> Self {
-        let (name, arn) = (member.name(kind), member.arn());
+        let name = member.name(kind);
+        let arn = member.arn();
         let entity = kind.named(if kind == Kind::Policy { arn } else { name });
         Self {
             name: name.to_owned(),

@@ -209,7 +209,8 @@ impl Source<'_> {
         addition: &'static str,
         present: &[Record],
     ) -> Result<Option<Vec<(String, String)>>, PageError> {
-        let (context, words) = (self.context, self.other.words());
+        let context = self.context;
+        let words = self.other.words();
         let listing = if may(context, words.list_action, &self.other.arn(context, "")).await {
             let call = Call::new(words.list_action).with("MaxItems", CHOICES_MAX);
             Some(Page::read(&call.send(context).await?))
@@ -304,7 +305,8 @@ async fn change_membership<'a>(
     action: &'static str,
     notice: fn(&'a str, &'a str) -> String,
 ) -> Result<Response, PageError> {
-    let (holder, item) = (Entity::requested(context)?, context.field("item").trim());
+    let holder = Entity::requested(context)?;
+    let item = context.field("item").trim();
     let (user, group) = match holder.kind {
         Kind::Group => (item, holder.name),
         _ => (holder.name, item),
@@ -324,10 +326,8 @@ async fn change_policies<'a>(
     parameter: &'static str,
     notice: fn(&'a str, &'a str) -> String,
 ) -> Result<Response, PageError> {
-    let (holder, policy) = (
-        Entity::requested(context)?,
-        Kind::Policy.named(context.field("item").trim()),
-    );
+    let holder = Entity::requested(context)?;
+    let policy = Kind::Policy.named(context.field("item").trim());
     let call = holder.call(action).with(parameter, policy.name);
     call.change(
         context,

@@ -63,10 +63,8 @@ pub(super) fn kind_text(user: &User) -> String {
 
 pub(super) async fn edit(context: &Context) -> Result<Response, PageError> {
     let name = context.query("name");
-    let (display_name, email) = (
-        context.field("display_name").trim(),
-        context.field("email").trim(),
-    );
+    let display_name = context.field("display_name").trim();
+    let email = context.field("email").trim();
     let body = json!({"id": name, "display_name": display_name, "email": email});
     change(context, EDIT_USER, body).await?;
     let command = Command::admin("user set")

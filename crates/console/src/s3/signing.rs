@@ -60,7 +60,8 @@ impl Signing<'_> {
         let (mut head, _) = request.into_http()?.into_parts();
         let host = s3.authority().parse().map_err(PageError::internal)?;
         head.headers.insert(header::HOST, host);
-        let (id, purpose) = (&self.key.id, self.purpose("s3"));
+        let id = &self.key.id;
+        let purpose = self.purpose("s3");
         let query = presign_request(&head, id, self.secret, purpose, self.now, lifetime);
         Ok(format!("{}{path}?{query}", s3.origin()))
     }

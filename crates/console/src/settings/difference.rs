@@ -28,7 +28,8 @@ impl Difference {
         // `TextDiff` chooses its algorithm at run time, and so adds 2 MB of code to the binary.
         let mut compared = Compact::new(Replace::new(Capture::new()), &old, &new);
         let deadline = Some(cairn_runtime::timer_now().into_std() + COMPARISON_TIMEOUT);
-        let (old_range, new_range) = (0..old.len(), 0..new.len());
+        let old_range = 0..old.len();
+        let new_range = 0..new.len();
         let Ok(()) = diff_deadline_raw(&mut compared, &old, old_range, &new, new_range, deadline);
         let operations = compared.into_inner().into_inner().into_ops();
         let hunks = group_diff_ops(operations, CONTEXT_LINES)

@@ -101,7 +101,8 @@ impl Form {
         let mut changed = rule.clone();
         (self.prepare)(&mut changed);
         for field in self.rows.iter().copied().flatten() {
-            let (values, shown) = (submitted(field.pointer), field.show(&changed));
+            let values = submitted(field.pointer);
+            let shown = field.show(&changed);
             if values.iter().copied().flat_map(str::lines).count() > FIELD_VALUES_MAX {
                 return Err(PageError::invalid(text::error::too_large()));
             }

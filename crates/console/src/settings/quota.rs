@@ -48,7 +48,8 @@ pub(super) async fn save(
     stored: &Stored,
     document: &Value,
 ) -> Result<Command, PageError> {
-    let (before, after) = (parse(&stored.document)?, parse(document)?);
+    let before = parse(&stored.document)?;
+    let after = parse(document)?;
     let edit = QuotaEdit {
         bucket: stored.bucket.to_string(),
         bytes: changed(before.bytes, after.bytes),

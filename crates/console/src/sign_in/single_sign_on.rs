@@ -34,7 +34,8 @@ const BACK_LEN_MAX: usize = 800;
 
 /// Sends the browser to the provider.
 pub(super) async fn start(context: &Context) -> Result<Response, PageError> {
-    let (flow, seed) = (flow(context, context.query("provider"))?, random_token());
+    let flow = flow(context, context.query("provider"))?;
+    let seed = random_token();
     let attempt = Attempt {
         seed: &seed,
         redirect_uri: &redirect_uri(context),
@@ -103,7 +104,8 @@ async fn with_code(context: &Context, provider: &str, seed: &str) -> Result<Sess
         return Err(PageError::denied().with_message(text::sign_in::refused(reason)));
     };
     let flow = flow(context, provider)?;
-    let (failures, client) = (&context.state().failures, context.browser.address());
+    let failures = &context.state().failures;
+    let client = context.browser.address();
     failures.check(client, seed)?;
     let verified = flow
         .finish(context.services().federation.oidc(), &attempt, code, client)

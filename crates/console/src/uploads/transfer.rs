@@ -26,7 +26,8 @@ documents! {
 
 /// Checks whether the upload would replace an object, and creates a multipart upload if one is requested.
 pub(super) async fn start(context: &Context) -> Result<Response, PageError> {
-    let (bucket, key) = (context.bucket()?, context.key()?);
+    let bucket = context.bucket()?;
+    let key = context.key()?;
     let object = Resource::Object(&bucket, &key);
     context.require("s3:PutObject", object).await?;
     if !context.is_checked("replace") && is_listed(context).await? {
@@ -44,7 +45,8 @@ pub(super) async fn start(context: &Context) -> Result<Response, PageError> {
 
 /// Presigns the upload of one part, or of a whole small file. The signature covers the checksum.
 pub(super) async fn sign(context: &Context) -> Result<Response, PageError> {
-    let (bucket, key) = (context.bucket()?, context.key()?);
+    let bucket = context.bucket()?;
+    let key = context.key()?;
     let object = Resource::Object(&bucket, &key);
     context.require("s3:PutObject", object).await?;
     let mut headers = BTreeMap::from([("x-amz-checksum-crc32", context.field("checksum"))]);
@@ -118,7 +120,8 @@ fn condition(context: &Context) -> Option<(&'static str, &'static str)> {
 /// Returns whether the person can see an object with the key of the upload. `HeadObject` would count as a
 /// failed request for every new file.
 async fn is_listed(context: &Context) -> Result<bool, PageError> {
-    let (bucket, key) = (context.bucket()?, context.key()?);
+    let bucket = context.bucket()?;
+    let key = context.key()?;
     if !context.may_list(&bucket, key.as_str()).await {
         return Ok(false);
     }

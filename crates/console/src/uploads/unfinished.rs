@@ -78,7 +78,8 @@ pub(super) async fn list(context: &Context) -> Result<Response, PageError> {
 }
 
 pub(super) async fn abort(context: &Context) -> Result<Response, PageError> {
-    let (bucket, key) = (context.bucket()?, context.key()?);
+    let bucket = context.bucket()?;
+    let key = context.key()?;
     context.s3(upload_request(context, Method::DELETE)?).await?;
     let command = context
         .aws("s3api abort-multipart-upload")
@@ -98,7 +99,8 @@ async fn describe(
     bucket: &BucketName,
     row: ListedUpload,
 ) -> Result<Upload, PageError> {
-    let (key, id) = (link::decode(&row.Key)?, &row.UploadId);
+    let key = link::decode(&row.Key)?;
+    let id = &row.UploadId;
     let parsed = ObjectKey::parse(&key).map_err(PageError::internal)?;
     let object = Resource::Object(bucket, &parsed);
     let stored = if context.may("s3:ListMultipartUploadParts", object).await {

@@ -74,7 +74,8 @@ pub fn collect_offers(
         );
         // A failure of the listener shows as missing disks.
         tasks.spawn("accept offers", async move { drop(serving.await) });
-        let (mut links, mut patience) = (BTreeMap::new(), FIRST_OFFER_TIMEOUT);
+        let mut links = BTreeMap::new();
+        let mut patience = FIRST_OFFER_TIMEOUT;
         while let Ok(Some((disk, link))) = timeout(patience, next_disk(&mut offers, &links)).await {
             links.insert(disk, Mutex::new(Some(link)));
             patience = NEXT_OFFER_TIMEOUT;

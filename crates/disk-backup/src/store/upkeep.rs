@@ -77,7 +77,8 @@ impl DiskUpkeep for DiskStore {
         let conditions = conditions(cluster);
         self.forget().await;
         let files: Vec<_> = self.inventory().await?.files.keys().cloned().collect();
-        let (placement, deadline) = (self.placement()?, cluster.clock.monotonic() + RUN_TIME);
+        let placement = self.placement()?;
+        let deadline = cluster.clock.monotonic() + RUN_TIME;
         let mut is_finished = true;
         for file in &files {
             let was_written = self
@@ -88,7 +89,8 @@ impl DiskUpkeep for DiskStore {
                 break;
             }
         }
-        let (mut inventory, now) = (self.inventory().await?, cluster.clock.monotonic());
+        let mut inventory = self.inventory().await?;
+        let now = cluster.clock.monotonic();
         for file in self.leftovers(&inventory, now) {
             inventory.remove(&file, &|_, _| true).await;
         }

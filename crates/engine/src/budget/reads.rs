@@ -137,7 +137,9 @@ mod tests {
             kept.push(reservation);
         }
         assert!(kept.len() >= 4, "{}", kept.len());
-        let (mut cells, mut frames, mut is_scarce) = (0, 0, false);
+        let mut cells = 0;
+        let mut frames = 0;
+        let mut is_scarce = false;
         while let Ok((reservation, granted)) = reads.take((MIB, FRAME), TIMEOUT, is_scarce).await {
             match granted {
                 GrantedRead::Cell => cells += 1,

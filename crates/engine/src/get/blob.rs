@@ -105,7 +105,9 @@ impl BlobRead {
     /// Returns the memory that the read needs in bytes: whole frames, and the copies of packages that
     /// straddle cells.
     pub(crate) fn len(&self) -> usize {
-        let (mut frames_len, mut stored_len, mut copies_len) = (0, 0, 0);
+        let mut frames_len = 0;
+        let mut stored_len = 0;
+        let mut copies_len = 0;
         for slice in &self.slices {
             if !self.runs.is_empty() && stored_len % PACKAGE_LEN != 0 {
                 copies_len += PACKAGE_LEN;
@@ -200,7 +202,8 @@ fn share_a_stripe(first: &CellSlice, second: &CellSlice) -> bool {
 /// Decrypts on the thread that has received the frames. That is the same work as TLS does on these threads.
 /// On the CPU pool, downloads would wait for the hashing of uploads.
 async fn decrypt(mut decryptor: Decryptor, stored: Vec<Bytes>) -> Result<Vec<Bytes>, ReadError> {
-    let (mut plain, mut step_len) = (Vec::new(), 0);
+    let mut plain = Vec::new();
+    let mut step_len = 0;
     for buffer in stored {
         if step_len >= DECRYPTION_STEP_LEN {
             step_len = 0;

@@ -75,7 +75,8 @@ struct Pace {
 
 impl Download {
     pub(super) fn new(reader: RangeReader) -> Self {
-        let (len, has_blobs) = (reader.len(), reader.plan.has_blobs());
+        let len = reader.len();
+        let has_blobs = reader.plan.has_blobs();
         let shared = Arc::clone(&reader.shared);
         let mut pace = Pace::default();
         pace.start_wait(0);
@@ -205,7 +206,8 @@ impl Pace {
         }
         if self.delivered_len >= STEP_LEN {
             self.timely_steps += usize::from(!is_slow);
-            (self.waited, self.delivered_len) = (Duration::ZERO, 0);
+            self.waited = Duration::ZERO;
+            self.delivered_len = 0;
         }
     }
 

@@ -34,7 +34,8 @@ impl BlobPins {
     /// anything.
     pub(crate) fn start(shared: &Arc<SharedEngine>, plan: &ReadPlan) -> Self {
         let (stop, stopped) = oneshot::channel::<()>();
-        let (task_shared, progress) = (Arc::clone(shared), plan.progress());
+        let task_shared = Arc::clone(shared);
+        let progress = plan.progress();
         shared.tasks.spawn("pin blobs", async move {
             // Nothing is ever sent: the receiver resolves when the sender is dropped.
             let _ = pin_during(&task_shared, progress, stopped).await;

@@ -142,7 +142,8 @@ impl ReadPlan {
         {
             return Err(ReadError::Archived);
         }
-        let (Range { start, end }, len) = (range.clone(), form.len_of_version(version));
+        let Range { start, end } = range.clone();
+        let len = form.len_of_version(version);
         if start > end || end > len {
             return Err(ReadError::Range { start, end, len });
         }

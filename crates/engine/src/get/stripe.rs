@@ -373,7 +373,8 @@ impl<'a> StripeReader<'a> {
     }
 
     fn handle_reply(&mut self, reply: CellReply) {
-        let (index, frames) = (reply.index, reply.frames);
+        let index = reply.index;
+        let frames = reply.frames;
         let failure = reply.result.as_ref().err().map(|error| error.kind);
         self.routes.record(index, reply.disk, failure);
         match reply.result {
@@ -499,7 +500,8 @@ impl<'a> StripeReader<'a> {
             requested.disk = Some(disk);
             requested.is_late = false;
         }
-        let (engine, read) = (self.shared, self.read);
+        let engine = self.shared;
+        let read = self.read;
         self.in_flight.push(Box::pin(async move {
             let start = engine.clock.monotonic();
             let reading = read_frames(engine, read, disk, index, frames);

@@ -75,7 +75,9 @@ impl Rank {
         pool: &Pool,
         impairment: impl Fn(DiskId) -> Option<Impairment>,
     ) -> Self {
-        let (mut prompt, mut live, mut staying) = (0, 0, 0);
+        let mut prompt = 0;
+        let mut live = 0;
+        let mut staying = 0;
         for disk in &group.members {
             let impairment = impairment(*disk);
             prompt += usize::from(impairment.is_none());
@@ -102,7 +104,8 @@ impl Rankings {
         disks: &impl DiskStates,
         draw: &mut impl FnMut(usize) -> usize,
     ) -> Option<(Rank, [&'a PlacementGroup; 2])> {
-        let (layout, pool) = (candidates.layout, candidates.pool);
+        let layout = candidates.layout;
+        let pool = candidates.pool;
         if candidates.groups.is_empty() {
             return None;
         }
@@ -127,8 +130,10 @@ impl Rankings {
         candidates: &Candidates<'_>,
         disks: &impl DiskStates,
     ) -> Option<Arc<Ranking>> {
-        let (layout, pool) = (candidates.layout, candidates.pool);
-        let (epoch, key) = (layout.topology().epoch, (pool.id, candidates.groups.len()));
+        let layout = candidates.layout;
+        let pool = candidates.pool;
+        let epoch = layout.topology().epoch;
+        let key = (pool.id, candidates.groups.len());
         let impaired: BTreeMap<_, _> = (layout.topology().disks.iter())
             .filter_map(|disk| Some((disk.id, impairment(disks, disk.id)?)))
             .collect();

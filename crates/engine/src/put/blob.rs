@@ -82,7 +82,8 @@ pub(super) async fn write<S: Source>(
     writer: &mut BodyWriter<'_, S>,
     length: BlobLength,
 ) -> Result<Extent, StageError<S::Error>> {
-    let (mut attempt, mut attempts_max) = (1, ATTEMPTS);
+    let mut attempt = 1;
+    let mut attempts_max = ATTEMPTS;
     loop {
         let placement = find_placement(writer.shared, writer.class)
             .await
@@ -147,7 +148,8 @@ async fn write_to<S: Source>(
     narrow_len_max: u64,
     digest: &mut Md5Digest,
 ) -> Result<Extent, FailedAttempt<S::Error>> {
-    let (shared, uncommitted) = (writer.shared, &mut writer.uncommitted);
+    let shared = writer.shared;
+    let uncommitted = &mut writer.uncommitted;
     let mut encryptor = writer.format.encryptor(writer.body.read_len());
     let stripes = StripeCutter::new(
         shared,

@@ -158,7 +158,8 @@ impl<'a, S: Source> BodyWriter<'a, S> {
     /// holding budget memory. It is safe because the body is no larger than its connection's buffer.
     async fn keep_inline(&mut self, buffer: Vec<u8>) -> Result<Content, StageError<S::Error>> {
         let shared = self.shared;
-        let (budget, timeout) = (&shared.stripe_budget, shared.config.budget_timeout);
+        let budget = &shared.stripe_budget;
+        let timeout = shared.config.budget_timeout;
         let memory = budget.take(buffer.capacity(), timeout, false).await?;
         let (received, stored) = if let BodyFormat::Encrypt(key, part) = &self.format {
             let stored = encrypt_inline(key, *part, &buffer);

@@ -67,7 +67,8 @@ impl Md5Digest {
         }
         self.membership
             .get_or_insert_with(|| Arc::clone(&queue.members));
-        let (id, (sender, result)) = (Arc::new(()), oneshot::channel());
+        let id = Arc::new(());
+        let (sender, result) = oneshot::channel();
         queue.jobs.lock().push_back(Job {
             id: Arc::clone(&id),
             md5: std::mem::take(&mut self.md5),
@@ -91,7 +92,8 @@ impl Md5Digest {
         let Some(mut queued) = self.queued.take() else {
             return;
         };
-        let (id, jobs) = (Arc::clone(&queued.id), Arc::clone(&queued.jobs));
+        let id = Arc::clone(&queued.id);
+        let jobs = Arc::clone(&queued.jobs);
         // The jobs are taken on the pool, so that none is lost if this future is dropped.
         let hashing = cpu.run(move || hash(take_batch(&jobs, &id)));
         let result = tokio::select! {
@@ -158,7 +160,8 @@ mod tests {
 
     #[tokio::test]
     async fn bodies_that_are_hashed_together_get_their_own_digests() {
-        let (queue, cpu) = (HashQueue::default(), CpuPool::new(2).unwrap());
+        let queue = HashQueue::default();
+        let cpu = CpuPool::new(2).unwrap();
         let body = async |seed: u8| {
             let stripes = [
                 stripe(seed, 4),
@@ -179,7 +182,8 @@ mod tests {
 
     #[tokio::test]
     async fn flush_takes_other_bodies_along_and_a_dropped_body_leaves_the_queue() {
-        let (queue, cpu) = (HashQueue::default(), CpuPool::new(1).unwrap());
+        let queue = HashQueue::default();
+        let cpu = CpuPool::new(1).unwrap();
         let [mut first, mut second, mut dropped] = std::array::from_fn(|_| Md5Digest::default());
         first.push(&queue, &cpu, stripe(1, 2)).await;
         assert!(!first.has_company());

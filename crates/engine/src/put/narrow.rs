@@ -37,7 +37,8 @@ pub(super) async fn len_max(
     format: &BodyFormat,
     length: BlobLength,
 ) -> u64 {
-    let (limit, narrow) = (shared.config.narrow_len_max, placement.profile.narrow());
+    let limit = shared.config.narrow_len_max;
+    let narrow = placement.profile.narrow();
     if limit == 0 || narrow == placement.profile {
         return 0;
     }

@@ -188,7 +188,8 @@ impl WriteProbe {
         let content: Bytes = pattern.take(shared.config.inline_len_max + 1).collect();
         let len = content.len() as u64;
         let body = Body::new(ProbeBody(Some(content.clone())), BodyLength::Known(len));
-        let (format, class) = (BodyFormat::Plain, StorageClass::Standard);
+        let format = BodyFormat::Plain;
+        let class = StorageClass::Standard;
         let mut writer = BodyWriter::new(shared, GroupId::PROBE, body, format, class);
         let extent = blob::write_once(placement, &mut writer, len).await?;
 

@@ -72,7 +72,8 @@ impl Engine {
         only: Option<VersionId>,
     ) -> BoxFuture<'a, Result<Recoded, RecodeError>> {
         Box::pin(async move {
-            let (blobs, group) = (Blobs::new(self.shared.meta.clone()), old.blob.group());
+            let blobs = Blobs::new(self.shared.meta.clone());
+            let group = old.blob.group();
             let copying = self.copy_blobs(std::slice::from_ref(old), group, class);
             let (new, uncommitted) = match Box::pin(copying).await {
                 Ok(copied) => copied,
@@ -121,7 +122,8 @@ impl Engine {
     /// Whether `new` is whole, in the pool of `class`, and protected well enough to replace `old`.
     fn may_replace(&self, old: &Extent, new: &Extent, class: StorageClass) -> bool {
         let layout = self.shared.topology.current();
-        let (from, to) = (old.blob.placement_group(), new.blob.placement_group());
+        let from = old.blob.placement_group();
+        let to = new.blob.placement_group();
         new.missing_shards.is_empty() && layout.may_recode(class, to, from)
     }
 }

@@ -148,7 +148,8 @@ impl<'a> ShardUploads<'a> {
                 Some(async move { (header.shard, shards.offer_shard(header).await) })
             })
             .collect();
-        let (limits, clock) = (&self.shared.config.stragglers, &self.shared.clock);
+        let limits = &self.shared.config.stragglers;
+        let clock = &self.shared.clock;
         let accepted = await_shards(pending, self.quorum, &suspects, limits, clock).await;
         self.report_stragglers(&expected, &accepted);
         for upload in &mut self.uploads {
@@ -188,7 +189,8 @@ impl<'a> ShardUploads<'a> {
                 Some(async move { (upload.shard, stream.cells.send(cell, memory).await) })
             })
             .collect();
-        let (suspects, limits) = (self.suspects(), &self.shared.config.stragglers);
+        let suspects = self.suspects();
+        let limits = &self.shared.config.stragglers;
         let clock = &self.shared.clock;
         let sent = await_shards(sends, self.quorum, &suspects, limits, clock).await;
         let expected: Vec<u8> = self.remaining_shards().collect();
@@ -238,11 +240,14 @@ impl<'a> ShardUploads<'a> {
             .iter_mut()
             .filter_map(|upload| {
                 let stream = upload.stream.take()?;
-                let (shard, disk, root) = (upload.shard, upload.disk, upload.root.finish());
+                let shard = upload.shard;
+                let disk = upload.disk;
+                let root = upload.root.finish();
                 Some(async move { (shard, await_durable(stream, disk, root).await) })
             })
             .collect();
-        let (limits, clock) = (&self.shared.config.stragglers, &self.shared.clock);
+        let limits = &self.shared.config.stragglers;
+        let clock = &self.shared.clock;
         let durable = await_shards(pending, self.quorum, &suspects, limits, clock).await;
         self.report_stragglers(&expected, &durable);
         let durable_count = durable.succeeded.len();

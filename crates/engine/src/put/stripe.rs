@@ -100,7 +100,8 @@ impl<'a, S: Source> StripeCutter<'a, S> {
         } else {
             self.read_cells(number).await?
         };
-        let (stripe, stored_end) = (self.geometry.stripe_range(number), self.stored_len());
+        let stripe = self.geometry.stripe_range(number);
+        let stored_end = self.stored_len();
         let stored_len = stripe_len(stored_end.min(stripe.end) - stripe.start);
         let is_last = number + 1 == self.geometry.stripe_count()
             || (stored_end <= stripe.end && self.has_ended().await?);
@@ -120,14 +121,16 @@ impl<'a, S: Source> StripeCutter<'a, S> {
         &mut self,
         number: u32,
     ) -> Result<(Vec<Bytes>, Vec<Bytes>), StageError<S::Error>> {
-        let (k, cell_len) = (self.geometry.profile().k(), self.geometry.cell_len(number));
+        let k = self.geometry.profile().k();
+        let cell_len = self.geometry.cell_len(number);
         let len = self.geometry.stripe_plain_len(number);
         let (pieces, mut memory) = self.receive(len, cell_len, k * cell_len).await?;
         // If the body has ended within the stripe, the cells are shorter than expected.
         let cell_len = self.geometry.cell_len_for(pieces.len());
         let mut buffers = pieces.recut(cell_len).into_buffers();
         buffers.resize(self.profile().k(), Vec::new());
-        let (mut received, mut cells) = (Vec::new(), Vec::new());
+        let mut received = Vec::new();
+        let mut cells = Vec::new();
         for mut buffer in buffers {
             let len = buffer.len();
             buffer.resize(cell_len, 0);
@@ -170,7 +173,8 @@ impl<'a, S: Source> StripeCutter<'a, S> {
         piece_len: usize,
         memory_len: usize,
     ) -> Result<(Pieces, Reservation), StageError<S::Error>> {
-        let (shared, body) = (self.shared, &mut *self.body);
+        let shared = self.shared;
+        let body = &mut *self.body;
         let timeout = if body.has_begun() {
             ONGOING_BODY_TIMEOUT
         } else {

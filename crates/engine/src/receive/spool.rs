@@ -125,9 +125,11 @@ impl Spool {
         let space = rustix::fs::fstatvfs(&file.file)?;
         let may_grow = space.f_bavail >= space.f_blocks / 10
             || space.f_bavail.saturating_mul(space.f_frsize) >= FREE_BYTES_MIN;
-        let (key, mut package) = (BodyKey::new(&DataKey::generate()), PackageId::default());
+        let key = BodyKey::new(&DataKey::generate());
+        let mut package = PackageId::default();
         let mut encryptor = Encryptor::new(&key, package);
-        let (mut blocks, mut stored) = (Vec::new(), Vec::new());
+        let mut blocks = Vec::new();
+        let mut stored = Vec::new();
         for bytes in bytes.iter().flat_map(|piece| piece.chunks(BLOCK_LEN)) {
             let offset = file.space.lock().allocate(may_grow)?;
             blocks.push(Block {
@@ -160,7 +162,8 @@ impl Spool {
     }
 
     fn warn(&self, error: &io::Error) {
-        let (mut warned_at, now) = (self.warned_at.lock(), timer_now());
+        let mut warned_at = self.warned_at.lock();
+        let now = timer_now();
         if warned_at.is_none_or(|at| now >= at + WARNING_INTERVAL) {
             *warned_at = Some(now);
             tracing::warn!(
@@ -206,7 +209,8 @@ mod tests {
             pieces.append(bytes);
             spool.store(pieces).await.unwrap()
         };
-        let (first, second) = (store(b"first").await, store(b"second").await);
+        let first = store(b"first").await;
+        let second = store(b"second").await;
         drop(first);
         let third = store(b"third").await;
         assert_eq!(third[0].offset, 0);

@@ -145,7 +145,9 @@ impl Batches {
     /// Returns the next batch of the current section, which is `range` of a blob.
     fn next_of_blob(&mut self, location: &Arc<BlobLocation>, range: &Range<u64>) -> Option<Batch> {
         let len_max = self.shard_len_max * location.geometry.profile().k();
-        let (mut pieces, mut len, mut count) = (Vec::<Piece>::new(), 0, 0);
+        let mut pieces = Vec::<Piece>::new();
+        let mut len = 0;
+        let mut count = 0;
         while let Some(needed) = self.peek_in_section(range.end - range.start) {
             let needed = range.start + needed.start..range.start + needed.end;
             let piece = Piece::new(self.rest.start, location.first_read(needed, ReadSize::Cell));

@@ -102,7 +102,8 @@ fn next_guess(run: &Run, decoding: &Decoding, known_len: u64) -> u64 {
         return guess;
     }
     // Search for the longest array that fits. If none does, the result makes the caller fail.
-    let (mut fitting, mut excessive) = (known_len.min(guess), guess);
+    let mut fitting = known_len.min(guess);
+    let mut excessive = guess;
     while excessive - fitting > 1 {
         let middle = fitting.midpoint(excessive);
         if fits(middle) {
@@ -164,7 +165,8 @@ async fn decode_on_node(
 /// disk, or if the output is about as long as the bytes that would not have to be sent.
 fn assign(run: &Run, plan: &ReadPlan, output_len: u64) -> Option<Assignment> {
     let layout = run.shared.topology.current();
-    let (mut pieces, mut runs) = (Vec::new(), Vec::new());
+    let mut pieces = Vec::new();
+    let mut runs = Vec::new();
     let mut held: BTreeMap<NodeId, (u64, DiskId)> = BTreeMap::new();
     for section in plan.progress().0.iter() {
         let Section::Blob { location, range } = section else {

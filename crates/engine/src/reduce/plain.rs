@@ -61,7 +61,8 @@ pub(super) async fn reduce(
         .memory_len()
         .saturating_add(partials_len(&reduction));
     let memory = run.reserve(needed).await?;
-    let (pool, output_len) = (&reductions.pool, output_len(&reduction).unwrap_or(u64::MAX));
+    let pool = &reductions.pool;
+    let output_len = output_len(&reduction).unwrap_or(u64::MAX);
     let starting = reduction.clone();
     let start = move || match starting.result_without_data() {
         Some(output) => Either::Left(output),
@@ -105,7 +106,8 @@ async fn queue_inputs(
     }
     let push_down = Arc::new(PushDown::new(run, reduction));
     let calls_max = run.reductions().pool.threads().min(CALLS_MAX);
-    let (mut window, mut window_len) = (VecDeque::new(), WINDOW_LEN);
+    let mut window = VecDeque::new();
+    let mut window_len = WINDOW_LEN;
     loop {
         while window.len() < window_len
             && let Some(batch) = batches.next()

@@ -61,7 +61,8 @@ impl PushDown {
         if matches!(self.run.access, NodeAccess::Withheld) {
             return (Vec::new(), Batch::Blob(batch));
         }
-        let (location, shared) = (&batch.location, &self.run.shared);
+        let location = &batch.location;
+        let shared = &self.run.shared;
         let is_reachable =
             |slice: &CellSlice| self.is_usable(location.address(shared, slice.cell).disk);
         let mut by_shard: BTreeMap<u8, Vec<Piece>> = BTreeMap::new();
@@ -152,7 +153,8 @@ impl PushDown {
         address: ShardAddress,
         pieces: &[Piece],
     ) -> Option<(u8, ReducedCells)> {
-        let (shards, reduction) = (&self.run.shared.shards, &self.reduction);
+        let shards = &self.run.shared.shards;
+        let reduction = &self.reduction;
         let reply = match &self.run.access {
             NodeAccess::Plain => {
                 let ranges = pieces

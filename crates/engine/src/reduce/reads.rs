@@ -93,7 +93,8 @@ async fn fetch(
     run.cost.add_fetched(stored.received_len);
     let mut buffers = stored.slices;
     if let Some(decryptor) = read.decryptor() {
-        let (pool, len) = (&run.reductions().pool, read.len() as u64);
+        let pool = &run.reductions().pool;
+        let len = read.len() as u64;
         buffers = pool.run_sized(len, || decryptor.finish(buffers)).await?;
     }
     // A piece is in one cell or is one package, so it yields one buffer.

@@ -15,10 +15,8 @@ use super::cluster::{Cluster, Pieces, Setup, pattern};
 use super::copies::upload;
 
 async fn mutate(cluster: &Cluster, mutation: LifecycleMutation) -> DataReply {
-    let (group, mutation) = (
-        cluster.bucket.group_of("key"),
-        DataMutation::Lifecycle(mutation),
-    );
+    let group = cluster.bucket.group_of("key");
+    let mutation = DataMutation::Lifecycle(mutation);
     cluster
         .meta
         .mutate_data(group, mutation)
@@ -28,7 +26,8 @@ async fn mutate(cluster: &Cluster, mutation: LifecycleMutation) -> DataReply {
 }
 
 async fn apply(cluster: &Cluster, action: KeyAction) {
-    let (bucket, key) = (cluster.bucket.bucket, cluster.target("key").key);
+    let bucket = cluster.bucket.bucket;
+    let key = cluster.target("key").key;
     let query = DataQuery::Lifecycle(LifecycleQuery::History {
         bucket,
         key: key.clone(),
@@ -54,7 +53,9 @@ async fn apply(cluster: &Cluster, action: KeyAction) {
 async fn archive_and_restore(cluster: &Cluster, copy: u128) {
     let record = cluster.record("key").await;
     let stored = cluster.get_stored(&record).await.unwrap();
-    let (version, class, attempt) = (record.version, StorageClass::Glacier, 7);
+    let version = record.version;
+    let class = StorageClass::Glacier;
+    let attempt = 7;
     let until = Timestamp::from_millis(1 << 45);
     let reserve = LifecycleMutation::ReserveCopy(RemoteCopy {
         id: copy,
@@ -73,7 +74,8 @@ async fn archive_and_restore(cluster: &Cluster, copy: u128) {
     .await;
     assert!(matches!(cluster.get("key").await, Err(ReadError::Archived)));
 
-    let (engine, record) = (&cluster.engine, cluster.record("key").await);
+    let engine = &cluster.engine;
+    let record = cluster.record("key").await;
     let requested = engine
         .objects()
         .request_restore(&cluster.bucket, &record.key, None, 1, until);

@@ -118,7 +118,8 @@ async fn fence_of_an_active_bucket_is_lifted_by_the_next_writer() {
     let cluster = Cluster::start(Setup::default()).await;
     let entry = &cluster.bucket;
     // Simulates a client that reverted a bucket's deletion and died before it removed the fence.
-    let (bucket, epoch) = (entry.bucket, entry.epoch);
+    let bucket = entry.bucket;
+    let epoch = entry.epoch;
     let begin = RootMutation::BeginDeleteBucket { bucket, epoch };
     let RootReply::Bucket(deleting) = mutate_root(&cluster, begin).await else {
         panic!("no directory entry");
@@ -213,12 +214,14 @@ async fn interrupted_purge_is_finished_by_the_next_reader() {
     let cluster = Cluster::start(Setup::default()).await;
     cluster.put("key", &pattern(300_000)).await.unwrap();
     create_upload(&cluster, &cluster.bucket, "parts").await;
-    let (bucket, epoch) = (cluster.bucket.bucket, cluster.bucket.epoch);
+    let bucket = cluster.bucket.bucket;
+    let epoch = cluster.bucket.epoch;
     let begin = RootMutation::BeginDeleteBucket { bucket, epoch };
     let RootReply::Bucket(deleting) = mutate_root(&cluster, begin).await else {
         panic!("no directory entry");
     };
-    let (group, epoch) = (deleting.ranges[0].group, deleting.epoch);
+    let group = deleting.ranges[0].group;
+    let epoch = deleting.epoch;
     let purge = DataMutation::PurgeBucket { bucket, epoch };
     cluster.meta.mutate_data(group, purge).await.unwrap();
 
@@ -232,7 +235,8 @@ async fn interrupted_purge_is_finished_by_the_next_reader() {
 #[tokio::test]
 async fn purge_ends_although_writers_and_readers_race_with_it() {
     let cluster = Cluster::start(Setup::default()).await;
-    let (buckets, bucket) = (cluster.engine.buckets(), name("bucket"));
+    let buckets = cluster.engine.buckets();
+    let bucket = name("bucket");
     cluster.put("first", b"bytes").await.unwrap();
     let writer = async |key: &str| while cluster.put(key, b"bytes").await.is_ok() {};
     let reader = async || while buckets.fetch(&bucket).await.is_ok() {};

@@ -288,10 +288,8 @@ impl Cluster {
     }
 
     pub(crate) async fn get_stored(&self, record: &ObjectVersion) -> Result<Vec<u8>, ReadError> {
-        let (group, bucket) = (
-            self.bucket.group_of(record.key.as_str()),
-            self.bucket.bucket,
-        );
+        let group = self.bucket.group_of(record.key.as_str());
+        let bucket = self.bucket.bucket;
         let len = stored_bodies(record)
             .iter()
             .map(|body| body.stored_len)

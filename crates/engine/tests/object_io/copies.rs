@@ -50,7 +50,8 @@ async fn write_part(
     len: u64,
     source: impl Source,
 ) -> CompletedPart {
-    let (engine, bucket) = (&cluster.engine, &cluster.bucket);
+    let engine = &cluster.engine;
+    let bucket = &cluster.bucket;
     let target = Target {
         bucket: Arc::clone(bucket),
         key: upload.key.clone(),

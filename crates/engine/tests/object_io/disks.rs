@@ -168,7 +168,8 @@ impl Disks {
         let state = self.state();
         let shard = state.shards.get(&(disk, blob));
         let shard = shard.ok_or_else(|| Status::not_found("no such shard"))?;
-        let (number, cell) = (u8::try_from(shard.number).unwrap(), &shard.cells[&stripe]);
+        let number = u8::try_from(shard.number).unwrap();
+        let cell = &shard.cells[&stripe];
         verify_frames(blob, stripe, number, 0, &cell.data, &cell.frame_hashes)
             .map_err(|_| Status::data_loss("damaged"))?;
         Ok(cell.data.clone())

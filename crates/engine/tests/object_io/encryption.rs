@@ -73,7 +73,8 @@ async fn bodies_of_known_and_unknown_length_read_back_with_any_cell_length() {
     ] {
         let cluster = start(profile, cell_len).await;
         for (len, is_declared) in lens.into_iter().flat_map(|len| [(len, true), (len, false)]) {
-            let (bytes, declared) = (pattern(len), is_declared.then_some(len as u64));
+            let bytes = pattern(len);
+            let declared = is_declared.then_some(len as u64);
             cluster
                 .write("key", declared, Pieces::of(&bytes))
                 .await
@@ -174,7 +175,8 @@ async fn blob_is_encrypted_again_for_a_retry() {
 #[tokio::test]
 async fn body_moves_to_the_group_of_a_recreated_bucket() {
     let cluster = start("4+2", 1 << 16).await;
-    let (buckets, name) = (cluster.engine.buckets(), &cluster.bucket.name);
+    let buckets = cluster.engine.buckets();
+    let name = &cluster.bucket.name;
     buckets.delete(name).await.unwrap();
     buckets.create(name, "somebody").await.unwrap();
     let bytes = pattern(300_000);
@@ -261,7 +263,8 @@ async fn etag_hides_the_md5_for_kms_and_customer_keys_but_digest_and_length_are_
 #[tokio::test]
 async fn body_is_committed_only_with_the_encryption_that_it_has() {
     let cluster = start("4+2", 1 << 16).await;
-    let (engine, target) = (&cluster.engine, cluster.target("key"));
+    let engine = &cluster.engine;
+    let target = cluster.target("key");
     let (key, sealed) = cluster.options.encryption.clone().unwrap();
     let stage = async |len: usize, options: &StageOptions| {
         engine

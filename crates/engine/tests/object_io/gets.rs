@@ -50,7 +50,8 @@ async fn any_range_is_correct_with_and_without_unavailable_disks() {
         let mut runner = TestRunner::deterministic();
         for _ in 0..60 {
             let bounds = (0..=len, 0..=len).new_tree(&mut runner).unwrap().current();
-            let (start, end) = (bounds.0.min(bounds.1), bounds.0.max(bounds.1));
+            let start = bounds.0.min(bounds.1);
+            let end = bounds.0.max(bounds.1);
             let expected = &bytes[usize::try_from(start).unwrap()..usize::try_from(end).unwrap()];
             let got = cluster.get_range(key, start, end).await.unwrap();
             assert!(got == expected, "{key} {start}..{end}");

@@ -38,7 +38,8 @@ impl Moving {
         setup.config.stragglers.min_grace = Duration::from_secs(4);
         setup.config.stragglers.grace = Duration::from_secs(4);
         adapt(&mut setup);
-        let (cluster, bytes) = (Cluster::start(setup).await, pattern(LEN));
+        let cluster = Cluster::start(setup).await;
+        let bytes = pattern(LEN);
         cluster.put("key", &bytes).await.unwrap();
         let (blob, _) = cluster.blob_of("key").await;
         Self {
@@ -87,7 +88,8 @@ impl Moving {
     }
 
     async fn download(&self) -> Download {
-        let (cluster, record) = (&self.cluster, self.cluster.record("key").await);
+        let cluster = &self.cluster;
+        let record = self.cluster.record("key").await;
         let download = cluster
             .engine
             .get(&cluster.bucket, &record, 0..record.len, cluster.key());

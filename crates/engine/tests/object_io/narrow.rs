@@ -80,7 +80,8 @@ async fn narrow_blobs_need_the_setting_and_the_format() {
 
 #[tokio::test]
 async fn any_two_shards_restore_the_bytes_and_one_does_not() {
-    let (cluster, bytes) = (start(|_| {}).await, pattern(20_000));
+    let cluster = start(|_| {}).await;
+    let bytes = pattern(20_000);
     for kept in (1..64_u8).filter(|cells| cells.count_ones() <= 2) {
         let extent = put(&cluster, &bytes).await;
         for (cell, shard) in extent.shards().enumerate() {
@@ -100,7 +101,8 @@ async fn any_two_shards_restore_the_bytes_and_one_does_not() {
 
 #[tokio::test]
 async fn failed_shards_are_recorded_by_member_and_later_blobs_avoid_their_disks() {
-    let (cluster, bytes) = (start(|_| {}).await, pattern(LEN));
+    let cluster = start(|_| {}).await;
+    let bytes = pattern(LEN);
     // A blob takes every other member, so the first one meets one or two of these.
     let failed = [9, 10, 11];
     for shard in failed {
@@ -129,13 +131,12 @@ async fn failed_shards_are_recorded_by_member_and_later_blobs_avoid_their_disks(
 
 #[tokio::test]
 async fn reads_and_reductions_follow_a_moving_member() {
-    let (cluster, bytes) = (start(|setup| setup.spare_disks = 1).await, pattern(LEN));
+    let cluster = start(|setup| setup.spare_disks = 1).await;
+    let bytes = pattern(LEN);
     let extent = put(&cluster, &bytes).await;
-    let (group, shard, to) = (
-        extent.blob.placement_group(),
-        extent.narrow_shards[1],
-        disk(12),
-    );
+    let group = extent.blob.placement_group();
+    let shard = extent.narrow_shards[1];
+    let to = disk(12);
     let epoch = cluster
         .topology
         .current()
@@ -210,7 +211,9 @@ async fn write_during_a_move_uses_the_old_members_until_the_disks_are_fenced() {
         })
         .await;
         let old_epoch = cluster.topology.current().topology().placement_groups[0].epoch;
-        let (bytes, paused, resumed) = (pattern(LEN), Notify::new(), Semaphore::new(0));
+        let bytes = pattern(LEN);
+        let paused = Notify::new();
+        let resumed = Semaphore::new(0);
         let body = PausingBody {
             pieces: Pieces::of(&bytes),
             sent_count: 0,

@@ -68,7 +68,8 @@ async fn body_of_unknown_length_is_stored_like_one_of_known_length() {
         assert_eq!(committed.len, u64::try_from(len).unwrap());
         assert!(cluster.get("open").await.unwrap() == bytes, "{len}");
         cluster.put("known", &bytes).await.unwrap();
-        let (open, known) = (cluster.record("open").await, cluster.record("known").await);
+        let open = cluster.record("open").await;
+        let known = cluster.record("known").await;
         match (open.content, known.content) {
             (Content::Inline(open), Content::Inline(known)) => assert_eq!(open, known),
             (Content::Extents(open), Content::Extents(known)) => {

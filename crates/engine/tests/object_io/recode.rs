@@ -30,7 +30,8 @@ async fn with_object() -> (Cluster, Extent) {
 
 /// Selects a new pool for `class`, with one placement group on the first disks.
 async fn select_pool(cluster: &Cluster, profile: &str, class: StorageClass) {
-    let (pool, profile) = (PoolId::new(2), Profile::parse(profile).unwrap());
+    let pool = PoolId::new(2);
+    let profile = Profile::parse(profile).unwrap();
     let create = RootMutation::CreatePool {
         id: pool,
         name: "second".to_owned(),
@@ -140,7 +141,8 @@ async fn encrypted_blobs_are_written_and_moved_to_the_pool_of_their_class() {
 #[tokio::test]
 async fn transition_of_one_sharer_leaves_the_other_in_its_pool() {
     let (cluster, old) = with_object().await;
-    let (engine, source) = (&cluster.engine, cluster.record("key").await);
+    let engine = &cluster.engine;
+    let source = cluster.record("key").await;
     let copy = SharedCopy {
         from: source.key.clone(),
         source: source.version,
@@ -166,7 +168,8 @@ async fn transition_of_one_sharer_leaves_the_other_in_its_pool() {
 #[tokio::test]
 async fn object_that_is_renamed_during_its_transition_keeps_its_blob() {
     let (cluster, old) = with_object().await;
-    let (engine, source) = (&cluster.engine, cluster.record("key").await);
+    let engine = &cluster.engine;
+    let source = cluster.record("key").await;
     let rename = Rename {
         from: source.key.clone(),
         source: Some(source.version),

@@ -125,7 +125,8 @@ async fn every_field_of_a_reduction_reaches_the_nodes() {
     let bytes = noise(5 + 4 * 30 * 40 * 8);
     let cluster = start_with(setup, &bytes).await;
     let slice = |start, end, stride| Slice { start, end, stride };
-    let (low, high) = (Number::Signed(-1 << 62), Number::Unsigned(1 << 62));
+    let low = Number::Signed(-1 << 62);
+    let high = Number::Unsigned(1 << 62);
     let first = Number::Signed(i64::from_be_bytes(bytes[5..13].try_into().unwrap()));
     for (operation, missing) in [
         (Operation::Sum, Missing::Value(first)),

@@ -131,7 +131,8 @@ async fn pause_downloads(encryption: Option<EncryptionMode>, cell: usize) {
             .engine
             .get(&cluster.bucket, &record, 333..record.len, cluster.key());
         let mut download = download.await.unwrap();
-        let (mut got, mut longest) = (Vec::new(), 0);
+        let mut got = Vec::new();
+        let mut longest = 0;
         while got.len() < pause_at {
             got.extend_from_slice(&download.next().await.unwrap().unwrap());
         }

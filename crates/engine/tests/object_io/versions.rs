@@ -80,7 +80,8 @@ async fn versions_are_kept_listed_read_and_deleted() {
         let Some((key, version)) = page.next else {
             break;
         };
-        (query.after_key, query.after_version) = (key, version);
+        query.after_key = key;
+        query.after_version = version;
     }
     let rows: Vec<_> = listed
         .iter()
@@ -105,7 +106,8 @@ async fn versioning_can_be_set_with_an_entry_from_before_a_reverted_deletion() {
     let cluster = Cluster::start(Setup::default()).await;
     let buckets = cluster.engine.buckets();
     cluster.put("key", b"bytes").await.unwrap();
-    let (bucket, epoch) = (cluster.bucket.bucket, cluster.bucket.epoch);
+    let bucket = cluster.bucket.bucket;
+    let epoch = cluster.bucket.epoch;
     let begin = Mutation::Root(RootMutation::BeginDeleteBucket { bucket, epoch });
     let root = cairn_types::id::GroupId::ROOT;
     cluster.meta.mutate(root, begin).await.unwrap();

@@ -35,7 +35,8 @@ fn set_unavailable(cluster: &Cluster, disks: &[u128], is_unavailable: bool) {
 
 #[tokio::test]
 async fn probe_commits_in_every_data_group() {
-    let (cluster, tasks) = (Cluster::start(Setup::default()).await, Tasks::new());
+    let cluster = Cluster::start(Setup::default()).await;
+    let tasks = Tasks::new();
     cluster.metadata.take_log();
     assert_eq!(failure(&mut start_probe(&cluster, &tasks)).await, "");
     assert_eq!(cluster.metadata.take_log(), ["other", "other"]);
@@ -45,7 +46,8 @@ async fn probe_commits_in_every_data_group() {
 async fn failing_disks_are_reported_once_that_has_lasted_and_until_it_ends() {
     let mut setup = Setup::default();
     setup.config.disk_timeout = Duration::from_millis(1);
-    let (cluster, tasks) = (Cluster::start(setup).await, Tasks::new());
+    let cluster = Cluster::start(setup).await;
+    let tasks = Tasks::new();
     set_unavailable(&cluster, &[1, 2], true);
     let mut health = start_probe(&cluster, &tasks);
     assert_eq!(failure(&mut health).await, "");
@@ -62,7 +64,8 @@ async fn failing_disks_are_reported_once_that_has_lasted_and_until_it_ends() {
 
 #[tokio::test]
 async fn probe_creates_no_fallback_group() {
-    let (cluster, tasks) = (Cluster::start(Setup::default()).await, Tasks::new());
+    let cluster = Cluster::start(Setup::default()).await;
+    let tasks = Tasks::new();
     for disk in [1, 2] {
         cluster.shards.report_late_write(DiskId::new(disk));
     }

@@ -46,7 +46,8 @@ fn record(kind: ChangeKind) -> Value {
 
 #[test]
 fn transition_and_restore_name_the_storage_class() {
-    let (class, expires) = (StorageClass::Glacier, Timestamp::from_millis(1));
+    let class = StorageClass::Glacier;
+    let expires = Timestamp::from_millis(1);
     assert_eq!(
         record(ChangeKind::Transition(class))["lifecycleEventData"],
         json!({"transitionEventData": {"destinationStorageClass": "GLACIER"}})

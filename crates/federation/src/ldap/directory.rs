@@ -155,7 +155,8 @@ impl Directory {
         filter: &str,
         attributes: &[&str],
     ) -> io::Result<Vec<SearchEntry>> {
-        let (dn, password) = (&self.config.bind_dn, self.config.bind_password.expose());
+        let dn = &self.config.bind_dn;
+        let password = self.config.bind_password.expose();
         let bound = ldap.simple_bind(dn, password).await;
         bound
             .and_then(ldap3::LdapResult::success)
@@ -234,7 +235,8 @@ fn check(config: &LdapConfig) -> Result<(), ConfigError> {
 }
 
 pub(super) fn user_filter(config: &LdapConfig, name: &str) -> String {
-    let (attribute, name) = (&config.username_attribute, ldap_escape(name));
+    let attribute = &config.username_attribute;
+    let name = ldap_escape(name);
     format!("(&({attribute}={name}){})", config.user_filter)
 }
 
@@ -287,7 +289,8 @@ fn id_of(entry: &SearchEntry, name: &str) -> String {
 fn failed(step: &str) -> impl Fn(LdapError) -> io::Error {
     move |error| match error {
         LdapError::LdapResult { result } => {
-            let (code, text) = (result.rc, result.text.replace(char::is_control, " "));
+            let code = result.rc;
+            let text = result.text.replace(char::is_control, " ");
             io::Error::other(format!("{step}: LDAP result code {code} {text:.300}"))
         }
         error => io::Error::other(format!("{step}: {error}")),

@@ -144,7 +144,8 @@ impl CodeFlow {
         attempt: &'a Attempt<'a>,
     ) -> BoxFuture<'a, Result<String, CodeFlowError>> {
         Box::pin(async move {
-            let (url, config) = (self.endpoints().await?.authorization, &self.source.config);
+            let url = self.endpoints().await?.authorization;
+            let config = &self.source.config;
             let scope = match config.scopes.as_slice() {
                 [] => "openid profile email".to_owned(),
                 scopes => format!("openid {}", scopes.join(" ")),
@@ -245,7 +246,8 @@ impl CodeFlow {
         let source = self.source.clone();
         let prepare = move || {
             let (client, mut request) = source.prepare(&url)?;
-            let (config, headers) = (&source.config, request.headers_mut());
+            let config = &source.config;
+            let headers = request.headers_mut();
             let form_type = HeaderValue::from_static("application/x-www-form-urlencoded");
             headers.insert(header::CONTENT_TYPE, form_type);
             headers.remove(header::AUTHORIZATION);
@@ -287,7 +289,8 @@ impl CodeFlow {
         let result = timeout(REQUEST_TIMEOUT, request).await;
         let result = result.unwrap_or_else(|elapsed| Err(elapsed.into()));
         result.map_err(|error| {
-            let (issuer, error) = (self.source.issuer(), error_chain(&error));
+            let issuer = self.source.issuer();
+            let error = error_chain(&error);
             tracing::warn!(issuer, step, %error, "failed to sign in at an OIDC provider");
             CodeFlowError::Provider
         })

@@ -47,7 +47,8 @@ pub fn provider_name(url: &str) -> Result<&str, InvalidIssuer> {
 /// Parses a URL that has one of `schemes` and a host, and at most a port and a path besides.
 pub(crate) fn parse_url(url: &str, schemes: &[&str]) -> Option<Uri> {
     let parsed: Uri = url.parse().ok()?;
-    let (authority, host) = (parsed.authority()?, parsed.host()?);
+    let authority = parsed.authority()?;
+    let host = parsed.host()?;
     let is_valid = url.len() <= URL_LEN_MAX
         && url.is_ascii()
         && !url.contains(['?', '#', '@', '*'])

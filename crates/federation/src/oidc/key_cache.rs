@@ -76,7 +76,8 @@ impl KeyCache {
         let mut changes = self.state.subscribe();
         let at_arrival = changes.borrow().clone();
         loop {
-            let (state, now) = (changes.borrow_and_update().clone(), self.clock.monotonic());
+            let state = changes.borrow_and_update().clone();
+            let now = self.clock.monotonic();
             let younger_than = |age| {
                 let (keys, fetched) = state.keys.as_ref()?;
                 let has_key = header.is_none_or(|header| keys.find(header).is_some());

@@ -59,7 +59,8 @@ impl KeySet {
 impl Key {
     fn parse(value: &Value) -> Option<Self> {
         let jwk: Jwk = serde_json::from_value(value.clone()).ok()?;
-        let (public, common) = (DecodingKey::from_jwk(&jwk).ok()?, jwk.common);
+        let public = DecodingKey::from_jwk(&jwk).ok()?;
+        let common = jwk.common;
         let len = match public.kind() {
             DecodingKeyKind::SecretOrDer(point) => point.len(),
             DecodingKeyKind::RsaModulusExponent { n, e } => n.len() + e.len(),

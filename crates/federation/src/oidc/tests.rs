@@ -62,7 +62,8 @@ impl Fixture {
 fn config(change: impl Fn(&mut OidcConfig)) -> FederationConfig {
     let mut config = FederationConfig::default();
     let provider = config.oidc.entry("corp".to_owned()).or_default();
-    (provider.issuer, provider.audiences) = ("https://idp.test".into(), vec!["app".into()]);
+    provider.issuer = "https://idp.test".into();
+    provider.audiences = vec!["app".into()];
     change(provider);
     config
 }
@@ -238,7 +239,8 @@ async fn wrong_settings_are_named() {
 async fn client_of_the_console_needs_an_audience_and_roles() {
     let flows = |client_id: &str, role: &str| {
         let config = config(|provider| {
-            (provider.client_id, provider.roles) = (client_id.into(), vec![role.into()]);
+            provider.client_id = client_id.into();
+            provider.roles = vec![role.into()];
         });
         Oidc::new(&config, SystemClock::shared(), Tasks::new())
             .map(|oidc| oidc.code_flows().len())

@@ -122,7 +122,8 @@ impl<'a> WebToken<'a> {
         // The library would read the system's clock, and would not accept `azp` as the audience.
         let mut validation = Validation::new(self.header.alg);
         validation.required_spec_claims.clear();
-        (validation.validate_exp, validation.validate_aud) = (false, false);
+        validation.validate_exp = false;
+        validation.validate_aud = false;
         let decoded =
             jsonwebtoken::decode(self.text, key, &validation).map_err(|error| {
                 match error.kind() {

@@ -79,10 +79,8 @@ impl Gateway {
         if let Some(claim) = BasicClaim::parse(&parts.headers)? {
             self.require_tls(origin, BASIC_NEEDS_TLS)?;
             let query = Query::default();
-            let (key, token) = (
-                Some(claim.access_key()),
-                session_token(&parts.headers, &query)?,
-            );
+            let key = Some(claim.access_key());
+            let token = session_token(&parts.headers, &query)?;
             let verify = |credential| claim.verify(credential);
             return self.verify_signer(S3_SERVICE, key, token, verify).await;
         }

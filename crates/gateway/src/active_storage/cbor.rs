@@ -43,7 +43,8 @@ pub(super) async fn response(
         cost,
         memory,
     } = reduced;
-    let (counts, as_bytes) = (output.counts, layout.has_count_as_bytes);
+    let counts = output.counts;
+    let as_bytes = layout.has_count_as_bytes;
     let elements = memory.attach_to(output.bytes);
 
     let mut start = Piece::default();

@@ -31,7 +31,8 @@ impl Document {
     /// reported together.
     pub(super) fn parse(json: &[u8], operation: Operation) -> Result<Self, ActiveStorageError> {
         let fields = Fields::parse(json).map_err(ActiveStorageError::invalid)?;
-        let (offset, size) = (fields.offset.unwrap_or(0), fields.size);
+        let offset = fields.offset.unwrap_or(0);
+        let size = fields.size;
         let filters = fields.filters.into_iter().flatten();
         let encoding = Encoding {
             compression: fields.compression.map(Into::into),

@@ -72,7 +72,8 @@ pub(super) async fn reduce(
             key,
             claimant: access.caller().claimant(),
         };
-        let (engine, bucket) = (access.engine().get(), access.entry());
+        let engine = access.engine().get();
+        let bucket = access.entry();
         match engine.reduce(&bucket, &version, request).await {
             Err(ReduceError::Read(ReadError::Superseded)) => {}
             reduced => return Ok(reduced?),

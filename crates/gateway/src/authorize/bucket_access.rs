@@ -459,7 +459,8 @@ impl BucketAccess {
     /// bucket owner.
     fn new_object_owner(&self) -> CanonicalId {
         let rules = self.rules();
-        let (writer, canned_acl) = (self.caller.writer(&rules), self.caller.canned_acl);
+        let writer = self.caller.writer(&rules);
+        let canned_acl = self.caller.canned_acl;
         let owner = (rules.ownership).owner_of_new(writer, &rules.owner, canned_acl);
         owner.clone()
     }
@@ -591,7 +592,8 @@ impl BucketAccess {
     ) -> T {
         let (entry, rules, is_fresh, effective) = {
             let state = self.state.lock();
-            let (entry, rules) = (Arc::clone(&state.entry), Arc::clone(&state.rules));
+            let entry = Arc::clone(&state.entry);
+            let rules = Arc::clone(&state.rules);
             (entry, rules, state.is_fresh, state.effective.clone())
         };
         let mut conditions = self

@@ -88,8 +88,9 @@ impl RequestCaller {
     ) -> Self {
         let canned_acl = parts.headers.get("x-amz-acl");
         let canned_acl = canned_acl.and_then(|acl| acl.to_str().ok());
-        let (mut headers, query, operation) =
-            (parts.headers.clone(), route.query.clone(), route.operation);
+        let mut headers = parts.headers.clone();
+        let query = route.query.clone();
+        let operation = route.operation;
         // A hash that is not verified, such as one in a form, must not satisfy a condition.
         if verified.payload() == PayloadForm::Unsigned
             && headers.contains_key("x-amz-content-sha256")

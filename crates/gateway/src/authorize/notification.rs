@@ -63,7 +63,8 @@ impl Gateway {
             // The last events of a deleted bucket are still delivered.
             _ => {}
         }
-        let (requester, context) = (caller.requester(), caller.all_conditions());
+        let requester = caller.requester();
+        let context = caller.all_conditions();
         let decision = directory.decide_on_topic(&requester, Topic::PUBLISH, stored.topic, context);
         Ok(AuthorRights::Kept {
             may_publish: decision.is_allowed(),
@@ -81,7 +82,8 @@ impl BucketAccess {
         directory: &Directory,
         rules: &[Rule],
     ) -> Result<(), ApiError> {
-        let (caller, mut reads) = (self.caller(), BTreeSet::new());
+        let caller = self.caller();
+        let mut reads = BTreeSet::new();
         for rule in rules {
             for prefix in rule.prefixes() {
                 self.refuse_denied_listing(prefix)?;

@@ -49,13 +49,15 @@ impl UsableBuckets {
         input: &ListBucketsInput,
         skips_own: bool,
     ) -> Result<Self, ApiError> {
-        let (signer, engine) = (context.signer()?, context.engine());
+        let signer = context.signer()?;
+        let engine = context.engine();
         let conditions = context.authorized.caller.all_conditions();
         let listing = engine
             .buckets()
             .list(&input.after, &input.prefix, NAMES_MAX);
         let page = listing.await?.value;
-        let (mut candidates, mut is_partial) = (Vec::new(), page.truncated);
+        let mut candidates = Vec::new();
+        let mut is_partial = page.truncated;
         for entry in page.entries {
             let is_own = entry.owner == signer.id.as_str();
             if is_own && skips_own {
@@ -98,7 +100,8 @@ async fn decide_until(
     entry: &BucketEntry,
     deadline: Option<Instant>,
 ) -> Result<Option<bool>, ApiError> {
-    let (deciding, now) = (Box::pin(decide(context, entry)), timer_now());
+    let deciding = Box::pin(decide(context, entry));
+    let now = timer_now();
     match deadline {
         None => deciding.await.map(Some),
         Some(end) if end <= now => Ok(None),

@@ -86,7 +86,8 @@ mod tests {
     #[tokio::test]
     async fn rule_needs_a_presigned_url_that_names_an_origin_of_the_console() {
         let mut gateway = test_gateway::without_metadata(&SystemClock::shared());
-        let (public, foreign) = ("https://console.example", "https://localhost.example");
+        let public = "https://console.example";
+        let foreign = "https://localhost.example";
         gateway.config.console = Some(ConsoleOrigins {
             public: Some(public.to_owned()),
         });

@@ -106,7 +106,8 @@ impl ChosenEncryption {
         if !staged.set_encryption(&key, encryption.clone()) {
             return Err(too_late());
         }
-        (self.named, self.sealed) = (named, Some((key, encryption)));
+        self.named = named;
+        self.sealed = Some((key, encryption));
         Ok(())
     }
 

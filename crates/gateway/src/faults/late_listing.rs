@@ -215,7 +215,8 @@ impl LateListing {
 
 impl<R: Row> Page<R> {
     fn new(entries: Vec<Entry<R>>, next: Option<Position>) -> Self {
-        let (mut rows, mut common_prefixes) = (Vec::new(), Vec::new());
+        let mut rows = Vec::new();
+        let mut common_prefixes = Vec::new();
         for entry in entries {
             match entry {
                 Entry::Row(row) => rows.push(row),
@@ -343,7 +344,8 @@ mod tests {
         assert_eq!(page.common_prefixes, ["e/"]);
         assert_eq!(page.next, Some(("e/".to_owned(), None)));
 
-        (query.after_key, query.limit) = ("e/".to_owned(), 1);
+        query.after_key = "e/".to_owned();
+        query.limit = 1;
         let page = late.fill_page(&query, &read).await.unwrap().value;
         assert_eq!((page.rows, page.next), (vec!["g"], None));
     }

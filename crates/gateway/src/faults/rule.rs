@@ -191,7 +191,8 @@ impl Action {
     fn check(self) -> Result<(), RuleError> {
         match self {
             Self::Error { code } if code.status().as_u16() < 400 => {
-                let (name, status) = (code.name(), code.status().as_u16());
+                let name = code.name();
+                let status = code.status().as_u16();
                 let message = format!(
                     "{name} has the status {status}, but only codes with a 4xx or 5xx status can be injected"
                 );
@@ -237,7 +238,8 @@ fn check_operation(
         && !supported.contains(&operation)
     {
         let names: Vec<&str> = supported.iter().map(|other| other.name()).collect();
-        let (action, names) = (action.name(), names.join(", "));
+        let action = action.name();
+        let names = names.join(", ");
         let message = format!("{action} does not work with {name}, only with {names}");
         return Err(RuleError::new("operation", message));
     }

@@ -96,7 +96,8 @@ impl Gateway {
         body: RequestBody,
         origin: Origin,
     ) -> Response<ResponseBody> {
-        let (received_at, request_id) = (self.clock.monotonic(), HttpRequestId::new());
+        let received_at = self.clock.monotonic();
+        let request_id = HttpRequestId::new();
         note::call("minio-admin", request_id, origin);
         let span = request_span(request_id, origin);
         let mut operation = UNKNOWN_OPERATION;
@@ -131,7 +132,8 @@ impl Gateway {
         let claim = self.authenticator.parse_claim(parts, &query)?;
         let now = self.clock.now();
         let verify = |credential| self.authenticator.verify_claim(&claim, credential, now);
-        let (key, token) = (claim.access_key(), claim.session_token());
+        let key = claim.access_key();
+        let token = claim.session_token();
         let (verified, signer) = self.verify_signer(S3_SERVICE, key, token, verify).await?;
         // Version 2 does not sign the parameters, and applications presign URLs with paths that others choose.
         let authorization = parts.headers.get(http::header::AUTHORIZATION);

@@ -35,7 +35,8 @@ pub(crate) async fn check_new_bucket(
         return Ok(());
     }
     let limit = gateway.identities.service.limits().buckets;
-    let (mut buckets, mut count) = (engine.buckets().all(Some(signer.id.as_str())), 0);
+    let mut buckets = engine.buckets().all(Some(signer.id.as_str()));
+    let mut count = 0;
     while let Some(bucket) = buckets.try_next().await? {
         if bucket.name == *name {
             return Ok(());
@@ -71,9 +72,11 @@ pub(super) async fn check_setting(
     if !is_large || context.signer().is_ok_and(|signer| signer.is_root) {
         return Ok(());
     }
-    let (engine, changed) = (context.engine(), context.bucket_access()?.entry().bucket);
+    let engine = context.engine();
+    let changed = context.bucket_access()?.entry().bucket;
     let mut buckets = engine.buckets().all_settings(Some(rules.owner.as_str()));
-    let (mut total, mut growth) = (0, 0);
+    let mut total = 0;
+    let mut growth = 0;
     while let Some(read) = buckets.try_next().await? {
         total += read.settings.documents_len();
         if read.bucket.bucket == changed {

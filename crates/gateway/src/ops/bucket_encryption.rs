@@ -17,7 +17,8 @@ const KIND: DocumentKind = DocumentKind::Encryption;
 /// default of the bucket, but only while new objects are really encrypted.
 pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
     let current = bucket_settings::read(context).await?;
-    let (gateway, rules) = (context.gateway, context.bucket_access()?.rules());
+    let gateway = context.gateway;
+    let rules = context.bucket_access()?.rules();
     let mut configuration = rules.encryption.clone();
     if configuration.default.is_none()
         && gateway.config.dialect.reports_cluster_encryption()

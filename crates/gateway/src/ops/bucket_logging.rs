@@ -35,7 +35,8 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 /// Sets or removes the configuration. A change first closes the log under the old configuration.
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
     let logging = context.read_document(body, parse_logging).await?;
-    let (access, dialect) = (context.bucket_access()?, context.gateway.config.dialect);
+    let access = context.bucket_access()?;
+    let dialect = context.gateway.config.dialect;
     let source = access.fresh_rules().await?;
     let is_owner = access.caller().writer(&source) == Some(&source.owner)
         || access.caller().acts_for_cluster_root();
@@ -46,7 +47,9 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
         Some(logging) => Some(Box::pin(checked_rules(context, &source, logging)).await?),
         None => None,
     };
-    let (gateway, mut flushed, mut is_refused) = (context.gateway, None, false);
+    let gateway = context.gateway;
+    let mut flushed = None;
+    let mut is_refused = false;
     match (&mut rules, &source.log) {
         (Some(new), Some(old)) if new.logging == old.rules.logging => {
             new.modified = old.rules.modified;
@@ -106,15 +109,16 @@ async fn checked_rules(
 ) -> Result<LogRules, ApiError> {
     context.require_feeds().await?;
     let gateway = context.gateway;
-    let (dialect, now) = (gateway.config.dialect, gateway.clock.now());
-    let (is_rgw, rejected) = (dialect.checks_logging_as_rgw(), |error| {
-        rejection(&error, dialect)
-    });
+    let dialect = gateway.config.dialect;
+    let now = gateway.clock.now();
+    let is_rgw = dialect.checks_logging_as_rgw();
+    let rejected = |error| rejection(&error, dialect);
     let target = match LogTarget::fetch(gateway, &logging.target).await {
         Err(error) if error.code() == Code::NoSuchBucket => Err(rejected(DeliveryError::NoTarget)),
         fetched => fetched,
     }?;
-    let (owner, target_owner) = (source.owner.as_str(), target.rules.owner.as_str());
+    let owner = source.owner.as_str();
+    let target_owner = target.rules.owner.as_str();
     if !is_rgw && owner != target_owner {
         return Err(rejected(DeliveryError::Unsuitable(
             "must have the same owner as the logged bucket",
@@ -165,7 +169,8 @@ async fn checked_rules(
         )));
     }
     target.acl(&rules.logging).await?;
-    let (access, logging) = (context.bucket_access()?, &rules.logging);
+    let access = context.bucket_access()?;
+    let logging = &rules.logging;
     access
         .refuse_denied_logging(&logging.target, &logging.prefix)
         .await?;

@@ -42,7 +42,8 @@ async fn store(context: OperationContext<'_>, rules: &[Rule]) -> Result<u64, Api
     access
         .refuse_denied_notifications(&directory, rules)
         .await?;
-    let (bucket, caller) = (access.entry(), access.caller());
+    let bucket = access.entry();
+    let caller = access.caller();
     let skip = context
         .parts
         .headers

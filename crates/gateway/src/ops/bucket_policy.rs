@@ -115,7 +115,8 @@ async fn check_principals(
     policy: &Policy,
     replaced: Option<&Policy>,
 ) -> Result<(), ApiError> {
-    let (mut named_ids, mut named_arns) = (Vec::new(), Vec::new());
+    let mut named_ids = Vec::new();
+    let mut named_arns = Vec::new();
     for principal in replaced.into_iter().flat_map(Policy::principals) {
         match principal {
             NamedPrincipal::CanonicalUser(id) => named_ids.push(id.clone()),

@@ -42,7 +42,8 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
     let configuration = context.read_document(body, parse_replication).await?;
     let document = bucket_settings::document(write_replication(&configuration))?;
-    let (gateway, access) = (context.gateway, context.bucket_access()?);
+    let gateway = context.gateway;
+    let access = context.bucket_access()?;
     let source = access.fresh_rules().await?;
     context.require_feeds().await?;
     check_source(&source)?;
@@ -51,7 +52,8 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
         None => author(context).await?,
     };
     check_rules(context, &configuration, &actor).await?;
-    let (bucket, has_lock) = (access.entry(), source.settings.lock.is_some());
+    let bucket = access.entry();
+    let has_lock = source.settings.lock.is_some();
     let is_root_owned = source.owner == *gateway.identities.root_id();
     let subscriptions =
         gateway
@@ -89,18 +91,19 @@ fn check_source(source: &BucketRules) -> Result<(), ApiError> {
 
 /// Returns the role with this ARN; `None` if the caller's account has no such role.
 async fn passed_role(context: OperationContext<'_>, arn: &str) -> Result<Option<Actor>, ApiError> {
-    let (gateway, access, author) = (context.gateway, context.bucket_access()?, context.signer()?);
-    let (service, bucket) = (&gateway.identities.service, access.entry());
+    let gateway = context.gateway;
+    let access = context.bucket_access()?;
+    let author = context.signer()?;
+    let service = &gateway.identities.service;
+    let bucket = access.entry();
     let directory = service.current().await?;
     let is_visible =
         |role: &&Role| author.is_root || role.entity.account == author.account().as_str();
     let Some(role) = directory.by_arn(arn.trim()).filter(is_visible) else {
         return Ok(None);
     };
-    let (arn, mut conditions) = (
-        directory.arn(role),
-        access.caller().all_conditions().clone(),
-    );
+    let arn = directory.arn(role);
+    let mut conditions = access.caller().all_conditions().clone();
     conditions.add_text("iam:PassedToService", S3_PRINCIPAL);
     conditions.add_text(
         "iam:AssociatedResourceArn",
@@ -176,7 +179,8 @@ async fn check_author(
     let Ok(key) = ObjectKey::parse(&format!("{}*", rule.filter.prefix())) else {
         return Ok(());
     };
-    let (gateway, bucket) = (context.gateway, context.bucket_access()?.entry());
+    let gateway = context.gateway;
+    let bucket = context.bucket_access()?.entry();
     let author = Arc::new(context.signer()?.clone());
     let source = gateway
         .replication_access(Arc::clone(&author), &bucket.name, &key)
@@ -202,7 +206,8 @@ async fn check_destination(
     destination: &Destination,
     rules: &[&Rule],
 ) -> Result<(), ApiError> {
-    let (source, authorizer) = (context.bucket_access()?, &context.gateway.authorizer);
+    let source = context.bucket_access()?;
+    let authorizer = &context.gateway.authorizer;
     let (entry, destination) = authorizer
         .fetch_rules(&local_name(destination)?, context.request_engine)
         .await?;

@@ -53,7 +53,8 @@ pub(super) async fn list(context: OperationContext<'_>) -> OperationResult {
         return Box::pin(super::event_stream::serve(context)).await;
     }
     let mut input = ListChangesInput::parse(&context.route.query)?;
-    let (gateway, access) = (context.gateway, context.bucket_access()?);
+    let gateway = context.gateway;
+    let access = context.bucket_access()?;
     let deadline = gateway.clock.monotonic() + input.wait;
     let page_len = if input.prefix.is_empty() {
         input.limit
@@ -74,7 +75,8 @@ pub(super) async fn list(context: OperationContext<'_>) -> OperationResult {
         if access.denies(LISTEN) && !access.denies(UNKNOWN_ACTION) {
             return Err(Code::AccessDenied.into());
         }
-        let (bucket, has_skipped) = (access.entry(), !page.entries.is_empty());
+        let bucket = access.entry();
+        let has_skipped = !page.entries.is_empty();
         let list = input.select(&bucket, &page)?;
         drop(page);
         let left = deadline.saturating_sub(gateway.clock.monotonic());
@@ -161,7 +163,9 @@ pub(super) async fn read(
     limit: u32,
 ) -> Result<FeedPage, ApiError> {
     let read = |engine: Engine, bucket: Arc<BucketEntry>| async move {
-        let (buckets, feed, group) = (engine.buckets(), feed_of(&bucket), bucket.group_of(""));
+        let buckets = engine.buckets();
+        let feed = feed_of(&bucket);
+        let group = bucket.group_of("");
         // A feed can outlive its bucket, so only this query shows that the bucket exists.
         let settings = buckets.settings(&bucket).await?.value.settings;
         let feeds = buckets.feeds();

@@ -84,7 +84,8 @@ pub(super) async fn commit_shared(
     object: &NewObject,
     from: &CopyFrom,
 ) -> Result<Option<Indexed<Committed>>, ApiError> {
-    let (chosen, source) = (&object.encryption, &from.version);
+    let chosen = &object.encryption;
+    let source = &from.version;
     let mut retries = SettingsRetries::default();
     loop {
         let (engine, bucket) = access.guarded_engine();

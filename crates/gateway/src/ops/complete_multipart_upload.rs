@@ -30,7 +30,8 @@ use crate::request_url::request_url;
 pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
     let parts = context.read_document(body, parse_complete).await?;
     let input = &CompleteUploadInput::parse(&context.request(), parts)?;
-    let (access, target) = (context.bucket_access()?, &input.target);
+    let access = context.bucket_access()?;
+    let target = &input.target;
     let info = &match context.upload_info(target).await {
         Ok(info) => {
             check(context, input, &info).await?;
@@ -97,7 +98,8 @@ async fn check(
     input: &CompleteUploadInput,
     upload: &UploadInfo,
 ) -> Result<(), ApiError> {
-    let (gateway, customer) = (context.gateway, input.customer_key.as_ref());
+    let gateway = context.gateway;
+    let customer = input.customer_key.as_ref();
     let dialect = gateway.config.dialect;
     input.check_against(upload, dialect)?;
     let needs_key = upload.checksum.is_some() || dialect.requires_customer_key_to_complete();
@@ -116,8 +118,10 @@ async fn describe_version(
     upload: Option<&UploadInfo>,
     committed: &Committed,
 ) -> Result<HeaderMap, ApiError> {
-    let (gateway, access) = (context.gateway, context.bucket_access()?);
-    let (target, customer) = (&input.target, input.customer_key.as_ref());
+    let gateway = context.gateway;
+    let access = context.bucket_access()?;
+    let target = &input.target;
+    let customer = input.customer_key.as_ref();
     let mut headers = HeaderMap::new();
     let (stored, tags) = if let Some(upload) = upload {
         (upload.headers.clone(), upload.settings.tags.clone())
@@ -135,7 +139,8 @@ async fn describe_version(
         (version.headers, version.settings.tags)
     };
     gateway.report_encryption(&mut headers, stored.encryption.as_deref(), customer);
-    let (rules, created) = (access.rules(), committed.last_modified);
+    let rules = access.rules();
+    let created = committed.last_modified;
     rules.report_expiration(&mut headers, &target.key, committed.len, &tags, created);
     Ok(headers)
 }

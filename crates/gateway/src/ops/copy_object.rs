@@ -54,7 +54,8 @@ pub(super) async fn find_source(
     range: impl Fn(u64) -> Result<Range<u64>, S3Error>,
 ) -> Result<(CopyFrom, HeaderMap), ApiError> {
     let with_source = |error: ApiError| error.with_copy_source(source);
-    let (authorizer, caller) = (&context.gateway.authorizer, &context.authorized.caller);
+    let authorizer = &context.gateway.authorizer;
+    let caller = &context.authorized.caller;
     let access = authorizer.bucket_access(caller, &source.bucket, context.request_engine);
     let access = access.await.map_err(with_source)?;
     context.bucket_access()?.set_copy_source(&access);
@@ -71,7 +72,8 @@ pub(super) async fn find_source(
             .await?;
     }
     check_readable(&version)?;
-    let (gateway, customer) = (context.gateway, source.customer_key.as_ref());
+    let gateway = context.gateway;
+    let customer = source.customer_key.as_ref();
     let key = gateway.open_source_key(&access, &version, customer).await?;
     let now = context.gateway.clock.now();
     source.conditions.check_copy_source(&version, now)?;

@@ -43,7 +43,8 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
         return Err(other_location(location, &config.region).into());
     }
     let initial = initial_settings(context, &input).await?;
-    let (signer, engine) = (context.signer()?, context.engine());
+    let signer = context.signer()?;
+    let engine = context.engine();
     account_limits::check_new_bucket(context.gateway, &engine, signer, &input.bucket).await?;
     let owner = signer.id.as_str();
     let buckets = engine.buckets();
@@ -72,7 +73,8 @@ fn authorize(context: OperationContext<'_>, input: &CreateBucketInput) -> Result
         .request()
         .dialect
         .authorizes_ownership_of_new_bucket();
-    let (caller, resource) = (&context.authorized.caller, context.route.target.resource());
+    let caller = &context.authorized.caller;
+    let resource = context.route.target.resource();
     for (is_needed, operation) in [
         (true, Operation::CreateBucket),
         (!is_private, Operation::PutBucketAcl),

@@ -16,8 +16,10 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let input = context.parse_write(CreateUploadInput::parse).await?;
     let access = context.bucket_access()?;
     let settings = &context.resolve_settings(input.settings).await?;
-    let (key, requested) = (&input.key, &input.upload);
-    let (gateway, requested_encryption) = (context.gateway, &input.encryption);
+    let key = &input.key;
+    let requested = &input.upload;
+    let gateway = context.gateway;
+    let requested_encryption = &input.encryption;
     let create = |engine: Engine, bucket: Arc<BucketEntry>| async move {
         let mut upload = NewUpload {
             settings: access.new_object_settings(settings).await?,
@@ -39,7 +41,8 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
         upload: created.value.upload,
     };
     let mut response = upload_created(&target, input.upload.checksum);
-    let (headers, rules) = (response.headers_mut(), access.rules());
+    let headers = response.headers_mut();
+    let rules = access.rules();
     encryption.report(gateway, headers);
     rules.report_abort(headers, &target.key, created.value.initiated);
     Ok(with_index(created.index, response))

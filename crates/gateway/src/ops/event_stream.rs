@@ -69,11 +69,9 @@ pub(crate) fn slots() -> Slots {
 
 /// Streams the changes from now on. Turns the bucket's feed on if the caller may do that.
 pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
-    let (gateway, access, query) = (
-        context.gateway,
-        context.bucket_access()?,
-        &context.route.query,
-    );
+    let gateway = context.gateway;
+    let access = context.bucket_access()?;
+    let query = &context.route.query;
     if access.denies(LISTEN) {
         return Err(Code::AccessDenied.into());
     }
@@ -155,7 +153,8 @@ impl EventStream {
             if !is_continuous || self.access.denies(LISTEN) {
                 return None;
             }
-            let (has_entries, mut lines) = (!page.entries.is_empty(), Vec::new());
+            let has_entries = !page.entries.is_empty();
+            let mut lines = Vec::new();
             for mut entry in page.entries {
                 self.after = entry.position.sequence;
                 if let Payload::Change(change) = &mut entry.payload {

@@ -68,7 +68,8 @@ async fn read(
 ) -> Result<Response<ResponseBody>, ReadFailure> {
     let access = context.bucket_access()?;
     let with_content = context.parts.method != Method::HEAD;
-    let (key, action) = (&input.key, context.action());
+    let key = &input.key;
+    let action = context.action();
     let mut object = match input.part_number {
         Some(_) => {
             access
@@ -104,7 +105,8 @@ async fn read(
     }
     let stored = &object.value.headers;
     let plan = input.plan(&object.value, gateway.clock.now())?;
-    let (customer, usage) = (input.customer_key.as_ref(), CustomerKeyUse::Version);
+    let customer = input.customer_key.as_ref();
+    let usage = CustomerKeyUse::Version;
     let key = if with_content && plan != ReadPlan::NotModified {
         gateway
             .open_data_key(access, stored, customer, usage)
@@ -144,7 +146,8 @@ async fn body(
     range: Range<u64>,
     key: Option<&DataKey>,
 ) -> Result<ResponseBody, ReadFailure> {
-    let (access, len) = (context.bucket_access()?, range.end - range.start);
+    let access = context.bucket_access()?;
+    let len = range.end - range.start;
     if let Some(bytes) = inline_bytes(object, range.start, len) {
         return Ok(ResponseBody::full(bytes));
     }
@@ -179,7 +182,8 @@ async fn report_replication(
     headers: &mut HeaderMap,
     version: &ObjectVersion,
 ) {
-    let (rules, bucket) = (access.rules(), access.entry());
+    let rules = access.rules();
+    let bucket = access.entry();
     let buckets = context.gateway.engine.buckets();
     if let Some(status) = rules.replication.status(buckets, &bucket, version).await {
         headers.insert(STATUS_HEADER, HeaderValue::from_static(status));
@@ -236,7 +240,8 @@ fn response_head(
     // These headers need the permission of the operation that reads the same setting.
     let may =
         |operation: Operation| access.allows(operation.row().action, &object.value, input.version);
-    let (tags, lock) = (&object.value.settings.tags, &object.value.settings.lock);
+    let tags = &object.value.settings.tags;
+    let lock = &object.value.settings.lock;
     if !tags.is_empty() && may(Operation::GetObjectTagging) {
         set_tagging_count(headers, tags.len());
     }
@@ -249,7 +254,8 @@ fn response_head(
     if let Some(checksum) = part_checksum {
         set_part_checksum(headers, checksum, &object.value);
     }
-    let (rules, version) = (access.rules(), &object.value);
+    let rules = access.rules();
+    let version = &object.value;
     if input.version.is_none() {
         let created = version.last_modified;
         rules.report_expiration(headers, &input.key, version.len, tags, created);

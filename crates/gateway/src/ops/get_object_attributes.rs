@@ -28,7 +28,8 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
         context
             .gateway
             .authorize_checksums(access, &object.value.headers)?;
-        let (stored, customer) = (&object.value.headers, input.customer_key.as_ref());
+        let stored = &object.value.headers;
+        let customer = input.customer_key.as_ref();
         context
             .gateway
             .check_customer_key(stored, customer, CustomerKeyUse::Version)

@@ -45,13 +45,15 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     } else {
         UsableBuckets::default()
     };
-    let (after, prefix) = (&input.after, &input.prefix);
+    let after = &input.after;
+    let prefix = &input.prefix;
     // As on MinIO, a client that may use no bucket at all is denied.
     let has_none = usable.entries.is_empty() && after.is_empty() && prefix.is_empty();
     if !searches || (has_none && !is_local(context.parts)) {
         require_permission(context)?;
     }
-    let (owner, engine) = (signer.id.as_str(), context.engine());
+    let owner = signer.id.as_str();
+    let engine = context.engine();
     let buckets = engine.buckets();
     let own = if signer.is_root && config.root_lists_all_buckets {
         buckets.list(after, prefix, input.limit).await?

@@ -14,7 +14,8 @@ use crate::authorize::upload_key;
 /// Returns a page of an upload's parts.
 pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let input = ListPartsInput::parse(&context.request())?;
-    let (access, requested) = (context.bucket_access()?, &input);
+    let access = context.bucket_access()?;
+    let requested = &input;
     access
         .authorize_upload(&input.target, context.action())
         .await?;
@@ -22,7 +23,8 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     // limit of at least 1, so one part is fetched and then discarded.
     let list = |engine: Engine, bucket: Arc<BucketEntry>| async move {
         let upload = upload_key(&bucket, &requested.target);
-        let (after, limit) = (requested.after, requested.limit.max(1));
+        let after = requested.after;
+        let limit = requested.limit.max(1);
         let page = engine.uploads().parts(&bucket, &upload, after, limit);
         Ok(page.await?)
     };
@@ -34,7 +36,8 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
         page.value.parts.clear();
     }
     let info = &page.value.info;
-    let (gateway, customer) = (context.gateway, input.customer_key.as_ref());
+    let gateway = context.gateway;
+    let customer = input.customer_key.as_ref();
     gateway.authorize_checksums(access, &info.headers)?;
     // The checksums of parts reveal something about their content, so they need the SSE-C key.
     if info.checksum.is_some() || customer.is_some() {
@@ -50,7 +53,8 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
         parts: &page.value.parts,
         truncated: page.value.truncated,
     };
-    let (mut response, rules) = (output.to_response(), access.rules());
+    let mut response = output.to_response();
+    let rules = access.rules();
     rules.report_abort(response.headers_mut(), &input.target.key, info.initiated);
     Ok(with_index(page.index, response))
 }

@@ -40,7 +40,8 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
     let document = context.read_document(body, parse_access_control);
     let input = PutObjectAclInput::parse(&context.request(), document.await?)?;
-    let (key, access) = (&input.key, context.bucket_access()?);
+    let key = &input.key;
+    let access = context.bucket_access()?;
     // Fetch the current rules first, because outdated cached rules could reject a valid ACL.
     access.refresh_rules().await?;
     let object = access.authorized_version(key, input.version, context.action(), false);

@@ -35,7 +35,8 @@ pub(super) async fn put_retention(
 ) -> OperationResult {
     let retention = context.read_document(body, parse_retention).await?;
     let input = &PutRetentionInput::parse(&context.request(), retention)?;
-    let (access, now) = (context.bucket_access()?, context.gateway.clock.now());
+    let access = context.bucket_access()?;
+    let now = context.gateway.clock.now();
     let conditions = retention_conditions(input.retention, now);
     let check =
         |action| PermissionCheck::on_object(action, &input.key).with_conditions(&conditions);

@@ -57,9 +57,11 @@ async fn set(
     target: &ObjectInput,
     tags: &Tags,
 ) -> Result<Indexed<NamedVersion>, ApiError> {
-    let (key, access) = (&target.key, context.bucket_access()?);
+    let key = &target.key;
+    let access = context.bucket_access()?;
     // Changes exactly the version that was authorized: the permission may depend on its current tags.
-    let (action, conditions) = (context.action(), tag_conditions(tags));
+    let action = context.action();
+    let conditions = tag_conditions(tags);
     let object = access.authorized_version_with(key, target.version, action, false, &conditions);
     let object = object.await?.value;
     let version = NamedVersion::of(object.version, object.is_null);

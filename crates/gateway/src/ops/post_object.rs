@@ -81,9 +81,11 @@ pub(crate) async fn open(
 /// is a plain success status or a redirect.
 pub(crate) async fn serve(context: OperationContext<'_>, form: Form) -> OperationResult {
     let input = context.parse_write(PutObjectInput::of_form).await?;
-    let (bucket, key) = (input.bucket.clone(), input.key.clone());
+    let bucket = input.bucket.clone();
+    let key = input.key.clone();
     let (stored, put_response) = put_object::store(context, input, form.file).await?;
-    let (url, etag) = (request_url(context.parts), &stored.value.etag);
+    let url = request_url(context.parts);
+    let etag = &stored.value.etag;
     let response = form.response.stored(&url, &bucket, &key, etag);
     // Adds the headers that a `PutObject` response would have, such as the version id.
     let (mut head, body) = response.into_parts();

@@ -36,7 +36,8 @@ where
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
     let len = input.body.len();
-    let (gateway, access) = (context.gateway, context.bucket_access()?);
+    let gateway = context.gateway;
+    let access = context.bucket_access()?;
     let settings = context.resolve_settings(input.settings).await?;
     // Rejects an invalid ACL before the body is read. The commit determines the final settings.
     access.new_object_settings(&settings).await?;

@@ -24,7 +24,8 @@ use crate::request_log::note;
 /// Gives an object a new key in one step.
 pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let input = RenameObjectInput::parse(&context.request())?;
-    let (access, headers) = (context.bucket_access()?, &context.parts.headers);
+    let access = context.bucket_access()?;
+    let headers = &context.parts.headers;
     note::copy_source(access, &input.source, None);
     access
         .authorize_rename_from(&input.source.key, headers)
@@ -48,7 +49,8 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
         };
         let refusal = match checked_versions(context, &input).boxed().await {
             Ok((source, target)) => {
-                (command.source, command.target) = (Some(source.version), target);
+                command.source = Some(source.version);
+                command.target = target;
                 command.sealed_key = context.gateway.reseal_kms_key(&source.headers).await?;
                 None
             }
@@ -85,7 +87,9 @@ async fn checked_versions(
     context: OperationContext<'_>,
     input: &RenameObjectInput,
 ) -> Result<(ObjectVersion, RenameTarget), ApiError> {
-    let (access, from, to) = (context.bucket_access()?, &input.source.key, &input.key);
+    let access = context.bucket_access()?;
+    let from = &input.source.key;
+    let to = &input.key;
     let found = access.rename_source(from).await;
     let source = found.map_err(|error| error.with_copy_source(&input.source))?;
     note::copy_source(access, &input.source, Some(source.len));

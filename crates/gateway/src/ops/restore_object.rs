@@ -18,7 +18,9 @@ use crate::request_body::RequestBody;
 pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
     let input = ObjectInput::parse(&context.request())?;
     let days = context.read_document(body, parse_restore).await?;
-    let (gateway, access, key) = (context.gateway, context.bucket_access()?, &input.key);
+    let gateway = context.gateway;
+    let access = context.bucket_access()?;
+    let key = &input.key;
     let object = access.stored_version(key, input.version, context.action(), false);
     let object = object.await?;
     let class = object.value.headers.storage_class;

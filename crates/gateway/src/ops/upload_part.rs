@@ -19,7 +19,8 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
     let len = input.body.len();
     let info = context.upload_info(&input.target).await?;
     input.check_against(&info)?;
-    let (gateway, customer) = (context.gateway, input.customer_key.as_ref());
+    let gateway = context.gateway;
+    let customer = input.customer_key.as_ref();
     let options = gateway.part_options(
         context.bucket_access()?,
         &info.headers,

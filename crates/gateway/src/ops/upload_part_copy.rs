@@ -28,7 +28,8 @@ const PART_LEN_MAX: u64 = 5 << 30;
 pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let input = UploadPartCopyInput::parse(&context.request())?;
     let info = context.upload_info(&input.target).await?;
-    let (gateway, customer) = (context.gateway, input.customer_key.as_ref());
+    let gateway = context.gateway;
+    let customer = input.customer_key.as_ref();
     let options = gateway.part_options(
         context.bucket_access()?,
         &info.headers,

@@ -127,7 +127,8 @@ mod tests {
 
     #[test]
     fn request_is_encrypted_if_all_schemes_are_https() {
-        let (plain, tls) = (Encryption::Plain, Encryption::Tls(Some("1.3")));
+        let plain = Encryption::Plain;
+        let tls = Encryption::Tls(Some("1.3"));
         for (lines, own, expected) in [
             (&[][..], plain, plain),
             (&[], tls, tls),

@@ -57,7 +57,8 @@ pub(crate) fn resource(route: &Route) {
 /// Notes an action of IAM, STS or SNS.
 pub(crate) fn action(action: ApiAction, params: &Params) {
     update(|facts| {
-        (facts.record.api, facts.operation) = (action.service().name(), action.name());
+        facts.record.api = action.service().name();
+        facts.operation = action.name();
         let given = |name: &str| Some((name.to_owned(), shortened(params.get(name)?).into()));
         facts.record.parameters = LOGGED_PARAMETERS.into_iter().filter_map(given).collect();
     });
@@ -149,7 +150,8 @@ pub(crate) fn received(len: u64) {
 }
 
 pub(crate) fn error(error: &ApiError) {
-    let (code, status) = (error.code().name(), error.code().status());
+    let code = error.code().name();
+    let status = error.code().status();
     if !status.is_redirection() {
         let cause = error.cause.as_deref().filter(|_| status.is_server_error());
         let message = cause.unwrap_or(error.s3_error.message());
@@ -167,7 +169,8 @@ pub(crate) fn visitor_error(error: &ApiError) {
 
 /// Notes an error of IAM, STS or SNS. Its message is left out, because it may repeat a parameter.
 pub(crate) fn query_error(error: &QueryError) {
-    let (code, status) = (error.code().name(), error.code().status());
+    let code = error.code().name();
+    let status = error.code().status();
     let cause = FailureCause::new(status.as_u16(), code, "", error.denied_by());
     failure(code, status.is_server_error(), cause);
 }

@@ -148,7 +148,8 @@ impl<'a> LogTarget<'a> {
     }
 
     fn allows(&self, log: &LogRules, key: &str) -> bool {
-        let (bucket, name) = (self.rules.as_iam_bucket(), &self.entry.name);
+        let bucket = self.rules.as_iam_bucket();
+        let name = &self.entry.name;
         let is_allowed = |resource: Resource<'_>, bucket: BucketFacts<'_>, source_tenant: &str| {
             let request = Request {
                 requester: &Requester::Service(Group::LOG_DELIVERY_SERVICE),
@@ -215,7 +216,8 @@ impl<'a> LogTarget<'a> {
             .iter()
             .map(|(id, _)| id.to_string())
             .collect();
-        let (sources, options) = (ids.join(","), self.stage_options().await?);
+        let sources = ids.join(",");
+        let options = self.stage_options().await?;
         let metadata = ObjectMetadata {
             headers: ObjectHeaders {
                 content_type: Some("text/plain".to_owned()),
@@ -231,7 +233,8 @@ impl<'a> LogTarget<'a> {
                 ..ObjectSettings::default()
             },
         };
-        let (len, text) = (object.text.len() as u64, LogText(Some(object.text.clone())));
+        let len = object.text.len() as u64;
+        let text = LogText(Some(object.text.clone()));
         let staged = self
             .engine
             .stage(&target, len, text, &options)
@@ -269,7 +272,8 @@ impl<'a> LogTarget<'a> {
     }
 
     async fn stage_options(&self) -> Result<StageOptions, ApiError> {
-        let (keys, named) = (&self.gateway.keys, self.rules.encryption.default.clone());
+        let keys = &self.gateway.keys;
+        let named = self.rules.encryption.default.clone();
         let mut options = StageOptions::default();
         if named.is_some() || keys.encrypts_by_default().await? {
             let mode = named.unwrap_or(EncryptionMode::ClusterDefault);

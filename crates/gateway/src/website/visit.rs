@@ -59,10 +59,8 @@ impl Visit<'_> {
             && !is_folder(key)
             && let Ok(index) = parse_key(&format!("{key}/{}", pages.index))
         {
-            let (access, action) = (
-                self.context.bucket_access()?,
-                self.context.route.operation.row().action,
-            );
+            let access = self.context.bucket_access()?;
+            let action = self.context.route.operation.row().action;
             match access.authorized_version(&index, None, action, false).await {
                 Ok(_) => {
                     // A location that begins with two slashes would name another host.

@@ -55,7 +55,8 @@ pub(super) fn list(scope: &Scope<'_>) -> Result {
 pub(super) fn update(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
     let status = scope.params.choice("Status", &["Active", "Inactive"])?;
     let is_active = status.ok_or_else(|| QueryError::missing("Status"))? == "Active";
-    let (mut user, id) = (holder(scope)?.clone(), key_id(scope)?);
+    let mut user = holder(scope)?.clone();
+    let id = key_id(scope)?;
     let key = user.keys.iter_mut().find(|key| key.id == id);
     key.ok_or_else(|| no_such_key(id))?.is_active = is_active;
     transaction.put(user)?;
@@ -63,7 +64,8 @@ pub(super) fn update(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Re
 }
 
 pub(super) fn delete(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
-    let (mut user, id) = (holder(scope)?.clone(), key_id(scope)?);
+    let mut user = holder(scope)?.clone();
+    let id = key_id(scope)?;
     let index = user.keys.iter().position(|key| key.id == id);
     user.keys.remove(index.ok_or_else(|| no_such_key(id))?);
     transaction.put(user)?;

@@ -22,8 +22,9 @@ const DETAILS_PER_PAGE: u32 = 100;
     reason = "the table of actions needs one signature"
 )]
 pub(super) fn summary(scope: &Scope<'_>) -> Result {
-    let (directory, account, limits) =
-        (scope.directory, scope.account(), scope.identities.limits());
+    let directory = scope.directory;
+    let account = scope.account();
+    let limits = scope.identities.limits();
     let root_has_keys = directory
         .account_root(account)
         .is_none_or(|root| !root.keys.is_empty());
@@ -106,7 +107,8 @@ pub(super) fn authorization_details(scope: &Scope<'_>) -> Result {
         filter.extend(scope.params.choice(&member, ENTITY_TYPES)?);
     }
     let includes = |kind| filter.is_empty() || filter.contains(&kind);
-    let (directory, account) = (scope.directory, scope.account());
+    let directory = scope.directory;
+    let account = scope.account();
     let mut pager = Pager::new(scope.params)?.at_most(DETAILS_PER_PAGE);
     let users = pager.records::<User>(directory, account, |_| includes("User"));
     let groups = pager.records::<Group>(directory, account, |_| includes("Group"));
@@ -146,7 +148,8 @@ pub(super) fn authorization_details(scope: &Scope<'_>) -> Result {
 
 fn write_holder<R: Resource + PolicyHolder>(scope: &Scope<'_>, xml: &mut XmlWriter, holder: &R) {
     entities::write_details(scope, xml, holder);
-    let (name, permissions) = (format!("{}PolicyList", R::NOUN), holder.permissions());
+    let name = format!("{}PolicyList", R::NOUN);
+    let permissions = holder.permissions();
     write_list(xml, &name, permissions.inline(), inline_policies::write);
     let attached = attachments::attached(scope, permissions);
     attachments::write_attached(scope, xml, "AttachedManagedPolicies", attached);

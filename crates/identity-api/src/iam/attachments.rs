@@ -96,7 +96,8 @@ fn holders<'a, R: Resource + PolicyHolder>(
     pager: &mut Pager<'a>,
 ) -> Result<Vec<&'a R>> {
     let id = &scope.existing::<ManagedPolicy>()?.entity.id;
-    let (prefix, usage) = (entities::path_prefix(scope)?, UsageFilter::of(scope)?);
+    let prefix = entities::path_prefix(scope)?;
+    let usage = UsageFilter::of(scope)?;
     let kind = scope
         .params
         .choice("EntityFilter", entities::ENTITY_TYPES)?;

@@ -66,7 +66,8 @@ pub(super) fn list(scope: &Scope<'_>) -> Result {
         Some("Local") => &[scope.account()],
         _ => &[scope.account(), AWS_ACCOUNT],
     };
-    let (prefix, usage) = (entities::path_prefix(scope)?, UsageFilter::of(scope)?);
+    let prefix = entities::path_prefix(scope)?;
+    let usage = UsageFilter::of(scope)?;
     let only_used = scope.params.flag("OnlyAttached")? || usage != UsageFilter::Any;
     let keep = |policy: &ManagedPolicy| {
         policy.entity.path.starts_with(prefix) && (!only_used || usage.finds(scope, policy))

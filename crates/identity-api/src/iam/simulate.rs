@@ -62,7 +62,8 @@ pub(super) fn principal_policy(scope: &Scope<'_>) -> Result {
             )));
         }
     }
-    let (identity, context) = (principal(scope)?, requested_context(params)?);
+    let identity = principal(scope)?;
+    let context = requested_context(params)?;
     let mut resources = params.list("ResourceArns", LIST_LEN_MAX, TEXT)?;
     if resources.is_empty() {
         resources.push("*");

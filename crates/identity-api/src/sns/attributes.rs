@@ -97,7 +97,8 @@ pub(super) fn write(xml: &mut XmlWriter, topic: &Topic) {
 /// Returns the scheme, host and port of a valid HTTP or HTTPS URL.
 fn server_of(url: &str) -> Option<String> {
     let uri: Uri = url.parse().ok()?;
-    let (scheme, host) = (uri.scheme_str()?, uri.host()?);
+    let scheme = uri.scheme_str()?;
+    let host = uri.host()?;
     let server = uri.authority()?.as_str().rsplit('@').next()?;
     let has_valid_port = server == host || uri.port_u16().is_some_and(|port| port != 0);
     (matches!(scheme, "http" | "https") && !host.is_empty() && has_valid_port)

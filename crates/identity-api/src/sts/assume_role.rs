@@ -32,7 +32,8 @@ pub(super) fn names_role(params: &Params, is_drop_in: bool) -> bool {
 }
 
 pub(super) async fn run(api: &IdentityApi, call: &Call<'_>) -> Result<Reply, QueryError> {
-    let (signer, params) = (call.signer()?, call.params);
+    let signer = call.signer()?;
+    let params = call.params;
     let (arn, _) = role_arn(params)?;
     let mut request = SessionRequest::parse(params, &SUPPORTED_PARAMS, HOUR_SECONDS)?;
     request.details.name = session_name(params)?.into();

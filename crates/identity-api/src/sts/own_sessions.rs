@@ -96,7 +96,8 @@ async fn start(
             }
         }
     }
-    let (source, account) = (SessionSource::Signer(signer), caller.account().as_str());
+    let source = SessionSource::Signer(signer);
+    let account = caller.account().as_str();
     let issued = issue::issue(api, &directory, source, subject, account, request).await?;
     Ok(issue::reply(&issued, &[]))
 }

@@ -173,7 +173,8 @@ impl<'a> SessionRequest<'a> {
 
     /// Returns the condition keys of the call and of the requested session.
     pub(super) fn context(&self, call: &Call<'_>) -> Context {
-        let (mut context, details) = (call.context.clone(), &self.details);
+        let mut context = call.context.clone();
+        let details = &self.details;
         context.add("sts:DurationSeconds", Value::Number(self.seconds.into()));
         context.add_request_tags(&Tag::pairs(&details.tags));
         for key in &details.transitive_keys {

@@ -54,7 +54,8 @@ impl Iam {
         let mut builder = Builder::new_current_thread();
         let runtime = builder.enable_time().start_paused(true).build().unwrap();
         let _entered = runtime.enter();
-        let (clock, tasks) = (TimerClock::shared(), Tasks::new());
+        let clock = TimerClock::shared();
+        let tasks = Tasks::new();
         let nodes = vec![(NODE, CatalogNode::new(clock.clone()).serve(&tasks))];
         let meta = MetaClient::new(gateway(), nodes, clock.clone(), Duration::from_secs(30));
         runtime.block_on(meta.mutate_root(genesis())).unwrap();
@@ -85,7 +86,8 @@ impl Iam {
 
     /// Creates an account, and returns its root.
     pub(crate) fn add_account(&self, number: &str) -> Caller {
-        let (process, id) = (&self.root.process, CanonicalId::parse(number).unwrap());
+        let process = &self.root.process;
+        let id = CanonicalId::parse(number).unwrap();
         let account = Account {
             id: id.clone(),
             tenant: String::new(),
@@ -215,7 +217,8 @@ impl MasterKeys for OneMasterKey {
 
 fn identity_service(meta: MetaClient) -> IdentityService {
     let ring = KeyRing::new(vec![MasterKey::parse(&"0f".repeat(32)).unwrap()]);
-    let (master, metrics) = (Arc::new(OneMasterKey(ring)), Metrics::new());
+    let master = Arc::new(OneMasterKey(ring));
+    let metrics = Metrics::new();
     let keys = Keys::new(meta.clone(), Some(master), KeysConfig::default(), &metrics);
     let root_id = CanonicalId::parse(&format!("{CLUSTER}{CLUSTER}")).unwrap();
     let config = IdentityConfig {

@@ -13,7 +13,8 @@ fn names_are_validated_unique_and_listed_in_order() {
         ("Group", 128, ""),
         ("Role", 64, "AssumeRolePolicyDocument=$TRUST"),
     ] {
-        let (name, longest) = (format!("{kind}Name"), "z".repeat(len_max));
+        let name = format!("{kind}Name");
+        let longest = "z".repeat(len_max);
         let create = format!("Create{kind} {further} {name}");
         let script = format!(
             "{create}=c Path=/team/red/

@@ -79,7 +79,8 @@ impl Callers {
 
     /// Sets the policies for a step, and returns the callers that must be refused.
     fn prepare(&mut self, step: &Step) -> Vec<(&'static str, Caller)> {
-        let (action, resource) = (format!("iam:{}", step.action), expand(step.resource));
+        let action = format!("iam:{}", step.action);
+        let resource = expand(step.resource);
         let allow_except = |element: &str, action, resource| {
             let negated = format!("Not{element}");
             policy::document(&[statement("Allow", action, resource).replacen(element, &negated, 1)])

@@ -48,7 +48,8 @@ pub(super) fn texts(caller: &Caller, line: &str, element: &str) -> Vec<String> {
 /// Like `texts`, and checks that pages of one item give the same result.
 #[track_caller]
 pub(super) fn listed(caller: &Caller, line: &str, element: &str) -> Vec<String> {
-    let (mut found, mut marker) = (Vec::new(), String::new());
+    let mut found = Vec::new();
+    let mut marker = String::new();
     loop {
         let page = call(caller, &format!("{line} MaxItems=1 {marker}"));
         let items = xml::texts(&page.body, element);

@@ -32,7 +32,8 @@ impl Directory {
         if namesakes
             .any(|user| user.kind() == UserKind::Iam && (name == id || name_in_arn(user) == id))
         {
-            let (kind, name) = (Kind::User, id.to_owned());
+            let kind = Kind::User;
+            let name = id.to_owned();
             return Err(IdentityError::NameTaken { kind, name });
         }
         Ok(())

@@ -105,7 +105,8 @@ impl Directory {
             key.owner.as_str()
         };
         if matches!(name, RecordName::Additions | RecordName::Entity(..)) {
-            let ((_, old_len), len) = (self.stored(key), value.map_or(0, <[u8]>::len));
+            let (_, old_len) = self.stored(key);
+            let len = value.map_or(0, <[u8]>::len);
             self.account_bytes
                 .add(account, len.cast_signed() - old_len.cast_signed());
         }

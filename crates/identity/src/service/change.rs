@@ -43,9 +43,11 @@ impl IdentityService {
         &self,
         mut prepare: impl FnMut(&mut Transaction<'_>) -> Result<T, E>,
     ) -> Result<T, E> {
-        let (clock, queue) = (self.shared.meta.clock(), &self.shared.change_queue);
+        let clock = self.shared.meta.clock();
+        let queue = &self.shared.change_queue;
         let deadline = clock.monotonic() + CONFLICT_TIMEOUT;
-        let (mut sealing_keys, mut place) = (SealingKeys::default(), None);
+        let mut sealing_keys = SealingKeys::default();
+        let mut place = None;
         // In the dialect of Ceph, a policy may name a user in advance.
         let mut is_name_clean = self.config().is_ceph;
         loop {
@@ -61,14 +63,16 @@ impl IdentityService {
                     .map_err(IdentityError::from)?;
                 continue;
             }
-            let (result, is_serial) = (result?, transaction.is_serial);
+            let result = result?;
+            let is_serial = transaction.is_serial;
             if let Some(format) = transaction.min_format {
                 let buckets = self.buckets();
                 Box::pin(buckets.require_format(format))
                     .await
                     .map_err(IdentityError::from)?;
             }
-            let (taken, freed) = (transaction.taken_name.take(), transaction.freed_name.take());
+            let taken = transaction.taken_name.take();
+            let freed = transaction.freed_name.take();
             let Some(prepared) = transaction.finish() else {
                 return Ok(result);
             };

@@ -35,7 +35,8 @@ impl Signer {
         let key = self.basis.origin().key.as_ref();
         let mut session = self.basis.token().map(|token| token.content.clone());
         if let Some(session) = &mut session {
-            (session.secret, session.origin.key) = (String::new(), None);
+            session.secret = String::new();
+            session.origin.key = None;
         }
         let user_id = key.and_then(|key| key.user_id.clone());
         let key_policy = self.key_terms().and_then(|terms| terms.policy.clone());
@@ -76,7 +77,8 @@ impl IdentityService {
             policy: key_policy,
             ..KeyTerms::default()
         };
-        let (mut resolver, mut holder) = (self.resolver(directory), Holder::ClusterRoot);
+        let mut resolver = self.resolver(directory);
+        let mut holder = Holder::ClusterRoot;
         resolver.key_terms = Some(&terms);
         if let Some(id) = &user_id {
             let user = resolver.read_active::<User>(id);

@@ -69,7 +69,8 @@ impl IdentityService {
             let origin = origin(source, subject).ok_or(IdentityError::SessionRefused)?;
             let sealing_key = self.cluster_keys().identity_key().await?;
             let directory = self.current().await?;
-            let (key, now) = (KeyPair::with_prefix("ASIA"), self.now());
+            let key = KeyPair::with_prefix("ASIA");
+            let now = self.now();
             let end_ms = now.plus_millis(millis(duration)).as_millis();
             let content = Token {
                 secret: key.secret.expose().to_owned(),

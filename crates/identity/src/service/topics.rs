@@ -40,7 +40,8 @@ impl IdentityService {
         &self,
         endpoint: &PushEndpoint,
     ) -> Result<Secret<String>, IdentityError> {
-        let (keys, associated) = (self.cluster_keys(), associated(&endpoint.server));
+        let keys = self.cluster_keys();
+        let associated = associated(&endpoint.server);
         let plain = keys
             .open_identity_secret(&endpoint.sealed, &associated)
             .await?;

@@ -85,7 +85,8 @@ impl Transaction<'_> {
             self.change_account(AccountMutation::DeleteKey { id: key.id.clone() })?;
         }
         for key in user.keys.iter().filter(|key| !old.keys.contains(key)) {
-            let (account, key) = (owner.clone(), issued_key(key).ok_or(KeyError::Damaged)?);
+            let account = owner.clone();
+            let key = issued_key(key).ok_or(KeyError::Damaged)?;
             self.change_account(AccountMutation::PutKey { account, key })?;
         }
         let added = additions(user);

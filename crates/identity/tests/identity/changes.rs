@@ -110,9 +110,10 @@ async fn concurrent_processes_keep_names_unique_keep_limits_and_lose_no_edit() {
 #[tokio::test(start_paused = true)]
 async fn policy_is_not_both_attached_and_deleted() {
     let cluster = Cluster::start().await;
-    let (user, policy): (User, ManagedPolicy) =
-        (cluster.create("u").await, cluster.create("p").await);
-    let (id, other) = (&policy.entity.id, cluster.process(|_| {}));
+    let user: User = cluster.create("u").await;
+    let policy: ManagedPolicy = cluster.create("p").await;
+    let id = &policy.entity.id;
+    let other = cluster.process(|_| {});
     let attach = other.change(|change| {
         let mut user = stored(change, &user);
         user.permissions.attached.push(id.clone());
@@ -136,7 +137,8 @@ async fn policy_is_not_both_attached_and_deleted() {
 async fn full_account_can_shrink_and_suspend_and_does_not_limit_others() {
     let cluster = Cluster::start().await;
     cluster.add_account(OTHER_ACCOUNT).await.unwrap();
-    let (user, large): (User, Role) = (cluster.create("u").await, cluster.create("r").await);
+    let user: User = cluster.create("u").await;
+    let large: Role = cluster.create("r").await;
     cluster
         .edit(&large, |role| role.description = "x".repeat(1_000))
         .await;
@@ -146,7 +148,8 @@ async fn full_account_can_shrink_and_suspend_and_does_not_limit_others() {
             user.entity.tags.push(Tag::default());
         })
     };
-    let (quota, limit) = ("BytesPerAccount", 500);
+    let quota = "BytesPerAccount";
+    let limit = 500;
     assert_eq!(
         grow().await,
         Err(IdentityError::LimitExceeded { quota, limit })

@@ -52,10 +52,8 @@ impl Cluster {
     }
 
     pub(crate) async fn with_format(format: u32) -> Self {
-        let (clock, tasks) = (
-            ManualClock::new(Timestamp::from_millis(START_MS)),
-            Tasks::new(),
-        );
+        let clock = ManualClock::new(Timestamp::from_millis(START_MS));
+        let tasks = Tasks::new();
         let group = RootGroup {
             store: Mutex::default(),
             clock: Arc::clone(&clock),

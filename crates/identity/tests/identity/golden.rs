@@ -41,7 +41,8 @@ async fn restore() -> (
     Cluster,
     BTreeMap<&'static str, (&'static str, &'static str)>,
 ) {
-    let (cluster, mut tokens) = (Cluster::start().await, BTreeMap::new());
+    let cluster = Cluster::start().await;
+    let mut tokens = BTreeMap::new();
     let bob = cluster.add_account("bob").await.unwrap();
     cluster.add_key(&bob, "bob").await.unwrap();
     for line in include_str!("../golden/format-7.txt").lines() {

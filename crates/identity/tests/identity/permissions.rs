@@ -17,8 +17,8 @@ pub(crate) fn trust(kind: &str, name: &str) -> String {
 /// Creates the user `alice` in a group with a managed policy that allows everything.
 async fn team(cluster: &Cluster) -> (User, Group, ManagedPolicy) {
     let user = cluster.user_with_key("alice").await;
-    let (group, policy): (Group, ManagedPolicy) =
-        (cluster.create("g").await, cluster.create("p").await);
+    let group: Group = cluster.create("g").await;
+    let policy: ManagedPolicy = cluster.create("p").await;
     cluster
         .edit(&policy, |policy| _ = policy.add_version(ALLOW.into(), 0))
         .await;
@@ -111,7 +111,8 @@ async fn standalone_user_with_an_unreadable_record_has_no_permissions_and_can_be
 #[tokio::test(start_paused = true)]
 async fn trust_follows_a_renamed_user_and_never_passes_to_a_namesake() {
     let cluster = Cluster::start().await;
-    let (alice, role): (User, Role) = (cluster.create("alice").await, cluster.create("role").await);
+    let alice: User = cluster.create("alice").await;
+    let role: Role = cluster.create("role").await;
     let bob = cluster.add_account("acme$bob").await.unwrap();
     let before = cluster.service.latest().await.unwrap();
     cluster

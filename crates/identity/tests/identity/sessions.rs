@@ -87,9 +87,11 @@ async fn session_works_in_every_process_until_its_last_millisecond() {
 async fn token_is_needed_unchanged_and_with_its_own_key_even_if_the_session_is_cached() {
     let cluster = Cluster::start().await;
     cluster.user_with_key("alice").await;
-    let (service, session) = (&cluster.service, of_key(&cluster, "alice").await.unwrap());
+    let service = &cluster.service;
+    let session = of_key(&cluster, "alice").await.unwrap();
     open(service, &session).await.unwrap();
-    let (key, token) = (session.key.id.as_str(), session.token.expose());
+    let key = session.key.id.as_str();
+    let token = session.token.expose();
     assert_eq!(
         service.signer(key, None).await.err(),
         Some(LookupError::UnknownKey)
@@ -172,8 +174,8 @@ async fn chained_session_ends_with_everything_that_it_came_from() {
 #[tokio::test(start_paused = true)]
 async fn session_ends_with_its_provider() {
     let cluster = Cluster::start().await;
-    let (role, stored): (Role, OidcProvider) =
-        (cluster.create("r").await, cluster.create("idp").await);
+    let role: Role = cluster.create("r").await;
+    let stored: OidcProvider = cluster.create("idp").await;
     let mut sessions = Vec::new();
     for provider in [stored.entity.id.clone(), "configured".to_owned()] {
         let login = SessionSource::Federation(FederatedOrigin {

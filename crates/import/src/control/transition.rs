@@ -24,7 +24,9 @@ pub(super) fn apply(
         }
         (Action::Abandon, _) if is_abandoned(job) => {}
         (Action::Abandon, Phase::Copying | Phase::Switched | Phase::Detaching) => {
-            (job.phase, job.report, job.is_paused) = (Phase::Detaching, None, false);
+            job.phase = Phase::Detaching;
+            job.report = None;
+            job.is_paused = false;
             job.switched_ms.get_or_insert(now_ms);
             job.notes.push(ABANDONED.to_owned());
         }
@@ -35,7 +37,8 @@ pub(super) fn apply(
         (Action::ConfirmRemoval | Action::RefuseRemoval, _) => {}
         (Action::Pause | Action::Resume, _) => job.is_paused = action == Action::Pause,
         (Action::Switch { .. }, _) => {
-            (job.phase, job.switched_ms) = (Phase::Switched, Some(now_ms));
+            job.phase = Phase::Switched;
+            job.switched_ms = Some(now_ms);
         }
         (Action::Finish { .. }, Phase::Copying) => {
             return refuse("the bucket is not switched yet: run `cairn admin import switch` first");
@@ -134,7 +137,8 @@ pub(super) fn renew(
             job.source.url
         ));
     }
-    (job.source, job.throttle) = (source.clone(), request.throttle);
+    job.source = source.clone();
+    job.throttle = request.throttle;
     Ok(())
 }
 

@@ -34,7 +34,8 @@ pub(super) fn translate(
     root: &Element,
     headers: &HeaderMap,
 ) -> Result<(), Untranslatable> {
-    let (mut rules, mut earlier) = (String::new(), Vec::new());
+    let mut rules = String::new();
+    let mut earlier = Vec::new();
     for (rule, number) in root.find_all(&["Rule"]).into_iter().zip(1_u32..) {
         let id = rule
             .find("ID")
@@ -87,9 +88,11 @@ fn translate_rule(
     let children = rule.elements().iter().filter(|child| is_standard(child));
     let (actions, conditions): (Vec<_>, Vec<_>) =
         children.partition(|child| ACTIONS.contains(&child.name()));
-    let (conditions, mut kept) = (write_conditions(&conditions), String::new());
+    let conditions = write_conditions(&conditions);
+    let mut kept = String::new();
     for action in actions {
-        let (name, mut text) = (action.name(), xml::filtered(action, &is_standard));
+        let name = action.name();
+        let mut text = xml::filtered(action, &is_standard);
         if let Some(tier) = action.find("StorageClass").filter(|_| is_minio) {
             notes.push(format!(
                 "{name} is left out, because {tier} is a tier of the source"

@@ -49,10 +49,8 @@ pub(super) async fn store(
     translation: &mut Translation<'_>,
 ) -> Result<(), ImportError> {
     let rules = std::mem::take(&mut translation.notifications);
-    let (target, all) = (
-        format!("/{}?notification", translation.bucket),
-        write_notification(&rules),
-    );
+    let target = format!("/{}?notification", translation.bucket);
+    let all = write_notification(&rules);
     if rules.is_empty() {
         return Ok(());
     }

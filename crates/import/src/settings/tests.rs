@@ -151,7 +151,8 @@ fn response(text: &str, root: &str) -> io::Result<Response<Bytes>> {
     if let Some((status, code)) = text.split_once(' ')
         && let Ok(status) = status.parse()
     {
-        let (code, message) = (code.to_owned(), String::new());
+        let code = code.to_owned();
+        let message = String::new();
         return Err(io::Error::other(Rejection {
             status,
             code,
@@ -210,10 +211,8 @@ fn describe(translation: &Translation<'_>) -> String {
 
 #[test]
 fn responses_become_the_expected_changes_notes_and_obstacles() {
-    let (bucket, text) = (
-        BucketName::parse("data").unwrap(),
-        Document::new(Bytes::new()).unwrap(),
-    );
+    let bucket = BucketName::parse("data").unwrap();
+    let text = Document::new(Bytes::new()).unwrap();
     let mut here = BucketSettings::from(InitialSettings::default());
     here.documents.insert(DocumentKind::Cors, text.clone());
     here.policy = Some(BucketPolicy {

@@ -73,7 +73,8 @@ impl Link {
         attributes: &Attributes,
         upload: &Upload,
     ) -> Result<(), ImportError> {
-        let (engine, etag) = (&self.importer.engine, &version.stored_etag());
+        let engine = &self.importer.engine;
+        let etag = &version.stored_etag();
         let layout = self.source.layout(version).await?;
         // Old releases of MinIO gave whole objects a random ETag that ends in `-1`.
         let checks_etag =
@@ -203,7 +204,8 @@ impl Link {
         info: UploadInfo,
         mut options: StageOptions,
     ) -> Result<Upload, ImportError> {
-        let (uploads, mut stored) = (self.importer.engine.uploads(), BTreeMap::new());
+        let uploads = self.importer.engine.uploads();
+        let mut stored = BTreeMap::new();
         options.encryption = None;
         let mut has_more = true;
         if let Some(sealed) = info.headers.encryption {
@@ -238,11 +240,9 @@ impl Link {
         &self,
         key: Option<&str>,
     ) -> Result<Vec<(UploadKey, UploadInfo)>, ImportError> {
-        let (uploads, bucket, mut found) = (
-            self.importer.engine.uploads(),
-            self.bucket.bucket,
-            Vec::new(),
-        );
+        let uploads = self.importer.engine.uploads();
+        let bucket = self.bucket.bucket;
+        let mut found = Vec::new();
         let mut query = ListUploads {
             bucket,
             prefix: key.unwrap_or_default().to_owned(),
@@ -350,11 +350,9 @@ fn layout_of(
     version: &SourceVersion,
     parts: impl IntoIterator<Item = (u16, u64)>,
 ) -> Option<Layout> {
-    let (count, mut layout, mut end) = (
-        usize::from(version.stored_etag().part_count()),
-        Layout::new(),
-        0,
-    );
+    let count = usize::from(version.stored_etag().part_count());
+    let mut layout = Layout::new();
+    let mut end = 0;
     for (number, len) in parts {
         if len > BODY_LEN_MAX || (layout.len() + 1 < count && len < PART_LEN_MIN) {
             return None;

@@ -163,7 +163,8 @@ fn removal_precedes_transition_which_precedes_a_delete_marker() {
         (Some(Versioning::Suspended), false, set_class(Glacier)),
         (Some(Versioning::Enabled), true, set_class(Glacier)),
     ] {
-        (case.versioning, case.history.versions[0].is_null) = (versioning, is_null);
+        case.versioning = versioning;
+        case.history.versions[0].is_null = is_null;
         case.expect(3, &[action], versioning.map(|_| 3));
     }
 }
@@ -240,7 +241,8 @@ fn bytes_move_for_pools_tiers_and_restores() {
         transfers.iter().map(|one| (one.class, one.kind)).collect()
     };
     let mut case = Case::new(vec![transition(0, GlacierIr)], vec![object(1)]);
-    let (pool, tier) = (PoolId::new(2), "cold".to_owned());
+    let pool = PoolId::new(2);
+    let tier = "cold".to_owned();
     case.targets.insert(GlacierIr, ClassTarget::Pool(pool));
     case.targets.insert(Glacier, ClassTarget::Tier(tier));
     assert_eq!(transfers(&case), [(GlacierIr, TransferKind::Transition)]);

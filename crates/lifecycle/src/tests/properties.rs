@@ -79,7 +79,8 @@ prop_compose! {
         legal_hold in weighted(0.2, select(&[LegalHold::On, LegalHold::Off])),
     ) -> ObjectSummary {
         let retention = until.map(|until| Retention { mode: RetentionMode::Governance, until });
-        let (tags, lock) = (Tags::of_object(tags).unwrap(), ObjectLock { retention, legal_hold });
+        let tags = Tags::of_object(tags).unwrap();
+        let lock = ObjectLock { retention, legal_hold };
         ObjectSummary { len, tags, lock, storage_class, restore: None }
     }
 }
@@ -157,7 +158,8 @@ proptest! {
         let mut pages = case.history.versions.chunks(len);
         let mut actions = Vec::new();
         while let Some(versions) = pages.next() {
-            let (versions, has_more_versions) = (versions.to_vec(), pages.len() > 0);
+            let versions = versions.to_vec();
+            let has_more_versions = pages.len() > 0;
             let page = KeyHistory { versions, has_more_versions, ..KeyHistory::default() };
             actions.extend(evaluation.page(&page).actions);
         }

@@ -90,7 +90,8 @@ impl Replay {
     /// Appends newly founded groups until there are `count` groups.
     fn add_groups(&mut self, count: usize) -> io::Result<()> {
         while let Some(last) = self.groups.last().filter(|_| self.groups.len() < count) {
-            let (group, database) = (last.group() + 1, Arc::clone(last.database()));
+            let group = last.group() + 1;
+            let database = Arc::clone(last.database());
             database.make_groups(group)?;
             let tables = Tables::recover(group, database, ReadCounters::default())?;
             let applied = Applied {
@@ -163,7 +164,8 @@ async fn load_tables(
         blocking(|| batches.try_for_each(|batch| staging.add(batch))).map_err(classify)?;
     }
     let hash = |bytes| read_hash(bytes).map_err(|error| damaged(&name, error));
-    let (rows_hash, state_hash) = (hash(&expected.rows_hash)?, hash(&expected.state_hash)?);
+    let rows_hash = hash(&expected.rows_hash)?;
+    let state_hash = hash(&expected.state_hash)?;
     let checked = blocking(|| staging.finish(expected.row_count, rows_hash, state_hash));
     checked.map_err(classify)?;
     let log_id = expected.last_log_id.map(LogId::from_proto).transpose();

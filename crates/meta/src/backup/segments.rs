@@ -48,7 +48,9 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
         end: None,
         history_ms: None,
     };
-    let (mut was_leader, mut due, mut seen_request) = (false, clock.monotonic(), 0);
+    let mut was_leader = false;
+    let mut due = clock.monotonic();
+    let mut seen_request = 0;
     let mut backoff = shipper.backup.backoff(shipper.backup.config.interval);
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -56,7 +58,8 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
         let is_leader = shipper.node.term_as_root_leader().is_some();
         if is_leader != was_leader {
             shipper.change_role(is_leader);
-            (was_leader, due) = (is_leader, clock.monotonic());
+            was_leader = is_leader;
+            due = clock.monotonic();
         }
         if shipper.backup.config.store.is_paused() {
             shipper.backup.update(|now| now.status.log_error.clear());
@@ -233,7 +236,8 @@ impl Shipper {
         take_cut(&self.node).await?;
         let groups = self.node.groups();
         for ((group, shipped), len) in groups.iter().zip(&last.groups).zip(lens_after(last)) {
-            let (own, shipped) = (last_entry_hash(group, len)?, shipped.last_entry_hash);
+            let own = last_entry_hash(group, len)?;
+            let shipped = shipped.last_entry_hash;
             let differs = own != 0 && shipped != 0 && own != shipped;
             if differs || group.tables().applied().log_id.next_index() < len {
                 return Ok(true);

@@ -44,8 +44,10 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
     let clock = Arc::clone(node.clock());
     // A trial restore that a crash interrupted must not keep its space.
     drop(Scratch::create(node.dir().join(TRIAL_DIRECTORY)));
-    let (config, mut seen_stream) = (backup.config.clone(), None);
-    let (mut due, mut is_retry_costly) = (Duration::ZERO, false);
+    let config = backup.config.clone();
+    let mut seen_stream = None;
+    let mut due = Duration::ZERO;
+    let mut is_retry_costly = false;
     let mut backoff = backup.backoff(RETRY_INTERVAL);
     let mut snapshotter = Snapshotter {
         node,
@@ -184,7 +186,8 @@ impl Snapshotter {
     fn withdraw(&self) {
         self.backup.update(|progress| {
             progress.snapshot_cut = None;
-            (progress.status.restorable_ms, progress.status.verified_ms) = (0, 0);
+            progress.status.restorable_ms = 0;
+            progress.status.verified_ms = 0;
         });
     }
 
@@ -319,7 +322,8 @@ impl Snapshotter {
             state_hash: from_u128(rows.state_hash),
             ..BackupTables::default()
         };
-        let (mut part, mut part_len) = (BackupRows::default(), 0);
+        let mut part = BackupRows::default();
+        let mut part_len = 0;
         while tables.rows_hash.is_empty() {
             let batch = rows.next().await;
             match batch
@@ -339,7 +343,8 @@ impl Snapshotter {
             }
             let name = folder.rows(snapshot, group.id().get(), tables.part_count);
             let len = folder.write(&name, &std::mem::take(&mut part)).await?;
-            (tables.part_count, part_len) = (tables.part_count + 1, 0);
+            tables.part_count = tables.part_count + 1;
+            part_len = 0;
             *total_len += len;
             self.backup.count_written("snapshot", len);
             self.backup.progress().status.done_bytes += len;

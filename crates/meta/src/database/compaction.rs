@@ -136,7 +136,8 @@ impl Database {
     /// Returns the mode for a disk with ample space. In `Normal`, each compaction copies its values from the oldest
     /// quarter of the value files, even if they have no garbage. Does not read the disk.
     pub(crate) fn mode_with_ample_space(&self) -> Result<CompactionMode, AccessError> {
-        let (mut values_len, mut waste_len) = (0, 0);
+        let mut values_len = 0;
+        let mut waste_len = 0;
         for name in self.family_names() {
             let sums = self.file_sums(&name)?;
             values_len += sums.values_len;

@@ -74,7 +74,8 @@ impl Database {
         while hints.len() < limit
             && let Some([HINT_TAG, high, low, key @ ..]) = rows.key()
         {
-            let (group, key) = (u16::from_be_bytes([*high, *low]), key.to_vec());
+            let group = u16::from_be_bytes([*high, *low]);
+            let key = key.to_vec();
             hints.push(Hint { group, key });
             rows.next();
         }

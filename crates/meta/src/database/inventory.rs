@@ -61,7 +61,8 @@ impl Database {
         // the listing causes another one.
         let mut changed = BTreeMap::new();
         for name in self.family_names() {
-            let (version, old) = (version(&name)?, inventory.get(&name));
+            let version = version(&name)?;
+            let old = inventory.get(&name);
             if old.is_none_or(|old| old.version != version) {
                 let sums = FileSums {
                     version,

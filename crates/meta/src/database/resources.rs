@@ -87,7 +87,8 @@ mod tests {
         });
         assert!((1..2 * MIB).contains(&used()), "{} when idle", used());
         for database in &databases {
-            let (rocks, tables) = (database.rocks(), database.tables_family(0, 0).unwrap());
+            let rocks = database.rocks();
+            let tables = database.tables_family(0, 0).unwrap();
             let keys = || (0..10_000_u32).map(u32::to_be_bytes);
             for key in keys() {
                 rocks.put_cf(&tables, key, [7; 1000]).unwrap();

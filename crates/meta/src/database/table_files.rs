@@ -46,7 +46,8 @@ impl Database {
         let name = family_name(group, generation);
         // A draft that is left over may be a link to a file in use, so it must not be overwritten.
         self.remove_draft(&name)?;
-        let (writer, path) = (SstFileWriter::create(&OPTIONS), self.draft_path(&name));
+        let writer = SstFileWriter::create(&OPTIONS);
+        let path = self.draft_path(&name);
         writer.open(&path)?;
         Ok(TableDraft {
             writer,

@@ -213,7 +213,8 @@ mod tests {
 
     #[test]
     fn leadership_moves_only_to_a_voter_of_the_group() {
-        let (from, to) = (NodeId::new(1), NodeId::new(2));
+        let from = NodeId::new(1);
+        let to = NodeId::new(2);
         let leaders = (0..3).map(|group| (GroupId::new(group), from)).collect();
         let group = GroupId::new(1);
         let planned = transfer(&leaders, &[from, to].into(), |led, _| led <= group);

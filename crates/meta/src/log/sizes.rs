@@ -85,8 +85,10 @@ impl LogSizes {
     fn cut(&mut self, kept: Range<u64>) {
         for segment in &mut self.segments {
             let Range { start, end } = segment.indexes.clone();
-            let (first, last) = (start.max(kept.start), end.min(kept.end));
-            let (count, remaining) = (end - start, last.saturating_sub(first));
+            let first = start.max(kept.start);
+            let last = end.min(kept.end);
+            let count = end - start;
+            let remaining = last.saturating_sub(first);
             segment.len = segment.len / count.max(1) * remaining
                 + segment.len % count.max(1) * remaining / count.max(1);
             segment.indexes = first.min(last)..last;
@@ -199,7 +201,8 @@ mod tests {
     fn oldest_segment_of_the_longest_log_is_purged_first() {
         let mut logs = [log(0..100, 300_000), log(50..60, 300_000)];
         let upto = shrink(&mut logs, 20_000_000);
-        let (long, short) = (upto[0].unwrap(), upto[1]);
+        let long = upto[0].unwrap();
+        let short = upto[1];
         assert!((30..=45).contains(&long), "{long}");
         assert_eq!(short, None);
         assert_eq!(shrink(&mut logs, u64::MAX), [None, None]);

@@ -243,7 +243,8 @@ async fn reads_during_truncations_return_one_state_of_the_log() {
     // The first entry is too large to stay in memory, so every read has to get it from disk.
     let entries = |term| [entry(term, 0, 2 * READ_LEN), entry(term, 1, 8)];
     storage.log.blocking_append(entries(1)).await.unwrap();
-    let (reader, mut writer) = (storage.log.clone(), storage.log.clone());
+    let reader = storage.log.clone();
+    let mut writer = storage.log.clone();
     let mut rewrite = Some(async move {
         writer.truncate_after(None).await.unwrap();
         writer.blocking_append(entries(2)).await.unwrap();

@@ -197,11 +197,13 @@ impl WriterThread {
                 self.watermark
                     .lower(*group, *log_len)
                     .map_err(AccessError::Watermark)?;
-                let (from, to) = (entry_key(*group, *log_len), entry_key(*group, u64::MAX));
+                let from = entry_key(*group, *log_len);
+                let to = entry_key(*group, u64::MAX);
                 batch.delete_range_cf(&log, from, to);
             }
             Job::Purge { group, log_id, .. } => {
-                let (from, to) = (entry_key(*group, 0), entry_key(*group, log_id.index + 1));
+                let from = entry_key(*group, 0);
+                let to = entry_key(*group, log_id.index + 1);
                 batch.delete_range_cf(&log, from, to);
                 batch.put_cf(&rows, row_key(*group, GroupRow::Purged), log_id.to_stored());
             }

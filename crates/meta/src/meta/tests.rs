@@ -45,7 +45,8 @@ async fn open(dir: &std::path::Path) -> Meta {
 }
 
 async fn open_with(config: MetaConfig) -> Meta {
-    let (tasks, metrics) = (Tasks::new(), Metrics::new());
+    let tasks = Tasks::new();
+    let metrics = Metrics::new();
     Meta::open(config, SystemClock::shared(), &tasks, &metrics)
         .await
         .unwrap()
@@ -190,7 +191,8 @@ async fn parts_of_a_large_aborted_upload_expire_at_once() {
     let dir = tempfile::tempdir().unwrap();
     let meta = open(dir.path()).await;
     genesis(&meta).await.unwrap();
-    let (bucket, key) = (BucketId::new(1), ObjectKey::parse("key").unwrap());
+    let bucket = BucketId::new(1);
+    let key = ObjectKey::parse("key").unwrap();
     let open = DataMutation::OpenBucket {
         bucket,
         name: BucketName::parse("bucket").unwrap(),
@@ -254,7 +256,8 @@ async fn parts_of_a_large_aborted_upload_expire_at_once() {
 async fn opening_can_be_cancelled() {
     let dir = tempfile::tempdir().unwrap();
     for polls in 0..6 {
-        let (tasks, metrics) = (Tasks::new(), Metrics::new());
+        let tasks = Tasks::new();
+        let metrics = Metrics::new();
         let dir = dir.path().join(polls.to_string());
         let opening = Meta::open(config(&dir), SystemClock::shared(), &tasks, &metrics);
         let mut opening = Box::pin(opening);
@@ -274,7 +277,8 @@ async fn listing_does_not_wait_for_background_work() {
     let dir = tempfile::tempdir().unwrap();
     let meta = open(dir.path()).await;
     genesis(&meta).await.unwrap();
-    let (gate, pool) = (Arc::new(RwLock::new(())), meta.node.pool());
+    let gate = Arc::new(RwLock::new(()));
+    let pool = meta.node.pool();
     let closed = gate.write().await;
     let mut jobs = join_all((0..8).map(|_| {
         let gate = Arc::clone(&gate);

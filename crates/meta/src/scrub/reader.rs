@@ -184,7 +184,8 @@ mod tests {
         let database = Database::open_for_test(&dir.join("db"), Some(0)).unwrap();
         for round in 0..2_u32 {
             let mut batch = WriteBatch::default();
-            let (tables, log) = (database.tables_family(0, 0).unwrap(), database.log_family());
+            let tables = database.tables_family(0, 0).unwrap();
+            let log = database.log_family();
             for row in 0..if round == 0 { 12_000_u32 } else { 400 } {
                 let len = if row % 500 == 0 { 2_000 } else { 150 };
                 let key = format!("key-{round}-{row:08}");

@@ -39,7 +39,8 @@ pub(super) fn verify(file: &mut FileReader<'_>) -> Result<(), VerifyError> {
     let footer_at = file.len().saturating_sub(FOOTER_LEN);
     let (metaindex, index) = root_handles(file, footer_at)?;
 
-    let (mut inner, mut leaves) = (vec![metaindex, index], Vec::new());
+    let mut inner = vec![metaindex, index];
+    let mut leaves = Vec::new();
     for partition in children(file, index)? {
         inner.push(partition);
         leaves.extend(children(file, partition)?);
@@ -86,7 +87,8 @@ fn look_up<'a>(mut block: &'a [u8], name: &[u8]) -> Option<&'a [u8]> {
     let mut key = Vec::new();
     loop {
         key.truncate(length(&mut block)?);
-        let (suffix_len, value_len) = (length(&mut block)?, length(&mut block)?);
+        let suffix_len = length(&mut block)?;
+        let value_len = length(&mut block)?;
         key.extend_from_slice(block.split_off(..suffix_len)?);
         let value = block.split_off(..value_len)?;
         if key == name {
@@ -160,7 +162,8 @@ fn entries(block: &[u8], has_value_len: bool) -> Option<Vec<BlockEntry<'_>>> {
     }
     let entry = |offset: &[u8; 4]| {
         let mut entry = body.get(usize::try_from(u32::from_le_bytes(*offset)).ok()?..)?;
-        let (shared_len, key_len) = (length(&mut entry)?, length(&mut entry)?);
+        let shared_len = length(&mut entry)?;
+        let key_len = length(&mut entry)?;
         if has_value_len {
             length(&mut entry)?;
         }

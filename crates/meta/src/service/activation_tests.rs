@@ -53,7 +53,8 @@ async fn data_leader_that_lags_behind_an_activation_accepts_the_new_format() {
 }
 
 async fn start(id: u64, tasks: &Tasks) -> TestNode {
-    let (dir, metrics) = (tempfile::tempdir().unwrap(), Metrics::new());
+    let dir = tempfile::tempdir().unwrap();
+    let metrics = Metrics::new();
     let config = MetaConfig {
         data_groups: 1,
         proposed_node: Some(NodeId::new(id)),

@@ -187,7 +187,8 @@ mod tests {
 
     #[tokio::test]
     async fn concurrent_heartbeats_to_a_peer_share_one_call() {
-        let (batches, calls) = (HeartbeatBatches::default(), Cell::new(Vec::new()));
+        let batches = HeartbeatBatches::default();
+        let calls = Cell::new(Vec::new());
         let send = async |node: u64, group: u32| {
             let call = async |request: raft::HeartbeatRequest| {
                 let mut made = calls.take();

@@ -359,7 +359,9 @@ impl RaftNetworkV2<TypeConfig> for MemberNetwork {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
-        let (peers, group, target) = (&self.peers, self.group, self.target);
+        let peers = &self.peers;
+        let group = self.group;
+        let target = self.target;
         if peers.shared.stand_ins.contains(group, target) {
             return Ok(AppendEntriesResponse::Success);
         }
@@ -412,7 +414,9 @@ impl RaftNetworkV2<TypeConfig> for MemberNetwork {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        let (peers, group, target) = (&self.peers, self.group, self.target);
+        let peers = &self.peers;
+        let group = self.group;
+        let target = self.target;
         if peers.shared.stand_ins.contains(group, target) {
             return Ok(VoteResponse::new(request.vote, None, true));
         }
@@ -420,7 +424,8 @@ impl RaftNetworkV2<TypeConfig> for MemberNetwork {
         let request = peers
             .shared
             .request(messages::vote_request(group, &request));
-        let (timeout, call) = (option.hard_ttl(), client.vote(request));
+        let timeout = option.hard_ttl();
+        let call = client.vote(request);
         let response = peers
             .shared
             .response((group, target), timeout, call)
@@ -433,7 +438,9 @@ impl RaftNetworkV2<TypeConfig> for MemberNetwork {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        let (peers, group, target) = (&self.peers, self.group, self.target);
+        let peers = &self.peers;
+        let group = self.group;
+        let target = self.target;
         if peers.shared.stand_ins.contains(group, target) {
             return Ok(VoteResponse::new(request.vote, None, true));
         }
@@ -441,7 +448,8 @@ impl RaftNetworkV2<TypeConfig> for MemberNetwork {
         let request = peers
             .shared
             .request(messages::vote_request(group, &request));
-        let (timeout, call) = (option.hard_ttl(), client.pre_vote(request));
+        let timeout = option.hard_ttl();
+        let call = client.pre_vote(request);
         let response = peers
             .shared
             .response((group, target), timeout, call)
@@ -456,7 +464,9 @@ impl RaftNetworkV2<TypeConfig> for MemberNetwork {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let (peers, group, target) = (&self.peers, self.group, self.target);
+        let peers = &self.peers;
+        let group = self.group;
+        let target = self.target;
         if peers.shared.stand_ins.contains(group, target) {
             return Ok(SnapshotResponse::new(vote));
         }
@@ -482,12 +492,15 @@ impl RaftNetworkV2<TypeConfig> for MemberNetwork {
         request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RpcError> {
-        let (peers, group, target) = (&self.peers, self.group, self.target);
+        let peers = &self.peers;
+        let group = self.group;
+        let target = self.target;
         let mut client = peers.client(Purpose::Messages, group, target)?;
         let request = peers
             .shared
             .request(messages::transfer_request(group, &request));
-        let (timeout, call) = (option.hard_ttl(), client.transfer_leader(request));
+        let timeout = option.hard_ttl();
+        let call = client.transfer_leader(request);
         peers
             .shared
             .response((group, target), timeout, call)

@@ -35,7 +35,8 @@ impl TokenBuckets {
         let rate = NonZeroU32::new(request.per_second)
             .filter(|_| request.limit.len() <= NAME_LEN_MAX)
             .ok_or_else(|| Status::invalid_argument("per_second is 0, or limit is too long"))?;
-        let (rate, second) = (u128::from(rate.get()), REFILL_INTERVAL.as_nanos());
+        let rate = u128::from(rate.get());
+        let second = REFILL_INTERVAL.as_nanos();
         let time_for = |tokens: u32| {
             let nanos = (u128::from(tokens) * second).div_ceil(rate);
             Duration::from_nanos(u64::try_from(nanos).expect("at most 2^32 seconds"))

@@ -70,7 +70,8 @@ impl RaftService {
     ) -> Result<raft::AppendEntriesResponse, Status> {
         let (group, request) = messages::read_append_request(request).map_err(malformed)?;
         let group = self.group(group)?;
-        let (clock, is_heartbeat) = (self.node.clock(), request.entries.is_empty());
+        let clock = self.node.clock();
+        let is_heartbeat = request.entries.is_empty();
         let appending = group.raft().append_entries(request);
         let response = if is_heartbeat {
             // Heartbeats arrive in batches, so a group that is waiting for its disk must not hold up the
@@ -243,9 +244,12 @@ impl RaftService {
         after: Bytes,
         batches: &mut Streaming<raft::SnapshotPiece>,
     ) -> Result<(OwnedMutexGuard<IncomingSnapshot>, Staging), Status> {
-        let (pool, clock) = (self.node.pool(), self.node.clock());
-        let (tables, now) = (Arc::clone(group.tables()), clock.monotonic());
-        let (log_id, state_hash) = (header.meta.last_log_id, header.state_hash);
+        let pool = self.node.pool();
+        let clock = self.node.clock();
+        let tables = Arc::clone(group.tables());
+        let now = clock.monotonic();
+        let log_id = header.meta.last_log_id;
+        let state_hash = header.state_hash;
         let mut incoming = lock_incoming(group)?;
         let opening = pool.run(move || {
             incoming

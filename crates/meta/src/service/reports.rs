@@ -88,7 +88,8 @@ impl Reports for ReportService {
         let is_leader = self.is_confirmed_leader().await;
         let is_new_cluster = is_leader && upgrade::is_new_cluster(node);
         let waiting_for = node.gate().waiting_for();
-        let (now, term) = (node.clock().monotonic(), node.term_as_root_leader());
+        let now = node.clock().monotonic();
+        let term = node.term_as_root_leader();
         let mut table = node.processes();
         table.check(now, term);
         let processes = table.list().into_iter().map(|process| meta::ListedProcess {

@@ -62,7 +62,8 @@ pub(crate) fn admit<'a>(
     mutation: &Mutation,
     len: usize,
 ) -> Option<Admission<'a>> {
-    let (space, now) = (node.space(), node.clock().monotonic());
+    let space = node.space();
+    let now = node.clock().monotonic();
     let len = u64::try_from(len).expect("a length") * COPIES * space.sharers;
     let pending_len = {
         let mut state = space.state();
@@ -221,13 +222,15 @@ mod tests {
 
     #[test]
     fn feed_can_be_consumed_and_removed_on_a_full_disk_but_not_extended() {
-        let (bucket, epoch) = (BucketId::new(1), Epoch::new(1));
+        let bucket = BucketId::new(1);
+        let epoch = Epoch::new(1);
         let id = ConsumerId {
             bucket,
             kind: ConsumerKind::AccessLog,
             name: String::new(),
         };
-        let (feed, payloads) = (id.feed(), Vec::new());
+        let feed = id.feed();
+        let payloads = Vec::new();
         let append = DataMutation::Feed(FeedMutation::Append { feed, payloads });
         assert!(matches!(growth(&Mutation::Data(append)), Growth::Data));
 

@@ -42,7 +42,8 @@ pub(crate) async fn limit_feeds(
     budget: u64,
     totals: &mut FeedTotals,
 ) -> Result<(), StoreError> {
-    let (mut groups, mut stamps) = (node.groups(), 0_u64);
+    let mut groups = node.groups();
+    let mut stamps = 0_u64;
     groups.retain(|group| group.id() != GroupId::ROOT);
     // Stamps before sizes: an entry that arrives in between is counted twice, and never missed.
     for group in &groups {

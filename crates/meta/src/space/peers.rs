@@ -59,7 +59,8 @@ mod tests {
 
     #[test]
     fn reports_are_optional_and_expire() {
-        let (rooms, mut metadata) = (PeerRooms::default(), MetadataMap::new());
+        let rooms = PeerRooms::default();
+        let mut metadata = MetadataMap::new();
         rooms.observe(1, &metadata, Duration::ZERO);
         assert_eq!(rooms.get(1, Duration::ZERO), None);
         let room = Room {

@@ -111,7 +111,8 @@ mod tests {
             let open = || Database::open_for_test(dir.path(), Some(0)).unwrap();
             {
                 let database = open();
-                let (rocks, tables) = (database.rocks(), database.tables_family(0, 0).unwrap());
+                let rocks = database.rocks();
+                let tables = database.tables_family(0, 0).unwrap();
                 for key in (0..5_000).map(u64::to_be_bytes) {
                     rocks.put_cf(&tables, key, b"row").unwrap();
                 }
@@ -127,7 +128,8 @@ mod tests {
                 let files = database.rocks().live_files().unwrap().into_iter();
                 files.map(|file| file.name).collect::<Vec<_>>()
             };
-            let (before, garbage) = (files(), database.garbage("group-0-0").unwrap());
+            let before = files();
+            let garbage = database.garbage("group-0-0").unwrap();
             for family in database.families().unwrap() {
                 reclaim_rows(&database, &family, false).unwrap();
             }

@@ -74,12 +74,14 @@ impl Sweeper {
 
 /// Follows and removes hints until one causes a compaction. Returns the position at which the pass continues.
 fn follow(database: &Database, hints: &[Hint]) -> Result<Option<Hint>, AccessError> {
-    let (mut count, mut position) = (hints.len(), None);
+    let mut count = hints.len();
+    let mut position = None;
     for (at, hint) in hints.iter().enumerate() {
         if let Some(key) = database.follow_hint(hint)? {
             let group = hint.group;
             let covered = hints.partition_point(|other| (other.group, &other.key) < (group, &key));
-            (count, position) = (covered.max(at + 1), Some(Hint { group, key }));
+            count = covered.max(at + 1);
+            position = Some(Hint { group, key });
             break;
         }
     }

@@ -42,7 +42,8 @@ impl IncomingSnapshot {
         if after.is_empty() {
             self.staging = Some(Staging::begin(tables)?);
         }
-        (self.log_id, self.active_at) = (log_id, now);
+        self.log_id = log_id;
+        self.active_at = now;
         self.staging
             .as_ref()
             .map(drop)
@@ -52,7 +53,8 @@ impl IncomingSnapshot {
     pub(crate) fn add(&mut self, batch: Bytes, now: Duration) -> Result<(), StageError> {
         let mut staging = self.take()?;
         staging.add(batch)?;
-        (self.staging, self.active_at) = (Some(staging), now);
+        self.staging = Some(staging);
+        self.active_at = now;
         Ok(())
     }
 

@@ -139,7 +139,8 @@ impl StateMachine {
     /// Lets followers go one at a time, so that the later ones find shared effects. The leader never waits: it must
     /// execute the commands anyway in order to reply.
     async fn take_turn(&self, batch: &[EntryItem]) -> Option<MutexGuard<'_, ()>> {
-        let (shared, (last, _)) = (self.shared_effects()?, batch.last()?);
+        let shared = self.shared_effects()?;
+        let (last, _) = batch.last()?;
         if batch.iter().any(|(_, responder)| responder.is_some()) {
             return None;
         }

@@ -95,7 +95,8 @@ impl SnapshotRows {
 
     /// Makes the stream continue after a key that it has returned. Its end still describes all rows.
     pub(crate) fn rewind(&mut self, after: Bytes) {
-        (self.after, self.batches) = (after, None);
+        self.after = after;
+        self.batches = None;
     }
 }
 

@@ -82,7 +82,8 @@ impl Staging {
     pub(crate) fn add(&mut self, mut batch: Bytes) -> Result<(), StageError> {
         check_room(&self.tables)?;
         self.hash.update(&batch);
-        let (database, group) = (self.tables.database(), self.tables.group());
+        let database = self.tables.database();
+        let group = self.tables.group();
         while !batch.is_empty() {
             let key_len = batch.try_get_u32().map_err(|_| StageError::Malformed)?;
             let value_len = batch.try_get_u32().map_err(|_| StageError::Malformed)?;

@@ -116,8 +116,10 @@ async fn batches(tables: &Arc<Tables>) -> (Vec<SnapshotBatch>, u128) {
 
 #[tokio::test]
 async fn installed_snapshot_has_the_same_rows_and_hash_and_survives_a_restart() {
-    let (here, there) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (from, to) = (Storage::open(here.path()), Storage::open(there.path()));
+    let here = tempfile::tempdir().unwrap();
+    let there = tempfile::tempdir().unwrap();
+    let from = Storage::open(here.path());
+    let to = Storage::open(there.path());
     apply(&from, 0..400, 7).await;
     apply(&to, 0..3, 1).await;
     let snapshot = create(&from.tables).await.unwrap();
@@ -150,17 +152,17 @@ async fn installed_snapshot_has_the_same_rows_and_hash_and_survives_a_restart() 
 
 #[tokio::test]
 async fn interrupted_snapshot_resumes_after_its_last_row_and_bypasses_the_write_ahead_log() {
-    let (here, there) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (from, to) = (Storage::open(here.path()), Storage::open(there.path()));
+    let here = tempfile::tempdir().unwrap();
+    let there = tempfile::tempdir().unwrap();
+    let from = Storage::open(here.path());
+    let to = Storage::open(there.path());
     apply(&from, 0..2_500, 100).await;
     let expected = rows(&from.tables);
     let (meta, mut source) = read_rows(&from.tables).await.unwrap();
     apply(&from, 2_500..2_510, 10).await;
-    let (mut incoming, id, now) = (
-        IncomingSnapshot::default(),
-        meta.last_log_id,
-        Duration::ZERO,
-    );
+    let mut incoming = IncomingSnapshot::default();
+    let id = meta.last_log_id;
+    let now = Duration::ZERO;
     let (count, hash) = loop {
         let after = incoming.position(id);
         incoming
@@ -232,8 +234,10 @@ fn snapshot_that_arrives_during_a_query_is_written_once() {
 
 #[tokio::test]
 async fn damaged_snapshot_is_refused_and_leaves_no_tables() {
-    let (here, there) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (from, to) = (Storage::open(here.path()), Storage::open(there.path()));
+    let here = tempfile::tempdir().unwrap();
+    let there = tempfile::tempdir().unwrap();
+    let from = Storage::open(here.path());
+    let to = Storage::open(there.path());
     apply(&from, 0..500, 100).await;
     let (batches, state_hash) = batches(&from.tables).await;
     assert!(
@@ -305,10 +309,8 @@ async fn effects_and_log_position_are_written_together() {
 
 /// Runs `test` with three replicas that share their effects.
 async fn with_replicas(test: impl AsyncFnOnce(&[Storage; 3])) {
-    let (dirs, frontiers) = (
-        [(); 3].map(|()| tempfile::tempdir().unwrap()),
-        Frontiers::default(),
-    );
+    let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let frontiers = Frontiers::default();
     let replicas = dirs
         .each_ref()
         .map(|dir| Storage::open_beside(dir.path(), &frontiers));

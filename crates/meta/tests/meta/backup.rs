@@ -148,7 +148,8 @@ async fn elect_another(nodes: &[Running]) -> &Running {
 
 /// Writes more than a node keeps in its log by itself.
 async fn fill_log(net: &Net, ids: &[u64]) {
-    let (mut client, content) = (RetryingClient::new(net, ids), "content ".repeat(2_000));
+    let mut client = RetryingClient::new(net, ids);
+    let content = "content ".repeat(2_000);
     for n in 0..200 {
         client.put(&n.to_string(), &content).await;
     }
@@ -160,7 +161,9 @@ fn has_purged(node: &Running) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn neither_an_election_nor_an_outage_longer_than_the_log_restarts_the_backup() {
-    let (dir, net, ids) = (tempfile::tempdir().unwrap(), Net::default(), [1, 2, 3]);
+    let dir = tempfile::tempdir().unwrap();
+    let net = Net::default();
+    let ids = [1, 2, 3];
     let place = Arc::new(Place::default());
     let gate = place.rows_gate.write().await;
     let nodes = start_cluster(dir.path(), &ids, &net, &place).await;
@@ -202,7 +205,8 @@ async fn neither_an_election_nor_an_outage_longer_than_the_log_restarts_the_back
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backup_with_a_gap_covers_nothing_until_it_has_a_new_snapshot() {
-    let (dir, net) = (tempfile::tempdir().unwrap(), Net::default());
+    let dir = tempfile::tempdir().unwrap();
+    let net = Net::default();
     let place = Arc::new(Place::default());
     let node = start_cluster(dir.path(), &[1], &net, &place)
         .await

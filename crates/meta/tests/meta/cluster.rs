@@ -200,9 +200,11 @@ async fn follower_behind_the_purged_log_catches_up_by_a_snapshot() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn log_is_kept_for_a_stalled_snapshot_which_resumes_after_each_broken_connection() {
     let mut cluster = Cluster::start(40).await;
-    let (mut client, content) = (cluster.client(), "content ".repeat(2_000));
+    let mut client = cluster.client();
+    let content = "content ".repeat(2_000);
     let leader = cluster.leader().await;
-    let (behind, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    let behind = leader % 3 + 1;
+    let other = (leader + 1) % 3 + 1;
     let status = |cluster: &Cluster, id| {
         cluster
             .node(id)
@@ -484,7 +486,8 @@ async fn raft_messages_without_an_identity_are_refused() {
 async fn write_and_read(mut client: RetryingClient, number: u32, rounds: std::ops::Range<u32>) {
     let name = format!("key-{number}");
     for round in rounds {
-        let (content, is_refused) = (round.to_string(), (number + round).is_multiple_of(3));
+        let content = round.to_string();
+        let is_refused = (number + round).is_multiple_of(3);
         let mut request = put_request(&name, &content);
         if is_refused
             && let Mutation::Data(DataMutation::PutObject { bucket, .. }) = &mut request.mutation

@@ -141,7 +141,8 @@ async fn wiped_directory_becomes_a_new_node_without_a_cluster() {
     let dir = tempfile::tempdir().unwrap();
     let fresh = || MetaConfig::new(dir.path());
     let first = open(fresh()).await.unwrap();
-    let (node, groups) = (first.node(), first.status().unwrap());
+    let node = first.node();
+    let groups = first.status().unwrap();
     assert!(groups.is_empty(), "no groups before joining a cluster");
     first.close().await;
     let again = open(fresh()).await.unwrap();
@@ -180,6 +181,7 @@ async fn wiped_directory_becomes_a_new_node_without_a_cluster() {
 }
 
 async fn open(config: MetaConfig) -> Result<Meta, OpenError> {
-    let (tasks, metrics) = (Tasks::new(), Metrics::new());
+    let tasks = Tasks::new();
+    let metrics = Metrics::new();
     Meta::open(config, SystemClock::shared(), &tasks, &metrics).await
 }

@@ -46,7 +46,8 @@ impl Watched {
         eventually("the format is active", is_active).await;
         let name = BucketName::parse("bucket").unwrap();
         let bucket = buckets.create(&name, "owner").await.unwrap();
-        let (kind, name) = (ConsumerKind::Replication, "far".to_owned());
+        let kind = ConsumerKind::Replication;
+        let name = "far".to_owned();
         let subscribe = SettingChange::Subscribed {
             kind: DocumentKind::Replication,
             document: Document::new(Bytes::from_static(b"rules")).ok(),
@@ -78,7 +79,8 @@ impl Watched {
             last_modified: now(),
             owner: None,
         };
-        let (objects, key) = (&self.objects, key("a"));
+        let objects = &self.objects;
+        let key = key("a");
         let applied = objects.apply_replicated(&self.bucket, &key, version(order), &marker);
         applied.await.unwrap();
     }
@@ -119,7 +121,8 @@ async fn wait_ends_with_a_change_also_under_a_new_leader() {
 #[tokio::test(flavor = "multi_thread")]
 async fn refresh_reads_idle_consumers_only_after_a_change_in_their_group() {
     let test = Watched::start().await;
-    let (feeds, mut known) = (&test.feeds, ConsumerPage::default());
+    let feeds = &test.feeds;
+    let mut known = ConsumerPage::default();
     // Marks the known consumer with an impossible revision, which a read replaces.
     let is_read = async |page: &mut ConsumerPage| {
         page.consumers[0].revision = 0;
@@ -148,7 +151,8 @@ async fn consumer_reads_origins_and_loses_against_a_rival() {
     };
     test.objects = test.objects.with_origin(Arc::new(origin.clone()));
     test.insert(1).await;
-    let (feeds, id) = (&test.feeds, &test.consumer);
+    let feeds = &test.feeds;
+    let id = &test.consumer;
 
     let batch = feeds.batch(GROUP, id, 10).await.unwrap().unwrap();
     let entry = &batch.entries[0];
@@ -188,7 +192,8 @@ async fn copies_that_exceed_one_command_are_recorded_and_found_by_id() {
         state: state.clone(),
     });
 
-    let (objects, key) = (&test.objects, key("a"));
+    let objects = &test.objects;
+    let key = key("a");
     let found = objects.record_copies(GROUP, test.bucket.bucket, copies.collect());
 
     let expected: Vec<_> = (0..1_000).map(|order| existing.contains(&order)).collect();

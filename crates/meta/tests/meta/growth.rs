@@ -72,7 +72,8 @@ async fn start_growing(dir: &Path, net: &Net, place: Option<&Arc<Place>>) -> Vec
         info(net, &ids).await.apply_version == APPLY_VERSION
     })
     .await;
-    let (total, voters) = (3, ids.map(NodeId::new).into());
+    let total = 3;
+    let voters = ids.map(NodeId::new).into();
     change(
         net,
         &ids,
@@ -108,11 +109,9 @@ pub(crate) async fn wait_until_open(net: &Net, ids: &[u64]) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn groups_wait_for_the_backup_and_survive_a_restart_and_a_replaced_node() {
-    let (dir, net, place) = (
-        tempfile::tempdir().unwrap(),
-        Net::default(),
-        Arc::new(Place::default()),
-    );
+    let dir = tempfile::tempdir().unwrap();
+    let net = Net::default();
+    let place = Arc::new(Place::default());
     let start = |id| start_node(dir.path(), id, &net, Some(Arc::clone(&place)));
     let mut nodes = start_growing(dir.path(), &net, Some(&place)).await;
     place.is_read_only.store(true, Ordering::SeqCst);

@@ -171,7 +171,8 @@ impl Running {
             .enable_all()
             .build()
             .unwrap();
-        let (tasks, metrics) = (Tasks::on(runtime.handle().clone()), Metrics::new());
+        let tasks = Tasks::on(runtime.handle().clone());
+        let metrics = Metrics::new();
         let opened = Meta::open(config, clock, &tasks, &metrics).await;
         let meta = match opened {
             Ok(meta) => Arc::new(meta),

@@ -140,7 +140,8 @@ fn outdated_lease() -> IdentityLease {
 async fn barrier_wakes_running_followers_and_waits_for_no_others() {
     let (cluster, accounts) = start(Some(Frontiers::default())).await;
     let tasks = Tasks::on(tokio::runtime::Handle::current());
-    let (running, passive) = ([follower(&cluster), follower(&cluster)], follower(&cluster));
+    let running = [follower(&cluster), follower(&cluster)];
+    let passive = follower(&cluster);
     for follower in &running {
         follower.watch(&tasks);
         follower.current().await.unwrap();
@@ -166,7 +167,8 @@ async fn barrier_outlasts_the_lease_of_a_silent_holder_also_under_a_new_leader()
     let (mut cluster, accounts) = start(None).await;
     accounts.barrier().await;
     for changes_leader in [false, true] {
-        let (leader, leased) = (root_leader(&cluster), Stopwatch::start());
+        let leader = root_leader(&cluster);
+        let leased = Stopwatch::start();
         leader
             .client()
             .lease_identities(outdated_lease())

@@ -63,7 +63,8 @@ async fn restore(backup: &Arc<dyn BackupStore>, dir: &Path, net: &Net) -> Runnin
 }
 
 async fn grow_to_three_groups(net: &Net, id: u64) {
-    let (total, voters) = (3, vec![NodeId::new(id)]);
+    let total = 3;
+    let voters = vec![NodeId::new(id)];
     let add = MaintenanceMutation::AddDataGroups { total, voters };
     change(net, &[id], RootMutation::Maintenance(add)).await;
     wait_until_open(net, &[id]).await;
@@ -71,7 +72,8 @@ async fn grow_to_three_groups(net: &Net, id: u64) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn groups_added_after_the_snapshot_are_restored_from_segments_or_can_be_added_again() {
-    let (dir, net) = (tempfile::tempdir().unwrap(), Net::default());
+    let dir = tempfile::tempdir().unwrap();
+    let net = Net::default();
     let (node, place) = start(dir.path(), &net).await;
     RetryingClient::new(&net, &[1]).put("key", "before").await;
     let before = current_backup(&node, &place).await;
@@ -101,11 +103,13 @@ async fn groups_added_after_the_snapshot_are_restored_from_segments_or_can_be_ad
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restore_drops_an_unfinished_census_and_keeps_unrelated_work() {
-    let (dir, net) = (tempfile::tempdir().unwrap(), Net::default());
+    let dir = tempfile::tempdir().unwrap();
+    let net = Net::default();
     let (node, place) = start(dir.path(), &net).await;
     let names = ["census", "unfinished-census", "repair", "unrelated"];
     for name in names {
-        let (name, value) = (name.to_owned(), Bytes::from_static(b"{}"));
+        let name = name.to_owned();
+        let value = Bytes::from_static(b"{}");
         let put = MaintenanceMutation::PutWorkRecord { name, value };
         change(&net, &[1], RootMutation::Maintenance(put)).await;
     }

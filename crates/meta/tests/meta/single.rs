@@ -68,7 +68,8 @@ async fn purge_is_refused_unless_the_configuration_allows_it() {
     let dir = tempfile::tempdir().unwrap();
     let node = single(dir.path()).await;
     let mut client = node.client();
-    let (bucket, epoch) = (BUCKET, Epoch::new(9));
+    let bucket = BUCKET;
+    let epoch = Epoch::new(9);
     let purge = data(DataMutation::PurgeBucket { bucket, epoch });
     let (_, refused) = mutate(&mut client, DATA, &purge).await.unwrap();
     assert!(matches!(refused, Err(Refusal::Malformed { .. })));

@@ -44,7 +44,8 @@ impl Process {
             data_groups: if name == "m1" { DATA_GROUPS } else { 8 },
             ..MetaConfig::new(dir)
         };
-        let (tasks, metrics) = (Tasks::new(), Metrics::new());
+        let tasks = Tasks::new();
+        let metrics = Metrics::new();
         let meta = Meta::open(config, SystemClock::shared(), &tasks, &metrics);
         let meta = meta.await.unwrap();
         let (address, incoming) = listen("127.0.0.1:0", &metrics).await.unwrap();

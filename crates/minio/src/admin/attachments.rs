@@ -28,7 +28,8 @@ pub(super) fn detach(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Re
 }
 
 pub(super) fn replace(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
-    let (query, holder) = (scope.call.query, scope.call.required("userOrGroup")?);
+    let query = scope.call.query;
+    let holder = scope.call.required("userOrGroup")?;
     let names = query.get("policyName").unwrap_or_default().split(',');
     let names = input::names(names.map(str::trim))?;
     if query.get("isGroup") == Some("true") {
@@ -41,8 +42,11 @@ pub(super) fn replace(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> R
 /// Lists the policies of the requested users and groups, and the holders of the requested policies. Without any
 /// name, lists the holders of all policies.
 pub(super) fn entities(scope: &Scope<'_>) -> Result {
-    let (call, directory) = (scope.call, scope.directory);
-    let (users, groups, policies) = (call.all("user")?, call.all("group")?, call.all("policy")?);
+    let call = scope.call;
+    let directory = scope.directory;
+    let users = call.all("user")?;
+    let groups = call.all("group")?;
+    let policies = call.all("policy")?;
     let of_group = |group: &Group| {
         scope.require("iam:ListAttachedGroupPolicies", group).ok()?;
         let policies = unless_empty(names(scope, &group.permissions))?;
@@ -153,7 +157,8 @@ fn apply<H: PolicyHolder>(
             return Ok(Reply::Prepared);
         }
     }
-    let (mut holder, mut changed) = (stored.clone(), Vec::new());
+    let mut holder = stored.clone();
+    let mut changed = Vec::new();
     let attached = &mut holder.permissions_mut().attached;
     for id in stored
         .permissions()

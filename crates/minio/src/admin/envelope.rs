@@ -76,7 +76,8 @@ impl Cipher {
             ARGON2_CHACHA => &CHACHA20_POLY1305,
             _ => return None,
         };
-        let (password, mut key) = (password.expose().as_bytes(), [0; 32]);
+        let password = password.expose().as_bytes();
+        let mut key = [0; 32];
         if algorithm == PBKDF2_AES {
             pbkdf2::derive(PBKDF2_HMAC_SHA256, PBKDF2_ROUNDS, salt, password, &mut key);
         } else {
@@ -111,9 +112,11 @@ fn open(password: &SecretKey, sealed: &[u8]) -> Option<Vec<u8>> {
     }
     let cipher = Cipher::derive(password, salt, *algorithm, *nonce)?;
     let fragments = rest.chunks(FRAGMENT_LEN + TAG_LEN);
-    let (count, mut plain) = (fragments.len(), Vec::new());
+    let count = fragments.len();
+    let mut plain = Vec::new();
     for (number, fragment) in (1..).zip(fragments) {
-        let (nonce, associated) = (cipher.nonce(number)?, cipher.associated(number == count)?);
+        let nonce = cipher.nonce(number)?;
+        let associated = cipher.associated(number == count)?;
         let mut fragment = fragment.to_vec();
         let opened = cipher.key.open_in_place(nonce, associated, &mut fragment);
         plain.extend_from_slice(opened.ok()?);
@@ -122,13 +125,15 @@ fn open(password: &SecretKey, sealed: &[u8]) -> Option<Vec<u8>> {
 }
 
 fn seal(password: &SecretKey, plain: &[u8]) -> Option<Vec<u8>> {
-    let (salt, nonce) = (random::bytes::<32>(), random::bytes::<8>());
+    let salt = random::bytes::<32>();
+    let nonce = random::bytes::<8>();
     let cipher = Cipher::derive(password, &salt, ARGON2_AES, nonce)?;
     let mut sealed = [salt.as_slice(), &[ARGON2_AES], &nonce].concat();
     let fragments = plain.chunks(FRAGMENT_LEN);
     let count = fragments.len();
     for (number, fragment) in (1..).zip(fragments) {
-        let (nonce, associated) = (cipher.nonce(number)?, cipher.associated(number == count)?);
+        let nonce = cipher.nonce(number)?;
+        let associated = cipher.associated(number == count)?;
         let mut fragment = fragment.to_vec();
         (cipher
             .key

@@ -12,10 +12,8 @@ const REVOKING: [&str; 2] = ["iam:DetachGroupPolicy", "iam:DeleteGroupPolicy"];
 
 /// Adds members to a new or existing group, or removes members. A removal without members deletes the group.
 pub(super) fn update_members(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
-    let (name, is_remove) = (
-        scope.input.group.get().unwrap_or_default(),
-        scope.input.is_remove,
-    );
+    let name = scope.input.group.get().unwrap_or_default();
+    let is_remove = scope.input.is_remove;
     let users = scope
         .input
         .members()?

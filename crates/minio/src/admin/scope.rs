@@ -83,7 +83,8 @@ impl<'a> Scope<'a> {
                 return Ok(scope);
             }
         }
-        (scope.is_self_service, scope.wildcard_layers) = (true, Vec::new());
+        scope.is_self_service = true;
+        scope.wildcard_layers = Vec::new();
         let is_allowed = action.audience == Audience::Users
             && scope.own_user().is_some_and(User::is_from_minio)
             && scope.caller.permissions().boundary.is_none()

@@ -14,7 +14,8 @@ use super::{Reply, Result, error, format_time, input, policies, users};
 use crate::mapping;
 
 pub(super) fn add(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
-    let (input, generated) = (scope.input, KeyPair::generate());
+    let input = scope.input;
+    let generated = KeyPair::generate();
     let parent = named_or_own(scope, input.user.get())?;
     let mut user = if is_root_name(scope, parent) {
         mapping::root_stand_in(transaction)?
@@ -93,7 +94,8 @@ pub(super) fn list(scope: &Scope<'_>) -> Result {
 
 /// Lists the service accounts of several users. Sessions are not stored, so none is listed.
 pub(super) fn list_by_user(scope: &Scope<'_>) -> Result {
-    let (query, mut parents) = (scope.call.query, scope.call.all("users")?);
+    let query = scope.call.query;
+    let mut parents = scope.call.all("users")?;
     if query.get("all") == Some("true") {
         parents.push(&scope.identities.config().root_key);
         parents.extend(scope.users().map(|user| user.entity.name.as_str()));

@@ -46,7 +46,8 @@ impl Resources {
 
     /// Returns one list for both kinds of action, unless a pattern for one kind would match more of the other.
     pub(super) fn merged(&self) -> Option<Paths> {
-        let (buckets, objects) = (&self.buckets, &self.objects);
+        let buckets = &self.buckets;
+        let objects = &self.objects;
         let is_exact = buckets
             .difference(objects)
             .all(|path| !path.contains(['*', '?']))

@@ -87,7 +87,8 @@ pub(super) struct Statement {
 
 impl Selection {
     fn parse(name: &'static str, listed: &Value, excepted: &Value) -> Result<Self, TranslateError> {
-        let (listed, excepted) = (texts(listed, name)?, texts(excepted, name)?);
+        let listed = texts(listed, name)?;
+        let excepted = texts(excepted, name)?;
         let is_negated = !excepted.is_empty();
         if is_negated && !listed.is_empty() {
             return Err(TranslateError::Malformed(name));

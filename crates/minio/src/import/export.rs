@@ -125,7 +125,9 @@ impl Export {
             return Err(ExportError::TooLarge);
         }
         let archive = ZipArchive::from_slice(archive).map_err(|_| ExportError::NoArchive)?;
-        let (mut export, mut names, mut room) = (Self::default(), BTreeSet::new(), ARCHIVE_LEN_MAX);
+        let mut export = Self::default();
+        let mut names = BTreeSet::new();
+        let mut room = ARCHIVE_LEN_MAX;
         let mut memory_bytes = 0;
         for header in archive.entries() {
             let header = header.map_err(|_| ExportError::NoArchive)?;
@@ -145,8 +147,8 @@ impl Export {
                 CompressionMethod::DEFLATE => Box::new(DeflateDecoder::new(entry.data())),
                 _ => return Err(damaged()),
             };
-            let (mut reader, mut content) =
-                (entry.verifying_reader(reader).take(room + 1), Vec::new());
+            let mut reader = entry.verifying_reader(reader).take(room + 1);
+            let mut content = Vec::new();
             let len = reader.read_to_end(&mut content).map_err(|_| damaged())?;
             room = room.checked_sub(len as u64).ok_or(ExportError::TooLarge)?;
             memory_bytes += json_memory::estimate(&content);

@@ -222,7 +222,8 @@ impl<'a, E> Plan<'a, E> {
     }
 
     fn key(&self, key: &ExportedKey) -> Prepared {
-        let (parent, mut changes) = (self.parent(key)?, Vec::new());
+        let parent = self.parent(key)?;
+        let mut changes = Vec::new();
         let inherits = key
             .claims
             .as_ref()

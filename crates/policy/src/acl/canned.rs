@@ -164,7 +164,8 @@ mod tests {
 
     #[test]
     fn canned_acls_expand_to_the_documented_grants() {
-        let (owner, other) = (id("a"), id("b"));
+        let owner = id("a");
+        let other = id("b");
         let group = |group, permission| (Grantee::Group(group), permission);
         let all = |permission| group(Group::AllUsers, permission);
         let signed = group(Group::AuthenticatedUsers, Permission::Read);

@@ -156,10 +156,8 @@ impl KeySource for RequestKeys<'_> {
         if let Some(values) = self.of_resource(key) {
             return Cow::Owned(values);
         }
-        let (own, sent) = (
-            self.of_requester(key),
-            self.request.context.get_normalized(key),
-        );
+        let own = self.of_requester(key);
+        let sent = self.request.context.get_normalized(key);
         // Ceph lists the keys of session tags in `aws:TagKeys`. They must not hide those of the request.
         let prefers_request = own.is_empty() || (key == "aws:tagkeys" && !sent.is_empty());
         Cow::Borrowed(if prefers_request { sent } else { own })

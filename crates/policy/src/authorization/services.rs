@@ -81,7 +81,8 @@ pub fn decide_action_for_object(
 /// Whether an action on the cluster itself is allowed, and an identity policy of the default account grants it by a
 /// name that starts with `cairn:`. Neither `*` nor `NotAction` grants such an action, but both can deny it.
 pub fn may_operate(identity: &Identity, action: Action, context: &Context) -> bool {
-    let (requester, budget) = (Requester::Principal(identity), StepBudget::default());
+    let requester = Requester::Principal(identity);
+    let budget = StepBudget::default();
     let request = request_for(&requester, action, "*", context);
     let keys = RequestKeys::for_iam(&request);
     identity.account().is_default()

@@ -83,7 +83,8 @@ const ALL_SENDERS: [Sender; 10] = [
 
 impl Sender {
     fn identity(self) -> Option<Identity> {
-        let (owner, other) = (account(OWNER, &id("a")), account(OTHER, &id("b")));
+        let owner = account(OWNER, &id("a"));
+        let other = account(OTHER, &id("b"));
         let allow = || rule("Allow", "s3:*");
         Some(match self {
             Self::Anonymous | Self::LogDelivery => return None,
@@ -132,12 +133,14 @@ impl Scenario {
     }
 
     fn decide(&self) -> Decision {
-        let (owner, identity) = (id("a"), self.sender.identity());
+        let owner = id("a");
+        let identity = self.sender.identity();
         let requester = match self.sender {
             Sender::LogDelivery => Requester::Service(Group::LOG_DELIVERY_SERVICE),
             _ => identity.as_ref().into(),
         };
-        let (bucket, key) = (bucket_name(), ObjectKey::parse("key").unwrap());
+        let bucket = bucket_name();
+        let key = ObjectKey::parse("key").unwrap();
         let is_about_object = self.action.contains("Object") || self.action.contains("Multipart");
         decide(&Request {
             requester: &requester,
@@ -582,7 +585,9 @@ fn policy_can_limit_listings_to_a_prefix() {
     let statement = "{'Effect': 'Allow', 'Principal': {'AWS': '*'}, 'Action': 's3:ListBucket', 'Resource': 'arn:aws:s3:::photos',
         'Condition': {'StringLike': {'s3:prefix': 'public/*'}}}";
     let policy = bucket_policy(statement);
-    let (owner, other, name) = (id("a"), id("b"), bucket_name());
+    let owner = id("a");
+    let other = id("b");
+    let name = bucket_name();
     let other = root(&account(OTHER, &other));
     let requester = Requester::Principal(&other);
     let lists = |prefix| {

@@ -82,7 +82,8 @@ pub fn compact(document: &str) -> String {
 
 /// Skips the white space between the elements of a document.
 fn significant(document: impl Iterator<Item = char>) -> impl Iterator<Item = char> {
-    let (mut in_text, mut is_escaped) = (false, false);
+    let mut in_text = false;
+    let mut is_escaped = false;
     document.filter(move |letter| {
         if is_escaped {
             is_escaped = false;

@@ -224,7 +224,8 @@ pub fn matches_wildcards(pattern: &str, text: &str) -> bool {
 
 /// Splits the pattern of an ARN into its fields. A colon within `${…}` separates no fields.
 pub(super) fn split_arn(text: &str) -> Vec<&str> {
-    let (mut in_variable, mut previous) = (false, ' ');
+    let mut in_variable = false;
+    let mut previous = ' ';
     let is_separator = |letter| {
         in_variable = (in_variable && letter != '}') || (previous, letter) == ('$', '{');
         previous = letter;
@@ -256,7 +257,9 @@ fn variable(text: &str) -> Option<(Token, usize)> {
 /// Returns whether the tokens match `text`. After a mismatch, the search backtracks only to the most recent
 /// `*`. It therefore takes at most `tokens.len() * text.len()` steps.
 fn is_match(tokens: &[Token], text: &str, context: &dyn KeySource, case: Case) -> bool {
-    let (mut next, mut rest, mut steps) = (0, text, 0);
+    let mut next = 0;
+    let mut rest = text;
+    let mut steps = 0;
     // State to return to after a mismatch: the token after the last `*`, and the text that the `*` has not
     // consumed.
     let mut retry = None;
@@ -278,7 +281,8 @@ fn is_match(tokens: &[Token], text: &str, context: &dyn KeySource, case: Case) -
             None | Some(Token::Variable(_)) => None,
         };
         if let Some(remainder) = remainder {
-            (next, rest) = (next + 1, remainder);
+            next = next + 1;
+            rest = remainder;
             continue;
         }
         // Mismatch: extend the last `*` by one character, if possible.

@@ -42,7 +42,8 @@ impl Server {
         let endpoint = format!("http://{}", listener.local_addr().unwrap());
         let http = HttpClient::new(endpoint.parse().unwrap(), Path::new("")).unwrap();
         let contents = Arc::<Mutex<Contents>>::default();
-        let (tasks, served) = (Tasks::new(), Arc::clone(&contents));
+        let tasks = Tasks::new();
+        let served = Arc::clone(&contents);
         tasks.clone().spawn("accept", async move {
             while let Ok((stream, _)) = listener.accept().await {
                 served.lock().unwrap().connections += 1;

@@ -86,7 +86,8 @@ impl Comparison<'_> {
     }
 
     fn other_lock(&self, own: ObjectLock, found: ObjectLock) -> Option<&'static str> {
-        let (capabilities, now) = (self.link.capabilities, self.link.source.now());
+        let capabilities = self.link.capabilities;
+        let now = self.link.source.now();
         let retention = |lock: ObjectLock| {
             lock.retention
                 .filter(|retention| retention.until > now)
@@ -109,7 +110,8 @@ impl Comparison<'_> {
         let reader = self.link.source.open(object).await?;
         let mut download = reader.download(0..travel_len(object)).await?;
         let mut copy = CopyReader::new(&self.link, object, id);
-        let (mut offset, mut theirs) = (0, Bytes::new());
+        let mut offset = 0;
+        let mut theirs = Bytes::new();
         while let Some(mut ours) = download.next().await? {
             while !ours.is_empty() {
                 if theirs.is_empty() {
@@ -119,7 +121,8 @@ impl Comparison<'_> {
                     theirs = next;
                 }
                 let len = ours.len().min(theirs.len());
-                let (left, right) = (ours.split_to(len), theirs.split_to(len));
+                let left = ours.split_to(len);
+                let right = theirs.split_to(len);
                 if left != right {
                     let equal = left
                         .iter()

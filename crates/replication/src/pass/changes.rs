@@ -34,7 +34,8 @@ impl Pass {
             .unzip()
             .await;
         let finished = stops.into_iter().flatten().min().unwrap_or(entries.len());
-        let (link, entries) = (&self.link, entries.split_at(finished).0);
+        let link = &self.link;
+        let entries = entries.split_at(finished).0;
         let unread = entries
             .iter()
             .filter_map(|entry| link.rules.omission(entry, &link.name));
@@ -50,7 +51,8 @@ impl Pass {
 
     /// Returns the index of the first change that is not finished, and the omissions with their indexes.
     async fn follow_key(&self, changes: KeyChanges<'_>) -> (Option<usize>, Vec<(usize, Omission)>) {
-        let (mut is_first, mut omissions) = (true, Vec::new());
+        let mut is_first = true;
+        let mut omissions = Vec::new();
         for (index, change) in changes {
             match self.apply(change, is_first).boxed().await {
                 Ok(Some(omission)) if creates_version(change.kind) => {
@@ -73,7 +75,8 @@ impl Pass {
         is_first_of_key: bool,
     ) -> Result<Option<Omission>, CopyError> {
         self.check_may_start()?;
-        let (link, key) = (&self.link, &change.key);
+        let link = &self.link;
+        let key = &change.key;
         // A foreign destination cannot insert the older versions later.
         if let Some(walk) = &self.walk
             && is_first_of_key

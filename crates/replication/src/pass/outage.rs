@@ -101,7 +101,8 @@ impl Pass {
 
     /// Sends a byte with a wrong MD5. A server that gets as far as noticing that accepts writes, and stores nothing.
     async fn accepts_write(&self, request: Builder, key: &ObjectKey) -> Result<bool, CopyError> {
-        let (link, request) = (&self.link, headers::with_md5(request, [1; 16]));
+        let link = &self.link;
+        let request = headers::with_md5(request, [1; 16]);
         let body = futures::stream::iter([Ok(Bytes::from_static(b"?"))]).boxed();
         match link.client.call_once(request, 1, body).await {
             Ok(stored) => {

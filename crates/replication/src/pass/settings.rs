@@ -24,7 +24,8 @@ impl Pass {
         settings: &ObjectSettings,
         id: &str,
     ) -> Result<(), CopyError> {
-        let (link, capabilities) = (&self.link, self.link.capabilities);
+        let link = &self.link;
+        let capabilities = self.link.capabilities;
         let mut present = ObjectLock::default();
         if capabilities.has_lock {
             let found = link.head(&version.key, id, version.object.as_deref());

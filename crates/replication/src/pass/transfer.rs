@@ -101,7 +101,8 @@ impl Pass {
         reader: &ObjectReader<'_>,
         body: &Body,
     ) -> Result<HeaderMap, CopyError> {
-        let (link, object) = (&self.link, reader.object);
+        let link = &self.link;
+        let object = reader.object;
         // The ETag is not the MD5 under SSE-KMS and SSE-C.
         let is_masked = matches!(
             headers::encryption_mode(object),

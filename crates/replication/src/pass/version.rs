@@ -58,7 +58,9 @@ impl Pass {
         rule: &Rule,
         need: Need,
     ) -> Result<(), CopyError> {
-        let (link, key, id) = (&self.link, &version.key, version.id);
+        let link = &self.link;
+        let key = &version.key;
+        let id = version.id;
         let mut remote_id = link.remote_id(id, version.state.copy(&link.name));
         let mut sent = self.send(version, rule, need, &mut remote_id).boxed().await;
         let check = self.needs_last_attempt(rule, id, version.object.as_deref(), &sent);
@@ -130,7 +132,8 @@ impl Pass {
     }
 
     fn need(&self, version: &Version, rule: &Rule, walk: Option<&Walk>) -> Option<Need> {
-        let (state, name) = (&version.state, &self.link.name);
+        let state = &version.state;
+        let name = &self.link.name;
         let is_resync = walk.is_some_and(|walk| walk.is_resync);
         let is_queued = |copy: &RecordedCopy| {
             copy.version == version.id

@@ -31,7 +31,8 @@ impl Pass {
             .list("", (&walk.after, None), PAGE_LEN)
             .await?;
         let cut_key = page.next.map(|(key, _)| key);
-        let (mut keys, mut visits) = (Vec::new(), Vec::new());
+        let mut keys = Vec::new();
+        let mut visits = Vec::new();
         for versions in page.versions.chunk_by(|left, right| left.key == right.key) {
             let Some(ListedVersion { key, .. }) = versions.first() else {
                 continue;
@@ -78,7 +79,8 @@ impl Pass {
     pub(super) async fn walk_key(&self, walk: &Walk, key: &ObjectKey) -> Result<(), CopyError> {
         let source = &self.link.source;
         // Pages come newest first, so only the ids are kept.
-        let (mut wanted, mut after) = (Vec::new(), None);
+        let mut wanted = Vec::new();
+        let mut after = None;
         loop {
             let (mut versions, next) = source.list_key(key, after).await?;
             versions.retain(|version| self.may_need_copy(walk, version));

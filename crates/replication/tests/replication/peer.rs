@@ -181,7 +181,8 @@ impl Contents {
 
     /// Lists all versions on one page.
     fn list(&self, prefix: &str) -> String {
-        let (mut rows, mut previous) = (String::new(), None);
+        let mut rows = String::new();
+        let mut previous = None;
         for StoredVersion { key, id, body, .. } in &self.versions {
             let is_latest = previous.replace(key) != Some(key);
             let (kind, len) = match body {

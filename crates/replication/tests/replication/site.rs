@@ -75,11 +75,14 @@ impl LocalGateway for NoGateway {
 
 impl Site {
     pub(crate) async fn with_peer(make: Make) -> (Self, Peer) {
-        let (clock, tasks, metrics) = (TimerClock::shared(), Tasks::new(), Metrics::new());
+        let clock = TimerClock::shared();
+        let tasks = Tasks::new();
+        let metrics = Metrics::new();
         let nodes = vec![(NODE, CatalogNode::new(Arc::clone(&clock)).serve(&tasks))];
         let meta = MetaClient::new(gateway(), nodes, clock, Duration::from_secs(30));
         meta.mutate_root(genesis()).await.unwrap();
-        let (buckets, peer) = (Buckets::new(meta.clone()), Peer::new(make));
+        let buckets = Buckets::new(meta.clone());
+        let peer = Peer::new(make);
         let remote = Remote {
             http: peer.client(),
             region: "us-east-1".to_owned(),
@@ -165,7 +168,8 @@ impl Site {
             },
             content: Content::Inline(Bytes::from(body.to_owned())),
         };
-        let (key, always) = (key(name), WriteCondition::Always);
+        let key = key(name);
+        let always = WriteCondition::Always;
         let committed = self.objects.put(&self.bucket, &key, &object, &always).await;
         committed.unwrap().value.version
     }

@@ -65,7 +65,8 @@ impl AccessLogs {
         if !self.dialect.closes_logs_by_requests() {
             return false;
         }
-        let (mut open, now) = (self.open.lock(), self.clock.monotonic());
+        let mut open = self.open.lock();
+        let now = self.clock.monotonic();
         let known = open.get(&log.consumer.bucket);
         let due = known
             .filter(|known| known.log.rules.modified == log.rules.modified)
@@ -107,7 +108,8 @@ impl AccessLogs {
     ) -> Result<Option<String>, DeliveryError> {
         self.appender.flush().await?;
         let _memory = self.objects.acquire().await;
-        let (mut goal, mut written) = (None, None);
+        let mut goal = None;
+        let mut written = None;
         let writes_empty = empty == EmptyLog::Written && self.dialect.writes_empty_log_objects();
         while let Some(work) = self.work(log).await? {
             let owes_object = writes_empty && written.is_none();
@@ -187,7 +189,8 @@ impl AccessLogs {
             .extract_if(shares)
             .take(SHARERS_MAX)
             .collect();
-        let (mut claims, mut len) = (Vec::new(), first.excerpt.text.len());
+        let mut claims = Vec::new();
+        let mut len = first.excerpt.text.len();
         for (_, open) in others {
             if (len as u64) < self.config.roll_bytes
                 && let Ok(Some(work)) = self.work(&open.log).await

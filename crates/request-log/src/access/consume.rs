@@ -45,7 +45,8 @@ impl Handler for LogConsumer {
 
 impl LogConsumer {
     async fn step(&self, work: &Work) -> Result<Step, DeliveryError> {
-        let (logs, backlog) = (&self.logs, Backlog::of(work)?);
+        let logs = &self.logs;
+        let backlog = Backlog::of(work)?;
         let plan = backlog.saved_plan();
         let due_ms = plan
             .as_ref()
@@ -88,7 +89,8 @@ impl LogConsumer {
 
     /// Returns the time at which the next log object is to be written.
     fn due_ms(&self, backlog: &Backlog<'_>) -> u64 {
-        let (logs, consumer) = (&self.logs, &backlog.work.consumer);
+        let logs = &self.logs;
+        let consumer = &backlog.work.consumer;
         let newest = backlog.work.periods.last();
         let is_reconfigured = newest.is_some_and(|period| period.after > backlog.cursor().sequence);
         if consumer.is_draining || backlog.len() >= logs.config.roll_bytes {

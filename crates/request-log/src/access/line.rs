@@ -75,7 +75,8 @@ pub(super) fn of_copy_source(record: &RequestRecord, dialect: Dialect) -> String
 /// Returns the line of a change, if the journal covers it. Log objects are left out, because a journal in its own
 /// bucket would never end.
 pub(super) fn of_change(rules: &LogRules, time: Timestamp, change: &Change) -> Option<String> {
-    let (key, logging) = (change.key.as_str(), &rules.logging);
+    let key = change.key.as_str();
+    let logging = &rules.logging;
     let is_log_object = (change.origin.as_ref()).is_some_and(|origin| {
         origin.principal == Group::LOG_DELIVERY_SERVICE && origin.request_id.is_empty()
     });
@@ -214,10 +215,8 @@ fn operation_name(record: &RequestRecord, dialect: Dialect) -> String {
         OperationSelector::Parameter(name) => Some(*name),
         OperationSelector::Value(..) | OperationSelector::Header(_) => None,
     });
-    let (is_object, is_rgw) = (
-        row.kind == TargetKind::Object,
-        dialect.writes_rgw_log_lines(),
-    );
+    let is_object = row.kind == TargetKind::Object;
+    let is_rgw = dialect.writes_rgw_log_lines();
     let resource = match (row.operation, parameter) {
         (Operation::CopyObject, _) if !is_rgw => return "REST.COPY.OBJECT".to_owned(),
         (Operation::UploadPartCopy, _) if !is_rgw => return "REST.COPY.PART".to_owned(),

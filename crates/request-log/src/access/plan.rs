@@ -68,7 +68,8 @@ impl<'a> Backlog<'a> {
 
     /// Estimates the length of all lines.
     pub(super) fn len(&self) -> u64 {
-        let (head, cursor) = (self.work.consumer.head, self.cursor());
+        let head = self.work.consumer.head;
+        let cursor = self.cursor();
         match self.work.consumer.id.kind {
             ConsumerKind::Journal => head.sequence.saturating_sub(cursor.sequence) * CHANGE_LEN,
             _ => head.bytes.wrapping_sub(cursor.bytes),
@@ -119,7 +120,8 @@ impl AccessLogs {
     ) -> Result<Option<Excerpt>, DeliveryError> {
         let work = backlog.work;
         let last = plan.map_or(work.consumer.head.sequence, |plan| plan.last);
-        let (mut text, mut end) = (String::new(), backlog.cursor());
+        let mut text = String::new();
+        let mut end = backlog.cursor();
         let mut period = None;
         'pages: while end.sequence < last {
             let page =

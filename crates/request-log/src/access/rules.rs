@@ -129,7 +129,8 @@ impl LogRules {
             Some(KeyFormat::DeliveryTime) => (now, "%Y/%m/%d/%F-%H-%M-%S"),
             Some(KeyFormat::EventTime) => (opened, "%Y/%m/%d/%F-00-00-00"),
         };
-        let (order, unique) = (time.as_millis() % DAY_MS, random::u64() >> 28);
+        let order = time.as_millis() % DAY_MS;
+        let unique = random::u64() >> 28;
         format!(
             "{}{}-{order:07X}{unique:09X}",
             self.key_start(),

@@ -45,7 +45,8 @@ impl Output {
             Self::Target(_) => "audit-target",
         };
         let queue = Arc::new(Queue::new(name, metrics));
-        let (lines, stop) = (Arc::clone(&queue), tasks.clone());
+        let lines = Arc::clone(&queue);
+        let stop = tasks.clone();
         tasks.spawn_essential_until_done("audit log", async move {
             lines.drain_with(self.run(&lines, &stop), &stop).await;
         });

@@ -163,7 +163,8 @@ async fn send(stub: Stub, mut queue: mpsc::Receiver<(BatchItem, ResultSender)>) 
     // Lets the other requests that are ready add their items.
     tokio::task::yield_now().await;
     queue.close();
-    let (mut items, mut senders) = (Vec::new(), Vec::new());
+    let mut items = Vec::new();
+    let mut senders = Vec::new();
     while let Some((item, sender)) = queue.recv().await {
         if !sender.is_closed() {
             items.push(item);

@@ -135,7 +135,9 @@ impl<M: BulkMessage> Stream for Messages<M> {
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let next = ready!(self.poll_message(cx));
         if next.is_err() {
-            (self.body, self.received, self.next_len) = (None, Frames::default(), None);
+            self.body = None;
+            self.received = Frames::default();
+            self.next_len = None;
         }
         Poll::Ready(next.transpose())
     }

@@ -85,7 +85,8 @@ impl Dialed {
                 let securing = |stream| target.secure(stream);
                 let (stream, session) = target.connector.connect(securing).await?;
                 latest.store(session.map(Arc::new));
-                let (address, warnings) = (target.address.clone(), target.dialer.warnings.clone());
+                let address = target.address.clone();
+                let warnings = target.dialer.warnings.clone();
                 let connection = Connection::dialed(stream, address, warnings);
                 Ok::<_, io::Error>(TokioIo::new(connection))
             }

@@ -94,7 +94,8 @@ impl Credentials {
         verifier.verify_server(&own.cert, UnixTime::now())?;
         verifier.verify_client(&own.cert, UnixTime::now())?;
 
-        let (verifier, own) = (Arc::new(verifier), Arc::new(SingleCertAndKey::from(own)));
+        let verifier = Arc::new(verifier);
+        let own = Arc::new(SingleCertAndKey::from(own));
         let mut client = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(&[&version::TLS13])?
             .dangerous()

@@ -50,7 +50,8 @@ impl Verifier {
         now: UnixTime,
     ) -> Result<(), Error> {
         let (leaf, issuers) = chain.split_first().ok_or(Error::NoCertificatesPresented)?;
-        let (leaf, now) = (ParsedCertificate::try_from(leaf)?, allow_skew(chain, now));
+        let leaf = ParsedCertificate::try_from(leaf)?;
+        let now = allow_skew(chain, now);
         let algorithms = self.algorithms.all;
         verify_server_cert_signed_by_trust_anchor(&leaf, &self.roots, issuers, now, algorithms)
     }

@@ -136,7 +136,9 @@ impl ClaimV4 {
         body_sha256: Option<[u8; 32]>,
     ) -> Result<Self, S3Error> {
         check_algorithm(algorithm)?;
-        let (mut credential, mut signed_headers, mut signature) = (None, None, None);
+        let mut credential = None;
+        let mut signed_headers = None;
+        let mut signature = None;
         for field in fields.split(',') {
             let field = field.trim();
             let (name, value) = field.split_once('=').unwrap_or((field, ""));

@@ -110,7 +110,8 @@ mod tests {
     #[test]
     fn changed_secret_derives_new_key() {
         let keys = SigningKeyCache::default();
-        let (old, new) = (SecretKey::new("old"), SecretKey::new("new"));
+        let old = SecretKey::new("old");
+        let new = SecretKey::new("new");
         let scope = scope("r");
         let first = keys.get("k", &old, &scope);
         keys.insert("k", &old, &scope, &first);

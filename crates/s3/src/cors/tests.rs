@@ -101,10 +101,8 @@ fn malformed_preflight_is_a_bad_request_and_unmatched_one_is_forbidden() {
         preflight(rules, &headers(pairs), "OBJECT", Dialect::Ceph).map_err(|error| error.code())
     };
     let rules = rules();
-    let (origin, get) = (
-        ("origin", "a.suffix"),
-        ("access-control-request-method", "GET"),
-    );
+    let origin = ("origin", "a.suffix");
+    let get = ("access-control-request-method", "GET");
     let patch = ("access-control-request-method", "PATCH");
     assert_eq!(check(None, &[]), Err(Code::BadRequest));
     assert_eq!(check(Some(&rules), &[get]), Err(Code::BadRequest));

@@ -197,7 +197,8 @@ impl Condition {
         let Some(name) = name.strip_prefix('$') else {
             return Ok(unsatisfiable());
         };
-        let (name, value) = (name.to_ascii_lowercase(), value.to_owned());
+        let name = name.to_ascii_lowercase();
+        let value = value.to_owned();
         match operator.as_str() {
             "eq" => Ok(Self::Equals { name, value }),
             "starts-with" => Ok(Self::StartsWith { name, value }),

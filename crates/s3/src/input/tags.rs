@@ -179,7 +179,8 @@ pub(super) fn header_tags(request: &Request<'_>) -> Result<Tags, S3Error> {
     for pair in text.split('&').filter(|pair| !pair.is_empty()) {
         let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
         let decode = |text| uri::decode(text, Plus::Space).map_err(|_| malformed());
-        let (key, value) = (decode(key)?, decode(value)?);
+        let key = decode(key)?;
+        let value = decode(value)?;
         // This search is quadratic, but the length limits of headers and form fields keep it short.
         if pairs.iter().any(|(known, _)| *known == key) {
             return Err(malformed());

@@ -404,7 +404,8 @@ fn checksum_type_of_an_upload_must_fit_its_algorithm() {
         )
         .map(|input| input.upload.checksum)
     };
-    let (algorithm, kind) = ("x-amz-checksum-algorithm", "x-amz-checksum-type");
+    let algorithm = "x-amz-checksum-algorithm";
+    let kind = "x-amz-checksum-type";
     for (headers, expected) in [
         (&[][..], Ok(None)),
         (

@@ -379,7 +379,8 @@ fn put_and_copy_responses_match_s3() {
 #[test]
 fn deletion_responses_report_versions_and_delete_markers() {
     let id = VersionId::new(Order::new(3), 4);
-    let (named, null) = (NamedVersion::Id(id), NamedVersion::Null);
+    let named = NamedVersion::Id(id);
+    let null = NamedVersion::Null;
     let marked = |is_null| Deleted::Marked {
         version: id,
         is_null,

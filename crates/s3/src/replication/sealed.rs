@@ -71,7 +71,8 @@ impl SealedHeaders {
         add(ALGORITHM, AES256);
         add(KEY, &BASE64_STANDARD.encode(&self.key));
         if let Some(sum) = &self.checksum {
-            let (name, value) = (sum.algorithm().name(), checksum::encode(sum));
+            let name = sum.algorithm().name();
+            let value = checksum::encode(sum);
             add(CHECKSUM, &format!("{name}:{value}"));
         }
         if let Some(sum) = &self.default_checksum {

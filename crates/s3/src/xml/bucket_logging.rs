@@ -180,7 +180,8 @@ fn read_key_format(element: &Element) -> Result<KeyFormat, S3Error> {
 
 /// Returns the prefix and the suffix.
 fn read_filter(filter: Option<&Element>) -> Result<[String; 2], S3Error> {
-    let (mut prefix, mut suffix) = (None, None);
+    let mut prefix = None;
+    let mut suffix = None;
     for key in filter.map_or(Ok(&[][..]), |filter| filter.children(&["S3Key"]))? {
         for rule in key.children(&["FilterRule"])? {
             rule.children(&["Name", "Value"])?;

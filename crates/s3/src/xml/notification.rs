@@ -154,7 +154,8 @@ fn read_events(element: &Element) -> Result<Vec<EventType>, S3Error> {
 
 fn read_filter(element: &Element, rule: &mut Rule) -> Result<(), S3Error> {
     element.children(&["Name", "Value"])?;
-    let (name, value) = (element.required("Name")?, element.required("Value")?);
+    let name = element.required("Name")?;
+    let value = element.required("Value")?;
     let invalid = |message: String| S3Error::invalid_argument("FilterRule.Name", name, message);
     let part = name.trim().to_ascii_lowercase();
     let filter = match part.as_str() {

@@ -96,7 +96,8 @@ fn name_rules(rules: &mut [Rule]) {
 }
 
 fn check_rule(rule: &Rule) -> Result<(), S3Error> {
-    let (filter, destination) = (&rule.filter, &rule.destination);
+    let filter = &rule.filter;
+    let destination = &rule.destination;
     if rule.id.chars().count() > ID_LIMIT {
         let message = format!("ID length should not exceed allowed limit of {ID_LIMIT}");
         return Err(S3Error::invalid_argument("ID", &rule.id, message));
@@ -143,7 +144,8 @@ fn check_pair(earlier: &Rule, rule: &Rule) -> Result<(), S3Error> {
             "Rule Id must be unique",
         ));
     }
-    let (first, second) = (earlier.filter.prefix(), rule.filter.prefix());
+    let first = earlier.filter.prefix();
+    let second = rule.filter.prefix();
     let problem = match (earlier.priority, rule.priority) {
         (Some(other), Some(priority)) if other == priority => {
             format!("Found duplicate priority {priority}.")

@@ -71,7 +71,8 @@ pub(crate) fn read_tags(list: Option<&Element>) -> Result<Vec<(String, String)>,
 
 fn read_tag(tag: &Element) -> Result<(String, String), Malformed> {
     tag.children(&["Key", "Value"])?;
-    let (key, value) = (tag.required("Key")?, tag.required("Value")?);
+    let key = tag.required("Key")?;
+    let value = tag.required("Value")?;
     Ok((key.to_owned(), value.to_owned()))
 }
 

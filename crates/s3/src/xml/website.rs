@@ -184,10 +184,8 @@ fn read_redirect(element: &Element) -> Result<Redirect, S3Error> {
         "ReplaceKeyWith",
         "ReplaceKeyPrefixWith",
     ])?;
-    let (whole, prefix) = (
-        read_text(element, "ReplaceKeyWith")?,
-        read_text(element, "ReplaceKeyPrefixWith")?,
-    );
+    let whole = read_text(element, "ReplaceKeyWith")?;
+    let prefix = read_text(element, "ReplaceKeyPrefixWith")?;
     let has_both = whole.is_some() && prefix.is_some();
     let code = read_text(element, "HttpRedirectCode")?;
     let redirect = Redirect {

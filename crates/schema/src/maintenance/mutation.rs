@@ -95,7 +95,8 @@ impl From<&MaintenanceMutation> for proto::MaintenanceMutation {
             MaintenanceMutation::OpenDataGroups { total } => Kind::OpenDataGroups((*total).into()),
             MaintenanceMutation::SetControl(control) => Kind::SetControl(control.into()),
             MaintenanceMutation::PutWorkRecord { name, value } => {
-                let (name, value) = (name.clone(), value.clone());
+                let name = name.clone();
+                let value = value.clone();
                 Kind::PutWorkRecord(proto::WorkRecord { name, value })
             }
         };

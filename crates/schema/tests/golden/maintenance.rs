@@ -29,7 +29,8 @@ pub(super) fn fixtures() -> impl Iterator<Item = (&'static str, RootMutation)> {
         .into_iter()
         .zip(DiskHealth::ALL)
         .map(|(name, health)| {
-            let (disk, reason) = (DiskId::new(0xd1), "input/output error".to_owned());
+            let disk = DiskId::new(0xd1);
+            let reason = "input/output error".to_owned();
             (
                 name,
                 Change::SetDiskHealth {
@@ -44,7 +45,8 @@ pub(super) fn fixtures() -> impl Iterator<Item = (&'static str, RootMutation)> {
         topology_epoch: Epoch::new(7),
     };
     let all = healths.chain(controls).chain(others());
-    let (total, voters) = (300, [5, 400].map(NodeId::new).into());
+    let total = 300;
+    let voters = [5, 400].map(NodeId::new).into();
     let all = all.chain([
         ("retire_groups", retire),
         ("add_groups", Change::AddDataGroups { total, voters }),
@@ -56,7 +58,9 @@ pub(super) fn fixtures() -> impl Iterator<Item = (&'static str, RootMutation)> {
 fn others() -> [(&'static str, Change); 8] {
     let disk = DiskId::new(0xd1);
     let disks = || vec![disk, DiskId::new(0xd2)];
-    let (group, epoch, shard) = (PlacementGroupId::new(9), Epoch::new(7), 5);
+    let group = PlacementGroupId::new(9);
+    let epoch = Epoch::new(7);
+    let shard = 5;
     let drain = Change::SetDraining {
         disks: disks(),
         is_draining: true,

@@ -11,7 +11,8 @@ use cairn_types::settings::{InitialSettings, Quota, SettingChange};
 use super::{BUCKET, account};
 
 pub(super) fn fixtures() -> [(&'static str, Mutation); 4] {
-    let (bucket, epoch) = (BUCKET, Epoch::new(3));
+    let bucket = BUCKET;
+    let epoch = Epoch::new(3);
     let quota = Quota {
         bytes: Some(900),
         objects: Some(8),

@@ -120,7 +120,8 @@ fn encryption_fixtures() -> [(&'static str, DataMutation); 5] {
 }
 
 fn lifecycle_fixtures() -> [(&'static str, Change); 8] {
-    let (bucket, limit) = (BUCKET, 1000);
+    let bucket = BUCKET;
+    let limit = 1000;
     let decision = |actions, next| KeyDecision {
         key: key(),
         stamp: 11,
@@ -162,7 +163,9 @@ fn lifecycle_fixtures() -> [(&'static str, Change); 8] {
 }
 
 fn actions() -> Vec<KeyAction> {
-    let (version, class, attempt) = (VERSION, StorageClass::Glacier, 9);
+    let version = VERSION;
+    let class = StorageClass::Glacier;
+    let attempt = 9;
     vec![
         KeyAction::ExpireCurrent(version),
         KeyAction::RemoveNoncurrent(version),

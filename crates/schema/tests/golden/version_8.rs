@@ -67,7 +67,8 @@ fn feed_fixtures() -> [(&'static str, FeedMutation); 5] {
         feed: FeedId { bucket, stream },
         payloads,
     };
-    let (class, expires) = (StorageClass::Glacier, TIME);
+    let class = StorageClass::Glacier;
+    let expires = TIME;
     let kinds = PLAIN_CHANGE_KINDS.into_iter().chain([
         ChangeKind::Transition(class),
         ChangeKind::RestoreCompleted { class, expires },
@@ -185,7 +186,9 @@ fn replica_fixtures() -> [(&'static str, DataMutation); 2] {
 }
 
 fn replication_fixtures() -> [(&'static str, ReplicationMutation); 4] {
-    let (bucket, version, bypass_governance) = (BUCKET, VERSION, true);
+    let bucket = BUCKET;
+    let version = VERSION;
+    let bypass_governance = true;
     let apply = |change| ReplicationMutation::Apply {
         bucket,
         key: key(),

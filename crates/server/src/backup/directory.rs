@@ -48,7 +48,8 @@ impl DirectoryStore {
         name: &str,
         work: impl FnOnce(&Path, &Path) -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
-        let (root, path) = (self.root.clone(), self.root.join(name));
+        let root = self.root.clone();
+        let path = self.root.join(name);
         let running = async {
             let permit = Arc::clone(&self.threads).acquire_owned().await;
             let work = move || {

@@ -72,7 +72,8 @@ impl Schedule {
         secrets: &Secrets,
         activity: Arc<Activity>,
     ) -> Option<Self> {
-        let (machine, clients) = (&roles.machine, &roles.clients);
+        let machine = &roles.machine;
+        let clients = &roles.clients;
         let (Some(store), Some(keys), Some(metadata)) =
             (place, secrets.ring(), machine.replicas.backup_store())
         else {
@@ -114,7 +115,8 @@ impl Schedule {
     }
 
     async fn keep_working(&self) {
-        let (mut backoff, mut not_before) = (BACKOFF, Duration::ZERO);
+        let mut backoff = BACKOFF;
+        let mut not_before = Duration::ZERO;
         let mut read_backoff = BACKOFF;
         let mut next_read = Duration::ZERO;
         loop {

@@ -50,7 +50,8 @@ struct LoadedCertificate {
 
 /// Loads the certificates. A task in `tasks` follows the changes of the directory, and passes them to `checks`.
 pub(crate) async fn load(directory: &Path, checks: &SelfChecks, tasks: &Tasks) -> Result<Arc<Tls>> {
-    let (directory, mut folders) = (directory.to_owned(), BTreeMap::new());
+    let directory = directory.to_owned();
+    let mut folders = BTreeMap::new();
     let tls = Arc::new(Tls::by_host_name(Vec::new()));
     scan(&directory, &mut folders, &tls)
         .await
@@ -84,7 +85,8 @@ pub(crate) async fn load(directory: &Path, checks: &SelfChecks, tasks: &Tasks) -
 }
 
 async fn scan(directory: &Path, folders: &mut BTreeMap<PathBuf, Folder>, tls: &Tls) -> Result<()> {
-    let (mut entries, mut paths) = (tokio::fs::read_dir(directory).await?, Vec::new());
+    let mut entries = tokio::fs::read_dir(directory).await?;
+    let mut paths = Vec::new();
     while let Some(entry) = entries.next_entry().await? {
         let is_file = tokio::fs::metadata(entry.path())
             .await

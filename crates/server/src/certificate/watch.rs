@@ -55,13 +55,15 @@ impl<const N: usize> PemFiles<N> {
     ) {
         let results = results.clone();
         tasks.spawn("watch certificate", async move {
-            let (mut previous, mut checks) = (Ok(self.loaded.clone()), 0_u32);
+            let mut previous = Ok(self.loaded.clone());
+            let mut checks = 0_u32;
             loop {
                 tokio::time::sleep(CHECK_INTERVAL).await;
                 let found = read_bytes(&self.paths).await;
                 let found = found.map_err(|error| format!("{error:#}"));
                 if found != previous {
-                    (previous, checks) = (found, 1);
+                    previous = found;
+                    checks = 1;
                     continue;
                 }
                 checks = checks.saturating_add(1);

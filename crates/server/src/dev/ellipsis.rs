@@ -39,7 +39,8 @@ pub(crate) fn expand_all(paths: &[PathBuf], is_drop_in: bool) -> Result<Vec<Path
 }
 
 fn expand(typed: &str) -> Result<Vec<String>> {
-    let (mut paths, mut rest) = (vec![String::new()], typed);
+    let mut paths = vec![String::new()];
+    let mut rest = typed;
     while let Some(Pattern {
         before,
         numbers,

@@ -41,7 +41,8 @@ pub(super) async fn finish(plan: &Plan, mut roles: Roles, signals: &mut Signals)
         .map(Directory::disk_path)
         .collect();
     roles.stop().await;
-    let (s3, mut output) = (&plan.config.s3, std::io::stdout());
+    let s3 = &plan.config.s3;
+    let mut output = std::io::stdout();
     for (name, value) in [
         ("meta.directory", to_value(moved?)?),
         ("storage.directories", to_value(disks)?),

@@ -90,8 +90,8 @@ async fn serve_until_stopped(
     }
     let sites = websites::bind(&plan.config, &plan.checks, &frontend.s3_tasks).await?;
     let mut directories = prepare_directories(&plan.config, plan.kept_history.as_deref())?;
-    (directories.memory, directories.accepts_outdated) =
-        (plan.memory.clone(), plan.accepts_outdated);
+    directories.memory = plan.memory.clone();
+    directories.accepts_outdated = plan.accepts_outdated;
     protect_real_store(&mut plan, &directories)?;
     if let Some(target) = &plan.hand_over {
         hand_over::prepare(&mut directories, target)?;
@@ -112,7 +112,8 @@ async fn serve_until_stopped(
     let opening = async {
         websites::serve(sites, &gateway, &slots, &frontend.s3_tasks);
         for port in [main_port].into_iter().chain(extra_ports) {
-            let (proxies, kind) = (trusted_proxies(&plan.config.s3), port.kind);
+            let proxies = trusted_proxies(&plan.config.s3);
+            let kind = port.kind;
             let listener = Listener::new(port.listen()?, tls.clone());
             let listener = listener.with_proxies(proxies).with_kind(kind);
             let tasks = frontend.s3_tasks.clone();
@@ -152,7 +153,8 @@ impl Frontend {
         let options = "--console-address, --console-port or console.address";
         let listener = clients::bind(config.console.address, options).await?;
         let console_address = listener.local_addr()?;
-        let (s3_tasks, console_tasks) = (context.tasks.child(), context.tasks.child());
+        let s3_tasks = context.tasks.child();
+        let console_tasks = context.tasks.child();
         let replicas = Arc::new(OnceLock::new());
         let probe = readiness_probe(Arc::clone(&replicas), s3_tasks.clone());
         let console = AdminListener::for_dev(
@@ -250,7 +252,8 @@ impl Frontend {
         admin: &Admin,
         replicas: watch::Receiver<Replicas>,
     ) -> Result<()> {
-        let (config, console) = (&plan.config, self.console_address);
+        let config = &plan.config;
+        let console = self.console_address;
         let target = ScriptTarget {
             config,
             endpoint: config.s3.url(local_address(self.s3_address)),

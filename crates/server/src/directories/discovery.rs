@@ -76,7 +76,8 @@ impl Contents {
         let mut all = Vec::new();
         for (index, &(path, is_for_metadata)) in paths.iter().enumerate() {
             all.push(Self::unresponsive(path, is_for_metadata));
-            let (path, sender) = (path.clone(), sender.clone());
+            let path = path.clone();
+            let sender = sender.clone();
             std::thread::spawn(move || {
                 // Fails if the directory has been given up.
                 let _ = sender.send((index, Self::read(canonical(&path), is_for_metadata)));
@@ -122,7 +123,8 @@ impl Contents {
             is_for_metadata,
             ..Directory::default()
         };
-        let (disk, meta) = (directory.disk_path(), directory.meta_path());
+        let disk = directory.disk_path();
+        let meta = directory.meta_path();
         // Labels that cannot be read are reported when the disk or the replica is opened.
         let label = cairn_storage::identify(&disk).ok().flatten();
         let joined = cairn_meta::identify(&meta).ok().flatten();

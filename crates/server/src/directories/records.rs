@@ -271,7 +271,8 @@ impl Directories {
         let Some(state) = self.copies.state.clone().filter(|_| is_due) else {
             return Ok(());
         };
-        let (name, generation) = (state.display().to_string(), roster.generation);
+        let name = state.display().to_string();
+        let generation = roster.generation;
         let failure = threads::spawn_blocking(move || roster.write_witness(&state)).await?;
         let failure = failure.with_context(|| {
             format!("cannot update the list of disks in {name} (serve.state_directory)")
@@ -363,7 +364,8 @@ impl Directories {
             .filter(|one| is_selected(one))
         {
             let turn = Arc::clone(self.copies.turns.entry(directory.path.clone()).or_default());
-            let (directory, work) = (directory.clone(), work.clone());
+            let directory = directory.clone();
+            let work = work.clone();
             let job = threads::spawn_blocking(move || {
                 let _turn = turn.try_lock().ok()?;
                 work(&directory).map(|result| (directory.path, result))

@@ -79,7 +79,8 @@ impl PoolKeeper {
             client, topology, ..
         } = &self.disks;
         let layout = topology.refresh().await?;
-        let (pool, (present, count)) = (layout.topology().write_pool, &now);
+        let pool = layout.topology().write_pool;
+        let (present, count) = &now;
         let wanted = self.profile.unwrap_or_else(|| default_profile(*count, 1));
         if layout.pool(pool).is_none_or(|pool| pool.profile != wanted) {
             self.select_pool().await?;

@@ -107,7 +107,8 @@ impl WatchedFile {
     }
 
     async fn apply(&self) -> Result<()> {
-        let (files, dialect) = ([self.path.clone()], self.dialect);
+        let files = [self.path.clone()];
+        let dialect = self.dialect;
         let plan = threads::spawn_blocking(move || Plan::read(&files, &[], dialect)).await??;
         log_warnings(&plan);
         let mut attempt = 1;

@@ -122,7 +122,8 @@ impl Opener {
     /// process stops, because if startup is interrupted, the caller never gets a `Replicas` value to close.
     fn close_on_failure_or_stop(&self, meta: &Arc<Meta>) {
         let failed = meta.failed();
-        let (meta, tasks) = (Arc::downgrade(meta), self.context.tasks.clone());
+        let meta = Arc::downgrade(meta);
+        let tasks = self.context.tasks.clone();
         let closing = async move {
             tokio::select! {
                 _ = failed => {}

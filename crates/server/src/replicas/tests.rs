@@ -12,7 +12,8 @@ fn context() -> ProcessContext {
 
 async fn start(paths: &[PathBuf]) -> Result<(Replicas, Tasks)> {
     let mut directories = Directories::at(paths)?;
-    let (config, context) = (Config::default(), context());
+    let config = Config::default();
+    let context = context();
     let tasks = context.tasks.child();
     let replicas = Replicas::start(&config, &mut directories, &context, &tasks).await?;
     Ok((replicas, tasks))
@@ -49,13 +50,15 @@ async fn inaccessible_replica_is_left_out_and_unchanged() {
 
     // Causes an I/O error that damages no data, as a lack of permissions, space or file descriptors does.
     let block = |at: usize| {
-        let (current, kept) = (paths[at].join("meta/db/CURRENT"), paths[at].join("CURRENT"));
+        let current = paths[at].join("meta/db/CURRENT");
+        let kept = paths[at].join("CURRENT");
         std::fs::copy(&current, kept).unwrap();
         std::fs::remove_file(&current).unwrap();
         std::fs::create_dir(&current).unwrap();
     };
     let unblock = |at: usize| {
-        let (current, kept) = (paths[at].join("meta/db/CURRENT"), paths[at].join("CURRENT"));
+        let current = paths[at].join("meta/db/CURRENT");
+        let kept = paths[at].join("CURRENT");
         std::fs::remove_dir(&current).unwrap();
         std::fs::copy(kept, &current).unwrap();
     };
@@ -105,7 +108,8 @@ async fn returned_replica_does_not_replace_its_successor() {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_empty_cluster_is_created_over_used_disks() {
     let root = tempfile::tempdir().unwrap();
-    let (config, context) = (Config::default(), context());
+    let config = Config::default();
+    let context = context();
     let opener = Opener::new(&config, None, &context, &context.tasks);
     // A new replica without a log: the cluster's metadata is elsewhere.
     let replica = opener

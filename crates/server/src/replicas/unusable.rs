@@ -150,7 +150,8 @@ impl Replicas {
             directories.refuse_partial_copy(&usable)?;
         }
         for Unusable { dir, remedy, error } in unusable {
-            let (text, dir_text) = (format!("{error:#}"), dir.display());
+            let text = format!("{error:#}");
+            let dir_text = dir.display();
             if remedy == Remedy::LeaveOut {
                 tracing::warn!(error = text, dir = %dir_text, "failed to open a metadata replica; starting without it");
                 continue;
@@ -173,7 +174,8 @@ impl Replicas {
     /// Returns a stream of the running replicas, in the order in which they fail.
     pub(super) fn failures(&self) -> FuturesUnordered<impl Future<Output = Unusable> + use<>> {
         let failures = self.running.iter().map(|replica| {
-            let (dir, failed) = (replica.dir.clone(), replica.meta.failed());
+            let dir = replica.dir.clone();
+            let failed = replica.meta.failed();
             async move { Unusable::failed(&dir, &failed.await) }
         });
         failures.collect()
@@ -182,7 +184,9 @@ impl Replicas {
     /// Waits until so many replicas have failed that the others are no longer a majority, and returns their
     /// errors. This is for the start, before `remove_failed` is called. Cancel safe.
     pub(crate) async fn failed(&self) -> anyhow::Error {
-        let (mut failures, mut failed, voters) = (self.failures(), Vec::new(), self.voters().len());
+        let mut failures = self.failures();
+        let mut failed = Vec::new();
+        let voters = self.voters().len();
         while let Some(replica) = failures.next().await {
             failed.push(replica);
             if failures.len() * 2 <= voters {

@@ -43,7 +43,8 @@ impl Replicas {
 
     /// Returns one absent voter of each set of which exactly half run, unless the set has a stand-in.
     pub(super) fn ties(&self) -> Vec<(GroupId, NodeId)> {
-        let (running, stand_ins) = (self.nodes(), &self.opener.frontiers.stand_ins);
+        let running = self.nodes();
+        let stand_ins = &self.opener.frontiers.stand_ins;
         let mut ties = Vec::new();
         for (group, voters) in self.voter_sets() {
             let absent = &voters - &running;
@@ -85,7 +86,8 @@ impl Replicas {
         count: usize,
         change: &mut VoterChange,
     ) -> bool {
-        let (voters, running) = (self.voters(), self.nodes());
+        let voters = self.voters();
+        let running = self.nodes();
         // New voters wait until the stand-ins have left, which is quick.
         let target = if self.has_stand_ins() || eligible.is_empty() {
             &voters & &running

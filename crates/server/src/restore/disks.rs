@@ -59,7 +59,9 @@ impl StoppedServer {
         let typed = [typed.as_slice(), &config.serve.meta_directories].concat();
         let directories = dev::ellipsis::expand_all(&typed, false)?;
         let places: Vec<_> = directories.iter().map(|path| path.join("disk")).collect();
-        let (mut disks, mut unusable, mut clusters) = (Vec::new(), Vec::new(), BTreeMap::new());
+        let mut disks = Vec::new();
+        let mut unusable = Vec::new();
+        let mut clusters = BTreeMap::new();
         for (directory, path) in directories.iter().zip(&places) {
             let meta = cairn_meta::identify(&path.with_file_name("meta"));
             clusters.extend(meta.ok().flatten().map(|(cluster, _)| (cluster, directory)));
@@ -84,7 +86,8 @@ impl StoppedServer {
             clusters.insert(cluster, directory);
         }
         if let Some((one, other)) = clusters.values().zip(clusters.values().skip(1)).next() {
-            let (one, other) = (one.display(), other.display());
+            let one = one.display();
+            let other = other.display();
             bail!("{one} and {other} belong to different servers: name the directories of one");
         }
         crate::directories::check_one_history(&directories)?;
@@ -178,7 +181,8 @@ async fn build(
     arguments: &RestoreArguments,
     advice: &str,
 ) -> Result<(Restore, Restored)> {
-    let (count, found) = (found.ids().len(), Arc::new(found));
+    let count = found.ids().len();
+    let found = Arc::new(found);
     if count == 0 {
         let reason = found.obstacle().await;
         bail!(reason.unwrap_or_else(|| format!("found no disk: {advice}")));

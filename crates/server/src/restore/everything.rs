@@ -64,7 +64,8 @@ pub(crate) fn run(arguments: &FullRestoreArguments) -> Result<()> {
     config.dev.directories = expand_all(&config.dev.directories, false)?;
     config.serve.meta_directories = expand_all(&config.serve.meta_directories, false)?;
     // The store keeps its region, as in drop-in mode. Nothing listens, so the root keys do not matter.
-    (config.is_drop_in, config.backup.on_disks) = (true, false);
+    config.is_drop_in = true;
+    config.backup.on_disks = false;
     let root = RootKeys::of_dev(&config, &Environment::default(), &Aliases::default())?;
     let secrets = Secrets::configured(root, &config, &environment)?;
     crate::open_files::raise();
@@ -251,7 +252,8 @@ async fn avoid_old_disks(Clients { meta, topology, .. }: &Clients, old: &Topolog
         .collect::<Vec<_>>()
         .chunks(MAX_RETIRED_GROUPS)
     {
-        let (groups, topology_epoch) = (groups.to_vec(), topology.current().topology().epoch);
+        let groups = groups.to_vec();
+        let topology_epoch = topology.current().topology().epoch;
         meta.maintain(MaintenanceMutation::RetirePlacementGroups {
             groups,
             topology_epoch,
@@ -264,7 +266,9 @@ async fn avoid_old_disks(Clients { meta, topology, .. }: &Clients, old: &Topolog
 
 /// Takes the original's disks out of the topology, unless blobs are left on them. Returns the number of those.
 async fn remove_old_disks(Clients { meta, topology, .. }: &Clients, old: &Topology) -> Result<u64> {
-    let (blobs, layout, mut missing) = (Blobs::new(meta.clone()), topology.refresh().await?, 0);
+    let blobs = Blobs::new(meta.clone());
+    let layout = topology.refresh().await?;
+    let mut missing = 0;
     for group in old
         .placement_groups
         .iter()

@@ -142,7 +142,8 @@ pub(super) async fn identify_members(
         disregard_before_restore(&mut responses, cluster.id, restored_ms);
     }
     let names = responses.iter().filter_map(|response| {
-        let (role, name) = (Role::Meta, response.member.name.clone());
+        let role = Role::Meta;
+        let name = response.member.name.clone();
         Some((response.identity.as_ref()?.node, NodeName { role, name }))
     });
     dialer.learn_names(&names.collect::<Vec<_>>());

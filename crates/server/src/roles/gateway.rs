@@ -93,7 +93,8 @@ pub(super) async fn serve(
         frontend.spawn_essential("prepare stop", preparing);
         websites::serve(sites, &gateway, &limit.slots, &frontend);
         for listener in listeners {
-            let (gateway, slots) = (Arc::clone(&gateway), limit.slots.clone());
+            let gateway = Arc::clone(&gateway);
+            let slots = limit.slots.clone();
             let serving = listen::serve(listener, gateway, slots, frontend.clone());
             frontend.spawn_essential_until_done("s3 listener", serving);
         }

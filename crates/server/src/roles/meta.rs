@@ -55,7 +55,8 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
         replicas: 1,
         ..ReservedFiles::default()
     })?;
-    let (services, clients) = (context.tasks.child(), context.tasks.child());
+    let services = context.tasks.child();
+    let clients = context.tasks.child();
     let dialer = process.transport.dialer();
     let (address, incoming) = process.transport.listen(&process.config).await?;
     let addresses = Addresses::default();
@@ -440,7 +441,8 @@ impl<'a> JoiningNode<'a> {
             let Some(identity) = &response.identity else {
                 continue;
             };
-            let (channel, node) = (response.channel.clone(), identity.node);
+            let channel = response.channel.clone();
+            let node = identity.node;
             let address = &response.member.address;
             match bootstrap::invite(channel, cluster, node).await {
                 Ok(()) => {}
@@ -551,7 +553,8 @@ fn meta_config(config: &Config, dial: Dial) -> MetaConfig {
 /// Connects to a node at its registered or discovered address, or else at its address in the group's
 /// membership.
 fn dial(addresses: &Addresses, dialer: &Dialer) -> Dial {
-    let (addresses, dialer) = (addresses.clone(), dialer.clone());
+    let addresses = addresses.clone();
+    let dialer = dialer.clone();
     Arc::new(move |node, listed| {
         let address = addresses.read().get(&node).cloned();
         dialer.connect_node(Role::Meta, node, address.as_deref().unwrap_or(listed))
@@ -560,7 +563,8 @@ fn dial(addresses: &Addresses, dialer: &Dialer) -> Dial {
 
 /// Starts updating the addresses from the topology.
 fn follow_topology(addresses: &Addresses, topology: &TopologyCache, tasks: &Tasks) {
-    let (addresses, topology) = (addresses.clone(), topology.clone());
+    let addresses = addresses.clone();
+    let topology = topology.clone();
     tasks.spawn_essential("follow addresses", async move {
         let mut last_epoch = None;
         loop {
@@ -585,7 +589,8 @@ fn serve_grpc(
     process: &Process,
     tasks: &Tasks,
 ) -> (TurnsService, ClusterCell) {
-    let (turns, cluster) = (TurnsService::new(&process.stop), ClusterCell::default());
+    let turns = TurnsService::new(&process.stop);
+    let cluster = ClusterCell::default();
     let neighbor_check =
         CallerCheck::for_joining_node(Arc::clone(&cluster), meta.node(), RAFT_CALLERS);
     let (metadata, replication) = meta.services();

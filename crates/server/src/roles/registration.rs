@@ -225,10 +225,14 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn storage_node_that_runs_elsewhere_is_refused() {
         let directory = tempfile::tempdir().unwrap();
-        let (clock, metrics, tasks) = (SystemClock::shared(), Metrics::new(), Tasks::new());
+        let clock = SystemClock::shared();
+        let metrics = Metrics::new();
+        let tasks = Tasks::new();
         let config = StorageConfig::new(vec![directory.path().join("disk")]);
         let opening = {
-            let (clock, metrics, tasks) = (Arc::clone(&clock), metrics.clone(), tasks.clone());
+            let clock = Arc::clone(&clock);
+            let metrics = metrics.clone();
+            let tasks = tasks.clone();
             move || Storage::open(&config, NodeId::new(1), CLUSTER, clock, &tasks, &metrics)
         };
         let storage = tokio::task::spawn_blocking(opening).await.unwrap().unwrap();
@@ -258,7 +262,8 @@ mod tests {
         });
         let dialer = Dialer::new(&metrics);
         let start = |node: StorageNode| {
-            let (topology, dialer) = (&topology, &dialer);
+            let topology = &topology;
+            let dialer = &dialer;
             async move { check_storage(topology, CLUSTER, dialer, &node).await }
         };
         let elsewhere = "127.0.0.1:1";

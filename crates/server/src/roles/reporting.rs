@@ -211,7 +211,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn process_does_not_start_if_a_newer_format_is_active() {
-        let (active, tasks) = (Arc::new(AtomicU32::new(APPLY_VERSION + 1)), Tasks::new());
+        let active = Arc::new(AtomicU32::new(APPLY_VERSION + 1));
+        let tasks = Tasks::new();
         let started = reporter(&active, &tasks).start(SharedProbe::starting(), &tasks);
         let message = started.await.unwrap_err().to_string();
         let expected = format!("the cluster uses metadata format {},", APPLY_VERSION + 1);
@@ -220,7 +221,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn process_stops_being_ready_when_a_newer_format_becomes_active() {
-        let (active, tasks) = (Arc::new(AtomicU32::new(APPLY_VERSION)), Tasks::new());
+        let active = Arc::new(AtomicU32::new(APPLY_VERSION));
+        let tasks = Tasks::new();
         let readiness = SharedProbe::starting();
         readiness.set(|| Readiness::Ready);
         let probe = readiness.probe(Stop::new(SystemClock::shared()));

@@ -57,7 +57,8 @@ pub(super) async fn serve(process: Process, mount: Mount, signals: &mut Signals)
         disks: process.config.storage.directories.len(),
         ..ReservedFiles::default()
     })?;
-    let (services, clients) = (context.tasks.child(), context.tasks.child());
+    let services = context.tasks.child();
+    let clients = context.tasks.child();
     let (address, incoming) = process.transport.listen(&process.config).await?;
     tracing::info!(%address, "the storage node is listening");
     let turns = TurnsService::new(&process.stop);
@@ -67,7 +68,8 @@ pub(super) async fn serve(process: Process, mount: Mount, signals: &mut Signals)
     };
     let storage = Arc::clone(&running.storage);
     process.readiness.set({
-        let (storage, clock) = (Arc::clone(&storage), Arc::clone(&context.clock));
+        let storage = Arc::clone(&storage);
+        let clock = Arc::clone(&context.clock);
         let grace_end = clock.monotonic() + OPENING_GRACE;
         move || {
             if storage.disks().is_empty() {
@@ -239,7 +241,8 @@ async fn open(
     config.opens_in_background = true;
     config.label_timeout = LABEL_TIMEOUT;
     let clock = Arc::clone(&process.context.clock);
-    let (tasks, metrics) = (tasks.clone(), process.context.metrics.clone());
+    let tasks = tasks.clone();
+    let metrics = process.context.metrics.clone();
     let opening =
         blocking(move || Storage::open(&config, node, cluster, clock, &tasks, &metrics)).await;
     Ok(opening??)
@@ -296,7 +299,8 @@ fn own_row(process: &Process, node: NodeId) -> StorageNode {
 /// Creates the resources for reductions and rebuilds. Connections to other storage nodes are opened on first
 /// use.
 fn peer_work(process: &Process, peers: Peers, topology: &TopologyCache) -> (Compute, Repair) {
-    let (context, limits) = (&process.context, process.config.reduce_limits());
+    let context = &process.context;
+    let limits = process.config.reduce_limits();
     let peers = ShardClient::new(peers, topology.clone(), Arc::clone(&context.clock));
     let pool = LowPriorityPool::new("reduce", limits.threads);
     let topology = topology.clone();
@@ -388,18 +392,21 @@ mod tests {
             metrics: Metrics::new(),
             tasks: Tasks::new(),
         };
-        let (clock, tasks) = (&context.clock, &context.tasks);
+        let clock = &context.clock;
+        let tasks = &context.tasks;
         let mut directories = Directories::at(&[root.path().join("metadata")]).unwrap();
         let config = Config::default();
         let starting = Replicas::start(&config, &mut directories, &context, tasks);
         let replicas = starting.await.unwrap();
-        let (cluster, node) = (replicas.cluster(), NodeId::new(7));
+        let cluster = replicas.cluster();
+        let node = NodeId::new(7);
         let caller = CallerIdentity::new(cluster, node, Role::Storage);
         let channels = replicas.channels();
         let client = MetaClient::new(caller, channels, Arc::clone(clock), DEFAULT_REQUEST_TIMEOUT);
         let opening = {
             let config = StorageConfig::new(vec![root.path().join("disk")]);
-            let (clock, metrics) = (Arc::clone(clock), context.metrics.clone());
+            let clock = Arc::clone(clock);
+            let metrics = context.metrics.clone();
             let tasks = tasks.clone();
             blocking(move || Storage::open(&config, node, cluster, clock, &tasks, &metrics))
         };

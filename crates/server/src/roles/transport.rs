@@ -85,7 +85,8 @@ async fn load_tls(
     checks: &SelfChecks,
     tasks: &Tasks,
 ) -> Result<Tls> {
-    let (section, name) = (&config.tls, config.node.name.clone());
+    let section = &config.tls;
+    let name = config.node.name.clone();
     let with_advice = |error: anyhow::Error| {
         anyhow!(
             "cannot use {} (tls.certificate_file) with {} (tls.key_file) and {} (tls.ca_file): {error:#}. \

@@ -49,7 +49,8 @@ impl Compute {
         while let Some(mut parts) = reads.next().await? {
             if let Some(lent) = decryptor {
                 let (lent, plain) = self.decrypt(lent, parts).await?;
-                (decryptor, parts) = (Some(lent), plain);
+                decryptor = Some(lent);
+                parts = plain;
             }
             for part in parts {
                 decoder = match decoder.push(part).await {

@@ -74,12 +74,14 @@ impl Compute {
     ) -> Result<Progress, ComputeError> {
         let located = in_time(READ_TIMEOUT, disk.locate(shard.blob, shard.shard)).await??;
         let ranges: Arc<[CellRange]> = pieces.iter().map(|piece| piece.range).collect();
-        let (mut pieces, mut next) = (pieces.into_iter(), 0);
+        let mut pieces = pieces.into_iter();
+        let mut next = 0;
         while next < ranges.len() {
             let _admitted = disk.admit_step().await;
             let results = in_time(READ_TIMEOUT, disk.read_step(&located, &ranges, next)).await?;
             next += results.len();
-            let (mut intact, mut len) = (Vec::new(), 0);
+            let mut intact = Vec::new();
+            let mut len = 0;
             for (result, piece) in results.into_iter().zip(&mut pieces) {
                 match result {
                     Ok(bytes) => {

@@ -112,7 +112,8 @@ impl Compute {
         let peers = self.peers.as_ref();
         let peers = peers.ok_or_else(|| unreadable("its disk is not on this node"))?;
         let (slice, wanted) = frames_of(range.stripe, range.start..range.start + range.len);
-        let (stripe, first_frame) = (slice.stripe, slice.first_frame);
+        let stripe = slice.stripe;
+        let first_frame = slice.first_frame;
         let slice = Slice {
             stripe,
             first_frame,
@@ -124,7 +125,8 @@ impl Compute {
             return Err(unreadable("its node sent too few bytes"));
         }
         // Hashing a cell takes less time than receiving it did, so it stays on this thread.
-        let (data, hashes) = (&frames.data, &frames.frame_hashes);
+        let data = &frames.data;
+        let hashes = &frames.frame_hashes;
         verify_frames(
             address.blob,
             stripe,

@@ -111,10 +111,8 @@ pub(super) fn read(buffers: &Buffers, path: &Path, offset: u64, len: usize) -> i
         let mut bytes = Vec::with_capacity(len);
         for done in (0..blocks_len).step_by(buffers::HUGE_PAGE_LEN) {
             let part_len = buffer.len().min(blocks_len - done);
-            let (part, at) = (
-                buffer.split_at_mut(part_len).0,
-                offset - skip as u64 + done as u64,
-            );
+            let part = buffer.split_at_mut(part_len).0;
+            let at = offset - skip as u64 + done as u64;
             let read = rustix::io::retry_on_intr(|| rustix::io::pread(&file, &mut *part, at))?;
             let wanted = skip.saturating_sub(done)..part_len.min(skip + len - done);
             let Some(wanted) = part.split_at(read).0.get(wanted) else {

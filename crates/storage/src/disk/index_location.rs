@@ -204,7 +204,8 @@ impl Folder {
 
 /// Copies the index in `from` durably to [`PARTIAL`] in `to`. Without an index, the copy is empty.
 fn copy_index(from: &Path, to: &Path) -> io::Result<()> {
-    let (from, to) = (from.join(INDEX), to.join(PARTIAL));
+    let from = from.join(INDEX);
+    let to = to.join(PARTIAL);
     fs::create_dir_all(&to)?;
     if from.try_exists()? {
         for entry in fs::read_dir(&from)? {

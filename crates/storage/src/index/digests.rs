@@ -80,7 +80,8 @@ impl Index {
     /// # Errors
     /// The index cannot be read.
     pub fn build_digests(&self, group: PlacementGroupId) -> Result<bool, IndexError> {
-        let (start, last) = (Some((BlobId::first_in(group), 0)), BlobId::last_in(group));
+        let start = Some((BlobId::first_in(group), 0));
+        let last = BlobId::last_in(group);
         let end = self.digests.0.lock().get(&group).map(|known| known.end);
         let Some(from) = end.unwrap_or(start) else {
             return Ok(true);
@@ -171,10 +172,12 @@ fn read_terms(
     last: BlobId,
     limit: usize,
 ) -> Result<TermPage, IndexError> {
-    let (mut options, mut end) = (ReadOptions::default(), key::shard(last, u8::MAX));
+    let mut options = ReadOptions::default();
+    let mut end = key::shard(last, u8::MAX);
     end.push(0);
     options.set_iterate_upper_bound(end);
-    let (mut rows, mut page) = (snapshot.raw_iterator_opt(options), TermPage::default());
+    let mut rows = snapshot.raw_iterator_opt(options);
+    let mut page = TermPage::default();
     rows.seek(key::shard(from.0, from.1));
     while let Some((row_key, value)) = rows.item() {
         let id = key::parse_shard(row_key).ok_or(IndexError::Damaged)?;
@@ -206,7 +209,8 @@ mod tests {
     #[test]
     fn digest_follows_changes_on_both_sides_of_a_running_build() {
         let dir = tempfile::tempdir().unwrap();
-        let (index, group) = (Index::open(dir.path()).unwrap(), PlacementGroupId::new(1));
+        let index = Index::open(dir.path()).unwrap();
+        let group = PlacementGroupId::new(1);
         let blob = |time| BlobId::new(group, GroupId::new(1), time, 0);
         let row = |root, removed_at| ShardRow {
             removed_at,

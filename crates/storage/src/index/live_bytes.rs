@@ -33,7 +33,8 @@ impl LiveBytes {
 
     /// Computes the sums from the shards, unless there are more than `limit`. Returns whether a sum was wrong.
     pub(crate) fn recount(&mut self, index: &Index, limit: usize) -> Result<bool, IndexError> {
-        let (mut counted, mut rows) = (Self::default(), 0);
+        let mut counted = Self::default();
+        let mut rows = 0;
         index.scan_shards((BlobId::from_bits(0), 0), &mut |_, _, row| {
             counted.replace(None, Some(&row));
             rows += 1;

@@ -110,7 +110,8 @@ impl Change {
             self.discard_attempt(state, sequence, attempt);
             return Err(conflict);
         };
-        let (blob, shard) = (attempt.blob, attempt.shard);
+        let blob = attempt.blob;
+        let shard = attempt.shard;
         let old = self.shards.get(&(blob, shard)).cloned().flatten();
         if let Some(old) = old.filter(|old| old.removed_at.is_none()) {
             if old.sequence > sequence {

@@ -52,7 +52,8 @@ impl Repair {
         let begun: Vec<_> =
             in_time(stream::iter(beginning).buffered(CONCURRENCY).collect()).await?;
         let mut results: Vec<_> = orders.iter().map(|_| Ok(Rebuilt::default())).collect();
-        let (mut attempts, mut open) = (Vec::new(), Vec::new());
+        let mut attempts = Vec::new();
+        let mut open = Vec::new();
         for (begun, result) in begun.into_iter().zip(&mut results) {
             match begun {
                 Ok(None) => {}
@@ -100,7 +101,9 @@ impl Repair {
         }
         let filling: Vec<_> = attempts.iter_mut().map(fill).collect();
         let mut results: Vec<_> = stream::iter(filling).buffered(CONCURRENCY).collect().await;
-        let (mut writers, mut causes, mut held_len) = (Vec::new(), Vec::new(), 0);
+        let mut writers = Vec::new();
+        let mut causes = Vec::new();
+        let mut held_len = 0;
         let mut resume_at = timer_now();
         for (attempt, result) in attempts.into_iter().zip(&results) {
             resume_at = resume_at.max(attempt.sources.resume_at());
@@ -185,7 +188,8 @@ impl Repair {
 
 /// Sorts the needed cells by their disks, into requests whose replies fit into one message.
 fn plan_reads(attempts: &[Attempt<'_>]) -> Vec<SourceRead> {
-    let (mut open, mut reads) = (BTreeMap::new(), Vec::new());
+    let mut open = BTreeMap::new();
+    let mut reads = Vec::new();
     for (at, Attempt { order, sources, .. }) in attempts.iter().enumerate() {
         for (position, source) in sources.first_choice() {
             let empty = || SourceRead {

@@ -249,7 +249,8 @@ impl<'a> Sources<'a> {
         }
         if matches!(source.place, Place::Remote) {
             // Hashing a cell takes less time than receiving it did, so it stays on this thread.
-            let (blob, shard) = (self.order.blob, source.shard.shard);
+            let blob = self.order.blob;
+            let shard = source.shard.shard;
             verify_frames(blob, stripe, shard, 0, &cell.data, &cell.frame_hashes)
                 .map_err(|_| Failure::DamagedCell)?;
         }
@@ -284,7 +285,8 @@ impl<'a> Sources<'a> {
             let reason = format!("disk {} is not on this node", source.disk);
             return Err(Failure::Unreachable(reason));
         };
-        let (blob, share_percent) = (self.order.blob, self.repair.share_for(self.order));
+        let blob = self.order.blob;
+        let share_percent = self.repair.share_for(self.order);
         let reading = peers.read_source_cell(blob, source, stripe, share_percent);
         reading.await.map_err(|error| match error.kind {
             ShardErrorKind::Damaged => Failure::DamagedCell,
@@ -302,7 +304,8 @@ impl<'a> Sources<'a> {
         stripe: u32,
         cells: Vec<Option<Bytes>>,
     ) -> Result<(Bytes, Bytes), RebuildError> {
-        let (blob, shard) = (self.order.blob, self.order.target.shard);
+        let blob = self.order.blob;
+        let shard = self.order.target.shard;
         let profile = self.order.profile.expect("`is_decodable` needs a profile");
         let index = self.order.cell_of(shard).expect("checked on arrival");
         let decoding = threads::spawn_blocking(move || {

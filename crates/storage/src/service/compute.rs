@@ -139,7 +139,8 @@ impl ComputeService {
             ));
         }
         let shard = required(request.shard)?;
-        let (disk, shard) = (self.disks.shards(&shard.disk)?, address(&shard)?);
+        let disk = self.disks.shards(&shard.disk)?;
+        let shard = address(&shard)?;
         let pieces = request.pieces.into_iter().enumerate();
         let pieces = pieces.map(|(index, piece)| self.array_piece(index, piece, key));
         let pieces = pieces.collect::<Result<_, Status>>()?;
@@ -304,7 +305,8 @@ fn decryption(
 }
 
 fn package_run(message: &proto::PackageRun) -> Option<PackageRun> {
-    let (part, index) = (message.part.try_into().ok()?, message.first);
+    let part = message.part.try_into().ok()?;
+    let index = message.first;
     let run = PackageRun {
         first: PackageId { part, index },
         stored_len: message.stored_len,

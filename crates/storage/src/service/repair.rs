@@ -90,7 +90,8 @@ impl proto::repair_server::Repair for RepairService {
             ));
         }
         let tasks = self.disks.storage.tasks();
-        let (repair, read_tasks) = (Arc::clone(&self.repair), tasks.clone());
+        let repair = Arc::clone(&self.repair);
+        let read_tasks = tasks.clone();
         let work = async move {
             let results = repair
                 .rebuild_batch(&disk, &orders, sources, &read_tasks)
@@ -150,7 +151,8 @@ impl RepairService {
         own_shard: Option<u8>,
     ) -> Result<Response<ResponseStream<proto::DropPlacementGroupResponse>>, Status> {
         let shards = self.disks.shards(disk)?;
-        let (group, epoch) = (PlacementGroupId::new(group), Epoch::new(epoch));
+        let group = PlacementGroupId::new(group);
+        let epoch = Epoch::new(epoch);
         let tasks = self.disks.storage.tasks();
         let step_tasks = tasks.clone();
         let work = async move {
@@ -238,7 +240,8 @@ impl StorageService {
         request: proto::ReadSourceCellRequest,
     ) -> Result<proto::ReadSourceCellResponse, Status> {
         let message = required(request.source)?;
-        let (shards, source) = (self.shards(&message.disk)?, rooted_shard(&message)?);
+        let shards = self.shards(&message.disk)?;
+        let source = rooted_shard(&message)?;
         let blob = blob(&request.blob)?;
         let share_percent = share(request.share_percent)?;
         let reading = shards.read_source(blob, source.shard, source.root, request.stripe);
@@ -256,7 +259,8 @@ impl StorageService {
         &self,
         request: &proto::ReadSourceCellsRequest,
     ) -> Result<Response<ResponseStream<proto::ReadSourceCellsResponse>>, Status> {
-        let (shards, share_percent) = (self.shards(&request.disk)?, share(request.share_percent)?);
+        let shards = self.shards(&request.disk)?;
+        let share_percent = share(request.share_percent)?;
         let cells = request.cells.iter().map(requested_cell);
         let cells: Vec<RequestedCell> = cells.collect::<Result<_, _>>()?;
         if !(1..=BATCH_SHARDS_MAX).contains(&cells.len())
@@ -305,7 +309,8 @@ fn outcome_message(result: Result<Rebuilt, RebuildError>) -> proto::ShardOutcome
     match result.map_err(Status::from) {
         Ok(rebuilt) => outcome.result = Some(rebuilt_message(rebuilt)),
         Err(status) => {
-            (outcome.code, outcome.reason) = (status.code().into(), status.message().into());
+            outcome.code = status.code().into();
+            outcome.reason = status.message().into();
         }
     }
     outcome

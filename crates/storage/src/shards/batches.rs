@@ -118,7 +118,8 @@ impl Shards {
             root: cell.root,
             stripe: 0,
         });
-        let (cells, started) = (cells.collect(), timer_now());
+        let cells = cells.collect();
+        let started = timer_now();
         let reading = self.paced(share_percent, self.read_sources(cells));
         let Ok((results, pause)) = timeout(REQUEST_TIMEOUT, reading).await else {
             return;
@@ -147,7 +148,8 @@ impl Shards {
 fn take_sweep(waiting: &mut VecDeque<BatchRead>) -> Vec<BatchRead> {
     waiting.retain(|read| !read.reply.is_closed());
     let share_percent = waiting.front().map(|read| read.share_percent);
-    let (mut count, mut len) = (0, 0);
+    let mut count = 0;
+    let mut len = 0;
     let fitting = waiting.iter().take_while(|read| {
         let is_first = count == 0;
         count += read.cells.len();

@@ -263,7 +263,9 @@ fn unused_rows(
 /// Returns how many of `rows` fit into one round. This is at least one, even if the first row exceeds
 /// `ROUND_CELLS`.
 fn round_len(rows: &[GarbageRow]) -> usize {
-    let (mut cells, mut places, mut place) = (0, 0, None::<RecordRun>);
+    let mut cells = 0;
+    let mut places = 0;
+    let mut place = None::<RecordRun>;
     let fitting = rows.iter().take_while(|row| {
         cells += row.cells.len();
         if let Some(first) = row.cells.first().map(|cell| RecordRun::from(*cell))
@@ -271,7 +273,8 @@ fn round_len(rows: &[GarbageRow]) -> usize {
                 .as_mut()
                 .is_some_and(|place| place.join(first, GAP_LEN_MAX))
         {
-            (places, place) = (places + 1, Some(first));
+            places = places + 1;
+            place = Some(first);
         }
         cells <= ROUND_CELLS && places <= ROUND_PLACES
     });

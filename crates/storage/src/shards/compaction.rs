@@ -117,7 +117,8 @@ impl Shards {
             }
         };
         loop {
-            let (core, share) = (Arc::clone(&self.core), share());
+            let core = Arc::clone(&self.core);
+            let share = share();
             let collecting = self.threads.run(move || {
                 let operation = core.begin_background();
                 collector::collect(&core).map(|round| (round, operation.finish(share)))

@@ -171,7 +171,8 @@ impl DamagedCells {
 pub(super) fn forget_superseded(core: &Core) -> Vec<(BlobId, u8)> {
     let mut writes: Vec<CellId> = core.damaged.cells().iter().copied().collect();
     writes.dedup_by_key(|cell| cell.sequence);
-    let (mut live, mut superseded) = (Vec::new(), BTreeSet::new());
+    let mut live = Vec::new();
+    let mut superseded = BTreeSet::new();
     for cell in writes {
         match core.ledger.index().shard(cell.blob, cell.shard) {
             Ok(Some(row)) if row.sequence == cell.sequence => {

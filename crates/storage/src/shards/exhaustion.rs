@@ -27,7 +27,8 @@ impl Shards {
             Err(WriteError::Full) => {}
             removed => return removed,
         }
-        let (core, erased) = (Arc::clone(&self.core), blobs.clone());
+        let core = Arc::clone(&self.core);
+        let erased = blobs.clone();
         let erasure = self.threads.run(move || erase(&core, &erased)).await;
         erasure.map_err(OutOfService::from)??;
         self.remove(blobs).await

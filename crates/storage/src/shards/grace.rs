@@ -47,7 +47,8 @@ impl WriteSamples {
 impl Core {
     /// Takes a sample of the written bytes if one is due. Call it about once per second.
     pub(super) fn sample_writes(&self) {
-        let (now, mut samples) = (self.monotonic(), self.write_samples.lock());
+        let now = self.monotonic();
+        let mut samples = self.write_samples.lock();
         if now >= samples.newer_at + SAMPLE_INTERVAL_MS {
             *samples = Samples {
                 older_bytes: samples.newer_bytes,
@@ -70,7 +71,8 @@ impl Core {
     /// Returns how long removed shards currently stay readable, in milliseconds. The time is short if the writes
     /// of the last 3 to 6 seconds would not fit a second time.
     pub(super) fn grace_ms(&self) -> u64 {
-        let (space, grace) = (self.last_space(), self.affordable_grace_ms());
+        let space = self.last_space();
+        let grace = self.affordable_grace_ms();
         let older_bytes = self.write_samples.lock().older_bytes;
         let recent_bytes = self.metrics.written_bytes.get().saturating_sub(older_bytes);
         if space.available_bytes.saturating_sub(self.reserve_bytes()) < recent_bytes {

@@ -58,7 +58,8 @@ impl Shards {
     /// Returns the health of the disk with its reason. It is never `Slow`, which takes a comparison with
     /// other disks. Does not block.
     pub fn health(&self) -> (DiskHealth, String) {
-        let (core, faults) = (&self.core, &self.core.faults);
+        let core = &self.core;
+        let faults = &self.core.faults;
         if let Some(outage) = faults.outage.get() {
             return outage.clone();
         }

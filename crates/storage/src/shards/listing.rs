@@ -119,7 +119,8 @@ impl Core {
         damaged: &[(BlobId, u8)],
     ) -> Result<Vec<Option<ShardDigest>>, OutOfService> {
         let failed = |error| self.take_out_of_service("list shards", &error);
-        let (index, deadline) = (self.ledger.index(), timer_now() + DIGEST_TIMEOUT);
+        let index = self.ledger.index();
+        let deadline = timer_now() + DIGEST_TIMEOUT;
         for selection in selections {
             let group = selection.recent_from.placement_group();
             while !index.build_digests(group).map_err(failed)? {
@@ -129,7 +130,8 @@ impl Core {
             }
         }
         let is_late = || timer_now() > deadline + DIGEST_TIMEOUT;
-        let (mut digests, mut listed) = (Vec::new(), 0);
+        let mut digests = Vec::new();
+        let mut listed = 0;
         for selection in selections {
             let bounds = selection.recent_from.group_bounds();
             let is_damaged = self.losses.exist()

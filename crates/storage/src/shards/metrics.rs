@@ -84,7 +84,8 @@ impl DiskMetrics {
 
 /// Removes the gauges of a disk that no longer belongs to the node, so that they raise no alarms.
 pub(crate) fn remove_disk_gauges(metrics: &Metrics, disk: DiskId, node_name: &str, path: &Path) {
-    let (id, path) = (disk.to_string(), path.display().to_string());
+    let id = disk.to_string();
+    let path = path.display().to_string();
     let disk = ("disk", id.as_str());
     let names = [disk, ("node", node_name), ("path", &path)];
     metrics.remove_gauge("cairn_disk_info", &names);

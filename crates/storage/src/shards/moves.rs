@@ -57,7 +57,8 @@ impl Shards {
         let mut shard_count = 0;
         while let Some(first) = next {
             // A step has a task of its own. If it were cancelled, its queued removal could follow a fence.
-            let (shards, (reply, result)) = (Arc::clone(self), oneshot::channel());
+            let shards = Arc::clone(self);
+            let (reply, result) = oneshot::channel();
             tasks.spawn_until_done("drop placement group", async move {
                 // Sending fails if the caller was cancelled.
                 drop(reply.send(shards.drop_from(first, epoch, own_shard).await));
@@ -166,7 +167,8 @@ fn read_step(
         let writer = epoch;
         return Err(WriteConflict::StaleEpoch { writer, known }.into());
     }
-    let (mut rows, mut next) = (Vec::<StepRow>::new(), None);
+    let mut rows = Vec::<StepRow>::new();
+    let mut next = None;
     let index = core.ledger.index();
     let visited = index.visit_shards(first, 0, |blob, _, row| {
         if blob.placement_group() != group {

@@ -140,12 +140,15 @@ impl Core {
         operation: impl Fn() -> io::Result<()>,
     ) -> io::Result<(Duration, Duration)> {
         let start = self.clock.monotonic();
-        let (mut done, mut elapsed, mut shortest) = (0, Duration::ZERO, Duration::MAX);
+        let mut done = 0;
+        let mut elapsed = Duration::ZERO;
+        let mut shortest = Duration::MAX;
         while done < count && elapsed < SERIES_TIMEOUT {
             operation()?;
             done += 1;
             let time = self.clock.monotonic().saturating_sub(start + elapsed);
-            (elapsed, shortest) = (elapsed + time, shortest.min(time));
+            elapsed = elapsed + time;
+            shortest = shortest.min(time);
         }
         Ok((elapsed / done, shortest))
     }

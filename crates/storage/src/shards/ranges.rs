@@ -65,9 +65,12 @@ impl Shards {
         first: usize,
     ) -> Vec<Result<RangeBytes, ReadError>> {
         self.record_client_use();
-        let (core, located, ranges) = (Arc::clone(&self.core), located.clone(), Arc::clone(ranges));
+        let core = Arc::clone(&self.core);
+        let located = located.clone();
+        let ranges = Arc::clone(ranges);
         let job = move || {
-            let (mut results, mut len) = (Vec::new(), 0);
+            let mut results = Vec::new();
+            let mut len = 0;
             for range in ranges.iter().skip(first) {
                 let result = read_range(&core, &located, *range);
                 len += result.as_ref().map_or(range.len, |bytes| bytes.read_len);
@@ -102,7 +105,8 @@ fn read_range(
     range: CellRange,
 ) -> Result<RangeBytes, ReadError> {
     let mut bytes = RangeBytes::default();
-    let (mut start, end) = (range.start, range.start + range.len);
+    let mut start = range.start;
+    let end = range.start + range.len;
     while start < end {
         if start > range.start {
             LowPriorityPool::give_way();
@@ -122,7 +126,8 @@ fn read_range(
 
 /// Returns the frames that contain these bytes of a cell, and the position of the bytes in them.
 pub(crate) fn frames_of(stripe: u32, bytes: Range<usize>) -> (CellSlice, Range<usize>) {
-    let (first, end) = (bytes.start / FRAME_LEN, bytes.end.div_ceil(FRAME_LEN));
+    let first = bytes.start / FRAME_LEN;
+    let end = bytes.end.div_ceil(FRAME_LEN);
     let count = |frames: usize| u32::try_from(frames).expect("a cell has at most 16 frames");
     let slice = CellSlice {
         stripe,

@@ -124,7 +124,9 @@ impl CellSlice {
 
 impl CellFrames {
     fn match_hashes(&self, cell: CellId) -> bool {
-        let (first, data, hashes) = (self.first_frame, &self.data, &self.hashes);
+        let first = self.first_frame;
+        let data = &self.data;
+        let hashes = &self.hashes;
         verify_frames(cell.blob, cell.stripe, cell.shard, first, data, hashes).is_ok()
     }
 }
@@ -391,7 +393,8 @@ impl DataRange {
         located: &LocatedShard,
         location: CellLocation,
     ) -> io::Result<Result<CellFrames, Cause>> {
-        let (disk, segment) = (&core.disk, location.segment);
+        let disk = &core.disk;
+        let segment = location.segment;
         let fetch = |offset, len| {
             let bytes = match finder {
                 Finder::Scrub => return disk.read_medium(segment, offset, len),

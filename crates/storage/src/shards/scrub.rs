@@ -123,13 +123,15 @@ impl Shards {
     pub async fn scrub(&self, settings: ScrubSettings) -> Result<Duration, OutOfService> {
         let core = Arc::clone(&self.core);
         let live_bytes = core.ledger.totals().live_bytes;
-        let (start, now) = (core.clock.monotonic(), core.now());
+        let start = core.clock.monotonic();
+        let now = core.now();
         let has_just_opened =
             millis(start) < core.opened_at + millis(START_GRACE.min(settings.period));
         let (position, is_save_due) = {
             let mut state = core.scrub.lock();
             if state.record.begin_if_due(settings, now) {
-                (state.plan, state.planned_sequence) = (None, None);
+                state.plan = None;
+                state.planned_sequence = None;
             }
             let record = &state.record;
             let is_overdue = record.is_overdue(settings.period, now);
@@ -196,10 +198,8 @@ fn advance(
     core.metrics.scrubbed_bytes.inc_by(step.verified_bytes);
     let record = {
         let mut state = core.scrub.lock();
-        let (len, time) = (
-            state.recent.0 + step.verified_bytes,
-            state.recent.1 + operation.elapsed(),
-        );
+        let len = state.recent.0 + step.verified_bytes;
+        let time = state.recent.1 + operation.elapsed();
         state.recent = if len > RATE_LEN_MAX {
             (len / 2, time / 2)
         } else {
@@ -215,7 +215,8 @@ fn advance(
         state.record
     };
     if step.next.is_none() {
-        let (bytes, damaged_cells) = (record.verified_bytes, record.damaged_cells);
+        let bytes = record.verified_bytes;
+        let damaged_cells = record.damaged_cells;
         tracing::info!(disk = %core.label.disk, bytes, damaged_cells, "finished a pass of the scrub");
         save(core);
     }

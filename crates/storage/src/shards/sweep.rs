@@ -34,7 +34,8 @@ impl Shards {
     /// Reads and verifies whole cells in the order of the disk. Returns one result for each, in the order of
     /// `cells`. The caller limits their total length, because all are in memory at once.
     pub async fn read_sources(&self, cells: Vec<SourceCell>) -> Vec<Result<CellFrames, ReadError>> {
-        let (core, count) = (Arc::clone(&self.core), cells.len());
+        let core = Arc::clone(&self.core);
+        let count = cells.len();
         let results = self.threads.run(move || read_sources(&core, &cells)).await;
         results.unwrap_or_else(|closed| vec![Err(closed.into()); count])
     }
@@ -50,7 +51,9 @@ pub(super) fn read_joined<'a>(
     gap_len: u64,
     read: &'a dyn Fn(u32, u64, usize) -> io::Result<Vec<u8>>,
 ) -> impl Iterator<Item = Bytes> + 'a {
-    let (mut bytes, mut start, mut read_count) = (Bytes::new(), 0, 0);
+    let mut bytes = Bytes::new();
+    let mut start = 0;
+    let mut read_count = 0;
     let to_usize = |len: u64| usize::try_from(len).expect("a few MiB");
     ranges.iter().enumerate().map(move |(index, range)| {
         if index == read_count {

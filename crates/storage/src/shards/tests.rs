@@ -29,7 +29,8 @@ async fn busy_disk_is_in_service_and_hanging_disk_is_not() {
     let shards = open(dir.path());
     let status = shards.status().await.unwrap();
     // Block all threads, and queue one more job.
-    let (mut gates, mut jobs) = (Vec::new(), Vec::new());
+    let mut gates = Vec::new();
+    let mut jobs = Vec::new();
     for _ in 0..=crate::resources::THREADS_MIN {
         let (gate, closed) = std::sync::mpsc::channel::<()>();
         gates.push(gate);
@@ -100,7 +101,8 @@ async fn disk_stays_readable_while_index_has_no_space_and_then_resumes() {
 async fn misplaced_shard_is_freed_and_its_sibling_survives_the_loss_of_the_index() {
     let dir = tempfile::tempdir().unwrap();
     let shards = open(dir.path());
-    let (blob, cell) = (BlobId::from_bits(7), Bytes::from_static(b"bytes"));
+    let blob = BlobId::from_bits(7);
+    let cell = Bytes::from_static(b"bytes");
     for number in [0, 1] {
         let mut writer = shards.begin(blob, number, Epoch::new(1)).unwrap();
         let hashes = frame_hashes(blob, 0, number, &cell);
@@ -127,7 +129,8 @@ async fn misplaced_shard_is_freed_and_its_sibling_survives_the_loss_of_the_index
 async fn aborted_cells_that_a_stalled_index_does_not_cover_are_not_settled() {
     let dir = tempfile::tempdir().unwrap();
     let shards = open(dir.path());
-    let (blob, cell) = (BlobId::from_bits(7), Bytes::from_static(b"bytes"));
+    let blob = BlobId::from_bits(7);
+    let cell = Bytes::from_static(b"bytes");
     let mut writer = shards.begin(blob, 0, Epoch::new(1)).unwrap();
     let hashes = frame_hashes(blob, 0, 0, &cell);
     writer.write_cell(0, cell, hashes).await.unwrap();
@@ -160,7 +163,8 @@ async fn aborted_cells_that_a_stalled_index_does_not_cover_are_not_settled() {
 async fn cell_is_located_and_read_in_one_job() {
     let dir = tempfile::tempdir().unwrap();
     let shards = open(dir.path());
-    let (blob, cell) = (BlobId::from_bits(7), Bytes::from_static(b"bytes"));
+    let blob = BlobId::from_bits(7);
+    let cell = Bytes::from_static(b"bytes");
     let read =
         |stripe| shards.locate_and_read(blob, 0, CellSlice::whole(stripe), FrameCheck::Hashes);
     assert_eq!(read(0).await, Err(ReadError::Missing));
@@ -180,14 +184,16 @@ async fn cell_is_located_and_read_in_one_job() {
 async fn reader_of_tags_gets_unverified_frames_until_the_cell_is_listed_as_damaged() {
     let dir = tempfile::tempdir().unwrap();
     let shards = open(dir.path());
-    let (blob, cell) = (BlobId::from_bits(7), Bytes::from_static(b"bytes"));
+    let blob = BlobId::from_bits(7);
+    let cell = Bytes::from_static(b"bytes");
     let mut writer = shards.begin(blob, 0, Epoch::new(1)).unwrap();
     let hashes = frame_hashes(blob, 0, 0, &cell);
     let data_start = (crate::record::HEADER_LEN + hashes.len()) as u64;
     writer.write_cell(0, cell, hashes).await.unwrap();
     writer.finish().await.unwrap();
     let location = shards.locate(blob, 0).await.unwrap().location(0).unwrap();
-    let (disk, offset) = (&shards.core.disk, u64::from(location.offset) + data_start);
+    let disk = &shards.core.disk;
+    let offset = u64::from(location.offset) + data_start;
     disk.write(location.segment, offset, &[b"B"]).unwrap();
 
     let read = |check| shards.locate_and_read(blob, 0, CellSlice::whole(0), check);

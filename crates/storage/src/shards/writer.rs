@@ -549,7 +549,8 @@ impl WriterThread {
             });
         }
         let open = self.open.as_ref().expect("opened above");
-        let (segment, end) = (open.segment, open.end);
+        let segment = open.segment;
+        let end = open.end;
         if end + len > open.allocated_to {
             if usable_bytes < len {
                 return Err(WriteError::Full);

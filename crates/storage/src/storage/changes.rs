@@ -132,7 +132,8 @@ impl Storage {
                 slot.release_if_failed();
                 wait_until_closed(&slot).await?;
             }
-            let (storage, directory) = (self.clone(), path.to_owned());
+            let storage = self.clone();
+            let directory = path.to_owned();
             let open = move || storage.open_directory(&directory, replaces.is_some());
             let opened = threads::spawn_blocking(open).await;
             opened.map_err(|_| AddError::Busy(path.to_owned()))??
@@ -175,7 +176,8 @@ impl Storage {
         if let Some(disk) = self.check_slots(path, replaces).await? {
             return Ok(Some(disk));
         }
-        let (opener, directory) = (self.disks.opener.clone(), path.to_owned());
+        let opener = self.disks.opener.clone();
+        let directory = path.to_owned();
         let check = move || {
             let existing = check_place(&directory, replaces.is_some())?;
             opener.check_directory(&directory)?;
@@ -218,7 +220,8 @@ impl Storage {
         if let Some(other) = self.slot(disk).filter(|other| other.path != path) {
             other.release_if_failed();
             if other.has_open_files() || other.is_opening() {
-                let (path, original) = (path.to_owned(), other.path.clone());
+                let path = path.to_owned();
+                let original = other.path.clone();
                 return Err(OpenError::Copy { path, original }.into());
             }
             // The disk is now mounted at another directory.

@@ -143,7 +143,8 @@ impl DiskOpener {
 
     /// Opens disks whose labels arrive after the label timeout.
     fn open_late_disks(&self, slots: &Arc<DiskSlots>, mut answers: Receiver<LabelResult>) {
-        let (opener, slots) = (self.clone(), Arc::clone(slots));
+        let opener = self.clone();
+        let slots = Arc::clone(slots);
         start_thread(move || {
             while let Some((index, answer)) = threads::wait(answers.recv()) {
                 let disk = answer.and_then(|disk| {
@@ -169,7 +170,8 @@ impl DiskOpener {
         index: usize,
         disk: LabelledDisk,
     ) -> Option<JoinHandle<()>> {
-        let (opener, slots) = (self.clone(), Arc::clone(slots));
+        let opener = self.clone();
+        let slots = Arc::clone(slots);
         start_thread(move || {
             let slot = slots.get(index).expect("`index` is an index of `disks`");
             opener.open(slot, disk);
@@ -180,7 +182,8 @@ impl DiskOpener {
     pub(super) fn open(&self, slot: &DiskSlot, disk: LabelledDisk) {
         let label = disk.label;
         let path = slot.path.display();
-        let (id, directory) = (label.disk.to_string(), path.to_string());
+        let id = label.disk.to_string();
+        let directory = path.to_string();
         let names = [
             ("disk", id.as_str()),
             ("node", &self.config.node_name),
@@ -198,7 +201,8 @@ impl DiskOpener {
             if !self.config.subdirectory.is_empty() {
                 epochs::discard_if_damaged(&*disk.disk)?;
             }
-            let (grace, clock) = (self.config.read_grace, Arc::clone(&self.clock));
+            let grace = self.config.read_grace;
+            let clock = Arc::clone(&self.clock);
             Shards::open_with(
                 disk.disk,
                 label,

@@ -358,7 +358,8 @@ async fn space_between_large_shards_is_freed_without_holes() {
     store.collect_all().await;
     compact_all(&store).await;
     store.collect_all().await;
-    let (used, live) = (allocated(&disk), kept.len() as u64 * 300_000);
+    let used = allocated(&disk);
+    let live = kept.len() as u64 * 300_000;
     assert!(used < live * 5 / 4, "{used} bytes for {live}");
     check_live(&store, &kept).await;
 }

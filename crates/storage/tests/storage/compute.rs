@@ -46,8 +46,9 @@ impl Cluster {
     }
 
     async fn with_shards(shard_of: impl Fn(u8) -> TestShard) -> Self {
-        let (directory, tasks, metrics) =
-            (tempfile::tempdir().unwrap(), Tasks::new(), Metrics::new());
+        let directory = tempfile::tempdir().unwrap();
+        let tasks = Tasks::new();
+        let metrics = Metrics::new();
         let open = |node: u64| {
             open(
                 vec![directory.path().join(node.to_string())],
@@ -225,7 +226,8 @@ fn pieces() -> [(u64, CellRange); 3] {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_reduces_intact_pieces_and_skips_and_counts_damaged_ones() {
     let cluster = Cluster::start().await;
-    let (reduction, pieces) = (sum(Some(vec![100_000]), None), pieces());
+    let reduction = sum(Some(vec![100_000]), None);
+    let pieces = pieces();
     let expected = |pieces: &[(u64, CellRange)]| {
         let mut reducer = Reducer::new(&reduction);
         for (offset, range) in pieces {
@@ -318,7 +320,8 @@ async fn refusals_and_old_releases_leave_the_disk_healthy() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn call_that_waits_for_the_processor_stays_alive_blocks_no_read_and_can_be_cancelled() {
     let cluster = Cluster::start().await;
-    let (reduction, pieces) = (sum(Some(vec![100_000]), None), pieces());
+    let reduction = sum(Some(vec![100_000]), None);
+    let pieces = pieces();
     let (release, released) = std::sync::mpsc::channel::<()>();
     // A starved pool starts a second thread, which must be occupied too.
     let (release_second, second_released) = std::sync::mpsc::channel::<()>();
@@ -365,7 +368,8 @@ async fn wait_until(holds: impl Fn() -> bool) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_decodes_with_the_cells_of_a_peer_and_gives_up_without_them() {
     let cluster = Cluster::start().await;
-    let (own, other) = (range(1, 3, 500_001), range(0, 9, 70_007));
+    let own = range(1, 3, 500_001);
+    let other = range(0, 9, 70_007);
     let stored = [cluster.bytes(0, own), cluster.bytes(1, other)].concat();
     let mut decoding = Decoding {
         reduction: sum(None, None),

@@ -89,7 +89,8 @@ async fn small_shards_are_read_with_one_seek_and_scrubbed_at_over_half_of_the_sh
 
         disk.drive(store.clock.clone());
         let time = scrub(&store).await;
-        let (cost, progress) = (disk.take_cost(), store.shards.scrub_progress());
+        let cost = disk.take_cost();
+        let progress = store.shards.scrub_progress();
         assert_eq!(
             [cost.bytes, progress.verified_bytes],
             [live_bytes(&store).await; 2]
@@ -143,7 +144,8 @@ async fn scattered_sources_are_read_in_one_sweep() {
     }
     assert_eq!(disk.take_cost().seeks, 1);
 
-    (cells[0].root, cells[1].stripe) = ([0; 16], 1);
+    cells[0].root = [0; 16];
+    cells[1].stripe = 1;
     disk.flip(1, 500, 0);
     let results = store.shards.read_sources(cells).await.into_iter();
     let errors: Vec<_> = results.filter_map(Result::err).collect();
@@ -201,7 +203,8 @@ async fn scrub_waits_for_the_time_that_deletion_has_taken_from_clients() {
 
 #[tokio::test]
 async fn restarts_read_no_segment_and_checks_do_not_visit_all() {
-    let ((_home, disk), segment_len_bytes) = (new_disk(), 2048);
+    let (_home, disk) = new_disk();
+    let segment_len_bytes = 2048;
     let label = Label {
         segment_len_bytes,
         ..label()
@@ -268,7 +271,8 @@ async fn large_index_is_scrubbed_in_parts_and_read_at_opening_only_after_foreign
     fill(&store, COUNT, 10).await;
     disk.take_cost();
     scrub(&store).await;
-    let (cost, total) = (disk.take_cost(), u64::from(COUNT) * RECORD_LEN);
+    let cost = disk.take_cost();
+    let total = u64::from(COUNT) * RECORD_LEN;
     assert_eq!((cost.seeks, cost.bytes), (1, total));
     store.close();
 

@@ -408,7 +408,8 @@ async fn finished_write_becomes_a_shard_even_if_its_caller_is_cancelled() {
         .collect();
     for shard in &shards {
         let mut writer = store.shards.begin(shard.blob, 0, Epoch::new(1)).unwrap();
-        let (cell, hashes) = (shard.cells[0].clone(), shard.hashes(0));
+        let cell = shard.cells[0].clone();
+        let hashes = shard.hashes(0);
         writer.write_cell(0, cell, hashes).await.unwrap();
         let finishing = writer.finish();
         // The first poll queues the last cell; then the future is dropped.
@@ -655,7 +656,8 @@ async fn disk_with_100_000_shards_opens_without_reading_their_records() {
         futures::future::join_all(writes).await;
     }
     store.close();
-    let (disk, clock) = (SpaciousDisk::open(dir.path()), SystemClock::shared());
+    let disk = SpaciousDisk::open(dir.path());
+    let clock = SystemClock::shared();
     let (shards, report) = Shards::open(disk, label(), GRACE, clock, &Metrics::new()).unwrap();
     assert!(
         !report.rebuilt && !report.recounted && report.records < 1000,
@@ -689,7 +691,8 @@ async fn removal_with_more_tombstones_than_fit_into_a_segment_ends() {
 
 #[tokio::test]
 async fn shards_written_after_a_kill_are_not_hidden_by_the_freed_cells_of_an_aborted_write() {
-    let (dir, killed) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let killed = tempfile::tempdir().unwrap();
     let store = Store::open_dir(dir.path());
     let syncs = || {
         let metrics = store.metrics.render();

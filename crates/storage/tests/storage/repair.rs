@@ -111,12 +111,15 @@ impl Cluster {
 
     /// Starts nodes that lack the calls with these names, like those of an earlier release.
     fn start_without(unknown_calls: &'static [&'static str]) -> Self {
-        let (directory, tasks) = (tempfile::tempdir().unwrap(), Tasks::new());
+        let directory = tempfile::tempdir().unwrap();
+        let tasks = Tasks::new();
         let metrics = Metrics::new();
         let open = |node: u64| {
             let paths = [2 * node, 2 * node + 1].map(|at| directory.path().join(at.to_string()));
-            let (config, clock) = (StorageConfig::new(paths.to_vec()), SystemClock::shared());
-            let (node, cluster) = (NodeId::new(node), ClusterId::new(1));
+            let config = StorageConfig::new(paths.to_vec());
+            let clock = SystemClock::shared();
+            let node = NodeId::new(node);
+            let cluster = ClusterId::new(1);
             Storage::open(&config, node, cluster, clock, &tasks, &metrics).unwrap()
         };
         let nodes: Vec<Storage> = (0..4).map(open).collect();
@@ -210,7 +213,8 @@ impl Cluster {
 
     async fn list(&self, disk: u8) -> Vec<ShardSummary> {
         let listing = self.client.list_blobs(self.disk(disk), None, None);
-        let (mut pages, mut shards) = (listing.await.unwrap(), Vec::new());
+        let mut pages = listing.await.unwrap();
+        let mut shards = Vec::new();
         while let Some(page) = pages.next().await.unwrap() {
             shards.extend(page);
         }
@@ -223,7 +227,8 @@ impl Cluster {
         let directory = self.directory.path().join(shard.shard.to_string());
         for path in files(&directory.join("segments")) {
             let file = std::fs::File::options().read(true).write(true).open(path);
-            let (file, mut head) = (file.unwrap(), vec![0; 64 * 1024]);
+            let file = file.unwrap();
+            let mut head = vec![0; 64 * 1024];
             rustix::io::pread(&file, &mut head, 0).unwrap();
             if let Some(at) = head.windows(start.len()).position(|bytes| bytes == start) {
                 rustix::io::pwrite(&file, &[head[at] ^ 1], at as u64).unwrap();
@@ -419,7 +424,8 @@ async fn uncommitted_shard_is_copied_but_replaces_no_other() {
     cluster.write(2, &other, 1).await;
     let summary = cluster.list(0).await.remove(0);
     for (disk, expected) in [(1, &shard), (SPARE, &shard), (2, &other)] {
-        let (to, from) = (cluster.disk(disk), cluster.disk(0));
+        let to = cluster.disk(disk);
+        let from = cluster.disk(0);
         let copying = cluster.client.copy_shard(to, Epoch::new(2), from, &summary);
         copying.await.unwrap();
         cluster.assert_holds(disk, expected).await;
@@ -431,14 +437,13 @@ async fn uncommitted_shard_is_copied_but_replaces_no_other() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn drop_spares_other_groups_and_later_epochs_and_is_refused_after_a_later_fence() {
     let cluster = Cluster::start();
-    let (client, disk) = (&cluster.client, cluster.disk(0));
+    let client = &cluster.client;
+    let disk = cluster.disk(0);
     let coded = Coded::new(blob(1), "1+0", 2);
     cluster.store(&coded, &[]).await;
     let foreign = BlobId::new(PlacementGroupId::new(2), GroupId::new(1), 1_000, 1);
-    let (foreign, later) = (
-        TestShard::new(foreign, 0, &[64]),
-        TestShard::new(blob(2), 0, &[64]),
-    );
+    let foreign = TestShard::new(foreign, 0, &[64]);
+    let later = TestShard::new(blob(2), 0, &[64]);
     cluster.write(0, &foreign, 1).await;
     cluster.write(0, &later, 4).await;
     let drop_at = |epoch| client.drop_placement_group(disk, GROUP, Epoch::new(epoch));
@@ -464,7 +469,8 @@ async fn drop_spares_other_groups_and_later_epochs_and_is_refused_after_a_later_
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn member_drops_only_older_shards_of_other_places_and_not_after_a_later_fence() {
     let cluster = Cluster::start();
-    let (client, disk) = (&cluster.client, cluster.disk(0));
+    let client = &cluster.client;
+    let disk = cluster.disk(0);
     let [misplaced, own, later] = [0, 1, 2].map(|shard| TestShard::new(blob(1), shard, &[64]));
     for (shard, epoch) in [(&misplaced, 1), (&own, 2), (&later, 4)] {
         cluster.write(0, shard, epoch).await;
@@ -529,7 +535,8 @@ async fn concurrent_small_rebuilds_share_syncs() {
     join_all(blobs.iter().map(|coded| cluster.store(coded, &[1]))).await;
     let rebuilt = join_all(blobs.iter().map(|coded| cluster.rebuild(coded, 1))).await;
     assert!(rebuilt.iter().all(Result::is_ok));
-    let (name, disk) = ("cairn_disk_syncs_total", cluster.disk(1).to_string());
+    let name = "cairn_disk_syncs_total";
+    let disk = cluster.disk(1).to_string();
     let syncs = cluster.metrics.counter(name, &[("disk", &disk)]);
     assert!((1..200).contains(&syncs.get()), "{}", syncs.get());
     cluster.stop().await;

@@ -131,10 +131,8 @@ impl Connection for Amqp {
                 }
             };
             // Each new connection would be blocked too, and the broker would not notice its end.
-            let (reason, blocked) = (
-                format!("the broker blocks publishers: {}", alarm.escape_debug()),
-                Arc::clone(publisher),
-            );
+            let reason = format!("the broker blocks publishers: {}", alarm.escape_debug());
+            let blocked = Arc::clone(publisher);
             self.pause = Some(Pause::new(reason.clone(), async move {
                 while blocked.is_blocked() {
                     tokio::time::sleep(BLOCKED_INTERVAL).await;
@@ -165,7 +163,8 @@ impl Publisher {
             .with_delivery_mode(PERSISTENT);
         let mut confirmations = Vec::with_capacity(batch.len());
         for message in batch {
-            let (exchange, key) = (self.exchange.clone(), self.routing_key.clone());
+            let exchange = self.exchange.clone();
+            let key = self.routing_key.clone();
             let publishing = self.channel.basic_publish(
                 exchange,
                 key,

@@ -146,7 +146,8 @@ impl Kafka {
                     .iter()
                     .find(|broker| broker.node_id == *id)
                     .ok_or("a partition has no leader")?;
-                let (host, port) = (&leader.host.0, leader.port.0.try_into()?);
+                let host = &leader.host.0;
+                let port = leader.port.0.try_into()?;
                 let opened = self.login.open(host, port).await;
                 let opened = opened
                     .map_err(|error| format!("connect to the leader {host}:{port}: {error}"))?;

@@ -53,7 +53,8 @@ impl Connection for Nats {
         Box::pin(async move {
             let mut replies = Vec::with_capacity(batch.len());
             for message in batch {
-                let (subject, body) = (self.subject.clone(), message.body.clone());
+                let subject = self.subject.clone();
+                let body = message.body.clone();
                 replies.push(self.context.publish(subject, body).await?);
             }
             for reply in replies {

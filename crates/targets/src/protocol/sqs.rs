@@ -45,7 +45,8 @@ impl Connection for Sqs {
         Box::pin(async move {
             let request = self.signed(self.form(batch))?;
             let response = self.http.send(request, RESPONSE_LIMIT).await?;
-            let (status, xml) = (response.status(), Reply::parse(response.body()).document);
+            let status = response.status();
+            let xml = Reply::parse(response.body()).document;
             if status.is_success() {
                 *acknowledged = stored_prefix(&xml, batch.len());
             }

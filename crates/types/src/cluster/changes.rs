@@ -37,7 +37,8 @@ impl ChangedIds {
         merge(groups, &old.placement_groups, &self.groups, |group| {
             group.id
         });
-        let (new, old) = (&mut new.maintenance, &old.maintenance);
+        let new = &mut new.maintenance;
+        let old = &old.maintenance;
         merge(&mut new.conditions, &old.conditions, &self.disks, |one| {
             one.disk
         });

@@ -76,7 +76,8 @@ impl NodeReports {
             if let Some(summary) = summaries.get_mut(&disk)
                 && summary.health == DiskHealth::In
             {
-                (summary.health, summary.health_reason) = (DiskHealth::Slow, reason);
+                summary.health = DiskHealth::Slow;
+                summary.health_reason = reason;
             }
         }
         summaries
@@ -221,7 +222,8 @@ mod tests {
             scrub: ScrubProgress::default(),
         };
         let listed = BTreeMap::from([(DISK.id, summary.clone())]);
-        let (layout, mut reports) = (layout(1, Some(DiskHealth::In)), NodeReports::default());
+        let layout = layout(1, Some(DiskHealth::In));
+        let mut reports = NodeReports::default();
         for (minute, expected) in [(5, None), (64, None), (65, Some(DiskHealth::Gone))] {
             let now = Duration::from_mins(minute);
             reports.record_opening(&listed, now);

@@ -50,7 +50,8 @@ pub(super) async fn process_page(
         }
     };
     outcome.rest.push_rest(range, page.range.last.clone());
-    let (mut left, mut failure) = (Vec::new(), None);
+    let mut left = Vec::new();
+    let mut failure = None;
     for (bucket, keys) in page.keys {
         match Box::pin(decide_bucket(worker, &page.layout, moment, bucket, keys)).await {
             Ok(keys) => left.extend(keys),
@@ -58,7 +59,8 @@ pub(super) async fn process_page(
             Err(error) => failure = Some(error),
         }
     }
-    let (mut other_lanes, mut has_claimed) = (BTreeSet::new(), false);
+    let mut other_lanes = BTreeSet::new();
+    let mut has_claimed = false;
     for (lane, key) in left {
         if worker.lanes.is_claimed(&key) {
             has_claimed = true;
@@ -83,7 +85,8 @@ async fn read_page(
     worker: &GroupWorker<'_>,
     range: &DueRange,
 ) -> Result<Option<DuePage>, QueryError> {
-    let (after, until) = (Some(range.after.to_entry()), range.last.due);
+    let after = Some(range.after.to_entry());
+    let until = range.last.due;
     let request = worker.schedule.due(worker.group, after, until, BATCH_LEN);
     let mut entries = worker.pacer.admit(request).await?;
     entries.retain(|(entry, _)| Position::of(entry) <= range.last);
@@ -115,7 +118,9 @@ async fn decide_bucket(
 ) -> Result<Vec<(Lane, BucketKey)>, StepError> {
     let rules = worker.rules(bucket).await?;
     let destinations = worker.destinations(&rules).await?;
-    let (mut left, mut decisions, mut action_count) = (Vec::new(), Vec::new(), 0);
+    let mut left = Vec::new();
+    let mut decisions = Vec::new();
+    let mut action_count = 0;
     for (key, mut history) in keys {
         let stamp = history.stamp;
         let mut evaluation = worker.evaluate(&rules, &destinations, layout, &key, moment);

@@ -152,7 +152,8 @@ impl<'a> Follower<'a> {
         if now < self.quiet_until {
             return Ok(());
         }
-        let (worker, until) = (self.worker, now.plus_millis(LOOKAHEAD_MS));
+        let worker = self.worker;
+        let until = now.plus_millis(LOOKAHEAD_MS);
         let after = DueRange::between(self.quiet_until, until).after.to_entry();
         let next = worker.schedule.due(worker.group, Some(after), until, 1);
         self.quiet_until = next.await?.first().map_or(until, |(entry, _)| entry.due);
@@ -169,7 +170,8 @@ impl<'a> Follower<'a> {
 
     /// Advances the scan whose turn it is, if there is one.
     async fn continue_scan(&mut self) -> Result<(), StepError> {
-        let (schedule, group) = (&self.worker.schedule, self.worker.group);
+        let schedule = &self.worker.schedule;
+        let group = self.worker.group;
         if self.scans.is_empty() {
             self.scans = schedule.scans(group).await?;
             self.may_have_scans = !self.scans.is_empty();

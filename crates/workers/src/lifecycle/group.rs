@@ -167,7 +167,8 @@ impl<'a> GroupWorker<'a> {
         if !rules.is_replicated {
             return Ok(Vec::new());
         }
-        let (feeds, bucket) = (Feeds::new(self.process.meta.clone()), rules.guard.bucket);
+        let feeds = Feeds::new(self.process.meta.clone());
+        let bucket = rules.guard.bucket;
         let page = feeds.consumers(self.group, Some(bucket), false).await?;
         let destinations = page
             .consumers

@@ -167,7 +167,9 @@ impl Job<'_> {
         rules: &BucketRules,
         transfer: Transfer,
     ) -> Result<Option<MovedBytes>, Interruption> {
-        let (worker, lane, version) = (self.worker, Lane::of(&transfer), transfer.version);
+        let worker = self.worker;
+        let lane = Lane::of(&transfer);
+        let version = transfer.version;
         let slots = worker
             .limits
             .slots
@@ -214,7 +216,8 @@ impl Job<'_> {
         rules: &BucketRules,
         after: Option<VersionId>,
     ) -> Result<KeyHistory, StepError> {
-        let (worker, (bucket, key)) = (self.worker, &self.key);
+        let worker = self.worker;
+        let (bucket, key) = &self.key;
         let schedule = Schedule::new(worker.process.meta.guarded(Some(rules.guard)));
         let request = schedule.history(worker.group, *bucket, key, after);
         Ok(worker.pacer.admit(Box::pin(request)).await?)

@@ -29,10 +29,12 @@ pub(crate) struct Rebalancer {
 impl Rebalancer {
     /// Opens as many moves as the disks have room for.
     pub(super) async fn run_round(&mut self, term: &Term<'_>) -> Result<(), StepError> {
-        let (layout, census) = (term.topology.current(), term.census.last());
+        let layout = term.topology.current();
+        let census = term.census.last();
         // The group's last move may still have a copy on the disk that is to become a member.
         let has_work = |group| term.queue.has_work(group);
-        let (situation, has_lost_shards) = (term.situation(&layout), term.queue.has_lost_shards());
+        let situation = term.situation(&layout);
+        let has_lost_shards = term.queue.has_lost_shards();
         let openings = self.plan(situation, census.as_deref(), has_lost_shards, &has_work);
         open(term, &layout, &openings).await
     }
@@ -51,7 +53,8 @@ impl Rebalancer {
         } = situation;
         let readable = disks.readable_ids();
         if self.disks.0 != readable {
-            (self.disks, self.balanced_at) = ((readable, now), None);
+            self.disks = (readable, now);
+            self.balanced_at = None;
         }
         let Some(census) = census.filter(|census| !census.is_abridged) else {
             return Vec::new();

@@ -95,7 +95,8 @@ impl Retirer {
             .read_grace()
             .unwrap_or_default()
             .max(EMPTY_GRACE);
-        let (mut checks, mut removals) = (Vec::new(), Vec::new());
+        let mut checks = Vec::new();
+        let mut removals = Vec::new();
         for group in layout.groups(batch) {
             match self.empty_since.remove(&group.id) {
                 _ if !is_in_sight(term, layout, group) => {}

@@ -125,7 +125,8 @@ pub(crate) async fn clear(
     if !may_drop || newest.controls().is_collector_off || !term.may_work_on(group) {
         return Ok(false);
     }
-    let (id, epoch) = (group.id, group.epoch);
+    let id = group.id;
+    let epoch = group.epoch;
     if let Some(own_shard) = own_shard {
         let shards = term
             .shards
@@ -168,7 +169,8 @@ pub(super) async fn by_existing_data_group(
     term: &Term<'_>,
     blobs: BTreeSet<BlobId>,
 ) -> Result<BTreeMap<GroupId, Vec<BlobId>>, StepError> {
-    let (mut groups, known) = (by_data_group(blobs), term.topology.current());
+    let mut groups = by_data_group(blobs);
+    let known = term.topology.current();
     if groups
         .keys()
         .any(|id| !known.topology().data_groups.contains(id))

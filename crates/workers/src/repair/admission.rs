@@ -138,7 +138,8 @@ mod tests {
         assert!(admit(DiskId::new(2), 1).now_or_never().is_some());
 
         assert!(admit(DISK, 0).now_or_never().is_none(), "cancelled");
-        let (mut early, mut urgent) = (pin!(admit(DISK, 1)), pin!(admit(DISK, 0)));
+        let mut early = pin!(admit(DISK, 1));
+        let mut urgent = pin!(admit(DISK, 0));
         assert!(early.as_mut().now_or_never().is_none());
         assert!(urgent.as_mut().now_or_never().is_none());
         running.pop();

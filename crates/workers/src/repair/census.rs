@@ -113,7 +113,8 @@ pub(super) async fn run(term: &Term<'_>) {
     let mut written_at = None;
     loop {
         postponing::await_disks(term).await;
-        let (started, epoch) = (term.now(), term.topology.current().topology().epoch);
+        let started = term.now();
+        let epoch = term.topology.current().topology().epoch;
         term.census.is_requested.store(false, Ordering::Relaxed);
         changes.mark_unchanged();
         let now = term.clock.now();

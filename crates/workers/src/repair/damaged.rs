@@ -56,14 +56,16 @@ pub(super) async fn run(term: &Term<'_>) {
     let mut repairs: HashMap<DiskId, DiskRepair> = HashMap::new();
     let mut running = FuturesUnordered::new();
     loop {
-        let (damaged, now) = (term.disks.damaged_cells(), term.now());
+        let damaged = term.disks.damaged_cells();
+        let now = term.now();
         repairs.retain(|disk, repair| repair.is_running || damaged.contains_key(disk));
         for (disk, damaged_cells) in damaged {
             let repair = repairs.entry(disk).or_default();
             let is_new = damaged_cells != repair.damaged_cells;
             let is_due = now >= repair.ready_at && (is_new || now >= repair.retry_at);
             if is_due && !repair.is_running {
-                (repair.is_running, repair.damaged_cells) = (true, damaged_cells);
+                repair.is_running = true;
+                repair.damaged_cells = damaged_cells;
                 let unreferenced = std::mem::take(&mut repair.unreferenced);
                 running.push(attempt(term, disk, is_new, unreferenced));
             }

@@ -23,7 +23,8 @@ const PAGE_LEN: u32 = 500;
 /// Repairs the degraded blobs of all data groups, forever. Slow disks have searches of their own, so that
 /// shards on other disks never wait for them.
 pub(super) async fn run(term: &Term<'_>) {
-    let (mut searches, mut known) = (FuturesUnordered::new(), 0);
+    let mut searches = FuturesUnordered::new();
+    let mut known = 0;
     loop {
         // The list of data groups only grows.
         for &group in term
@@ -65,7 +66,8 @@ async fn keep_repairing(term: &Term<'_>, group: GroupId, health: DiskHealth) {
 /// Goes through the list of degraded blobs once. Returns the number of restored shards.
 async fn search(term: &Term<'_>, group: GroupId, health: DiskHealth) -> Result<usize, StepError> {
     let is_selected = |disk| term.disks.health(disk) == Some(health);
-    let (mut after, mut restored) = (None, 0);
+    let mut after = None;
+    let mut restored = 0;
     while !term.is_paused() {
         let mut entries = term.blobs.degraded(group, after, PAGE_LEN).await?;
         let Some(last) = entries.last().map(|entry| entry.extent.blob) else {

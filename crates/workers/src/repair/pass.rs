@@ -96,7 +96,8 @@ async fn work_on(
     layout: &Arc<Layout>,
     assignment: &Assignment,
 ) -> Result<PassResult, StepError> {
-    let (group, started) = (&assignment.group, term.now());
+    let group = &assignment.group;
+    let started = term.now();
     let is_noticed = started >= assignment.noticed_at;
     // The fences come before the scan, so that the scan sees every shard that the sources will ever have.
     let mut fenced = FencedMoves::default();

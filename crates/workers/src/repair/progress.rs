@@ -126,7 +126,8 @@ fn update(
     } else {
         (0, 0)
     };
-    (report.pending_shards, report.pending_bytes) = (backlog.shards, backlog.bytes);
+    report.pending_shards = backlog.shards;
+    report.pending_bytes = backlog.bytes;
     report.open_moves = open_moves;
     let mut obstacles = term.queue.obstacles();
     let hash = disks_hash(&term.topology.current());
@@ -148,7 +149,8 @@ fn grace_ends(term: &Term<'_>, reported: &BTreeMap<String, u64>) -> BTreeMap<Str
     // A drain does not wait for the disk.
     let remaining = remaining.filter(|(disk, _)| !layout.condition(*disk).is_draining());
     let ends = remaining.map(|(disk, left)| {
-        let (disk, end) = (disk.to_string(), now_ms.saturating_add(millis(left)));
+        let disk = disk.to_string();
+        let end = now_ms.saturating_add(millis(left));
         let kept = reported.get(&disk).copied();
         let kept = kept.filter(|kept| kept.abs_diff(end) < millis(REPORT_INTERVAL));
         (disk, kept.unwrap_or(end))

@@ -175,7 +175,8 @@ impl Queue {
 
     /// Marks the passes and the sweeps that may start now as running, and returns them.
     fn start_due(&self, term: &Term<'_>, layout: &Layout) -> (Vec<Assignment>, Vec<Job>) {
-        let (mut groups, now) = (self.groups.lock(), term.now());
+        let mut groups = self.groups.lock();
+        let now = term.now();
         let mut running: Vec<Job> = groups
             .values()
             .filter_map(|work| work.running.clone())
@@ -203,7 +204,8 @@ impl Queue {
         }
         due.sort_unstable_by_key(|(at, job)| (*at, job.group));
         let due: Vec<Job> = due.into_iter().map(|(_, job)| job).collect();
-        let (mut passes, mut sweeps) = (Vec::new(), Vec::new());
+        let mut passes = Vec::new();
+        let mut sweeps = Vec::new();
         for job in schedule::start(&running, &due) {
             let started = groups
                 .get_mut(&job.group)
@@ -219,7 +221,8 @@ impl Queue {
                     stale_copies: work.stale_copies.clone(),
                 });
             }
-            (work.due, work.running) = (None, Some(job.clone()));
+            work.due = None;
+            work.running = Some(job.clone());
             running.push(job);
         }
         *self.load.lock() = Arc::new(Load::new(&running));
@@ -279,7 +282,8 @@ impl GroupWork {
 /// Runs the sweeps and passes that are due, forever.
 pub(super) async fn run(term: &Term<'_>) {
     let mut changes = term.disks.changes();
-    let (mut passes, mut sweeps) = (FuturesUnordered::new(), FuturesUnordered::new());
+    let mut passes = FuturesUnordered::new();
+    let mut sweeps = FuturesUnordered::new();
     loop {
         let layout = term.topology.current();
         let have_disks_changed = changes.borrow_and_update().has_changed();

@@ -52,7 +52,8 @@ pub(super) async fn restore(
     is_selected: &(dyn Fn(DiskId) -> bool + Sync),
 ) -> Result<Restoration, QueryError> {
     let mut restoration = Restoration::default();
-    let (mut attempts, mut transfers) = (Vec::new(), Vec::new());
+    let mut attempts = Vec::new();
+    let mut transfers = Vec::new();
     for blob in blobs.iter().filter(|blob| !blob.is_in_place()) {
         let extent = &blob.entry.extent;
         let group = layout.placement_group(extent.blob.placement_group());
@@ -106,7 +107,8 @@ pub(super) async fn restore(
 /// slow ones, a copy before shards that must be decoded, intact shards before damaged ones, and then so
 /// that the load is even.
 fn sources(term: &Term<'_>, blob: &BlobSurvey, target: u8) -> Vec<(u8, DiskId)> {
-    let (extent, load) = (&blob.entry.extent, term.queue.load());
+    let extent = &blob.entry.extent;
+    let load = term.queue.load();
     let mut ranked = Vec::new();
     for (index, shard) in extent.shards().zip(&blob.shards) {
         for (disk, presence) in shard.holders().skip(usize::from(index == target)) {

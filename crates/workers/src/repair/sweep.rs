@@ -112,7 +112,9 @@ pub(super) fn takes_shards(term: &Term<'_>, disk: DiskId) -> bool {
 impl Sweep<'_> {
     /// Returns the oldest blobs that need work, with as many shards as one storage node takes in one batch.
     async fn next_step(&mut self) -> Vec<BlobSurvey> {
-        let (mut blobs, mut count, mut len) = (Vec::new(), 0, 0);
+        let mut blobs = Vec::new();
+        let mut count = 0;
+        let mut len = 0;
         self.read_on().await;
         while let Some(cursor) = oldest(&mut self.cursors)
             && let Some(entry) = cursor.entries.pop_front()
@@ -169,7 +171,8 @@ impl Sweep<'_> {
 
     /// Returns the groups to the queue that have changed, or whose new members take no shards.
     fn release_changed_groups(&mut self) {
-        let (term, newest) = (self.term, self.term.topology.current());
+        let term = self.term;
+        let newest = self.term.topology.current();
         self.groups.retain(|group| {
             let moves = self.layout.moves_of(group.id).iter();
             let mut targets = moves.filter_map(|open| group.members.get(usize::from(open.shard)));

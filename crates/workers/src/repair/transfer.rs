@@ -119,7 +119,8 @@ pub(super) async fn yield_to_rebuilds(term: &Term<'_>, groups: &[&PlacementGroup
 }
 
 fn must_yield(term: &Term<'_>, groups: &[&PlacementGroup]) -> bool {
-    let (load, layout) = (term.queue.load(), term.topology.current());
+    let load = term.queue.load();
+    let layout = term.topology.current();
     let is_readable = |disk: DiskId| term.disks.is_readable(disk);
     // The load has the urgencies with which the jobs have started.
     groups.iter().any(|group| load.must_yield(group.id))
@@ -136,7 +137,9 @@ async fn send(
     disk: DiskId,
     mut transfers: Vec<(&Transfer<'_>, &mut Transferred)>,
 ) {
-    let (mut urgency, mut len_bytes, mut shards) = (Urgency::Whole, 0, Vec::new());
+    let mut urgency = Urgency::Whole;
+    let mut len_bytes = 0;
+    let mut shards = Vec::new();
     for (transfer, _) in &transfers {
         urgency = urgency.min(transfer.urgency);
         len_bytes += transfer.len_bytes();

@@ -70,7 +70,8 @@ impl Transfers {
         self.schedule
             .reserve_copy(target.group, copy.clone())
             .await?;
-        let (len, mut digest) = (copy_len(version), Sha256::new());
+        let len = copy_len(version);
+        let mut digest = Sha256::new();
         for start in (0..len).step_by(READ_LEN) {
             let range = start..len.min(start + READ_LEN as u64);
             let bytes = self.read(target, version, range).await?;
@@ -93,7 +94,8 @@ impl Transfers {
         let opening = self
             .engine
             .get_stored(target.group, target.bucket, version, range);
-        let (mut download, mut bytes) = (opening.await?, BytesMut::new());
+        let mut download = opening.await?;
+        let mut bytes = BytesMut::new();
         while let Some(piece) = download.next().await? {
             bytes.extend_from_slice(&piece);
         }

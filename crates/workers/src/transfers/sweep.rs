@@ -137,7 +137,8 @@ impl Pass<'_> {
 
     /// Deletes copies from one tier. Returns the ids of those that are gone.
     async fn delete(&mut self, tier: &str, copies: &[RemoteCopy]) -> Vec<u128> {
-        let (mut deleted, mut last_error) = (Vec::new(), None);
+        let mut deleted = Vec::new();
+        let mut last_error = None;
         for batch in copies.chunks(BATCH_LEN) {
             if self.unavailable.contains(tier) {
                 break;

@@ -32,7 +32,8 @@ async fn filled_cluster() -> (Cluster, Vec<BlobId>) {
     let cluster = Cluster::start(0).await;
     let pause = MaintenanceMutation::SetControl(Control::RepairPaused(true));
     cluster.maintain(pause).await;
-    let (engine, mut blobs) = (cluster.engine(-100), Vec::new());
+    let engine = cluster.engine(-100);
+    let mut blobs = Vec::new();
     for key in 0..OBJECTS {
         let version = cluster.put(&engine, &key.to_string(), &body()).await;
         blobs.push(blob_of(&version.unwrap()));
@@ -108,7 +109,9 @@ async fn old_orphan_costs_the_rows_of_its_group_once() {
 #[tokio::test]
 async fn shard_from_an_earlier_place_of_a_member_is_removed() {
     let (cluster, blobs) = filled_cluster().await;
-    let (blob, disk, layout) = (blobs[0], cluster.disks[1], cluster.topology.current());
+    let blob = blobs[0];
+    let disk = cluster.disks[1];
+    let layout = cluster.topology.current();
     let entries = Blobs::new(cluster.meta.clone())
         .entries(blob.group(), &[blob])
         .await;
@@ -178,7 +181,8 @@ async fn pass_continues_after_failed_queries_and_under_the_next_coordinator() {
 #[tokio::test]
 async fn buckets_are_read_again_only_after_their_data_group_has_changed() {
     let (cluster, _) = filled_cluster().await;
-    let (totals, group) = (GroupTotals::default(), cluster.bucket.group_of(""));
+    let totals = GroupTotals::default();
+    let group = cluster.bucket.group_of("");
     let versions_and_pages = async || {
         let total = totals.read(&cluster.meta, group).await.unwrap();
         (

@@ -71,7 +71,9 @@ fn clock(hours: i64) -> SharedClock {
 impl Cluster {
     /// Starts the metadata, and a storage node whose clock is ahead by `hours`.
     pub(crate) async fn start(hours: i64) -> Self {
-        let (metrics, tasks, metadata) = (Metrics::new(), Tasks::new(), Metadata::new());
+        let metrics = Metrics::new();
+        let tasks = Tasks::new();
+        let metadata = Metadata::new();
         let directory = tempfile::tempdir().unwrap();
         let paths = ["a", "b", "c"].map(|name| directory.path().join(name));
         let mut config = StorageConfig::new(paths.into());

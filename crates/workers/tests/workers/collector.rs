@@ -27,7 +27,8 @@ impl Cluster {
         body: &Pattern,
         pause: Duration,
     ) -> Option<StagedBody> {
-        let (target, source) = (self.target("staged"), SlowBody::new(body, pause));
+        let target = self.target("staged");
+        let source = SlowBody::new(body, pause);
         engine
             .stage(&target, body.len_bytes(), source, &StageOptions::default())
             .await
@@ -41,7 +42,8 @@ impl Cluster {
         key: &str,
         body: &mut StagedBody,
     ) -> Option<ObjectVersion> {
-        let (target, metadata) = (self.target(key), ObjectMetadata::default());
+        let target = self.target(key);
+        let metadata = ObjectMetadata::default();
         match Box::pin(engine.commit(&target, body, &metadata, &WriteCondition::Always)).await {
             Err(MutateError::Refused(Refusal::BlobCondemned { .. })) => return None,
             committed => committed.unwrap(),
@@ -115,13 +117,15 @@ async fn write_slowly(cluster: &Cluster, writer: i64, mut rng: Rng) -> Vec<Objec
 /// Overwrites an object during its download, which stalls for longer than the read grace.
 async fn read_slowly(cluster: &Cluster, reader: u64, mut rng: Rng) {
     // The blobs of this engine are too young for the collector, so that its writes succeed.
-    let (engine, key) = (cluster.engine(1), format!("read/{reader}"));
+    let engine = cluster.engine(1);
+    let key = format!("read/{reader}");
     let body = Pattern::of(&key, 0, 2 << 20);
     let version = cluster.put(&engine, &key, &body).await.unwrap();
     let download = engine
         .get(&cluster.bucket, &version, 0..version.len, None)
         .await;
-    let (mut download, mut offset) = (download.unwrap(), 0);
+    let mut download = download.unwrap();
+    let mut offset = 0;
     let mut overwrite_at = Some(rng.below(version.len / 4));
     while let Some(piece) = download.next().await.unwrap() {
         body.check(offset, &piece).unwrap();
@@ -195,7 +199,8 @@ async fn same_writes_lose_shards_if_condemning_is_skipped() {
 #[tokio::test]
 async fn age_of_orphans_is_judged_by_the_clock_of_the_group() {
     let cluster = Cluster::start(0).await;
-    let (body, engine) = (Pattern::of("key", 0, LEN), cluster.engine(0));
+    let body = Pattern::of("key", 0, LEN);
+    let engine = cluster.engine(0);
     let mut running = cluster.stage(&engine, &body, Duration::ZERO).await.unwrap();
     let _orphan = cluster
         .stage(&cluster.engine(-1), &body, Duration::ZERO)
@@ -217,7 +222,8 @@ async fn collector_that_is_off_keeps_orphans_and_the_horizon() {
     let cluster = Cluster::start(0).await;
     let switch = |is_off| MaintenanceMutation::SetControl(Control::CollectorOff(is_off));
     cluster.maintain(switch(true)).await;
-    let (body, engine) = (Pattern::of("key", 0, LEN), cluster.engine(0));
+    let body = Pattern::of("key", 0, LEN);
+    let engine = cluster.engine(0);
     let _orphan = cluster.stage(&engine, &body, Duration::ZERO).await.unwrap();
 
     cluster.start_collecting(0, Duration::ZERO);
@@ -232,7 +238,8 @@ async fn collector_that_is_off_keeps_orphans_and_the_horizon() {
 #[tokio::test]
 async fn removal_does_not_wait_for_a_gone_disk_and_reaches_it_when_it_is_back() {
     let cluster = Cluster::start(0).await;
-    let (body, engine) = (Pattern::of("key", 0, LEN), cluster.engine(0));
+    let body = Pattern::of("key", 0, LEN);
+    let engine = cluster.engine(0);
     let old = blob_of(&cluster.put(&engine, "key", &body).await.unwrap());
     cluster.put(&engine, "key", &body).await.unwrap();
     let report = |health| MaintenanceMutation::SetDiskHealth {
@@ -259,7 +266,8 @@ async fn removal_does_not_wait_for_a_gone_disk_and_reaches_it_when_it_is_back() 
 #[tokio::test]
 async fn blobs_of_a_removed_placement_group_are_forgotten_and_collected() {
     let cluster = Cluster::start(0).await;
-    let (body, engine) = (Pattern::of("key", 0, LEN), cluster.engine(0));
+    let body = Pattern::of("key", 0, LEN);
+    let engine = cluster.engine(0);
     let old = blob_of(&cluster.put(&engine, "key", &body).await.unwrap());
     let inline = Pattern::of("key", 1, 10);
     cluster.put(&engine, "key", &inline).await.unwrap();

@@ -22,13 +22,15 @@ fn open(disk: &Arc<SimulatedDisk>) -> Arc<Shards> {
         seed: Seed::new(4),
         segment_len_bytes: 4 << 20,
     };
-    let (grace, clock) = (Duration::ZERO, SystemClock::shared());
+    let grace = Duration::ZERO;
+    let clock = SystemClock::shared();
     let opened = Shards::open(disk.clone(), label, grace, clock, &Metrics::new());
     Arc::new(opened.unwrap().0)
 }
 
 async fn write(shards: &Arc<Shards>, number: u128) -> Result<(), WriteError> {
-    let (blob, cell) = (BlobId::from_bits(number), Bytes::from_static(b"bytes"));
+    let blob = BlobId::from_bits(number);
+    let cell = Bytes::from_static(b"bytes");
     let mut writer = shards.begin(blob, 0, Epoch::new(1))?;
     let hashes = frame_hashes(blob, 0, 0, &cell);
     writer.write_cell(0, cell, hashes).await?;

@@ -64,7 +64,9 @@ fn registration(node: NodeId, disks: &[DiskId]) -> RootMutation {
 
 #[tokio::test(start_paused = true)]
 async fn large_groups_are_filled_and_silent_disks_are_gone_in_one_commit_each() {
-    let (tasks, metrics, clock) = (Tasks::new(), Metrics::new(), TimerClock::shared());
+    let tasks = Tasks::new();
+    let metrics = Metrics::new();
+    let clock = TimerClock::shared();
     let (connection, incoming) = in_process();
     let service = MetaServer::new(MetadataService(RootOnly(CatalogNode::new(clock.clone()))));
     tasks.spawn(
@@ -74,10 +76,8 @@ async fn large_groups_are_filled_and_silent_disks_are_gone_in_one_commit_each() 
     let nodes = vec![(NODE, connection.channel())];
     let meta = MetaClient::new(gateway(), nodes, clock.clone(), Duration::from_mins(5));
     meta.mutate_root(genesis()).await.unwrap();
-    let (nodes, disks) = (
-        [1, 2, 3].map(NodeId::new),
-        (0..96).map(DiskId::new).collect::<Vec<_>>(),
-    );
+    let nodes = [1, 2, 3].map(NodeId::new);
+    let disks = (0..96).map(DiskId::new).collect::<Vec<_>>();
     for (node, disks) in nodes.into_iter().zip(disks.chunks(32)) {
         meta.mutate_root(registration(node, disks)).await.unwrap();
     }

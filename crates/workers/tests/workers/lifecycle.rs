@@ -75,7 +75,8 @@ async fn versioned_key_gets_a_marker_then_loses_its_versions_and_the_marker() {
     let store = Store::start().await;
     store.change(VERSIONED).await;
     store.put("key").await;
-    let (second, third) = (store.put("key").await, store.put("key").await);
+    let second = store.put("key").await;
+    let third = store.put("key").await;
     let keep_one = rule("", &expire_noncurrent(Some(1)));
     store.set_rules(&[keep_one]).await;
     store.wait_for(Store::ids, &[third, second]).await;
@@ -114,10 +115,12 @@ async fn locked_versions_stay_until_their_locks_end() {
     let lock = SettingChange::Lock(BucketLock::default());
     store.change(lock).await;
     store.set_rules(&[rule("", &expire_noncurrent(None))]).await;
-    let (mut held, mut retained) = (object("body"), object("body"));
+    let mut held = object("body");
+    let mut retained = object("body");
     held.settings.lock.legal_hold = Some(LegalHold::On);
     let held = store.put_object("key", held).await;
-    let (clock, mode) = (store.meta.clock(), RetentionMode::Governance);
+    let clock = store.meta.clock();
+    let mode = RetentionMode::Governance;
     let until = clock.now().plus_millis(3000);
     retained.settings.lock.retention = Some(Retention { mode, until });
     store.put_object("key", retained).await;
@@ -125,7 +128,8 @@ async fn locked_versions_stay_until_their_locks_end() {
     store.wait_for(Store::ids, &[current, held]).await;
     assert!(clock.now() >= until);
 
-    let (key, held) = (key("key"), Some(NamedVersion::of(held, false)));
+    let key = key("key");
+    let held = Some(NamedVersion::of(held, false));
     let objects = &store.objects;
     let release = objects.set_legal_hold(&store.bucket, &key, held, LegalHold::Off);
     release.await.unwrap();
@@ -144,7 +148,8 @@ async fn uploads_and_objects_are_removed_only_while_the_collector_is_on() {
     for _ in 0..110 {
         create_upload(&store, "tmp").await;
     }
-    let (upload, body) = (create_upload(&store, "tmp").await, object("body"));
+    let upload = create_upload(&store, "tmp").await;
+    let body = object("body");
     let part = NewPart {
         len: body.len,
         etag: body.etag,

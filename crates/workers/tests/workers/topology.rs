@@ -11,10 +11,12 @@ use cairn_types::namespace::{MaintenanceMutation, RootMutation};
 
 #[tokio::test]
 async fn topology_with_20_000_groups_is_read_in_pages() {
-    let (tasks, clock) = (Tasks::new(), SystemClock::shared());
+    let tasks = Tasks::new();
+    let clock = SystemClock::shared();
     let nodes = vec![(NODE, CatalogNode::new(clock.clone()).serve(&tasks))];
     let meta = MetaClient::new(gateway(), nodes, clock, Duration::from_secs(30));
-    let (pool, disks) = (PoolId::new(1), || (1..=13).map(DiskId::new));
+    let pool = PoolId::new(1);
+    let disks = || (1..=13).map(DiskId::new);
     let disk = |id| Disk {
         id,
         node: NODE,

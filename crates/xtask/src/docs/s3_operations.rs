@@ -39,7 +39,9 @@ pub fn operations() -> String {
     let mut rows: Vec<&OperationRow> = Operation::rows().iter().collect();
     rows.retain(|row| !EXTENSIONS.contains(&row.operation));
     rows.sort_by_key(|row| row.name);
-    let (mut without_effect, mut missing, mut same_name) = (Vec::new(), Vec::new(), Vec::new());
+    let mut without_effect = Vec::new();
+    let mut missing = Vec::new();
+    let mut same_name = Vec::new();
     let mut by_permission: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for row in &rows {
         let permission = format!("`{}`", row.action);
@@ -91,7 +93,8 @@ mod tests {
             let names = Operation::rows().iter().map(|row| row.name);
             names.filter(|name| words.contains(name)).collect()
         };
-        let (implemented, others) = (names(implemented), names(others));
+        let implemented = names(implemented);
+        let others = names(others);
 
         let all = implemented.len() + others.len();
         assert!(text.starts_with(&format!("{} of AWS's {all} ", implemented.len())));

@@ -47,15 +47,20 @@ impl Array {
 
     fn generate(missing_value: Option<f32>) -> Self {
         let mut bytes = Vec::new();
-        let (mut count, mut sum, mut min, mut max) = (0, 0.0, f32::MAX, f32::MIN);
+        let mut count = 0;
+        let mut sum = 0.0;
+        let mut min = f32::MAX;
+        let mut max = f32::MIN;
         for index in 0..ELEMENTS {
             let missing =
                 missing_value.filter(|_| pseudo_random(index / RUN_ELEMENTS).is_multiple_of(4));
             let value = missing.unwrap_or_else(|| {
                 let steps = u16::try_from(pseudo_random(index) % 6_400).expect("below 6,400");
                 let value = 250.0 + f32::from(steps) / 64.0;
-                (count, sum) = (count + 1, sum + f64::from(value));
-                (min, max) = (min.min(value), max.max(value));
+                count = count + 1;
+                sum = sum + f64::from(value);
+                min = min.min(value);
+                max = max.max(value);
                 value
             });
             bytes.extend_from_slice(&value.to_le_bytes());

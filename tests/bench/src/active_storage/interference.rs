@@ -27,8 +27,9 @@ pub(super) async fn measure(stored: &StoredArray, seconds: u64) -> Vec<Report> {
     let sums_alone = stored
         .repeat(Access::Sum, SUM_CLIENTS, Limit::Time(duration))
         .await;
-    let (mut gets_alone, mut gets_beside, mut sums_beside) =
-        (Tally::new(), Tally::new(), Tally::new());
+    let mut gets_alone = Tally::new();
+    let mut gets_beside = Tally::new();
+    let mut sums_beside = Tally::new();
     // Only these show whether the GETs starve the sums; the others ended before or after the GETs.
     let mut sums_during_gets = 0;
     for has_sums in ROUNDS {
@@ -69,7 +70,8 @@ async fn count_sums(stored: &StoredArray, duration: Duration, finished: Arc<Atom
     };
     let stored = stored.clone();
     drive(plan, move |_| {
-        let (stored, finished) = (stored.clone(), Arc::clone(&finished));
+        let stored = stored.clone();
+        let finished = Arc::clone(&finished);
         async move {
             let completed = stored.perform(Access::Sum).await?;
             finished.fetch_add(1, Ordering::Relaxed);

@@ -28,7 +28,8 @@ struct Round {
 
 /// Returns a report for each way, and compares their medians. Without root, the only report is a failure.
 pub(super) fn measure(array: &Array) -> Result<Vec<Report>, Failure> {
-    let (mut downloads, mut sums) = (Tally::new(), Tally::new());
+    let mut downloads = Tally::new();
+    let mut sums = Tally::new();
     let sum_name = "1 Gbit/s, sum";
     if !rustix::process::geteuid().is_root() {
         let reason = "not measured: network namespaces need root";

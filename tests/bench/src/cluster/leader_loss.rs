@@ -83,7 +83,8 @@ async fn first_writes(
     let mut writes = JoinSet::new();
     for (gateway, client) in clients.iter().enumerate() {
         for bucket in buckets {
-            let (client, bucket) = (client.clone(), bucket.clone());
+            let client = client.clone();
+            let bucket = bucket.clone();
             writes.spawn(async move {
                 let key = format!("first/{kill}/{gateway}");
                 let body = Bytes::from(vec![0; BODY_BYTES]);
@@ -107,12 +108,15 @@ struct SdkClients {
 impl SdkClients {
     fn start(cluster: &Cluster, buckets: &[String]) -> Self {
         let description = cluster.description();
-        let (stops, requests) = (Arc::<AtomicBool>::default(), Arc::<AtomicU64>::default());
+        let stops = Arc::<AtomicBool>::default();
+        let requests = Arc::<AtomicU64>::default();
         let gateways = description.of_role(Role::Gateway);
         let tasks = gateways.map(|gateway| {
             let client = sdk::client(&description, gateway);
-            let (stops, requests) = (Arc::clone(&stops), Arc::clone(&requests));
-            let (buckets, name) = (buckets.to_vec(), gateway.name.clone());
+            let stops = Arc::clone(&stops);
+            let requests = Arc::clone(&requests);
+            let buckets = buckets.to_vec();
+            let name = gateway.name.clone();
             tokio::spawn(use_sdk(client, buckets, name, stops, requests))
         });
         let tasks = tasks.collect();

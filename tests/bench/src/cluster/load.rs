@@ -138,7 +138,8 @@ pub(super) async fn run(
         rate: None,
         limit: Limit::Time(Duration::from_secs(seconds)),
     };
-    let (operation, size) = (title(workload.operation()), format_size(workload.size()));
+    let operation = title(workload.operation());
+    let size = format_size(workload.size());
     let name = format!("{operation} {size} {label}");
     measure(target, workload, plan, name.trim().to_owned()).await
 }

@@ -38,7 +38,8 @@ pub(super) async fn measure(site: &Site<'_>, rounds: u32) -> Result<Vec<Report>,
     let user = user.at(site.reading_gateway);
     let session = user.assume_role(&role, &[("Policy", &policy)]);
     Rounds::new(&session).run(site).await?;
-    let (mut plain, mut token) = (Rounds::new(&user), Rounds::new(&session));
+    let mut plain = Rounds::new(&user);
+    let mut token = Rounds::new(&session);
     let mut order = [&mut plain, &mut token];
     for _ in 0..rounds {
         for caller in &mut order {
@@ -63,10 +64,8 @@ impl Rounds {
     }
 
     async fn run(&mut self, site: &Site<'_>) -> Result<(), Failure> {
-        let (before, request) = (
-            Usage::fetch(site.cluster)?,
-            (self.client.clone(), site.get()),
-        );
+        let before = Usage::fetch(site.cluster)?;
+        let request = (self.client.clone(), site.get());
         self.tally
             .add(send_all(ROUND, move |_| request.clone()).await);
         let after = Usage::fetch(site.cluster)?;

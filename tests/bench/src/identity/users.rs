@@ -28,12 +28,15 @@ pub(super) async fn measure(site: &Site<'_>, args: &IdentityArgs) -> Result<Vec<
     let users: Arc<[Caller]> = (0..count).map(create).collect();
 
     eprintln!("{} policies each …", args.policies);
-    let (root, bucket) = (site.root.client(), site.bucket.to_owned());
+    let root = site.root.client();
+    let bucket = site.bucket.to_owned();
     let puts = send_all(
         Limit::Count(count * u64::from(args.policies)),
         move |index| {
-            let (user, number) = (name(index % count), index / count);
-            let (name, document) = (format!("project-{number}"), policy(&bucket, number));
+            let user = name(index % count);
+            let number = index / count;
+            let name = format!("project-{number}");
+            let document = policy(&bucket, number);
             let parameters = [
                 ("UserName", user.as_str()),
                 ("PolicyName", &name),
@@ -48,11 +51,9 @@ pub(super) async fn measure(site: &Site<'_>, args: &IdentityArgs) -> Result<Vec<
     let puts = Report::new("PutUserPolicy", CLIENTS, &puts.await);
 
     eprintln!("requests of all users …");
-    let (client, readers, get) = (
-        site.root.at(site.reading_gateway).client(),
-        Arc::clone(&users),
-        site.get(),
-    );
+    let client = site.root.at(site.reading_gateway).client();
+    let readers = Arc::clone(&users);
+    let get = site.get();
     let reads = send_all(Limit::Count(READS * count), move |index| {
         let user = usize::try_from(index % count)
             .ok()
@@ -89,10 +90,8 @@ fn name(user: u64) -> String {
 fn policy(bucket: &str, number: u64) -> String {
     let random = || RandomState::new().hash_one(number);
     let prefix = format!("projects/{:016x}/{:016x}/*", random(), random());
-    let (bucket, objects) = (
-        format!("arn:aws:s3:::{bucket}"),
-        if number == 0 { OBJECT } else { &prefix },
-    );
+    let bucket = format!("arn:aws:s3:::{bucket}");
+    let objects = if number == 0 { OBJECT } else { &prefix };
     let list = statement("Allow", "s3:ListBucket", &bucket);
     document(&[
         format!(

@@ -24,7 +24,8 @@ const GIB: u64 = 1024 * MIB;
 fn object_of_5_gib_streams_in_little_memory_and_frees_its_space() {
     let scratch = Scratch::new("largest-object");
     let options = Options::new(&scratch, scratch.disks(6));
-    let (runtime, server) = (runtime(), Server::start(&options));
+    let runtime = runtime();
+    let server = Server::start(&options);
     let client = server.client().with_timeout(Duration::from_mins(20));
     let send = |request| runtime.block_on(client.send(request)).unwrap();
     let object = |method| Request::key(method, "bucket", "key");
@@ -78,7 +79,8 @@ fn full_storage_disk_refuses_writes_and_takes_5_gib_in_rounds_after_deletions() 
         symlink(disk.path(), scratch.join("cluster/storage-1")).unwrap();
         Vec::new()
     });
-    let (runtime, client) = (runtime(), first_client(&cluster).with_unsigned_bodies());
+    let runtime = runtime();
+    let client = first_client(&cluster).with_unsigned_bodies();
     let bucket = create_buckets(&runtime, &cluster, "rounds", 1).remove(0);
     let body = Pattern::of("key", 0, 32 * MIB).bytes();
     let send = |request| runtime.block_on(client.send(request));

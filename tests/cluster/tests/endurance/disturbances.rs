@@ -23,7 +23,8 @@ fn under_load(
     cluster: &Cluster,
     disturb: impl FnOnce(&Traffic, &Registers),
 ) -> BTreeMap<String, u64> {
-    let (runtime, mut rng) = (runtime(), Rng::from_environment("disturbances"));
+    let runtime = runtime();
+    let mut rng = Rng::from_environment("disturbances");
     let registers = Registers::start(&runtime, cluster, &mut rng, 8, 2);
     let traffic = Traffic::start(&runtime, cluster, &mut rng, 2, DEFAULT_MIX);
     registers.wait_for_round(50);

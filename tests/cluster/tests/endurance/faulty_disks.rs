@@ -36,7 +36,8 @@ fn start() -> Cluster {
 #[ignore = "needs a minute: make endurance"]
 fn slow_read_only_and_failed_disks_are_noticed_and_written_around() {
     let cluster = start();
-    let (runtime, client) = (runtime(), first_client(&cluster));
+    let runtime = runtime();
+    let client = first_client(&cluster);
     let bucket = &create_buckets(&runtime, &cluster, "faulty", 1)[0];
     let put = |key: &str| {
         let put = runtime.block_on(client.put(bucket, key, vec![7; 50_000].into()));

@@ -60,7 +60,8 @@ impl LoopDisk {
 
     /// Returns the path of the file system for processes outside the namespace.
     fn path(&self) -> PathBuf {
-        let (pid, directory) = (self.holder.id(), self.scratch.path().display());
+        let pid = self.holder.id();
+        let directory = self.scratch.path().display();
         format!("/proc/{pid}/root{directory}/mounted").into()
     }
 
@@ -88,7 +89,8 @@ impl Drop for LoopDisk {
 #[ignore = "needs root access and minutes: make endurance"]
 fn acknowledged_writes_survive_twenty_power_cuts_of_all_nodes() {
     let mut rng = Rng::from_environment("power cut");
-    let (runtime, disk) = (runtime(), LoopDisk::create());
+    let runtime = runtime();
+    let disk = LoopDisk::create();
     let cluster = start_cluster_with_environment("power-cut", &STANDARD_CLUSTER, |scratch| {
         fs::create_dir(scratch.join("cluster")).unwrap();
         for (role, count) in [("meta", 3), ("storage", 6)] {

@@ -37,7 +37,8 @@ struct Costs {
 #[ignore = "needs minutes: make endurance"]
 fn costs_hardly_grow_from_20_000_to_200_000_objects() {
     let scratch = Scratch::new("small-objects");
-    let (runtime, options) = (runtime(), Options::new(&scratch, scratch.disks(1)));
+    let runtime = runtime();
+    let options = Options::new(&scratch, scratch.disks(1));
     let created = runtime.block_on(Server::start(&options).client().create_bucket(BUCKET));
     assert_eq!(created.unwrap().status, 200);
 
@@ -61,9 +62,11 @@ fn costs_hardly_grow_from_20_000_to_200_000_objects() {
 /// Starts the server, adds the objects with these numbers, and measures the costs.
 fn grow(runtime: &Runtime, options: &Options, numbers: Range<u32>) -> Costs {
     let memory = |server: &Server| server.scrape().count("process_resident_memory_bytes", &[]);
-    let (server, count) = (Server::start(options), numbers.end);
+    let server = Server::start(options);
+    let count = numbers.end;
     let put = runtime.block_on(write(&server, numbers));
-    let (memory_bytes, disk_bytes) = (memory(&server), disk_usage(options));
+    let memory_bytes = memory(&server);
+    let disk_bytes = disk_usage(options);
 
     server.kill();
     let server = Server::start(options);
@@ -99,12 +102,11 @@ fn grow(runtime: &Runtime, options: &Options, numbers: Range<u32>) -> Costs {
 
 /// Writes objects of 1 KiB, and returns the time per object.
 async fn write(server: &Server, numbers: Range<u32>) -> Duration {
-    let (started, mut writers) = (Instant::now(), JoinSet::new());
+    let started = Instant::now();
+    let mut writers = JoinSet::new();
     for writer in 0..WRITERS {
-        let (client, own) = (
-            server.client(),
-            numbers.clone().skip(writer).step_by(WRITERS),
-        );
+        let client = server.client();
+        let own = numbers.clone().skip(writer).step_by(WRITERS);
         writers.spawn(async move {
             for key in own.map(key) {
                 let put = client.put(BUCKET, &key, Pattern::of(&key, 0, KIB).bytes());

@@ -114,7 +114,8 @@ impl CounterState {
         let mut turn = client;
         while !self.stops.load(Ordering::Relaxed) {
             // Reads and writes use different gateways, so that each gateway checks an ETag from another one.
-            let (reader, writer) = (turn, turn + 1);
+            let reader = turn;
+            let writer = turn + 1;
             turn += 1;
             let Some((count, etag)) = self.read(reader).await else {
                 continue;
@@ -176,7 +177,8 @@ impl Tally {
             Outcome::Refused => {
                 let is_lost = sent.as_ref().is_ok_and(|response| {
                     let status_and_code = response.status_and_code();
-                    let (status, code) = (status_and_code.0, status_and_code.1.as_str());
+                    let status = status_and_code.0;
+                    let code = status_and_code.1.as_str();
                     matches!(
                         (status, code),
                         (412, "PreconditionFailed") | (409, "ConditionalRequestConflict")

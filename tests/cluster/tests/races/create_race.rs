@@ -74,7 +74,8 @@ impl CreateRace {
         let start = Arc::new(Barrier::new(self.writers));
         let mut writers = JoinSet::new();
         for writer in 0..self.writers {
-            let (race, start) = (self.clone(), Arc::clone(&start));
+            let race = self.clone();
+            let start = Arc::clone(&start);
             let client = clients[writer % clients.len()].clone();
             writers.spawn(async move {
                 let request = race.prepare(&client, writer).await;

@@ -105,7 +105,8 @@ impl Letters {
         let mut tasks = Vec::new();
         let mut start = |kind: ClientKind, count: usize| {
             for _ in 0..count {
-                let (shared, rng) = (Arc::clone(&shared), rng.fork());
+                let shared = Arc::clone(&shared);
+                let rng = rng.fork();
                 tasks.push(match kind {
                     ClientKind::Overtaken => {
                         runtime.spawn_blocking(move || shared.read_slowly(rng))
@@ -167,7 +168,8 @@ impl LetterState {
     }
 
     async fn write(&self, key: &str, rng: &mut Rng) -> Outcome {
-        let (client, letter) = (rng.choose(&self.clients), rng.choose(&self.bodies));
+        let client = rng.choose(&self.clients);
+        let letter = rng.choose(&self.bodies);
         let outcome = if letter.in_parts {
             client.put_parts(&self.bucket, key, &letter.parts()).await
         } else {
@@ -210,7 +212,8 @@ impl LetterState {
         };
         let len = u64::try_from(letter.body.len()).unwrap();
         for number in 0..RANGES {
-            let (first, end) = (len * number / RANGES, len * (number + 1) / RANGES);
+            let first = len * number / RANGES;
+            let end = len * (number + 1) / RANGES;
             let get = Request::key("GET", &self.bucket, key)
                 .header("if-match", format!("\"{}\"", letter.etag))
                 .header("range", format!("bytes={first}-{}", end - 1));
@@ -360,7 +363,8 @@ impl Letter {
     }
 
     fn parts(&self) -> Vec<Bytes> {
-        let (first, last) = (0..PART_BYTES, PART_BYTES..);
+        let first = 0..PART_BYTES;
+        let last = PART_BYTES..;
         vec![self.body.slice(first), self.body.slice(last)]
     }
 }

@@ -56,7 +56,8 @@ impl Gateways {
         while self.threads.len() < requests.len() {
             self.threads.push(ThreadConnections::default());
         }
-        let (hosts, signer) = (&self.hosts, &self.signer);
+        let hosts = &self.hosts;
+        let signer = &self.signer;
         let mut jobs: Vec<_> = self.threads.iter_mut().zip(requests).collect();
         if jobs.len() == 1 {
             let job = jobs.pop();

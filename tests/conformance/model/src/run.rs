@@ -249,7 +249,8 @@ impl Run {
         mut response: io::Result<Response>,
         mut elapsed: Duration,
     ) -> Option<io::Result<Response>> {
-        let (method, mut retries) = (call.request().method, 0);
+        let method = call.request().method;
+        let mut retries = 0;
         while let Ok(actual) = &response {
             match reaction(method, actual, elapsed) {
                 Reaction::StartOver => return None,
@@ -419,7 +420,8 @@ mod tests {
             ..unknown.clone()
         };
         let late = error(200, "ServiceUnavailable", "<Effect>none</Effect>");
-        let (quick, slow) = (Duration::ZERO, SLOW_TIMEOUT);
+        let quick = Duration::ZERO;
+        let slow = SLOW_TIMEOUT;
         for (method, response, elapsed, expected) in [
             (
                 "PUT",

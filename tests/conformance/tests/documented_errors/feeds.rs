@@ -44,10 +44,8 @@ pub(super) fn cases(bucket: &Bucket) -> Vec<ErrorCase> {
 }
 
 fn change_feed_cases(bucket: &str) -> Vec<ErrorCase> {
-    let (list, put) = (
-        ErrorsOf("ListBucketChanges"),
-        ErrorsOf("PutBucketChangeFeed"),
-    );
+    let list = ErrorsOf("ListBucketChanges");
+    let put = ErrorsOf("PutBucketChangeFeed");
     let changes = |name, value| bucket_request("GET", bucket, "changes").query(name, value);
     let limits = |body: &'static str| bucket_request("PUT", bucket, "change-feed").body(body);
     vec![

@@ -194,7 +194,8 @@ fn copy_object_cases(bucket: &Bucket) -> Vec<ErrorCase> {
 }
 
 fn read_cases(bucket: &Bucket) -> Vec<ErrorCase> {
-    let (get, attributes) = (ErrorsOf("GetObject"), ErrorsOf("GetObjectAttributes"));
+    let get = ErrorsOf("GetObject");
+    let attributes = ErrorsOf("GetObjectAttributes");
     let base_request = || key_request("GET", bucket, "absent", "");
     vec![
         get.error(
@@ -223,7 +224,8 @@ fn read_cases(bucket: &Bucket) -> Vec<ErrorCase> {
 }
 
 fn delete_cases(bucket: &Bucket) -> Vec<ErrorCase> {
-    let (one, many) = (ErrorsOf("DeleteObject"), ErrorsOf("DeleteObjects"));
+    let one = ErrorsOf("DeleteObject");
+    let many = ErrorsOf("DeleteObjects");
     let absent = unique_name();
     let list = || {
         let inner = "<Object><Key>a</Key></Object>";

@@ -64,11 +64,9 @@ fn missing_upload_cases(bucket: &Bucket) -> Vec<ErrorCase> {
 }
 
 fn invalid_argument_cases(bucket: &Bucket) -> Vec<ErrorCase> {
-    let (part, copy, create) = (
-        ErrorsOf("UploadPart"),
-        ErrorsOf("UploadPartCopy"),
-        ErrorsOf("CreateMultipartUpload"),
-    );
+    let part = ErrorsOf("UploadPart");
+    let copy = ErrorsOf("UploadPartCopy");
+    let create = ErrorsOf("CreateMultipartUpload");
     let mut cases = Vec::new();
     for number in ["0", "10001", "nonsense"] {
         let request = key_request("PUT", bucket, "key", "")

@@ -166,7 +166,9 @@ fn journal_has_each_object_once_after_kills_during_competing_deliveries() {
         &[("CAIRN_ACCESS_LOG_ROLL_BYTES", "1KiB")],
         JOURNAL,
     );
-    let (options, runtime, count) = (server.options().clone(), runtime(), AtomicUsize::new(0));
+    let options = server.options().clone();
+    let runtime = runtime();
+    let count = AtomicUsize::new(0);
     for round in 1..=4 {
         let client = server.client();
         let succeeds = |request| outcome(&runtime.block_on(client.send(request))) == Outcome::Done;

@@ -21,7 +21,8 @@ fn account_has_limited_buckets_and_settings() {
         ("CAIRN_IAM_MAX_BUCKET_SETTINGS_BYTES", "30000"),
     ];
     let (_scratch, server) = one_disk_server("account-limits", &limits);
-    let (root, acme) = (server.root(), server.add_account("acme", ACME));
+    let root = server.root();
+    let acme = server.add_account("acme", ACME);
     let create = |name: &str| Request::new("PUT", format!("/{name}"));
     for name in ["root-1", "root-2", "root-3"] {
         root.send(create(name)).ok();

@@ -65,7 +65,8 @@ fn namesake_inherits_no_grant_and_the_policy_stays_editable() {
 #[test]
 fn removal_cleans_bucket_acls_and_topics() {
     let (_scratch, server) = one_disk_server("namesakes-acl", &[]);
-    let (root, bob) = (server.root(), server.add_standalone_user("bob"));
+    let root = server.root();
+    let bob = server.add_standalone_user("bob");
     let create = Request::new("PUT", "/bucket").header("x-amz-object-ownership", "ObjectWriter");
     root.send(create.header("x-amz-grant-read", "id=bob")).ok();
     let policy = document(&[format!(

@@ -92,8 +92,10 @@ fn reusable_credentials_need_tls_of_the_server_or_of_a_trusted_proxy() {
 fn signature_covers_the_body() {
     let store = Store::start(&[]);
     store.put("other", [1]);
-    let (wire, now) = (&store.wire, SigningTime::now());
-    let (signer, host) = (wire.server.signer(), wire.host());
+    let wire = &store.wire;
+    let now = SigningTime::now();
+    let signer = wire.server.signer();
+    let host = wire.host();
     let request = || store.sum("bucket/array");
     let with_other_body = |request: Request| request.body(store.sum("bucket/other").body);
 
@@ -135,7 +137,8 @@ fn signature_covers_the_body() {
 #[test]
 fn presigned_url_is_refused() {
     let store = Store::start(&[]);
-    let (signer, host) = (store.wire.server.signer(), store.wire.host());
+    let signer = store.wire.server.signer();
+    let host = store.wire.host();
     let request = store.sum("bucket/array").without("content-length");
     let presigned = request.presigned(&signer, &host, SigningTime::now(), "600");
     let response = store.wire.send_unsigned(presigned);

@@ -9,21 +9,21 @@ impl Store {
     /// Returns the callers who may reduce `array`, after checking that `GetObject` has the same result.
     #[track_caller]
     fn readers(&self, version: Option<&str>, headers: &[(&str, &str)]) -> Vec<&'static str> {
-        let (mut get, mut sum) = (
-            Request::key("GET", "bucket", "array"),
-            self.sum("bucket/array"),
-        );
+        let mut get = Request::key("GET", "bucket", "array");
+        let mut sum = self.sum("bucket/array");
         if let Some(version) = version {
             get = get.query("versionId", version);
             sum = self.sum(&format!("bucket/array?versionId={version}"));
         }
         for (name, value) in headers {
-            (get, sum) = (get.header(name, *value), sum.header(name, *value));
+            get = get.header(name, *value);
+            sum = sum.header(name, *value);
         }
         let mut readers = Vec::new();
         for (name, keys) in [("ann", Some(ANN)), ("ben", Some(BEN)), ("anonymous", None)] {
             // The reduction comes first, so that it meets the cached settings of the bucket.
-            let (sum, get) = (sum.clone(), get.clone());
+            let sum = sum.clone();
+            let get = get.clone();
             let (reduced, got) = match keys {
                 Some(keys) => (self.send(keys, sum), self.wire.send_as(keys, get)),
                 None => (self.wire.send_unsigned(sum), self.wire.send_unsigned(get)),

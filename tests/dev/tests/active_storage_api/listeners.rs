@@ -132,7 +132,8 @@ fn own_listener_has_the_certificate_of_s3() {
     let s3 = ports::free().to_string();
     // The client connects to the address in the options, so that becomes the API's own.
     let wire = Wire::start_with("active-tls", Protocol::Http2OverTls, |options| {
-        let (own, console) = (options.s3.to_string(), options.console.to_string());
+        let own = options.s3.to_string();
+        let console = options.console.to_string();
         options
             .env(ADDRESS, &own)
             .env("CAIRN_ACTIVE_STORAGE_ALLOW_BASIC_WITHOUT_TLS", "false")
@@ -176,7 +177,9 @@ fn gateway_without_a_cluster_is_unavailable_on_both_addresses() {
     let silent_member = TcpListener::bind("127.0.0.1:0").unwrap();
     let members = format!("meta-1={}", silent_member.local_addr().unwrap());
     let options = Options::new(&scratch, Vec::new());
-    let (s3, console, own) = (options.s3, options.console, ports::free());
+    let s3 = options.s3;
+    let console = options.console;
+    let own = ports::free();
     let options = options
         .whole_command(&["gateway"])
         .env("CAIRN_NODE_NAME", "gateway-1")

@@ -32,7 +32,8 @@ fn byte_string(head: &[u8], numbers: impl IntoIterator<Item = i64>) -> Vec<u8> {
 fn results_are_the_cbor_of_the_reference_server() {
     let store = Store::start(&[]);
     let body = |operation, fields| store.send(ANN, store.request(operation, &fields)).body;
-    let (no_items, no_bytes) = (b"\x80".as_slice(), b"\x40".as_slice());
+    let no_items = b"\x80".as_slice();
+    let no_bytes = b"\x40".as_slice();
     let sum = b"\x48\x14\x01\0\0\0\0\0\0";
     let expected = document([sum, no_items, no_bytes, b"\x81\x18\x18", no_bytes]);
     assert_eq!(body("sum", json!({})), expected);
@@ -44,7 +45,8 @@ fn results_are_the_cbor_of_the_reference_server() {
 
     fields["option_shape_as_bytes"] = true.into();
     fields["option_count_as_bytes"] = true.into();
-    let (shape, counts) = (byte_string(b"\x48", [2]), byte_string(b"\x50", [12, 12]));
+    let shape = byte_string(b"\x48", [2]);
+    let counts = byte_string(b"\x50", [12, 12]);
     let expected = document([&rows, no_items, &shape, no_items, &counts]);
     assert_eq!(body("sum", fields), expected);
 
@@ -56,10 +58,8 @@ fn results_are_the_cbor_of_the_reference_server() {
     store.put("array", 0..40_000);
     let mut fields = json!({"shape": [40_000], "axis": []});
     let elements = byte_string(b"\x5a\x00\x04\xe2\x00", 0..40_000);
-    let (shape, counts) = (
-        b"\x81\x19\x9c\x40",
-        [&b"\x99\x9c\x40"[..], &vec![1; 40_000]].concat(),
-    );
+    let shape = b"\x81\x19\x9c\x40";
+    let counts = [&b"\x99\x9c\x40"[..], &vec![1; 40_000]].concat();
     assert!(
         body("min", fields.clone()) == document([&elements, shape, no_bytes, &counts, no_bytes])
     );

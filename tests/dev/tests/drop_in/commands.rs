@@ -28,7 +28,8 @@ fn commands_of_other_servers_start_a_server_on_the_given_directories() {
         ("server d{0...1} e", &["d0", "d1", "e"]),
     ] {
         let (_scratch, options) = one_disk();
-        let (s3, console) = (options.s3.to_string(), options.console.to_string());
+        let s3 = options.s3.to_string();
+        let console = options.console.to_string();
         let options = options
             .whole_command(&line.split(' ').collect::<Vec<_>>())
             .env("CAIRN_S3_ADDRESS", &s3)
@@ -43,7 +44,8 @@ fn commands_of_other_servers_start_a_server_on_the_given_directories() {
 #[test]
 fn options_of_other_servers_override_all_variables() {
     let (_scratch, options) = one_disk();
-    let (s3, console) = (options.s3, options.console);
+    let s3 = options.s3;
+    let console = options.console;
     let line = format!(
         "server --console-address {console} data --address {s3} --access-key flag --secret-key=canary --region eu-1"
     );

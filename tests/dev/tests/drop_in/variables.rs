@@ -26,7 +26,8 @@ fn private_loopback(options: &Options) -> Ipv4Addr {
 #[test]
 fn container_starts_without_arguments_from_variables_alone() {
     let (_scratch, options) = one_disk();
-    let (s3, console) = (options.s3.to_string(), options.console.to_string());
+    let s3 = options.s3.to_string();
+    let console = options.console.to_string();
     let variables = [
         ("CAIRN_DEV_CONTAINER", "true"),
         ("RUSTFS_ADDRESS", &s3),

@@ -89,7 +89,8 @@ impl AgedBucket {
             .query(listing.selector.0, listing.selector.1)
             .query("delimiter", delimiter)
             .query("max-keys", page_len.to_string());
-        let (mut request, mut pages) = (first.clone(), Vec::new());
+        let mut request = first.clone();
+        let mut pages = Vec::new();
         loop {
             let page = self.page(&request);
             let mut names = [xml::texts(&page, "Key"), xml::texts(&page, "Prefix")].concat();

@@ -228,7 +228,8 @@ impl Matrix {
         } else {
             "target"
         };
-        let (bucket, path) = (format!("/{name}"), format!("/{name}/{number}"));
+        let bucket = format!("/{name}");
+        let path = format!("/{name}/{number}");
         let mut sent = additions.to_vec();
         if matches!(way, "header" | "presigned" | "replica" | "claiming-part") {
             // This header would turn the request into a copy.

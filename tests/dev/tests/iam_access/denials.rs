@@ -25,7 +25,8 @@ fn refusal(caller: &Caller) -> (String, String) {
 #[test]
 fn deciding_statement_is_named_only_to_those_who_may_see_it() {
     let account = Account::start(&[]);
-    let (root, ann) = (&account.root, &account.ann);
+    let root = &account.root;
+    let ann = &account.ann;
     let denial = || {
         "'Sid':'OwnRule','Effect':'Deny','Action':['s3:GetObject','iam:ListUsers'],'Resource':'*'"
             .to_owned()

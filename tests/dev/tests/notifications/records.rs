@@ -30,7 +30,8 @@ fn message_has_the_format_of_the_server_in_the_arn() {
     let put = fixture.put("a b/\"é+@\n");
 
     let record = fixture.hook.records(1).remove(0);
-    let (time, sequencer) = (&record["eventTime"], &record["s3"]["object"]["sequencer"]);
+    let time = &record["eventTime"];
+    let sequencer = &record["s3"]["object"]["sequencer"];
     let age = jiff::Timestamp::now().duration_since(time.as_str().unwrap().parse().unwrap());
     assert_eq!((age.as_hours(), sequencer.as_str().unwrap().len()), (0, 16));
     let expected = json!({"Records": [{

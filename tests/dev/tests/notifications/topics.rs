@@ -119,7 +119,8 @@ fn topic_reaches_no_internal_address() {
 #[test]
 fn other_account_publishes_only_while_the_policy_of_the_topic_allows_it() {
     let fixture = Fixture::start(&OPEN_LOOPBACK);
-    let (root, guest) = (&fixture.root, fixture.add_guest());
+    let root = &fixture.root;
+    let guest = fixture.add_guest();
     let for_bucket = |name: &str| {
         let condition = json!({"ArnEquals": {"aws:SourceArn": format!("arn:aws:s3:::{name}")}});
         json!({"Effect": "Allow", "Principal": {"Service": "s3.amazonaws.com"}, "Condition": condition})
@@ -156,7 +157,8 @@ fn other_account_publishes_only_while_the_policy_of_the_topic_allows_it() {
 #[test]
 fn each_use_of_a_topic_needs_its_own_permission() {
     let fixture = Fixture::start(&[]);
-    let (root, user) = (&fixture.root, fixture.root.create_user("alice"));
+    let root = &fixture.root;
+    let user = fixture.root.create_user("alice");
     let permit =
         |statements: &[String]| root.put_policy("User", "alice", &policy::document(statements));
     let all_but = |action: &str| {
@@ -199,7 +201,8 @@ fn each_use_of_a_topic_needs_its_own_permission() {
 #[test]
 fn events_go_to_a_topic_only_while_their_author_could_store_the_rules_again() {
     let fixture = Fixture::start(&OPEN_LOOPBACK);
-    let (root, user) = (&fixture.root, fixture.root.create_user("alice"));
+    let root = &fixture.root;
+    let user = fixture.root.create_user("alice");
     let allow = |action| policy::statement("Allow", action, "*");
     // The request has met both conditions, so they must not stop the events.
     let guards = [

@@ -91,7 +91,8 @@ impl Case {
             .split('|')
             .map(|cell| cell.trim_matches([' ', '`']))
             .collect();
-        let (operation, words) = (cells[1], cells[2].split(' ').collect::<Vec<_>>());
+        let operation = cells[1];
+        let words = cells[2].split(' ').collect::<Vec<_>>();
         let resource = match (operation, words[1]) {
             (_, "/") => "*",
             ("DeleteObjects" | "PostObject", _) | (_, "/bucket/key") => "/bucket/key",

@@ -13,7 +13,8 @@ const EXPIRE_ALL: &str = "<LifecycleConfiguration><Rule><Status>Enabled</Status>
 
 #[test]
 fn version_expires_only_after_its_copy() {
-    let (mut east, west) = (Site::new("expiration"), Site::new("expiration-west"));
+    let mut east = Site::new("expiration");
+    let west = Site::new("expiration-west");
     east.options = east.options.env("CAIRN_LIFECYCLE_DAY", "200ms");
     let mut west = west.start(east.options.s3);
     let east = east.start(west.options.s3);

@@ -45,9 +45,11 @@ fn lost_responses_double_no_version_and_deletions_hit_the_right_one() {
 }
 
 fn disguised_pair(label: &str) -> (Site, Site, Runtime) {
-    let (runtime, west) = (runtime(), Site::new(&format!("{label}-west")));
+    let runtime = runtime();
+    let west = Site::new(&format!("{label}-west"));
     let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
-    let (address, target) = (listener.local_addr().unwrap(), west.options.s3);
+    let address = listener.local_addr().unwrap();
+    let target = west.options.s3;
     runtime.spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
             tokio::spawn(disguise(client, target));
@@ -64,8 +66,8 @@ fn disguised_pair(label: &str) -> (Site, Site, Runtime) {
 async fn disguise(mut client: TcpStream, target: SocketAddr) -> std::io::Result<u64> {
     let mut server = TcpStream::connect(target).await?;
     client.set_nodelay(true).and(server.set_nodelay(true))?;
-    let ((mut requests, mut to_client), (responses, mut to_server)) =
-        (client.split(), server.split());
+    let (mut requests, mut to_client) = client.split();
+    let (responses, mut to_server) = server.split();
     let mut responses = BufReader::new(responses);
     let rewriting = async {
         while let piece @ [_, ..] = responses.fill_buf().await? {

@@ -53,7 +53,8 @@ impl Site {
 
 #[test]
 fn imported_history_stays_the_same_in_onward_replication() {
-    let (source, (site, peer)) = (Site::alone("history-source"), Site::pair("history"));
+    let source = Site::alone("history-source");
+    let (site, peer) = Site::pair("history");
     source.put("key", "old");
     source.write(object("DELETE", "key"));
     source.put("key", "new");
@@ -88,7 +89,8 @@ fn imported_history_stays_the_same_in_onward_replication() {
 
 #[test]
 fn import_keeps_the_place_of_a_deleted_marker_and_an_inherited_encryption() {
-    let (source, site) = (Site::alone("marker-source"), Site::alone("marker"));
+    let source = Site::alone("marker-source");
+    let site = Site::alone("marker");
     let ids = [(); 4].map(|()| {
         source
             .ok(object("PUT", "key"))
@@ -115,11 +117,9 @@ fn import_keeps_the_place_of_a_deleted_marker_and_an_inherited_encryption() {
 
 #[test]
 fn copies_cause_no_events_and_later_events_have_the_imported_ids() {
-    let (source, mut site, hook) = (
-        Site::alone("events-source"),
-        Site::new("events"),
-        Webhook::start(),
-    );
+    let source = Site::alone("events-source");
+    let mut site = Site::new("events");
+    let hook = Webhook::start();
     site.options = site
         .options
         .env("CAIRN_EVENTS_TARGETS_HOOK_TYPE", "webhook")
@@ -292,7 +292,8 @@ fn emptied_source_that_returns_has_no_conflict_with_a_write_made_meanwhile() {
 #[test]
 fn secret_of_the_source_is_in_no_file_and_no_output() {
     let keys = ["reader-of-the-source", "hush-7f3a9c1e5b2d"];
-    let (mut source, mut site) = (Site::new("secret-source"), Site::new("secret"));
+    let mut source = Site::new("secret-source");
+    let mut site = Site::new("secret");
     source.options = source
         .options
         .without_root_keys()

@@ -18,7 +18,8 @@ fn random_changes_on_both_sides_converge_despite_kills() {
     let mut alive: Vec<(&str, String)> = Vec::new();
     for round in 0..3 {
         for number in 0..50 {
-            let (site, key) = (rng.choose(&sites), *rng.choose(&["a", "ab", "b", "c"]));
+            let site = rng.choose(&sites);
+            let key = *rng.choose(&["a", "ab", "b", "c"]);
             match rng.below(if alive.is_empty() { 4 } else { 7 }) {
                 0..3 => alive.push((key, site.put(key, &format!("{round}-{number}")))),
                 3 => alive.push((key, site.write(object("DELETE", key)))),

@@ -96,10 +96,8 @@ fn existing_null_version_is_copied_and_a_removed_rule_sends_nothing() {
 #[test]
 fn destination_must_be_usable_and_stay_permitted() {
     let (east, west) = Site::pair("rights");
-    let (root, user) = (
-        east.server().root(),
-        east.server().add_standalone_user("alice"),
-    );
+    let root = east.server().root();
+    let user = east.server().add_standalone_user("alice");
     create_locked(&user, "own");
     west.ok(Request::new("PUT", "/plain"));
     west.ok(Request::new("PUT", "/unlocked"));

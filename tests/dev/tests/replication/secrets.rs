@@ -97,10 +97,8 @@ fn setting_of_a_remote_decides_about_sse_s3() {
 #[test]
 fn acls_follow_their_versions_and_grants_that_cannot_are_counted() {
     let site = Site::alone("acls");
-    let (root, reader) = (
-        site.server().root(),
-        site.server().add_standalone_user("reader"),
-    );
+    let root = site.server().root();
+    let reader = site.server().add_standalone_user("reader");
     let copies = ["near", "far", "closed"];
     for bucket in copies {
         create_locked(&root, bucket);
@@ -155,7 +153,8 @@ pub(super) fn put_parts(site: &Site, key: &str, len: u64, algorithm: Option<Algo
     if let Some(algorithm) = algorithm {
         create = create.header("x-amz-checksum-algorithm", algorithm.name());
     }
-    let (id, mut list) = (site.ok(create).field("UploadId"), String::new());
+    let id = site.ok(create).field("UploadId");
+    let mut list = String::new();
     for (part, number) in Pattern::of(key, 1, len)
         .parts(5 * MIB)
         .into_iter()
@@ -166,7 +165,8 @@ pub(super) fn put_parts(site: &Site, key: &str, len: u64, algorithm: Option<Algo
             .query("partNumber", number.to_string());
         let mut end = "</Part>".to_owned();
         if let Some(algorithm) = algorithm {
-            let (name, sum) = (algorithm.name(), algorithm.value(&part));
+            let name = algorithm.name();
+            let sum = algorithm.value(&part);
             end = format!("<Checksum{name}>{sum}</Checksum{name}></Part>");
             put = put.header(algorithm.header(), sum);
         }

@@ -172,7 +172,8 @@ fn back_up_and_restore(count: u64, large_len: u64) {
     let (scratch, options) = with_backup(3);
     // No file may change while the test adds up their lengths.
     let options = options.env("CAIRN_BACKUP_VERIFY_PERIOD", "0");
-    let (server, runtime) = (start_with_objects(&options), runtime());
+    let server = start_with_objects(&options);
+    let runtime = runtime();
     let object = |number: u64, version| {
         let key = format!("kept/{number}");
         let len = if number == count { large_len } else { 52 * KIB };

@@ -75,7 +75,8 @@ fn node(
     number: usize,
     settings: &str,
 ) -> Options {
-    let (home, console) = (server.home.join(format!("{role}{number}")), ports::free());
+    let home = server.home.join(format!("{role}{number}"));
+    let console = ports::free();
     fs::create_dir_all(home.join("disk")).unwrap();
     fs::write(home.join("cairn.toml"), settings).unwrap();
     let address = if role == "meta" {

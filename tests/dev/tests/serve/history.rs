@@ -17,7 +17,8 @@ use crate::fixture::BUCKET;
 
 #[test]
 fn restored_store_sends_nothing_until_it_is_promoted() {
-    let (hook, (scratch, options)) = (Webhook::start(), with_backup(1));
+    let hook = Webhook::start();
+    let (scratch, options) = with_backup(1);
     let options = options
         .env("CAIRN_EVENTS_TARGETS_HOOK_TYPE", "webhook")
         .env("CAIRN_EVENTS_TARGETS_HOOK_URL", &hook.url);
@@ -78,7 +79,8 @@ fn mark_of_a_twin_begins_a_quiet_history_and_its_note_stops_deletions() {
     let server = start_with_objects(&options);
     run(&server, "backup now --wait", 0);
     let first = folders(&place).remove(0);
-    let (mark, note) = (first.join("mark"), first.join("mark-note"));
+    let mark = first.join("mark");
+    let note = first.join("mark-note");
     let points = || folders(&first.join("points"));
 
     fs::write(&note, "").unwrap();

@@ -79,7 +79,8 @@ fn prediction_matches_the_loss_of_any_number_of_directories() {
 #[test]
 fn outdated_half_starts_only_on_request_and_then_prevails() {
     let (_scratch, options) = serve(2);
-    let (one, other) = (&options.disks[0], &options.disks[1]);
+    let one = &options.disks[0];
+    let other = &options.disks[1];
     start_with_objects(&options).kill();
     unmount(one);
     let without_witness = options
@@ -106,8 +107,10 @@ fn outdated_half_starts_only_on_request_and_then_prevails() {
 
 #[test]
 fn snapshot_of_all_directories_at_one_instant_has_every_acknowledged_write() {
-    let (mut rng, runtime) = (Rng::from_environment("snapshot"), runtime());
-    let ((_scratch, options), (_other, copy)) = (serve(3), serve(3));
+    let mut rng = Rng::from_environment("snapshot");
+    let runtime = runtime();
+    let (_scratch, options) = serve(3);
+    let (_other, copy) = serve(3);
     let (server, ledgers) = start_with_ledgers(&options);
     let load = Load::start(&runtime, &server.client(), ledgers, &mut rng, SMALL_PERCENT);
     assert!(load.wait_for(20 + rng.below(30), TIMEOUT));
@@ -167,7 +170,8 @@ fn start_and_check(options: &Options, ledgers: &mut [Ledger]) -> Server {
 
 /// Tries up to `limit` sets for each number of disks.
 fn lose_sets(limit: usize) {
-    let (mut rng, runtime) = (Rng::from_environment("lost sets"), runtime());
+    let mut rng = Rng::from_environment("lost sets");
+    let runtime = runtime();
     for (count, parity) in SIZES {
         let sets: Vec<u32> = (0..1 << count)
             .filter(|set: &u32| set.count_ones() as usize == parity)
@@ -201,12 +205,14 @@ fn lose_sets(limit: usize) {
 
 /// Each round has a kill. A disk leaves before or after it, and returns while the server runs or before its start.
 fn go_and_come_back(count: usize, rounds: usize) {
-    let (mut rng, runtime) = (Rng::from_environment("away and back"), runtime());
+    let mut rng = Rng::from_environment("away and back");
+    let runtime = runtime();
     let (_scratch, options) = serve(count);
     let (mut server, mut ledgers) = start_with_ledgers(&options);
     for round in 0..rounds {
         let disk = rng.choose(&options.disks);
-        let (leaves_early, returns_early) = (round % 2 == 0, round % 4 >= 2);
+        let leaves_early = round % 2 == 0;
+        let returns_early = round % 4 >= 2;
         println!("away and back: round {round}, {}", disk.display());
         if !leaves_early {
             server.kill();

@@ -23,10 +23,8 @@ fn writes_and_transitions_put_shards_on_the_disks_of_the_class_while_reads_go_on
     admin(server, MAP_CLASS);
     put(server, "direct", "GLACIER_IR");
     eventually(server, || stored_mib(server) == [0, 3]);
-    let (whole, parts) = (
-        put(server, "whole", "STANDARD"),
-        Pattern::of("parts", 0, 12 * MIB),
-    );
+    let whole = put(server, "whole", "STANDARD");
+    let parts = Pattern::of("parts", 0, 12 * MIB);
     put_parts(server, "parts", "STANDARD", parts.parts(5 * MIB));
     succeed(server, object("PUT", "inline").body("small"));
     eventually(server, || stored_mib(server) == [28, 3]);
@@ -133,10 +131,8 @@ fn shards_leave_a_disk_whose_class_has_changed() {
     let scratch = Scratch::new("class-change");
     let server = start_with_bucket(&options(&scratch, 2..5));
     admin(&server, MAP_CLASS);
-    let (hot, cold) = (
-        put(&server, "hot", "STANDARD"),
-        put(&server, "cold", "GLACIER_IR"),
-    );
+    let hot = put(&server, "hot", "STANDARD");
+    let cold = put(&server, "cold", "GLACIER_IR");
     server.terminate(TIMEOUT);
 
     // The second and the last disk swap their classes.

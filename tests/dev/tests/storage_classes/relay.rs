@@ -19,9 +19,11 @@ pub(super) struct Relay {
 
 impl Relay {
     pub(super) fn start(target: SocketAddr) -> Self {
-        let (runtime, allowance) = (runtime(), watch::Sender::new(u64::MAX));
+        let runtime = runtime();
+        let allowance = watch::Sender::new(u64::MAX);
         let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
-        let (address, shared) = (listener.local_addr().unwrap(), allowance.clone());
+        let address = listener.local_addr().unwrap();
+        let shared = allowance.clone();
         runtime.spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
                 tokio::spawn(relay(client, target, shared.clone()));
@@ -47,7 +49,8 @@ async fn relay(mut client: TcpStream, target: SocketAddr, allowance: watch::Send
     let Ok(mut server) = TcpStream::connect(target).await else {
         return;
     };
-    let ((from_client, to_client), (from_server, to_server)) = (client.split(), server.split());
+    let (from_client, to_client) = client.split();
+    let (from_server, to_server) = server.split();
     tokio::select! {
         () = forward(from_client, to_server, &allowance) => {}
         () = forward(from_server, to_client, &allowance) => {}

@@ -36,10 +36,8 @@ struct Pair {
 
 impl Pair {
     fn start(label: &str) -> Self {
-        let (own, remote) = (
-            Scratch::new(label),
-            Scratch::new(&format!("{label}-remote")),
-        );
+        let own = Scratch::new(label);
+        let remote = Scratch::new(&format!("{label}-remote"));
         let tier = start_with_bucket(&Options::new(&remote, remote.disks(1)));
         let relay = Relay::start(tier.options().s3);
         let secret = own.path().join("secret");
@@ -152,7 +150,8 @@ fn damaged_or_missing_copy_is_not_restored_until_it_is_put_back() {
     let options = pair.server.options().clone();
     pair.server.kill();
     pair.server = Server::start(&options.env("CAIRN_ENCRYPTION_ENABLED", "false"));
-    let (server, tier) = (&pair.server, &pair.tier);
+    let server = &pair.server;
+    let tier = &pair.tier;
     let content = put_cold(server, "key", 100 * KIB);
     eventually(server, || is_archived(server, "key"));
     let copy = pair.copies().remove(0);
@@ -191,7 +190,8 @@ fn tier_that_is_away_or_unknown_only_delays_the_work() {
     eventually(server, || {
         is_archived(server, "old") && is_archived(server, "deleted")
     });
-    let (options, tier_options) = (server.options().clone(), pair.tier.options().clone());
+    let options = server.options().clone();
+    let tier_options = pair.tier.options().clone();
     let all_fail = |server: &Server| {
         ["archive", "restore", "delete"]
             .iter()
@@ -228,10 +228,8 @@ fn tier_that_is_away_or_unknown_only_delays_the_work() {
 #[test]
 fn kill_during_an_upload_or_a_restore_loses_nothing_and_leaves_nothing() {
     let mut pair = Pair::start("tier-kill");
-    let (options, content) = (
-        pair.server.options().clone(),
-        Pattern::of("key", 0, 11 * MIB),
-    );
+    let options = pair.server.options().clone();
+    let content = Pattern::of("key", 0, 11 * MIB);
     pair.relay.allow(9 * MIB);
     put_parts(&pair.server, "key", "GLACIER", content.parts(5 * MIB));
     eventually(&pair.server, || pair.relay.is_stalled());

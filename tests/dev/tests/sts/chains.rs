@@ -73,7 +73,8 @@ fn transitive_tags_and_the_source_identity_pass_on_unchanged() {
 #[test]
 fn session_ends_with_each_link_and_a_namesake_revives_nothing() {
     let fixture = Fixture::start(&[]);
-    let (root, (ann, first, second)) = (&fixture.root, chain(&fixture));
+    let root = &fixture.root;
+    let (ann, first, second) = chain(&fixture);
     let parent = ann.assume_role(&first, &[]);
     let child = parent.assume_role(&second, &[]);
     for (status, expected) in [("Inactive", 400), ("Active", 200)] {

@@ -57,7 +57,8 @@ impl Issuer {
             connections: 0,
             requests: Vec::new(),
         }));
-        let (tls, served) = (Arc::new(tls.unwrap()), Arc::clone(&site));
+        let tls = Arc::new(tls.unwrap());
+        let served = Arc::clone(&site);
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 // The server hangs up on a certificate that it does not trust, and on a long document.

@@ -35,7 +35,8 @@ fn no_session_is_stronger_than_its_user_or_renews_itself() {
 #[test]
 fn assume_role_without_a_role_only_narrows() {
     let fixture = Fixture::start(&[]);
-    let (root, ann) = (&fixture.root, fixture.user("ann", "*"));
+    let root = &fixture.root;
+    let ann = fixture.user("ann", "*");
     let reading = [("Policy", &*allow("s3:GetObject", "*"))];
     let grant = statement("Allow", "s3:*", "arn:aws:s3:::data/*");
     root.put_bucket_policy(
@@ -62,7 +63,8 @@ fn assume_role_without_a_role_only_narrows() {
 #[test]
 fn federation_token_needs_permissions_and_has_no_rights_without_a_policy() {
     let fixture = Fixture::start(&[]);
-    let (root, ann) = (&fixture.root, fixture.root.create_user("ann"));
+    let root = &fixture.root;
+    let ann = fixture.root.create_user("ann");
     let resource = "arn:aws:sts::000000000000:federated-user/job";
     root.put_policy("User", "ann", &allow("sts:GetFederationToken", resource));
     let job = [("Name", "job"), ("DurationSeconds", "129600")];

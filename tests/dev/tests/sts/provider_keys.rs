@@ -73,7 +73,8 @@ fn new_key_works_at_once_and_unknown_keys_cause_few_fetches() {
 
 #[test]
 fn internal_addresses_are_reached_only_if_the_operator_has_named_them() {
-    let (issuer, internal) = (Issuer::start(), Issuer::start());
+    let issuer = Issuer::start();
+    let internal = Issuer::start();
     let (fixture, _) = configured(
         &issuer,
         &issuer.url,
@@ -96,7 +97,8 @@ fn internal_addresses_are_reached_only_if_the_operator_has_named_them() {
 
 #[test]
 fn wrong_documents_redirects_and_unknown_certificates_give_no_keys() {
-    let (issuer, other) = (Issuer::start(), Issuer::start());
+    let issuer = Issuer::start();
+    let other = Issuer::start();
     let fixture = issuer.start_server(&[]);
     let check = |path, field: &str, value: &str, reason| {
         let url = format!("{}/{path}", issuer.url);
@@ -121,7 +123,8 @@ fn wrong_documents_redirects_and_unknown_certificates_give_no_keys() {
 
 #[test]
 fn provider_like_kubernetes_has_its_own_address_and_a_rotating_bearer_token() {
-    let (issuer, file) = (Issuer::start(), NamedTempFile::new().unwrap());
+    let issuer = Issuer::start();
+    let file = NamedTempFile::new().unwrap();
     // The certificate of this server is not trusted, so only `address` leads to keys.
     let url = Issuer::start().url;
     issuer.site().discovery = json!({"issuer": url, "jwks_uri": format!("{url}/openid/v1/jwks")});
@@ -155,7 +158,8 @@ fn provider_like_kubernetes_has_its_own_address_and_a_rotating_bearer_token() {
 
 #[test]
 fn bearer_token_is_not_sent_to_another_host() {
-    let (issuer, file) = (Issuer::start(), NamedTempFile::new().unwrap());
+    let issuer = Issuer::start();
+    let file = NamedTempFile::new().unwrap();
     issuer.site().discovery["jwks_uri"] = json!(issuer.url.replace("127.0.0.1", "localhost"));
     std::fs::write(&file, "secret").unwrap();
     let settings = [

@@ -7,7 +7,8 @@ use super::{ACCOUNT, Fixture, access, assert_denied, assume, minutes, tag, trust
 #[test]
 fn session_has_only_the_rights_that_its_role_and_its_policies_share() {
     let fixture = Fixture::start(&[]);
-    let (root, admin) = (&fixture.root, fixture.user("admin", "*"));
+    let root = &fixture.root;
+    let admin = fixture.user("admin", "*");
     let role = root.create_role("role", &admin);
     let issued = assume(&admin, &role, &[]);
     let session = admin.with_credentials(&issued);
@@ -49,7 +50,8 @@ fn session_has_only_the_rights_that_its_role_and_its_policies_share() {
 #[test]
 fn trust_policy_and_identity_policies_both_count() {
     let fixture = Fixture::start(&[]);
-    let (ann, admin) = (fixture.root.create_user("ann"), fixture.user("admin", "*"));
+    let ann = fixture.root.create_user("ann");
+    let admin = fixture.user("admin", "*");
     let named = fixture.role("named", &trust(&ann.arn(), "sts:AssumeRole", ""));
     let shared = fixture.role("shared", &trust(&format!("{ACCOUNT}:root"), "sts:*", ""));
     assume(&ann, &named, &[]).ok();

@@ -12,7 +12,8 @@ use super::{access, assert_denied, trust};
 fn claims_select_the_role_and_its_resources_and_reach_no_log() {
     let issuer = Issuer::start();
     let fixture = issuer.start_server(&[("CAIRN_LOG_FILTER", "trace")]);
-    let (root, provider) = (&fixture.root, fixture.register(&issuer.url));
+    let root = &fixture.root;
+    let provider = fixture.register(&issuer.url);
     let name = issuer.url.trim_start_matches("https://");
     let condition = format!("'ForAnyValue:StringEquals':{{'{name}:groups':'group-canary'}}");
     let staff = fixture.role(
@@ -66,10 +67,8 @@ fn forged_and_foreign_tokens_are_refused() {
     let valid = issuer.token(&json!({}));
     fixture.login(&role, &valid).ok();
 
-    let (payload, id) = (
-        valid.split('.').nth(1).unwrap(),
-        jwk(&issuer.site().key)["kid"].clone(),
-    );
+    let payload = valid.split('.').nth(1).unwrap();
+    let id = jwk(&issuer.site().key)["kid"].clone();
     let unsigned = |algorithm| {
         format!(
             "{}.{payload}",
@@ -130,11 +129,10 @@ fn forged_and_foreign_tokens_are_refused() {
 fn logins_end_with_the_last_client_id_and_sessions_with_the_provider() {
     let issuer = Issuer::start();
     let fixture = issuer.start_server(&[]);
-    let (root, provider) = (&fixture.root, fixture.register(&issuer.url));
-    let (role, token) = (
-        fixture.role("role", &trust(&provider, "sts:*", "")),
-        issuer.token(&json!({})),
-    );
+    let root = &fixture.root;
+    let provider = fixture.register(&issuer.url);
+    let role = fixture.role("role", &trust(&provider, "sts:*", ""));
+    let token = issuer.token(&json!({}));
     let parent = root.with_credentials(&fixture.login(&role, &token));
     let child = parent.assume_role(&fixture.role("next", &trust(&role, "sts:*", "")), &[]);
 

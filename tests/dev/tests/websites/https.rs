@@ -37,12 +37,11 @@ fn visit(
 
 #[test]
 fn certificates_are_chosen_by_name_and_follow_their_folders() {
-    let (directory, address) = (Scratch::new("website-certificates"), ports::free());
+    let directory = Scratch::new("website-certificates");
+    let address = ports::free();
     let issue = |folder: &str, name: &str, days: u64| {
-        let (folder, key) = (
-            directory.path().join(folder),
-            rcgen::KeyPair::generate().unwrap(),
-        );
+        let folder = directory.path().join(folder);
+        let key = rcgen::KeyPair::generate().unwrap();
         let mut parameters = rcgen::CertificateParams::new([name.to_owned()]).unwrap();
         let end = SystemTime::UNIX_EPOCH.elapsed().unwrap() + Duration::from_hours(24 * days + 1);
         parameters.not_after = rcgen::date_time_ymd(1970, 1, 1) + end;

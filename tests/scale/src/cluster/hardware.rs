@@ -79,7 +79,8 @@ impl Hardware {
     /// Starts a node, and returns its registration.
     pub(super) fn start(&mut self, node: usize, now: Duration) -> RootMutation {
         self.nodes[node].is_silent = false;
-        let (id, name) = (node_id(node), format!("storage-{node}"));
+        let id = node_id(node);
+        let name = format!("storage-{node}");
         let disks = self.nodes[node].disks.iter().map(|disk| cluster::Disk {
             id: *disk,
             node: id,
@@ -109,7 +110,8 @@ impl Hardware {
             disk.live_bytes = 0;
         }
         for group in &layout.topology().placement_groups {
-            let (bytes, moves) = (self.member_bytes(group.id), layout.moves_of(group.id));
+            let bytes = self.member_bytes(group.id);
+            let moves = layout.moves_of(group.id);
             for (shard, member) in (0..).zip(&group.members) {
                 let open = moves.iter().find(|open| open.shard == shard);
                 let holder = open.map_or(*member, |open| open.sources[0]);

@@ -129,10 +129,8 @@ impl Report {
             row(name, summary(hours, "h"));
         }
         row("unfinished rebuilds (goal 0)", self.open_losses.to_string());
-        let (hours, group_hours) = (
-            self.reduced_hours / args.years,
-            self.group_hours / args.years,
-        );
+        let hours = self.reduced_hours / args.years;
+        let group_hours = self.group_hours / args.years;
         row(
             "reduced redundancy a year, without reboots",
             format!("{hours:.0} h; {group_hours:.0} group-hours"),

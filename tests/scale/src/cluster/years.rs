@@ -70,7 +70,8 @@ struct Loss {
 }
 
 pub(super) async fn run(args: &Args) -> Result<Report> {
-    let (tasks, messages) = (Tasks::new(), Arc::new(Mutex::default()));
+    let tasks = Tasks::new();
+    let messages = Arc::new(Mutex::default());
     let meta = metadata::start(&tasks, Arc::clone(&messages));
     meta.mutate_root(genesis()).await?;
     let away_grace = cairn_config::Config::default().cluster.away_grace.get();
@@ -93,7 +94,8 @@ pub(super) async fn run(args: &Args) -> Result<Report> {
         report: Report::default(),
     };
     cluster.grow(args.first_nodes).await?;
-    let (profile, disks) = (Profile::parse("8+4")?, cluster.hardware.readable());
+    let profile = Profile::parse("8+4")?;
+    let disks = cluster.hardware.readable();
     ensure_pool(
         &cluster.meta,
         &cluster.topology,
@@ -206,17 +208,16 @@ impl Simulation<'_> {
 
     /// Compares the disks that have had time to fill, once the fullest is half full.
     fn sample_balance(&mut self) {
-        let (mut least, mut most) = (u64::MAX, 0);
+        let mut least = u64::MAX;
+        let mut most = 0;
         for disk in self.hardware.disks.iter().filter(|disk| !disk.is_dead) {
             most = most.max(disk.live_bytes);
             if disk.installed_at + SETTLING_TIME <= self.now {
                 least = least.min(disk.live_bytes);
             }
         }
-        let (report, fullest) = (
-            &mut self.report,
-            100.0 * most as f64 / self.hardware.capacity_bytes as f64,
-        );
+        let report = &mut self.report;
+        let fullest = 100.0 * most as f64 / self.hardware.capacity_bytes as f64;
         report.fullest_percent = report.fullest_percent.max(fullest);
         if fullest >= 50.0 && least <= most {
             report
@@ -259,7 +260,8 @@ impl Simulation<'_> {
 
     /// Returns the number of commits that have changed the health of disks.
     async fn judge_disks(&mut self) -> Result<u64> {
-        let (layout, replies) = (self.topology.current(), self.hardware.replies());
+        let layout = self.topology.current();
+        let replies = self.hardware.replies();
         let started = Instant::now();
         let (changes, unused) = self.decisions.judge_disks(&layout, replies, self.now);
         self.report.record_call("states of disks", started);
@@ -279,7 +281,8 @@ impl Simulation<'_> {
     async fn replace_members(&mut self) -> Result<usize> {
         let mut count = 0;
         loop {
-            let (layout, started) = (self.topology.current(), Instant::now());
+            let layout = self.topology.current();
+            let started = Instant::now();
             let openings = self
                 .decisions
                 .replace_members(&layout, &self.census, self.now);
@@ -295,7 +298,8 @@ impl Simulation<'_> {
     async fn plan_groups(&mut self) -> Result<()> {
         let present = self.hardware.readable();
         loop {
-            let (layout, started) = (self.topology.current(), Instant::now());
+            let layout = self.topology.current();
+            let started = Instant::now();
             let is_extended =
                 extend_pool(&self.meta, &layout, layout.topology().write_pool, &present).await?;
             let marks = filling::marks(&layout, &|group| self.hardware.member_bytes(group));
@@ -314,7 +318,8 @@ impl Simulation<'_> {
     async fn rebalance(&mut self) -> Result<usize> {
         let mut count = 0;
         loop {
-            let (layout, started) = (self.topology.current(), Instant::now());
+            let layout = self.topology.current();
+            let started = Instant::now();
             let is_rebuilding = self.transfers.has_rebuilds();
             let openings = self
                 .decisions
@@ -358,7 +363,8 @@ impl Simulation<'_> {
     }
 
     fn destroy(&mut self, node: usize, disks: &[DiskId], kind: LossKind) {
-        let (layout, mut groups) = (self.topology.current(), BTreeSet::new());
+        let layout = self.topology.current();
+        let mut groups = BTreeSet::new();
         for disk in disks {
             self.hardware.disks[position(*disk)].is_dead = true;
             groups.extend(layout.groups_on(*disk).map(|(group, _)| group.id));
@@ -435,7 +441,9 @@ impl Simulation<'_> {
 
     /// Lets the disks work for `time`, and then closes the moves that have ended.
     async fn wait(&mut self, time: Duration) -> Result<()> {
-        let (layout, end, mut closings) = (self.topology.current(), self.now + time, Vec::new());
+        let layout = self.topology.current();
+        let end = self.now + time;
+        let mut closings = Vec::new();
         let share = f64::from(layout.controls().repair_share_percent) / 100.0;
         let rate = DISK_BYTES_PER_SECOND * share * self.args.efficiency;
         self.transfers.follow(&layout, &self.hardware);
@@ -516,7 +524,8 @@ impl Simulation<'_> {
             .await?;
         let followed = self.topology.refresh().await?;
         let loaded = TopologyCache::load(self.meta.clone()).await?.current();
-        let (topology, pool) = (loaded.topology(), loaded.topology().write_pool);
+        let topology = loaded.topology();
+        let pool = loaded.topology().write_pool;
         let is_same = topology == followed.topology()
             && loaded.preferred_groups(pool) == followed.preferred_groups(pool);
         ensure!(is_same, "the sum of the changes differs from the topology");

@@ -48,10 +48,8 @@ const SIGNED_HEADERS: &str = "host;x-amz-content-sha256;x-amz-date";
 impl Client {
     pub(super) fn new(address: SocketAddr, blob_percent: u64) -> Self {
         let time = SigningTime::now();
-        let (stamp, scope) = (
-            time.stamp(),
-            format!("{}/{REGION}/s3/aws4_request", time.date()),
-        );
+        let stamp = time.stamp();
+        let scope = format!("{}/{REGION}/s3/aws4_request", time.date());
         let mut key = hmac::Key::new(hmac::HMAC_SHA256, format!("AWS4{SECRET_KEY}").as_bytes());
         for part in scope.split('/') {
             key = hmac::Key::new(
@@ -90,7 +88,9 @@ impl Client {
         let numbers = RefCell::new(numbers);
         let next = || numbers.borrow_mut().next();
         let work = (0..connections).map(|_| async {
-            let (mut stream, mut buffer, mut count) = (None, Vec::new(), 0);
+            let mut stream = None;
+            let mut buffer = Vec::new();
+            let mut count = 0;
             while let Some(number) = next() {
                 let done = self
                     .perform(operation, number, &mut stream, &mut buffer)
@@ -113,10 +113,8 @@ impl Client {
         stream: &mut Option<TcpStream>,
         buffer: &mut Vec<u8>,
     ) -> Result<()> {
-        let (key, content) = (
-            objects::key(number),
-            objects::content(number, self.blob_percent),
-        );
+        let key = objects::key(number);
+        let content = objects::content(number, self.blob_percent);
         let request = match operation {
             Operation::Get => self.request("GET", &key, "", &[]),
             Operation::Put => self.request("PUT", &key, "", &content),

@@ -12,8 +12,10 @@ pub(crate) const CONTENTS: u64 = 251;
 
 /// Returns a key of 61 bytes.
 pub(crate) fn key(number: u64) -> String {
-    let (prefix, sequence) = (number % PREFIXES, number / PREFIXES);
-    let (batch, hash) = (sequence / 500, scatter(number));
+    let prefix = number % PREFIXES;
+    let sequence = number / PREFIXES;
+    let batch = sequence / 500;
+    let hash = scatter(number);
     format!("tenant-{prefix:03}/events/batch-{batch:05}/{sequence:09}-{hash:016x}.json")
 }
 

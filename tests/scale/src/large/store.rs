@@ -131,7 +131,8 @@ impl Store {
 
     /// Polls a condition, and is late by about 2 % of the wait. Fails if a process exits.
     pub(crate) fn until(&self, what: &str, mut holds: impl FnMut() -> Result<bool>) -> Result<()> {
-        let (started, mut minutes) = (Instant::now(), 0);
+        let started = Instant::now();
+        let mut minutes = 0;
         while !holds()? {
             for server in &self.servers {
                 let runs = stat(server).first().is_some_and(|state| state != "Z");
@@ -182,7 +183,8 @@ impl Store {
         };
         let started = Instant::now();
         while started.elapsed() < limit {
-            let (commands, cpu) = (applied(), self.cpu_seconds());
+            let commands = applied();
+            let cpu = self.cpu_seconds();
             sleep(window.min(limit));
             if self.cpu_seconds() - cpu < IDLE_SHARE * window.as_secs_f64()
                 && applied() - commands < 8.0
@@ -195,7 +197,9 @@ impl Store {
 
     /// Measures work, which returns its amount.
     pub(crate) fn cost(&self, work: impl FnOnce() -> Result<u64>) -> Result<Cost> {
-        let (cpu, read, started) = (self.cpu_seconds(), self.device_bytes(), Instant::now());
+        let cpu = self.cpu_seconds();
+        let read = self.device_bytes();
+        let started = Instant::now();
         Ok(Cost {
             count: work()?,
             seconds: started.elapsed().as_secs_f64(),

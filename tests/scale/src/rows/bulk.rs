@@ -235,10 +235,8 @@ impl Plan {
         let template = self.templates.get(usize::try_from(number % CONTENTS)?);
         let template = template.expect("each content has a template");
         let time_ms = self.now.as_millis() - 365 * DAY_MS + number * (363 * DAY_MS / self.count);
-        let (group, random) = (
-            template.extent.blob.placement_group(),
-            u32::try_from(scatter(!number) >> 32)?,
-        );
+        let group = template.extent.blob.placement_group();
+        let random = u32::try_from(scatter(!number) >> 32)?;
         Ok((BlobId::new(group, GROUP, time_ms, random), template))
     }
 
@@ -277,7 +275,8 @@ impl Plan {
 
     /// Applies all commands, and sends their rows.
     fn apply(&self, mut tables: BulkTables, batches: &SyncSender<Batch>) -> Result<()> {
-        let (started, step) = (Instant::now(), usize::try_from(PREFIXES)?);
+        let started = Instant::now();
+        let step = usize::try_from(PREFIXES)?;
         let numbers = (0..PREFIXES).flat_map(|prefix| (prefix..self.count).step_by(step));
         // Small loads take the same path, with several files per table.
         let per_file = OBJECTS_PER_FILE.min(self.count / 10);

@@ -39,13 +39,16 @@ impl SegmentWriter {
     /// Also returns the cells that the disk already has.
     pub(super) fn open(disk: &Path) -> Result<(Self, HashMap<BlobId, StoredCell>)> {
         let label = Label::decode(&fs::read(disk.join(label::FILE_NAME))?)?;
-        let (dir, mut cells, mut last) = (disk.join("segments"), HashMap::new(), 0);
+        let dir = disk.join("segments");
+        let mut cells = HashMap::new();
+        let mut last = 0;
         for file in fs::read_dir(&dir)? {
             let path = file?.path();
             let segment = path
                 .file_stem()
                 .and_then(|name| name.to_str()?.parse().ok());
-            let (segment, bytes) = (segment.context("a segment has no number")?, fs::read(path)?);
+            let segment = segment.context("a segment has no number")?;
+            let bytes = fs::read(path)?;
             let parse = |at| {
                 let record = bytes.get(at..)?;
                 let header = Header::parse(record)?;

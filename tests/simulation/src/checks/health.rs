@@ -29,7 +29,8 @@ pub(crate) fn check(cluster: &Cluster, status: &ClusterStatus) -> Result<()> {
     }
     let voters = cluster.with_role(Role::Meta).len();
     for group in &status.groups {
-        let (number, replicas) = (group.group, &group.replicas);
+        let number = group.group;
+        let replicas = &group.replicas;
         ensure!(
             group.voters.len() == voters && replicas.len() == voters,
             "health: group {number} has the voters {:?}",

@@ -15,10 +15,8 @@ pub(crate) fn check(inventory: &Inventory) -> Result<()> {
             inventory.referenced.contains_key(&blob),
             "orphans: disk {disk} keeps a shard of the unreferenced blob {blob}"
         );
-        let (group, number) = (
-            inventory.layout.placement_group(blob.placement_group()),
-            shard.shard,
-        );
+        let group = inventory.layout.placement_group(blob.placement_group());
+        let number = shard.shard;
         ensure!(
             group.and_then(|group| group.members.get(usize::from(number))) == Some(disk),
             "orphans: disk {disk} keeps shard {number} of blob {blob}, but is not its member"

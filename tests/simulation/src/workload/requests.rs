@@ -37,7 +37,9 @@ pub(super) async fn send(cluster: &Cluster, number: u32, request: &Request) -> R
 }
 
 async fn call_for(cluster: &Cluster, request: &Request) -> Result<Call> {
-    let (bucket, key, path) = (request.bucket.name(), &request.key, request.path());
+    let bucket = request.bucket.name();
+    let key = &request.key;
+    let path = request.path();
     let of_version = |id: &Option<String>| {
         id.as_ref()
             .map_or_else(|| path.clone(), |id| format!("{path}?versionId={id}"))

@@ -205,7 +205,8 @@ async fn list_batch(
     after: Option<BlobId>,
 ) -> Result<(Vec<ShardSummary>, Option<BlobId>), ShardError> {
     let mut pages = client.list_blobs(disk, after, None).await?;
-    let (mut shards, mut last) = (Vec::new(), None);
+    let mut shards = Vec::new();
+    let mut last = None;
     while let Some(page) = pages.next().await? {
         shards.extend(page);
         if shards.len() >= BATCH_LEN {

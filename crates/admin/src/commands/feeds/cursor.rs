@@ -96,7 +96,8 @@ pub(crate) async fn change(
         }
     };
     let (before, after) = editor.edit(edit).await?;
-    let (from, to) = (before.cursor.sequence, after.cursor.sequence);
+    let from = before.cursor.sequence;
+    let to = after.cursor.sequence;
     let target = editor.consumer.id.name;
     tracing::info!(
         bucket = request.bucket,
@@ -195,7 +196,8 @@ impl Editor {
 
     /// Returns the sequence number of the last entry before a time, by binary search.
     async fn last_before(&self, time_ms: u64) -> Result<u64, ChangeError> {
-        let (mut low, mut high) = (self.consumer.tail.sequence, self.consumer.head.sequence);
+        let mut low = self.consumer.tail.sequence;
+        let mut high = self.consumer.head.sequence;
         while low < high {
             let middle = low.midpoint(high);
             match self.entry_after(middle).await?.entries.first() {
@@ -218,7 +220,8 @@ impl Editor {
         &self,
         edit: impl Fn(&mut Progress, Position),
     ) -> Result<(Progress, Progress), ChangeError> {
-        let (feeds, id) = (&self.feeds, &self.consumer.id);
+        let feeds = &self.feeds;
+        let id = &self.consumer.id;
         for _ in 0..ATTEMPTS {
             let Some(batch) = feeds.batch(self.group, id, 0).await? else {
                 return Err(ChangeError::NoSuch(

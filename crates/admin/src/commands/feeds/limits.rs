@@ -103,7 +103,8 @@ pub(crate) async fn edit(admin: &Admin, edit: FeedEdit) -> Result<FeedStatus, Ch
 }
 
 async fn describe(admin: &Admin, current: &BucketWithSettings) -> Result<FeedStatus, ChangeError> {
-    let (feeds, group) = (admin.buckets.client().feeds(), current.bucket.group_of(""));
+    let feeds = admin.buckets.client().feeds();
+    let group = current.bucket.group_of("");
     let feed = FeedId {
         bucket: current.bucket.bucket,
         stream: Stream::Changes,

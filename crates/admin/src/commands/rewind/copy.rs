@@ -103,7 +103,8 @@ async fn copy_next_part(
     upload: &mut Upload,
 ) -> Result<bool, RewindError> {
     let (number, len, is_last) = next_part(bucket, source, upload).await?;
-    let (start, end) = (upload.copied_bytes, upload.copied_bytes.saturating_add(len));
+    let start = upload.copied_bytes;
+    let end = upload.copied_bytes.saturating_add(len);
     let request = if len == source.version.len {
         source.copy(bucket)
     } else if len == 0 {

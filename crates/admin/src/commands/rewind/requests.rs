@@ -79,7 +79,8 @@ impl RewindError {
 
     /// Converts an error response. That of a HEAD request has no body, and that of a slow copy has the status 200.
     pub(super) fn of_response(response: &Response<Bytes>) -> Self {
-        let (status, error) = (response.status(), document(response));
+        let status = response.status();
+        let error = document(response);
         let message = error
             .find("Message")
             .or(status.canonical_reason())

@@ -89,7 +89,8 @@ impl Recorder {
                 _ => Vec::new(),
             },
         };
-        let (bucket, stream) = (self.bucket, Stream::Changes);
+        let bucket = self.bucket;
+        let stream = Stream::Changes;
         let mut feed = Feed::read(context, FeedId { bucket, stream })?;
         let sequence = feed.push(context, Payload::Change(Box::new(change)))?;
         // ACLs travel only from the original to its replicas.

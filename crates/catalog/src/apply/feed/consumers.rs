@@ -169,7 +169,8 @@ fn configure<S: Store>(
     // Switching the feed on may move its head. `settle` sets the final limits.
     let mut feed = Feed::read(context, id.feed())?;
     feed.set_limits(context, Some(feed.row.limits.unwrap_or_default()))?;
-    let (head, tail) = (feed.row.head, feed.row.tail);
+    let head = feed.row.head;
+    let tail = feed.row.tail;
     feed.write(context);
 
     let mut row = match context.get(&key::feed::consumer(id))? {

@@ -33,7 +33,8 @@ pub(super) fn request_restore<S: Store>(
     days: u32,
     until: Timestamp,
 ) -> Result<RestoreState, Error> {
-    let (bucket, key) = (target.bucket, &target.key);
+    let bucket = target.bucket;
+    let key = &target.key;
     context.writable_bucket(bucket)?;
     limits::require(days > 0, "a restore must last at least 1 day")?;
     let (order, row) = query::object::find(context.rows(), bucket, key, target.version)?;
@@ -294,7 +295,9 @@ impl<'a> StoredObject<'a> {
         context: &mut CommandContext<'_, S>,
         kind: ChangeKind,
     ) -> Result<(), StoreError> {
-        let (bucket, key, order) = (self.bucket, self.key, self.order);
+        let bucket = self.bucket;
+        let key = self.key;
+        let order = self.order;
         let mut version = VersionRow::Object(self.row);
         if let Some(row) = context.get(&key::data::bucket(bucket))? {
             let recorder = Recorder::new(bucket, &row, Cause::Lifecycle);

@@ -150,7 +150,8 @@ impl<'a> ScheduleEntry<'a> {
         &self,
         context: &CommandContext<'_, S>,
     ) -> Result<bool, StoreError> {
-        let (bucket, key) = (self.bucket, self.key);
+        let bucket = self.bucket;
+        let key = self.key;
         if context.get(&key::data::object_key(bucket, key))?.is_some() {
             return Ok(false);
         }

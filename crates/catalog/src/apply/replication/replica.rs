@@ -120,7 +120,8 @@ pub(in crate::apply) fn insert_marker<S: Store>(
 ) -> Result<(), Error> {
     let row = context.writable_bucket(bucket)?;
     let replica = check(&row, &state, context.date())?;
-    let (id, last_modified) = (replica.version, replica.last_modified);
+    let id = replica.version;
+    let last_modified = replica.last_modified;
     let cause = if state.imported.is_some() {
         Cause::Import
     } else {

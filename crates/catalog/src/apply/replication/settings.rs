@@ -40,7 +40,8 @@ impl ReplicatedSettings<'_> {
         key: &ObjectKey,
         id: VersionId,
     ) -> Result<(), Error> {
-        let (row, now) = (context.writable_bucket(bucket)?, context.earliest());
+        let row = context.writable_bucket(bucket)?;
+        let now = context.earliest();
         limits::check_tags(self.tags)?;
         replica::check_time(self.changed, context.date())?;
         object_settings::check_initial_lock(&row, &self.lock.unwrap_or_default())?;
@@ -48,7 +49,8 @@ impl ReplicatedSettings<'_> {
         let (order, mut object) = query::object::find(context.rows(), bucket, key, named)?;
 
         let settings = &mut object.settings;
-        let (old_tags, old_lock) = (settings.tags.clone(), settings.lock);
+        let old_tags = settings.tags.clone();
+        let old_lock = settings.lock;
         let sent_lock = self.lock.unwrap_or(old_lock);
         let changed = &mut settings
             .replication

@@ -24,7 +24,8 @@ pub(super) fn rows(golden: &mut Golden) {
         first_due_feed: None,
     };
     golden.row("group", &key::group(), &group);
-    let (from, to) = (Timestamp::from_millis(4), TIME);
+    let from = Timestamp::from_millis(4);
+    let to = TIME;
     let watch = Some(ClockWatch {
         system_time: TIME,
         uptime: Uptime {

@@ -151,7 +151,8 @@ fn account_rows(golden: &mut Golden) {
 }
 
 fn maintenance_rows(golden: &mut Golden) {
-    let (disk, group) = (DiskId::new(0xd1), PlacementGroupId::new(0x0708));
+    let disk = DiskId::new(0xd1);
+    let group = PlacementGroupId::new(0x0708);
     let condition = DiskCondition {
         disk,
         health: DiskHealth::ReadOnly,

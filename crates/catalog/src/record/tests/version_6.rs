@@ -99,10 +99,8 @@ fn archive_rows(golden: &mut Golden) {
         id: 0xc0,
         tier: "cold".to_owned(),
     };
-    let (ongoing, restored) = (
-        RestoreState::Ongoing { days: 3 },
-        RestoreState::Restored { until: TIME },
-    );
+    let ongoing = RestoreState::Ongoing { days: 3 };
+    let restored = RestoreState::Restored { until: TIME };
     for (name, restore, restore_attempt) in [
         ("version-archived", RestoreState::NotRequested, 0),
         ("version-restoring", ongoing, 0xa7),

@@ -10,7 +10,9 @@ impl Model {
     pub(super) fn purge(&mut self, id: BucketId, epoch: u64) -> MutationResult {
         let bucket = self.bucket_for_step(id, epoch, true)?;
         if bucket.epoch < epoch {
-            (bucket.is_fenced, bucket.is_purging, bucket.epoch) = (true, true, epoch);
+            bucket.is_fenced = true;
+            bucket.is_purging = true;
+            bucket.epoch = epoch;
         }
         Ok(DataReply::Done)
     }

@@ -17,7 +17,8 @@ impl Model {
             for (key, versions) in &row.versions {
                 for one in versions {
                     let Some(object) = &one.object else { continue };
-                    let (version, is_null) = (one.version, one.is_null);
+                    let version = one.version;
+                    let is_null = one.is_null;
                     let holder = BlobHolder::Version { version, is_null };
                     let class = object.new.headers.storage_class;
                     holders.push((key, holder, &object.new.content, class));

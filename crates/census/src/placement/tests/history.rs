@@ -75,7 +75,8 @@ fn groups_follow_the_size_through_200_additions_and_replacements() {
             }
         }
         cluster.extend();
-        let (count, usual) = (cluster.sizes.len(), cluster.usual_count());
+        let count = cluster.sizes.len();
+        let usual = cluster.usual_count();
         let is_fitting = (usual..=usual * 3 / 2).contains(&count);
         assert!(is_fitting, "step {step}: {count} groups instead of {usual}");
     }

@@ -59,7 +59,8 @@ fn existing_pool_gets_successors_for_its_large_groups_and_moves_nothing() {
     );
     cluster.extend();
     cluster.mark_and_extend();
-    let (layout, pool) = (cluster.layout(), cluster.topology.write_pool);
+    let layout = cluster.layout();
+    let pool = cluster.topology.write_pool;
     let written = layout.preferred_groups(pool).iter();
     assert!(written.map(|group| group.get()).eq(129..=256));
     assert_eq!(cluster.step(100), []);
@@ -87,7 +88,9 @@ fn groups_do_not_multiply_while_old_objects_expire() {
 fn lost_disk_is_rebuilt_on_many_disks_although_one_is_empty() {
     let mut cluster = Simulation::large(12);
     cluster.add_node("", &[DISK_BYTES]);
-    let (layout, mut usage, lost) = (cluster.layout(), cluster.usage(), cluster.disks()[0]);
+    let layout = cluster.layout();
+    let mut usage = cluster.usage();
+    let lost = cluster.disks()[0];
     usage.disks.remove(&lost);
     let mut replacer = Replacer::new(&layout, &usage);
     let members = layout.groups_on(lost);
@@ -100,7 +103,9 @@ fn lost_disk_is_rebuilt_on_many_disks_although_one_is_empty() {
 fn each_new_disk_gets_four_moves_at_a_time_although_another_is_away() {
     let mut cluster = Simulation::large(12);
     let new = cluster.add_node("", &[DISK_BYTES; 8]);
-    let (layout, mut usage, away) = (cluster.layout(), cluster.usage(), cluster.disks()[0]);
+    let layout = cluster.layout();
+    let mut usage = cluster.usage();
+    let away = cluster.disks()[0];
     usage.disks.remove(&away);
     let (moves, _) = next_moves(&layout, &usage, &|_| true, &|_| true);
     for disk in new {

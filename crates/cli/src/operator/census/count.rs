@@ -79,7 +79,8 @@ impl Count {
         Ok(match step.end {
             StepEnd::Paused { next, groups_left } => {
                 let blobs = tally.blobs();
-                (self.next, self.tally) = (Some(next), Some(tally));
+                self.next = Some(next);
+                self.tally = Some(tally);
                 CountState::Running { blobs, groups_left }
             }
             StepEnd::Finished { totals, now_ms } => {

@@ -110,11 +110,13 @@ impl LossReport {
                         "the scrub; longer with clients, small objects or a slow network"
                     }
                 };
-                let (time, rate) = (Seconds(seconds), Size(rate.bytes_per_second));
+                let time = Seconds(seconds);
+                let rate = Size(rate.bytes_per_second);
                 format!("{bytes}{condition}, about {time} at {rate}/s, estimated from {origin}")
             }
             (None, Some((seconds, rate))) => {
-                let (time, rate) = (Seconds(seconds), Size(rate));
+                let time = Seconds(seconds);
+                let rate = Size(rate);
                 format!("{bytes}{condition}, about {time} at the last measured rate of {rate}/s")
             }
             (None, None) => {
@@ -191,10 +193,8 @@ impl fmt::Display for FsckReport {
             Size(strays.unreferenced_bytes)
         )?;
         if strays.old_copies > 0 {
-            let (shards, bytes) = (
-                counted(strays.old_copies, "shard"),
-                Size(strays.old_copy_bytes),
-            );
+            let shards = counted(strays.old_copies, "shard");
+            let bytes = Size(strays.old_copy_bytes);
             writeln!(
                 f,
                 "{shards} left behind by moves ({bytes}); the cluster removes them by itself"

@@ -14,7 +14,9 @@ pub(super) struct Reports<'a>(pub(super) &'a Imports);
 
 impl Text for Plan {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (mut total, mut blocked, mut problems) = (Tally::default(), 0, 0);
+        let mut total = Tally::default();
+        let mut blocked = 0;
+        let mut problems = 0;
         for one in &self.buckets {
             writeln!(f, "{}: {}", printable::line(&one.bucket), amount(one.total))?;
             write_lines(f, "  obstacle", &one.obstacles)?;
@@ -24,7 +26,8 @@ impl Text for Plan {
             blocked += u64::from(!one.obstacles.is_empty());
             problems += one.problems.len() as u64;
         }
-        let (blocked, problems) = (counted(blocked, "bucket"), counted(problems, "problem"));
+        let blocked = counted(blocked, "bucket");
+        let problems = counted(problems, "problem");
         writeln!(
             f,
             "\nIn all: {}; {blocked} with obstacles, {problems}. Nothing was changed.",

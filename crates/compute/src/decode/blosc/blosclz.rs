@@ -18,10 +18,8 @@ pub(super) fn decompress(mut stream: &[u8], target: &mut [u8]) -> Option<usize> 
     let mut instruction = stream.split_off_first()? & 0x1f;
     let mut position = 0;
     loop {
-        let (upper, lower) = (
-            usize::from(instruction >> 5),
-            usize::from(instruction & 0x1f),
-        );
+        let upper = usize::from(instruction >> 5);
+        let lower = usize::from(instruction & 0x1f);
         if upper == 0 {
             let len = lower + 1;
             let room = target.get_mut(position..)?;

@@ -97,7 +97,8 @@ impl Header {
         }
         let [version, _, flags, element_size, ..] = bytes;
         let [.., more_flags, chunk_flags] = bytes;
-        let (decoded_len, chunk_len) = (length_at(&bytes, 4)?, length_at(&bytes, 12)?);
+        let decoded_len = length_at(&bytes, 4)?;
+        let chunk_len = length_at(&bytes, 12)?;
         let body_len = chunk_len.checked_sub(header.len()).ok_or(INVALID)?;
         if !(BLOSC1_VERSION..=NEWEST_VERSION).contains(&version) || element_size == 0 {
             return Err(INVALID);

@@ -64,7 +64,8 @@ struct ObjectCopy<'a> {
 /// Copies or moves an object of up to `len_max` bytes, or begins to do so in parts.
 pub(super) async fn copy(job: &Job<'_>, key: &str, len_max: u64) -> Result<Outcome, PageError> {
     let copy = ObjectCopy::new(job, key)?;
-    let (context, source) = (copy.context, &copy.source);
+    let context = copy.context;
+    let source = &copy.source;
     let head = Head::of(context, source).await?;
     if head.size() > len_max {
         return Ok(Outcome::Deferred);

@@ -47,7 +47,8 @@ impl Progress {
             items,
             ..
         } = sources;
-        let (mut walk, mut count) = (Walk::default(), 0);
+        let mut walk = Walk::default();
+        let mut count = 0;
         while !walk.is_finished(items) && count < COUNTED_MAX {
             count += walk
                 .next_batch(context, folder, items, ENTRIES_MAX)

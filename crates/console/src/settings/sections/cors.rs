@@ -77,7 +77,8 @@ fn finish(rule: &mut Value) -> Result<(), &'static str> {
 
 fn describe(rule: &Value) -> Sentence {
     let rule = Rule::read(rule);
-    let (origins, methods) = (rule.AllowedOrigins, all_of(rule.AllowedMethods));
+    let origins = rule.AllowedOrigins;
+    let methods = all_of(rule.AllowedMethods);
     let sentence = if origins.iter().any(|origin| origin == "*") {
         text::cors::rule_for_all(methods)
     } else {

@@ -147,7 +147,8 @@ fn finish(rule: &mut Value) -> Result<(), &'static str> {
 }
 
 fn describe(document: &Value) -> Sentence {
-    let (rule, mut actions) = (Rule::read(document), Vec::new());
+    let rule = Rule::read(document);
+    let mut actions = Vec::new();
     for (transitions, expiration, subject) in [
         (
             &rule.Transitions,

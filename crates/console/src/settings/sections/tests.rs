@@ -57,7 +57,8 @@ fn prefix_joins_the_other_conditions_of_a_lifecycle_rule() {
 
 #[test]
 fn notification_moves_to_the_list_for_its_new_receiver() {
-    let (section, topic) = (&events::SECTION, "arn:aws:sns:r:1:t");
+    let section = &events::SECTION;
+    let topic = "arn:aws:sns:r:1:t";
     let events = json!(["s3:ObjectAcl:Put", "s3:ObjectCreated:*"]);
     let rule = json!({"QueueArn": "arn:aws:sqs:r:1:q", "Events": events});
     let document = json!({"QueueConfigurations": [rule]});

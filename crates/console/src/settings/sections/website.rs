@@ -104,10 +104,8 @@ fn finish(document: &mut Value) -> Result<(), &'static str> {
     if take(document, SINGLE_PAGE).is_some() {
         website.RoutingRules.push(website.single_page_rule());
     }
-    let (has_index, has_rules) = (
-        !website.IndexDocument.Suffix.is_empty(),
-        !website.RoutingRules.is_empty(),
-    );
+    let has_index = !website.IndexDocument.Suffix.is_empty();
+    let has_rules = !website.RoutingRules.is_empty();
     let is_consistent = if website.redirects_all() {
         !has_index && !has_rules && website.ErrorDocument.Key.is_empty()
     } else {

@@ -56,7 +56,8 @@ impl BucketAccess {
                 self.state.lock().effective = Some(Arc::new(conditions));
             }
             Some(Write::Continuation(upload)) if uses(&INHERITED_KEYS) => {
-                let (engine, bucket) = (self.engine.get(), self.entry());
+                let engine = self.engine.get();
+                let bucket = self.entry();
                 // Boxed, so that the look-up does not enlarge the future of every request.
                 let creations = Box::pin(inherited_conditions(
                     &engine, &bucket, &rules, upload, key_arn,
@@ -113,7 +114,8 @@ impl BucketAccess {
         let Some(key) = check.key.as_ref().filter(|_| writer != Some(&rules.owner)) else {
             return Ok(false);
         };
-        let (engine, bucket) = (self.engine.get(), self.entry());
+        let engine = self.engine.get();
+        let bucket = self.entry();
         match engine
             .objects()
             .head(&bucket, key, None)

@@ -79,10 +79,8 @@ impl BucketAccess {
         key: &ObjectKey,
     ) -> Result<(), ApiError> {
         let identity = self.caller.identity.as_deref().ok_or(Code::AccessDenied)?;
-        let (rules, arn) = (
-            self.rules(),
-            format!("arn:aws:s3:::{destination}/{}", key.as_str()),
-        );
+        let rules = self.rules();
+        let arn = format!("arn:aws:s3:::{destination}/{}", key.as_str());
         let request = IamRequest {
             requester: &self.caller.requester(),
             action,

@@ -75,14 +75,16 @@ pub(in crate::ops) fn serve(
 
 impl SealedRequest<'_> {
     async fn put(&self, body: RequestBody) -> OperationResult {
-        let (context, access) = (self.context, self.context.bucket_access()?);
+        let context = self.context;
+        let access = self.context.bucket_access()?;
         let mut input = context.parse_write(PutObjectInput::parse).await?;
         input.headers.encryption = Some(Box::new(self.encryption()));
         let mut metadata = ObjectMetadata {
             headers: input.headers,
             settings: self.settings(&input.settings).await?,
         };
-        let (target, class) = (context.target(&input.key)?, metadata.headers.storage_class);
+        let target = context.target(&input.key)?;
+        let class = metadata.headers.storage_class;
         let mut staged = self.stage(&target, body, input.body, class, 0).await?;
         let mut retries = SettingsRetries::default();
         loop {
@@ -145,10 +147,8 @@ impl SealedRequest<'_> {
                 "The part lacks the checksum that its upload requires.",
             ));
         }
-        let (target, class) = (
-            context.target(&input.target.key)?,
-            upload.headers.storage_class,
-        );
+        let target = context.target(&input.target.key)?;
+        let class = upload.headers.storage_class;
         let staged = self
             .stage(&target, body, input.body, class, input.number)
             .await?;
@@ -197,7 +197,8 @@ impl SealedRequest<'_> {
     }
 
     async fn read(&self) -> OperationResult {
-        let (context, access) = (self.context, self.context.bucket_access()?);
+        let context = self.context;
+        let access = self.context.bucket_access()?;
         let input = ReadObjectInput::parse(&context.request())?;
         let with_content = context.route.operation == Operation::GetObject;
         let object = access
@@ -237,7 +238,8 @@ impl SealedRequest<'_> {
                 Some(first.parse().ok()?..last.parse::<u64>().ok()?.checked_add(1)?)
             });
         let range = range.ok_or(Code::InvalidRange)?;
-        let (engine, bucket) = (self.context.engine(), self.context.bucket_access()?.entry());
+        let engine = self.context.engine();
+        let bucket = self.context.bucket_access()?.entry();
         let download = match engine.get_encrypted(&bucket, object, range.clone()).await {
             Err(cairn_engine::ReadError::Range { .. }) => return Err(Code::InvalidRange.into()),
             started => started?,

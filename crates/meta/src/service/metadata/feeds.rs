@@ -38,7 +38,8 @@ impl MetadataService {
         feed: Option<FeedId>,
         known: u64,
     ) -> Result<(), Status> {
-        let (tables, mut metrics) = (group.tables(), group.raft().metrics());
+        let tables = group.tables();
+        let mut metrics = group.raft().metrics();
         let mut read_at = None;
         while group.is_leader() {
             let applied = tables.applied_index();

@@ -37,7 +37,8 @@ impl MetadataService {
         request: WatchIdentitiesRequest,
     ) -> Result<bool, Status> {
         let lease = request.lease.unwrap_or_default();
-        let (leases, published) = (self.node.leases(), published(lease)?);
+        let leases = self.node.leases();
+        let published = published(lease)?;
         if request.ends_lease {
             leases.end(lease.id);
             return Ok(false);

@@ -142,7 +142,8 @@ mod tests {
             maintenance: cairn_types::cluster::Maintenance::default(),
             storage_classes: std::collections::BTreeMap::new(),
         };
-        let (mutation, topology) = (Mutation::Root(mutation), || async { Ok(Some(topology)) });
+        let mutation = Mutation::Root(mutation);
+        let topology = || async { Ok(Some(topology)) };
         check_mutation(holder, &mutation, topology).await.is_ok()
     }
 
@@ -158,11 +159,10 @@ mod tests {
             (Role::Gateway, "two", 2, "two", 2, false),
             (Role::Meta, "two", 2, "two", 2, false),
         ] {
-            let (node, disks) = (node(id, name), vec![disk(disk_id, id)]);
-            let (holder, mutation) = (
-                holder(role, certificate),
-                RootMutation::RegisterStorage { node, disks },
-            );
+            let node = node(id, name);
+            let disks = vec![disk(disk_id, id)];
+            let holder = holder(role, certificate);
+            let mutation = RootMutation::RegisterStorage { node, disks };
             let case = format!("{holder}: {mutation:?}");
             assert_eq!(permits(&holder, mutation).await, is_permitted, "{case}");
         }
@@ -207,7 +207,8 @@ mod tests {
             assert_eq!(permits(&holder, retire).await, serves, "{holder}");
             let activate = RootMutation::ActivateApplyVersion { version: 1 };
             assert_eq!(permits(&holder, activate).await, is_meta, "{holder}");
-            let (bucket, decisions) = (BucketId::new(1), Vec::new());
+            let bucket = BucketId::new(1);
+            let decisions = Vec::new();
             for (change, is_permitted) in [
                 (LifecycleMutation::StartScan { bucket }, serves),
                 (LifecycleMutation::Decide { bucket, decisions }, is_meta),

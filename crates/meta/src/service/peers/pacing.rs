@@ -110,7 +110,8 @@ mod tests {
     use crate::consensus::{TypeConfig, Vote};
 
     fn log_id(index: u64) -> LogId {
-        let (term, node_id) = (1, 1);
+        let term = 1;
+        let node_id = 1;
         LogId::new(LeaderId { term, node_id }, index)
     }
 

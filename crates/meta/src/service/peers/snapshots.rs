@@ -80,7 +80,8 @@ impl Peers {
         header: &SnapshotHeader,
         mut rows: SnapshotRows,
     ) -> TransferResult {
-        let (group, mut message) = (header.group, header.to_proto());
+        let group = header.group;
+        let mut message = header.to_proto();
         // The attempts to reach an absent node must not keep the log.
         self.position(node, header).await?;
         let _transfer = TransferGuard::new(&self.shared, group);

@@ -50,9 +50,12 @@ fn delete_all_but(dir: &Path, is_kept: fn(u32) -> bool) -> Tables {
 /// Reads all rows as a client does. Returns their keys, and the number of deleted rows that each query passed.
 fn list(tables: &Tables) -> (Vec<Vec<u8>>, Vec<u64>) {
     let Range { mut start, end } = cairn_catalog::listed_range(&OBJECTS).unwrap();
-    let (mut keys, mut counts, mut resume) = (Vec::new(), Vec::new(), Vec::new());
+    let mut keys = Vec::new();
+    let mut counts = Vec::new();
+    let mut resume = Vec::new();
     loop {
-        let (before, listed) = (tables.reads().deleted_rows.get(), keys.len());
+        let before = tables.reads().deleted_rows.get();
+        let listed = keys.len();
         let result = {
             let view = ListingView::new(tables, &resume);
             let mut cursor = view.cursor_before(&end);

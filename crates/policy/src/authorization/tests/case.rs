@@ -96,7 +96,8 @@ impl Case {
     }
 
     pub(super) fn with_request<T>(&self, action: &'static str, run: fn(&Request<'_>) -> T) -> T {
-        let (name, key) = (bucket_name(), ObjectKey::parse("red/key").unwrap());
+        let name = bucket_name();
+        let key = ObjectKey::parse("red/key").unwrap();
         run(&Request {
             requester: &Requester::Principal(&self.identity()),
             action: Action::new(action),

@@ -22,7 +22,8 @@ fn holds(case: &Case, operator: &str, key: &str, value: &str) -> [bool; 2] {
 
 #[test]
 fn keys_describe_users_and_sessions() {
-    let (user, role) = (Case::user(OWNER), Case::role(OWNER));
+    let user = Case::user(OWNER);
+    let role = Case::role(OWNER);
     for (case, key, value) in [
         (&user, "aws:username", "ann"),
         (&user, "aws:userid", "ID-ann"),

@@ -21,10 +21,8 @@ fn assumes(caller: TrustCaller<'_>, elements: &str) -> bool {
 
 #[test]
 fn trust_policy_is_always_needed_and_sometimes_enough() {
-    let (ann, foreign) = (
-        "arn:aws:iam::111111111111:user/ann",
-        "arn:aws:iam::222222222222:user/ann",
-    );
+    let ann = "arn:aws:iam::111111111111:user/ann";
+    let foreign = "arn:aws:iam::222222222222:user/ann";
     let role = "arn:aws:iam::111111111111:role/reader";
     let in_ceph = || Case {
         convention: Convention::Ceph,

@@ -55,7 +55,8 @@ impl Pass {
             .rev()
             .filter(|(number, _)| !stored.contains_key(number))
             .collect();
-        let (mut sending, mut outcome) = (FuturesUnordered::new(), Ok(()));
+        let mut sending = FuturesUnordered::new();
+        let mut outcome = Ok(());
         loop {
             while outcome.is_ok()
                 && sending.len() < PARALLEL_PARTS
@@ -138,9 +139,12 @@ impl Pass {
         reader: &ObjectReader<'_>,
         (upload, count): (UploadId, usize),
     ) -> Result<BTreeMap<u16, Body>, CopyError> {
-        let (source, object) = (&self.link.source, reader.object);
+        let source = &self.link.source;
+        let object = reader.object;
         let uploads = source.services.engine.uploads();
-        let (mut parts, mut from, mut offset) = (BTreeMap::new(), 1, 0);
+        let mut parts = BTreeMap::new();
+        let mut from = 1;
+        let mut offset = 0;
         while parts.len() < count {
             let page = uploads
                 .part_contents(&source.bucket, &object.key, upload, from, PART_PAGE_LEN)
@@ -188,7 +192,8 @@ impl Pass {
                 )
                 .header("x-amz-checksum-type", kind);
         }
-        let (client, key) = (&self.link.client, object.key.as_str().to_owned());
+        let client = &self.link.client;
+        let key = object.key.as_str().to_owned();
         let request = request
             .method("POST")
             .uri(format!("{}?uploads", client.path(&key)));
@@ -219,12 +224,11 @@ impl Pass {
         let Some(upload) = upload.filter(|upload| upload.key == version.key.as_str()) else {
             return Ok(None);
         };
-        let (target, mut stored) = (self.upload_target(&upload), StoredParts::new());
+        let target = self.upload_target(&upload);
+        let mut stored = StoredParts::new();
         loop {
-            let (known, last) = (
-                stored.len(),
-                stored.keys().next_back().copied().unwrap_or(0),
-            );
+            let known = stored.len();
+            let last = stored.keys().next_back().copied().unwrap_or(0);
             let request = Request::get(format!("{target}&part-number-marker={last}"));
             let Some(response) = if_present(self.link.client.call(request, Bytes::new()).await)?
             else {

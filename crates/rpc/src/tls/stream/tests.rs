@@ -74,7 +74,8 @@ async fn exchange(
         writer.shutdown().await.unwrap();
     };
     let receiving = async {
-        let (mut received, mut buffer) = (Vec::new(), vec![0; read_len]);
+        let mut received = Vec::new();
+        let mut buffer = vec![0; read_len];
         while let len @ 1.. = reader.read(&mut buffer).await.unwrap() {
             received.extend_from_slice(&buffer[..len]);
         }

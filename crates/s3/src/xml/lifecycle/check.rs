@@ -220,7 +220,8 @@ impl Timeline {
                 Trigger::Date(date) => Trigger::Date(Day::REAL.after(date, gap)),
             };
             if cold.when < earliest {
-                let (from, to) = (warm.class.name(), cold.class.name());
+                let from = warm.class.name();
+                let to = cold.class.name();
                 let demand = format!("at least {gap} days later for '{to}' than for '{from}'");
                 return Err(self.too_early("Transition", cold.when, &demand));
             }

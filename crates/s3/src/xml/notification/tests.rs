@@ -10,7 +10,8 @@ const MINIO: &str = "arn:minio:sqs::HOOK:webhook";
 
 /// Returns a rule's XML. `words` has events without `s3:`, and filters as `name=value`.
 fn queue(arn: &str, words: &str) -> String {
-    let (mut events, mut filters) = (Vec::new(), Vec::new());
+    let mut events = Vec::new();
+    let mut filters = Vec::new();
     for word in words.split_whitespace() {
         match word.split_once('=') {
             Some((name, value)) => filters.push(format!(

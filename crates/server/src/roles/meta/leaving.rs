@@ -48,7 +48,8 @@ pub(super) async fn leave_groups(meta: &Arc<Meta>, client: &MetaClient) -> Resul
 /// Returns the groups of this node whose leaders have not confirmed that it has left. Its own log cannot show that,
 /// because a former member receives no more entries.
 async fn remaining_groups(meta: &Arc<Meta>, client: &MetaClient) -> Result<Vec<u32>> {
-    let (me, meta) = (meta.node(), Arc::clone(meta));
+    let me = meta.node();
+    let meta = Arc::clone(meta);
     let mut groups = threads::spawn_blocking(move || meta.status()).await??;
     groups.retain(|own| own.voters.contains(&me.get()) || own.learners.contains(&me.get()));
     let nodes = client.nodes().into_iter();

@@ -24,7 +24,8 @@ pub(super) async fn open(
     dialer: &Dialer,
     tasks: &Tasks,
 ) -> Result<Meta> {
-    let (context, dir) = (&process.context, &config.dir);
+    let context = &process.context;
+    let dir = &config.dir;
     let open = || {
         Meta::open(
             config.clone(),

@@ -185,14 +185,16 @@ impl Neighbors {
                 was_available: false,
                 absence: None,
             });
-            let (channel, caller) = (history.channel.clone(), self.caller.to(node.id));
+            let channel = history.channel.clone();
+            let caller = self.caller.to(node.id);
             queries.push(async move { get_turn(channel?, caller).await });
         }
         let responses = join_all(queries).await;
         let responded = || responses.iter().flatten();
         let reported: Vec<&Absence> = responded().flat_map(|turn| &turn.absences).collect();
         let now = self.service.now();
-        let (mut neighbors, mut absences) = (Vec::new(), Vec::new());
+        let mut neighbors = Vec::new();
+        let mut absences = Vec::new();
         for (node, response) in registrations.into_iter().zip(&responses) {
             let mut condition = condition(response.as_ref(), lagging.contains(&node.id));
             let history = self.known.get_mut(&node).expect("inserted above");
@@ -204,7 +206,8 @@ impl Neighbors {
                     duration_ms: cairn_runtime::millis(*duration),
                 });
             } else {
-                (history.was_available, history.absence) = (true, None);
+                history.was_available = true;
+                history.absence = None;
             }
             neighbors.push(Neighbor {
                 id: node.id,

@@ -90,7 +90,8 @@ fn long_absence(neighbor: &Neighbor) -> Option<String> {
     let Condition::Absent { reason, duration } = neighbor.condition else {
         return None;
     };
-    let (name, seconds) = (&neighbor.name, duration.as_secs());
+    let name = &neighbor.name;
+    let seconds = duration.as_secs();
     Some(format!(
         "{name} {reason} and has been unavailable for {seconds} s"
     ))

@@ -205,7 +205,8 @@ impl PassRecord {
         };
         if flags & IS_IN_DISK_ORDER == 0 && record.position.is_some() {
             record.position = Some(CellPosition::FIRST);
-            (record.verified_bytes, record.damaged_cells) = (0, 0);
+            record.verified_bytes = 0;
+            record.damaged_cells = 0;
         }
         Some(record)
     }

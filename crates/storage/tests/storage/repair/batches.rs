@@ -129,7 +129,8 @@ async fn each_shard_of_a_batch_has_its_own_result() {
     orders[4].sources[0].1 = cairn_types::id::DiskId::new(9);
     let results = cluster.client.rebuild_shards(&orders).await.into_iter();
     let results: Vec<_> = results.map(|one| one.map_err(|error| error.kind)).collect();
-    let (done, failed) = (Ok(blobs[0].rebuilt(2, 0)), Err(ShardErrorKind::Damaged));
+    let done = Ok(blobs[0].rebuilt(2, 0));
+    let failed = Err(ShardErrorKind::Damaged);
     assert_eq!(
         results,
         [failed, Ok(Rebuilt::default()), done, failed, done, done]

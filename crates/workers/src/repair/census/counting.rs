@@ -99,7 +99,8 @@ pub(super) async fn finish(
 impl GroupCount<'_> {
     /// Adds the placement group to the pass, and gives the queue the work that the group needs.
     async fn run(mut self, has_digests: bool) -> Result<(), QueryError> {
-        let (term, group) = (self.term, self.group);
+        let term = self.term;
+        let group = self.group;
         let epoch = || Some(term.topology.current().placement_group(group)?.epoch);
         let first_epoch = epoch();
         let mut running: Option<GroupScan> = None;
@@ -151,11 +152,14 @@ impl GroupCount<'_> {
 
     /// Compares the digests. Returns whether the result has replaced the group's counts and position.
     async fn compare(&mut self, has_digests: bool) -> Result<bool, QueryError> {
-        let (term, id, layout) = (self.term, self.group, self.term.topology.current());
+        let term = self.term;
+        let id = self.group;
+        let layout = self.term.topology.current();
         let Some(group) = layout.placement_group(id) else {
             return Ok(false);
         };
-        let (started, mut result) = (term.now(), Comparison::by_rows(id));
+        let started = term.now();
+        let mut result = Comparison::by_rows(id);
         if has_digests {
             let known = term
                 .census
@@ -164,7 +168,8 @@ impl GroupCount<'_> {
                 .get(&id)
                 .cloned()
                 .unwrap_or_default();
-            let (collects, now) = (self.round.is_some(), term.clock.now());
+            let collects = self.round.is_some();
+            let now = term.clock.now();
             let compared = term
                 .surveyor
                 .compare(&layout, group, &known, collects, now)

@@ -42,7 +42,8 @@ pub(super) async fn await_disks(term: &Term<'_>) {
 
 /// Returns `None` before the first census, and if a disk in use is not expected back.
 fn affected_groups(term: &Term<'_>) -> Option<Vec<AffectedGroup>> {
-    let (layout, census) = (term.topology.current(), term.census.last()?);
+    let layout = term.topology.current();
+    let census = term.census.last()?;
     let mut away = BTreeSet::new();
     for disk in &layout.topology().disks {
         if !term.disks.is_readable(disk.id) && layout.is_in_use(disk.id) {

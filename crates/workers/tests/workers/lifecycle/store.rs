@@ -59,7 +59,8 @@ impl<S: Subscriber> Layer<S> for PanicOnError {
 impl Store {
     pub(super) async fn start() -> Self {
         let log = tracing_subscriber::registry().with(PanicOnError);
-        let (clock, tasks) = (TimerClock::shared(), Tasks::new());
+        let clock = TimerClock::shared();
+        let tasks = Tasks::new();
         let nodes = vec![(NODE, CatalogNode::new(Arc::clone(&clock)).serve(&tasks))];
         let meta = MetaClient::new(gateway(), nodes, clock, Duration::from_secs(30));
         meta.mutate_root(genesis()).await.unwrap();
@@ -82,8 +83,11 @@ impl Store {
     /// Cancels the worker, and starts one that has nothing but the metadata, as a new leader has.
     pub(super) async fn restart_worker(&mut self) {
         assert!(self.worker.stop_and_join(DAY).await);
-        (self.worker, self.metrics) = (Tasks::new(), Metrics::new());
-        let (meta, metrics, clock) = (&self.meta, &self.metrics, self.meta.clock());
+        self.worker = Tasks::new();
+        self.metrics = Metrics::new();
+        let meta = &self.meta;
+        let metrics = &self.metrics;
+        let clock = self.meta.clock();
         let topology = TopologyCache::load(meta.clone()).await.unwrap();
         let peers = Peers::new(gateway(), Dialer::new(metrics), []);
         let parts = Dependencies {
@@ -95,7 +99,8 @@ impl Store {
             tasks: self.worker.clone(),
             metrics: metrics.clone(),
         };
-        let (engine, tiers) = (Engine::new(parts, Config::default()), BTreeMap::new());
+        let engine = Engine::new(parts, Config::default());
+        let tiers = BTreeMap::new();
         let recoder = Recoder::new(engine, topology.clone(), metrics.clone());
         let lifecycle = Lifecycle {
             is_responsible: Arc::new(|_| true),
@@ -206,7 +211,8 @@ impl Store {
     }
 
     async fn put_into(&self, bucket: &Arc<BucketEntry>, name: &str, new: NewObject) -> VersionId {
-        let (key, always) = (key(name), WriteCondition::Always);
+        let key = key(name);
+        let always = WriteCondition::Always;
         let committed = self.objects.put(bucket, &key, &new, &always).await;
         committed.unwrap().value.version
     }

@@ -25,7 +25,8 @@ pub(crate) struct ListUploads {
 impl ListUploads {
     pub(crate) fn draw(draw: &mut Draw<'_>) -> Self {
         let bucket = draw.bucket();
-        let (mut key_marker, mut upload_marker) = (String::new(), None);
+        let mut key_marker = String::new();
+        let mut upload_marker = None;
         match draw.below(10) {
             0..5 => {}
             5..7 => key_marker = draw.text(&bucket),

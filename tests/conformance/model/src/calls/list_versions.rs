@@ -34,7 +34,8 @@ type Listed<'a> = (&'a Version, bool);
 impl ListVersions {
     pub(crate) fn draw(draw: &mut Draw<'_>) -> Self {
         let bucket = draw.bucket();
-        let (mut key_marker, mut version_marker) = (String::new(), None);
+        let mut key_marker = String::new();
+        let mut version_marker = None;
         match draw.below(10) {
             0..5 => {}
             5..7 => key_marker = draw.text(&bucket),

@@ -128,7 +128,8 @@ impl UploadPartCopy {
         let source = CopySource::draw(draw);
         let len = source.find(draw.model).map(|(_, object)| object.body.len());
         let range = len.filter(|len| *len > 0 && draw.chance(50)).map(|len| {
-            let (first, second) = (draw.below(len + 1), draw.below(len));
+            let first = draw.below(len + 1);
+            let second = draw.below(len);
             first.min(second)..first.max(second) + 1
         });
         Self {

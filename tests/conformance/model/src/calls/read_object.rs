@@ -298,7 +298,8 @@ fn draw_selection(draw: &mut Draw<'_>, object: &Object) -> (Option<String>, Opti
 }
 
 fn draw_range(draw: &mut Draw<'_>, len: usize) -> String {
-    let (first, second) = (draw.below(len + 2), draw.below(len + 2));
+    let first = draw.below(len + 2);
+    let second = draw.below(len + 2);
     match draw.below(12) {
         0..5 => format!("bytes={}-{}", first.min(second), first.max(second)),
         5..7 => format!("bytes={first}-"),

@@ -32,7 +32,8 @@ impl RenameObject {
             Some((name, _)) if draw.chance(90) => name.clone(),
             _ => draw.bucket(),
         };
-        let (from, to) = (draw.known_key(&bucket), draw.key(&bucket));
+        let from = draw.known_key(&bucket);
+        let to = draw.key(&bucket);
         Self {
             on_source: ReadConditions::draw(draw, &bucket, &from, None),
             on_target: ReadConditions::draw(draw, &bucket, &to, None),

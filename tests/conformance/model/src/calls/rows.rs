@@ -169,7 +169,8 @@ pub(crate) fn expect_list<Item: PartialEq + std::fmt::Debug>(
 ) -> Result<(), Difference> {
     let len = expected.len().max(actual.len());
     for at in 0..len {
-        let (wanted, found) = (expected.get(at), actual.get(at));
+        let wanted = expected.get(at);
+        let found = actual.get(at);
         if wanted != found {
             let what = format!("{what}, item {at} of {}/{}", expected.len(), actual.len());
             return Err(Difference::new(&what, &wanted, &found));

@@ -47,7 +47,8 @@ pub(crate) fn apply_locks(settings: &Settings, mut request: Request) -> Request 
 /// Tags in the format of `x-amz-tagging`.
 pub(crate) fn tag_header(tags: &[(String, String)]) -> String {
     let tag = |(name, value): &(String, String)| {
-        let (name, value) = (name.as_bytes(), value.as_bytes());
+        let name = name.as_bytes();
+        let value = value.as_bytes();
         format!("{}={}", encode(name, false), encode(value, false))
     };
     tags.iter().map(tag).collect::<Vec<_>>().join("&")

@@ -114,7 +114,8 @@ impl Call for Tagging {
         }
         if let Change::Put(tags) = &self.change {
             let tag = |(name, value): &(String, String)| {
-                let (name, value) = (escaped(name), escaped(value));
+                let name = escaped(name);
+                let value = escaped(value);
                 format!("<Tag><Key>{name}</Key><Value>{value}</Value></Tag>")
             };
             let tags: String = tags.iter().map(tag).collect();

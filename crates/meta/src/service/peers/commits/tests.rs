@@ -10,7 +10,8 @@ use crate::consensus::{Entry, LogId, Vote};
 type Outline = (Option<u64>, u64);
 
 fn log_id(index: u64) -> LogId {
-    let (term, node_id) = (1, 1);
+    let term = 1;
+    let node_id = 1;
     LogId::new(LeaderId { term, node_id }, index)
 }
 

@@ -84,7 +84,8 @@ impl TryFrom<proto::BlobEntry> for BlobEntry {
     fn try_from(mut message: proto::BlobEntry) -> Result<Self, DecodeError> {
         let extent = Field::new("BlobEntry", "extent").decode(message.extent.take())?;
         let sharers = decode_all(std::mem::take(&mut message.sharers))?;
-        let (bucket, is_only_blob) = (BucketId::new(message.bucket), message.is_only_blob);
+        let bucket = BucketId::new(message.bucket);
+        let is_only_blob = message.is_only_blob;
         let BlobSharer {
             key,
             holder,
