@@ -1,9 +1,9 @@
 //! Metadata nodes at which a process looks for its cluster: those in `cluster.members`, and those that it has last
 //! seen. So a process still starts after all the configured ones have been replaced.
 //!
-//! The configuration always wins. Remembered nodes are not used after `cluster.members` has changed, nor when a
-//! configured node belongs to another cluster. They count only while they belong to the remembered cluster, with
-//! metadata that is no older than its last known restore.
+//! The configuration wins. Remembered nodes are not used after `cluster.members` has changed, unless its new value
+//! is outdated too, nor when a configured node belongs to another cluster. They count only while they belong to the
+//! remembered cluster, with metadata that is no older than its last known restore.
 
 mod files;
 mod obstacle;
@@ -59,9 +59,9 @@ impl KnownMembers {
     /// Adds the nodes in the newest of `files` that fits the configuration, and `cluster` if that is given.
     pub(super) async fn recall(&self, files: &MemberFiles, cluster: Option<ClusterId>) {
         let configured = files::entries(&self.configured);
-        let fitting = files.read().await.into_iter().filter(|seen| {
-            seen.configured == configured && cluster.is_none_or(|own| seen.is_of(own))
-        });
+        let remembered = files.read().await.into_iter();
+        let fitting = remembered
+            .filter(|seen| seen.fits(&configured) && cluster.is_none_or(|own| seen.is_of(own)));
         *self.seen.lock() = fitting.max_by_key(|seen| (seen.restored_ms, seen.topology_epoch));
     }
 
@@ -145,6 +145,7 @@ impl MemberKeeper {
             restored_ms: reported_ms.max(before.as_ref().map_or(0, |seen| seen.restored_ms)),
             topology_epoch: unchanged.map_or(topology.epoch.get(), |seen| seen.topology_epoch),
             configured: files::entries(&self.members.configured),
+            former: before.map_or_else(Vec::new, |seen| seen.former_beside(&members)),
             members,
         })
     }

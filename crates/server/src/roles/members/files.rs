@@ -18,6 +18,9 @@ const FILE: &str = "members";
 /// Timeout for reading or writing a file, so that a disk that hangs holds nothing up.
 const DISK_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Maximum number of former members in the file.
+const FORMER_MAX: usize = 32;
+
 /// Content of the file, as JSON. Members have the form `name=host:port`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct SeenMembers {
@@ -30,6 +33,9 @@ pub(super) struct SeenMembers {
     /// Value of `cluster.members` at that time.
     pub(super) configured: Vec<String>,
     pub(super) members: Vec<String>,
+    /// Members that the process has seen leave the cluster, the latest first.
+    #[serde(default)]
+    pub(super) former: Vec<String>,
 }
 
 /// Directories that hold a copy of the file each.
@@ -49,6 +55,23 @@ struct FileCopy {
 impl SeenMembers {
     pub(super) fn is_of(&self, cluster: ClusterId) -> bool {
         self.cluster == cluster.to_string()
+    }
+
+    /// Whether the members may be used beside `configured`, the value of `cluster.members` at this start. A changed
+    /// value fits if it names a former member and no unknown one: it was written while the process was running, and
+    /// the cluster has changed since.
+    pub(super) fn fits(&self, configured: &[String]) -> bool {
+        let has_left = |entry| self.former.contains(entry);
+        let is_known = |entry| has_left(entry) || self.members.contains(entry);
+        self.configured == configured
+            || (configured.iter().any(has_left) && configured.iter().all(is_known))
+    }
+
+    /// Returns the former members after the cluster has changed to `present`.
+    pub(super) fn former_beside(&self, present: &[String]) -> Vec<String> {
+        let known = self.members.iter().chain(&self.former);
+        let former = known.filter(|entry| !present.contains(entry));
+        former.take(FORMER_MAX).cloned().collect()
     }
 
     pub(super) fn members(&self) -> impl Iterator<Item = Member> {

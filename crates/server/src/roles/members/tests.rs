@@ -22,6 +22,7 @@ fn seen(number: u64, restored_ms: u64, topology_epoch: u64) -> SeenMembers {
         topology_epoch,
         configured: files::entries(&[member(1)]),
         members: files::entries(&[member(number)]),
+        former: Vec::new(),
     }
 }
 
@@ -90,6 +91,28 @@ async fn newest_file_is_recalled_unless_the_configuration_or_the_cluster_differs
         let members = KnownMembers::new(vec![member(configured)]);
         members.recall(&files, cluster).await;
         assert_eq!(members.all(), expected);
+    }
+}
+
+#[test]
+fn configuration_that_was_corrected_before_a_further_replacement_keeps_the_memory() {
+    let entries = |numbers: &[u64]| -> Vec<String> {
+        numbers.iter().map(|one| member(*one).to_string()).collect()
+    };
+    let mut memory = seen(1, 0, 1);
+    for present in [[1, 2], [2, 3], [3, 4], [3, 4]] {
+        memory.former = memory.former_beside(&entries(&present));
+        memory.members = entries(&present);
+    }
+    assert_eq!(memory.former, entries(&[2, 1]));
+    for (case, configured, fits) in [
+        ("unchanged", &[1][..], true),
+        ("outdated again", &[2], true),
+        ("partly outdated", &[2, 3], true),
+        ("only the restored node", &[3], false),
+        ("a node that was never seen", &[2, 9], false),
+    ] {
+        assert_eq!(memory.fits(&entries(configured)), fits, "{case}");
     }
 }
 
