@@ -31,6 +31,10 @@ const DEMANDED_MAX: usize = 1_024;
 /// Problem of a version that could be copied only by removing a locked copy.
 const LOCKED_COPY: &str = "differs at the source, but the copy is locked and cannot be replaced";
 
+/// Problem of a key that both sides have changed.
+const CONFLICT: &str =
+    "changed at the source after a client had changed it here; the source's change is not copied";
+
 /// Extent to which existing copies are compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Depth {
@@ -55,11 +59,14 @@ pub(crate) struct Histories {
 }
 
 impl Histories {
-    /// Whether the key was adopted while the source had lost it, and all that the source has again is here.
-    fn has_source_returned(&self) -> bool {
+    /// Whether the source has changed an adopted key. A loss is no change: all that the source has is here, and
+    /// either the source had lost the key at its adoption, or an operator has refused to follow the source's removals.
+    fn has_conflict(&self, permit: &Permit) -> bool {
         let is_copied =
             |version: &SourceVersion| self.here.iter().any(|copy| version.matches(copy));
-        self.adoption == Some(fingerprint(&[])) && self.source.iter().all(is_copied)
+        let has_lost = self.adoption == Some(fingerprint(&[])) || matches!(permit, Permit::Refused);
+        self.adoption != Some(fingerprint(&self.source))
+            && !(has_lost && self.source.iter().all(is_copied))
     }
 }
 
@@ -108,13 +115,17 @@ impl Link {
             for version in &both.source {
                 result.listed += Tally::one(version.len);
             }
-            if let Some(adopted) = both.adoption {
-                if adopted != fingerprint(&both.source) && !both.has_source_returned() {
+            if both.adoption.is_some() {
+                if both.has_conflict(permit) {
                     // The page may be older than the adoption.
                     if attempt == 1 {
                         continue;
                     }
-                    result.problems.push(Problem { key: key.to_owned(), version: None, reason: "changed at the source after a client had changed it here; the source's change is not copied".to_owned() });
+                    result.problems.push(Problem {
+                        key: key.to_owned(),
+                        version: None,
+                        reason: CONFLICT.to_owned(),
+                    });
                 }
                 result.adopted = result.listed;
                 break;

@@ -270,6 +270,30 @@ fn emptied_source_takes_no_copy_until_an_operator_confirms_and_never_a_locked_on
 }
 
 #[test]
+fn source_that_is_given_up_has_no_conflict_with_an_earlier_write() {
+    let (source, site) = Site::pair("given-up");
+    let keys = ["untouched", "written"];
+    let ids = keys.map(|key| source.put(key, "old"));
+    site.start_import(&source, [ACCESS_KEY, SECRET_KEY]);
+    site.import("status --wait");
+    site.import("switch");
+    site.put("written", "new");
+
+    for (key, id) in keys.iter().zip(&ids) {
+        source.ok(version("DELETE", key, id));
+    }
+    let status = site.admin("import compare")["buckets"][0].take();
+    assert_eq!(status["held"]["versions"], 1, "{status}");
+    site.import("refuse-removal");
+
+    assert_eq!(site.import("finish")["phase"], "finished");
+    assert_eq!(
+        site.listed(BUCKET, "Key"),
+        ["untouched", "written", "written"]
+    );
+}
+
+#[test]
 fn emptied_source_that_returns_has_no_conflict_with_a_write_made_meanwhile() {
     let (mut source, site) = Site::pair("returned");
     source.put("key", "old");
