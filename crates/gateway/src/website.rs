@@ -6,15 +6,17 @@ mod visit;
 use std::sync::Arc;
 
 use cairn_s3::code::Code;
+use cairn_s3::encryption::CustomerKeyUse;
 use cairn_s3::error::S3Error;
 use cairn_s3::operations::Operation;
 use cairn_s3::query::Query;
 use cairn_s3::route::{RequestTarget, Route, decode_path, host, parse_key};
-use cairn_s3::website::{PageUrl, error_page};
+use cairn_s3::website::{PageUrl, error_page, redirect};
 use cairn_types::name::BucketName;
+use cairn_types::object::ObjectVersion;
 use futures::FutureExt;
 use http::request::Parts;
-use http::{HeaderMap, HeaderName, Method, Response, header};
+use http::{HeaderMap, HeaderName, Method, Response, StatusCode, header};
 use tracing::Instrument;
 
 use crate::Gateway;
@@ -157,6 +159,27 @@ impl Gateway {
         }
         Ok(response.map(|body| body.guarded(|| context.recheck())))
     }
+}
+
+/// Returns the redirect that a website's visitor gets instead of an object with `x-amz-website-redirect-location`.
+pub(crate) async fn redirect_of_object(
+    context: OperationContext<'_>,
+    object: &ObjectVersion,
+) -> Result<Option<Response<ResponseBody>>, ApiError> {
+    let Some(location) = &object.headers.website_redirect else {
+        return Ok(None);
+    };
+    if context.parts.extensions.get() != Some(&ListenerKind::Website) {
+        return Ok(None);
+    }
+    // The location is all that a visitor gets of the object, so it has the protection of the content.
+    let gateway = context.gateway;
+    gateway.authorize_source_key(context.bucket_access()?, object)?;
+    gateway
+        .check_customer_key(&object.headers, None, CustomerKeyUse::Version)
+        .await?;
+    let response = redirect(StatusCode::MOVED_PERMANENTLY, location, "");
+    Ok(Some(response.map(ResponseBody::full)))
 }
 
 /// Serves a page with the cached configuration, and again if the visit has found a newer one.

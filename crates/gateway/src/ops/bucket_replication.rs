@@ -13,16 +13,18 @@ use cairn_replication::{Actor, Destination};
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::output::{bucket_configured, setting_removed};
-use cairn_s3::replication::{Configuration, Rule};
+use cairn_s3::replication::{Configuration, Rule, STATUS_HEADER};
 use cairn_s3::xml::replication::{parse_replication, write_replication};
 use cairn_types::name::{BucketName, ObjectKey};
+use cairn_types::object::ObjectVersion;
 use cairn_types::settings::{DocumentKind, SettingChange};
 use cairn_types::version::Versioning;
+use http::{HeaderMap, HeaderValue};
 
 use super::{OperationContext, OperationResult, bucket_settings, with_index};
 use crate::api_error::ApiError;
-use crate::authorize::PermissionCheck;
 use crate::authorize::action::REPLICATE_OBJECT;
+use crate::authorize::{BucketAccess, PermissionCheck};
 use crate::in_process::S3_PRINCIPAL;
 use crate::request_body::RequestBody;
 use crate::rules::BucketRules;
@@ -78,6 +80,21 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
 pub(super) async fn delete(context: OperationContext<'_>) -> OperationResult {
     let index = bucket_settings::subscribe(context, KIND, None, Vec::new());
     Ok(with_index(index.await?, setting_removed()))
+}
+
+/// Adds `x-amz-replication-status` to the response to a read, if the version is a replica, or if a rule selects it.
+pub(super) async fn report_status(
+    context: OperationContext<'_>,
+    access: &BucketAccess,
+    headers: &mut HeaderMap,
+    version: &ObjectVersion,
+) {
+    let rules = access.rules();
+    let bucket = access.entry();
+    let buckets = context.gateway.engine.buckets();
+    if let Some(status) = rules.replication.status(buckets, &bucket, version).await {
+        headers.insert(STATUS_HEADER, HeaderValue::from_static(status));
+    }
 }
 
 fn check_source(source: &BucketRules) -> Result<(), ApiError> {

@@ -1,5 +1,6 @@
 //! Access to a bucket that may be in the middle of an import. Without one, nothing here costs a query.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,6 +28,7 @@ use super::BucketAccess;
 use super::stored::listing_of;
 use crate::api_error::ApiError;
 use crate::authorize::permission_check::{ObjectAttributes, PermissionCheck};
+use crate::response_body::{ResponseBody, StreamError};
 
 /// Time for which a request waits for the source. Clients give up after 30 s or more.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -67,6 +69,21 @@ impl BucketAccess {
             .await
             .map_err(|_| ApiError::slow_down().replace_message(message))??;
         Ok(Indexed { value, index: 0 })
+    }
+
+    /// Starts to read a version whose bytes are only at the source. Returns `None` if the import has ended meanwhile.
+    pub(crate) async fn read_at_source(
+        &self,
+        object: &ObjectVersion,
+        range: Range<u64>,
+    ) -> Result<Option<ResponseBody>, ApiError> {
+        let Some(link) = self.import().await? else {
+            return Ok(None);
+        };
+        let len = range.end - range.start;
+        let stream = Self::await_source(link.read(object, range)).await?.value;
+        let stream = stream.map_err(|error| StreamError(Box::new(error)));
+        Ok(Some(ResponseBody::sized(stream, len)))
     }
 
     /// Prepares the operations that are authorized from their heads. The other changes call `adopt` themselves.
