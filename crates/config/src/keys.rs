@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 
 use cairn_admin::peer::Signer;
 use cairn_policy::{AccessKey, SecretKey};
-use cairn_runtime::{Secret, random, text};
+use cairn_runtime::{Secret, atomic_file, random, text};
 
 use crate::aliases::{KeyNames, variables_file};
-use crate::{Aliases, Config, ConfigError, Environment, atomic_file};
+use crate::{Aliases, Config, ConfigError, Environment};
 
 /// Default value of both the access key and the secret key in `cairn dev`.
 const DEV_KEY: &str = "cairnadmin";

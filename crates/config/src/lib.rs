@@ -7,7 +7,7 @@
 
 mod active_storage;
 mod aliases;
-pub mod atomic_file;
+pub use cairn_runtime::atomic_file;
 mod backup;
 mod cluster;
 mod console;

@@ -3,6 +3,7 @@
 //! Other crates access these services only through this crate, so that tests can stop the clock and wait for
 //! all tasks to end.
 
+pub mod atomic_file;
 mod backoff;
 pub mod clock;
 pub mod cpu;

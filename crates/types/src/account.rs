@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::id::Epoch;
+use crate::id::{ClusterId, Epoch};
 use crate::time::Timestamp;
 
 /// Account id that identifies an owner or a grantee. It has 1 to 128 printable ASCII characters that need no
@@ -38,6 +38,11 @@ impl CanonicalId {
         } else {
             Err(CanonicalIdError)
         }
+    }
+
+    /// Returns the id of a cluster's root user: the 32 hexadecimal digits of the cluster's id, twice.
+    pub fn of_root(cluster: ClusterId) -> Self {
+        Self(format!("{cluster}{cluster}").into())
     }
 
     /// Returns the id as text.

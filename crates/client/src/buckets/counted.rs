@@ -46,6 +46,22 @@ impl Buckets {
         })
     }
 
+    /// Returns the number of current objects in all buckets. Cost: one query for each bucket.
+    ///
+    /// # Errors
+    /// When a group does not reply.
+    pub async fn count_objects(&self) -> Result<u64, QueryError> {
+        let mut all = self.all(None);
+        let mut count = 0;
+        while let Some(bucket) = all.try_next().await? {
+            match self.counters(&bucket).await {
+                Err(QueryError::Refused(Refusal::NoSuchBucket)) => {}
+                counters => count += counters?.objects,
+            }
+        }
+        Ok(count)
+    }
+
     /// Returns the counters of all buckets in a data group, with one query per 1,000. Needs `DIGEST_VERSION`.
     ///
     /// # Errors

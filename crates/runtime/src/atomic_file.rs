@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
 use std::path::Path;
 
-use cairn_runtime::random;
+use crate::random;
 
 /// Creates or replaces a file atomically and durably. A replaced file keeps its owner. Blocks.
 ///
