@@ -6,36 +6,37 @@
 //! still be writing a segment. That is harmless, because names are unique and all files contain only committed
 //! changes.
 //!
-//! `files` defines the format, and `replay` turns the files into tables again. A backup on the cluster's own
-//! disks has a third task (`upkeep`).
+//! `files` defines the format, `retention` deletes old files, and `replay` turns the files into tables again. A
+//! backup on the cluster's own disks has a third task (`upkeep`).
+//!
+//! This module has only the work that follows the Raft log and the tables. The places (`store`), the backup of the
+//! objects and the restores are in the crate `backup`.
 
 mod coverage;
+mod cut;
 pub(crate) mod files;
 pub(crate) mod replay;
+mod retention;
 mod segments;
 mod snapshots;
+mod store;
 mod upkeep;
 
-use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
-use bytes::Bytes;
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Backoff, Metrics, Mutex, Tasks, millis};
 use cairn_types::id::{GroupId, NodeId};
-use futures::future::try_join_all;
-use openraft::LogIdOptionExt;
 use tokio::sync::oneshot;
 
-use crate::group::Group;
-use crate::growth;
 use crate::node::Node;
 use crate::service::{BackupStatus, members};
-use crate::state::{StageError, applied_hash};
+use crate::state::StageError;
 use coverage::Coverage;
 use files::Folder;
+pub use store::BackupStore;
 pub use upkeep::{DiskUpkeep, UpkeepReport};
 
 /// Interval at which both tasks check whether work is due.
@@ -46,73 +47,6 @@ const DISK_RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Interval at which a node queries another one for its view of the backup.
 const PEER_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Timeout for this node's replicas to apply everything that was acknowledged.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Place that stores the files of a backup. Names are relative paths of ASCII letters, digits and `-`,
-/// separated by `/`. Every method must end within a bounded time.
-#[tonic::async_trait]
-pub trait BackupStore: Send + Sync {
-    /// Returns the path or URL, for messages.
-    fn location(&self) -> String;
-
-    /// Creates or replaces a file, atomically and durably.
-    ///
-    /// # Errors
-    /// The file may or may not have been stored.
-    async fn put(&self, name: &str, content: Bytes) -> io::Result<()>;
-
-    /// Returns the content of a file; `None` if there is no such file.
-    ///
-    /// # Errors
-    /// The place cannot be read.
-    async fn get(&self, name: &str) -> io::Result<Option<Bytes>>;
-
-    /// Returns the last components of the files and folders directly in `folder`, in any order. `folder` is
-    /// empty or ends in `/`, and need not exist.
-    ///
-    /// # Errors
-    /// The place cannot be read.
-    async fn list(&self, folder: &str) -> io::Result<Vec<String>>;
-
-    /// Returns the lengths of the files directly in `folder`, by their last components. The default reads each file.
-    ///
-    /// # Errors
-    /// The place cannot be read.
-    async fn lengths(&self, folder: &str) -> io::Result<BTreeMap<String, u64>> {
-        let mut lengths = BTreeMap::new();
-        for name in self.list(folder).await? {
-            let content = self.get(&format!("{folder}{name}")).await?;
-            lengths.extend(content.map(|content| (name, content.len() as u64)));
-        }
-        Ok(lengths)
-    }
-
-    /// Deletes a file if it exists.
-    ///
-    /// # Errors
-    /// The file may or may not have been deleted.
-    async fn delete(&self, name: &str) -> io::Result<()>;
-
-    /// Returns the upkeep of the place if it is the cluster's own disks.
-    fn disks(&self) -> Option<&dyn DiskUpkeep> {
-        None
-    }
-
-    /// Whether no backup is to be attempted, because the place is outside a store that is quiet.
-    fn is_paused(&self) -> bool {
-        false
-    }
-
-    /// Checks that files may be written now, as `put` does.
-    ///
-    /// # Errors
-    /// The place cannot be read, lacks the store's mark, or has that of another copy.
-    async fn confirm(&self) -> io::Result<()> {
-        Ok(())
-    }
-}
 
 /// Place and schedule of the backup.
 #[derive(Clone)]
@@ -214,23 +148,6 @@ struct BackupProgress {
     upkeep: UpkeepReport,
     /// Whether the disks were listed since the newest snapshot was last looked up.
     is_look_up_due: bool,
-}
-
-/// State of all groups on this node at one moment. Its *sum*, the total length of all logs, orders the files
-/// of a backup.
-struct Cut {
-    /// Every change that was acknowledged before this time is included.
-    time_ms: u64,
-    /// Number of applied entries and state hash, indexed by group.
-    groups: Vec<(u64, u128)>,
-    /// Read before `groups`, so that the entries include everything that it counts.
-    coverage: Coverage,
-}
-
-impl Cut {
-    fn sum(&self) -> u64 {
-        self.groups.iter().map(|(len, _)| len).sum()
-    }
 }
 
 impl Backup {
@@ -448,73 +365,4 @@ async fn follow_writer(node: Arc<Node>, backup: Arc<Backup>) {
 async fn status_of(node: &Node, peer: NodeId) -> Option<BackupStatus> {
     let connection = node.peers().connection(GroupId::ROOT.get(), peer.get());
     members::request_status(connection).await.ok()?.backup
-}
-
-/// Waits until this node has applied all acknowledged changes, and returns its state.
-///
-/// The root group is read last. Because this node leads it, the cut then has every bucket, placement group
-/// and version of a cluster key that its data groups refer to.
-async fn take_cut(node: &Node) -> Result<Cut, BackupError> {
-    loop {
-        let cut = read_running_groups(node).await?;
-        // A cut has every group that its root group has added, so that a later cut never has fewer.
-        if growth::latest(node).is_none_or(|(_, added)| cut.groups.len() > usize::from(added.total))
-        {
-            return Ok(cut);
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-}
-
-async fn read_running_groups(node: &Node) -> Result<Cut, BackupError> {
-    let time_ms = node.clock().now().as_millis();
-    let groups = node.groups();
-    try_join_all(groups.iter().map(|group| catch_up(node, group))).await?;
-    if node.term_as_root_leader().is_none() {
-        let group = GroupId::ROOT;
-        let reason = "this node no longer leads it".to_owned();
-        return Err(BackupError::Behind { group, reason });
-    }
-    let coverage = Coverage::read(node)?;
-    let mut states = Vec::new();
-    for group in groups.iter().rev() {
-        let (applied, hash) = applied_hash(group.tables())?;
-        states.push((applied.next_index(), hash));
-    }
-    if states.is_empty() {
-        return Err(io::Error::other("the node is closing").into());
-    }
-    states.reverse();
-    Ok(Cut {
-        time_ms,
-        groups: states,
-        coverage,
-    })
-}
-
-/// Waits until a group's tables have everything that was acknowledged before the call. Outlasts elections.
-async fn catch_up(node: &Node, group: &Group) -> Result<(), BackupError> {
-    let waiting = async {
-        let index = loop {
-            match group.leader() {
-                Some(leader) if leader != node.id() => {
-                    let connection = node.peers().connection(group.id().get(), leader.get());
-                    if let Ok(index) = members::request_read_index(connection, group.id()).await {
-                        break index;
-                    }
-                }
-                Some(_) if group.read_barrier().await.is_ok() => return,
-                _ => {}
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        };
-        while group.tables().applied_index() < index {
-            tokio::time::sleep(POLL_INTERVAL / 10).await;
-        }
-    };
-    let waited = tokio::time::timeout(CATCH_UP_TIMEOUT, waiting).await;
-    waited.map_err(|_| BackupError::Behind {
-        group: group.id(),
-        reason: "the group has no leader, or this node is behind".to_owned(),
-    })
 }

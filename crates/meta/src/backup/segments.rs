@@ -9,8 +9,9 @@ use openraft::LogIdOptionExt;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::coverage::Coverage;
+use super::cut::{Cut, catch_up, take_cut};
 use super::files::{Folder, MESSAGE_LEN};
-use super::{Backup, BackupError, BackupProgress, Cut, POLL_INTERVAL, catch_up, take_cut};
+use super::{Backup, BackupError, BackupProgress, POLL_INTERVAL};
 use crate::group::Group;
 use crate::growth::founding_position;
 use crate::node::Node;

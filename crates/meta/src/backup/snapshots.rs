@@ -1,4 +1,4 @@
-//! Writes snapshots of all groups, verifies them by a trial restore, and deletes old ones.
+//! Writes snapshots of all groups, and verifies them by a trial restore.
 
 use std::io;
 use std::sync::Arc;
@@ -8,11 +8,10 @@ use cairn_rpc::bytes::from_u128;
 use cairn_types::id::{GroupId, NodeId};
 use futures::future::join_all;
 
+use super::cut::{catch_up, take_cut};
 use super::files::{self, Folder, MESSAGE_LEN};
 use super::replay::{Replay, TRIAL_DIRECTORY};
-use super::{
-    Backup, BackupError, PEER_INTERVAL, POLL_INTERVAL, catch_up, millis, status_of, take_cut,
-};
+use super::{Backup, BackupError, PEER_INTERVAL, POLL_INTERVAL, millis, retention, status_of};
 use crate::group::Group;
 use crate::node::Node;
 use crate::salvage::Scratch;
@@ -375,48 +374,14 @@ impl Snapshotter {
         replay.loss.map_or(Ok(()), Err)
     }
 
-    /// Deletes the snapshots before `verified` that are too old, the parts of unfinished ones, and the segments
-    /// that no snapshot needs.
+    /// Deletes old files. The disks keep no snapshot before `verified`, whatever its age.
     async fn expire(&self, folder: &Folder, verified: &str) -> Result<(), BackupError> {
-        let now_ms = self.node.clock().now().as_millis();
-        let horizon = now_ms.saturating_sub(millis(self.backup.config.retention));
-        let mut kept = Vec::new();
-        for (time, name) in folder.snapshots().await? {
-            if (time < horizon || self.backup.is_on_disks()) && name.as_str() < verified {
-                folder.delete(&folder.snapshot(&name)).await?;
-            } else {
-                kept.push(name);
-            }
-        }
-        let mut has_deleted = false;
-        for (_, name) in folder.numbered("rows/").await? {
-            if name.as_str() < verified && !kept.contains(&name) {
-                if !has_deleted {
-                    delete_segments(folder, &kept).await?;
-                    has_deleted = true;
-                }
-                folder.delete_rows(&name).await?;
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Deletes the segments before the oldest intact snapshot of `kept`. The last one stays, because it is the
-/// record of the stream's end.
-async fn delete_segments(folder: &Folder, kept: &[String]) -> Result<(), BackupError> {
-    for name in kept {
-        let oldest: BackupSnapshot = match folder.read(&folder.snapshot(name)).await {
-            Ok((snapshot, _)) => snapshot,
-            Err(BackupError::Damaged { .. }) => continue,
-            Err(error) => return Err(error),
+        let horizon_ms = if self.backup.is_on_disks() {
+            u64::MAX
+        } else {
+            let now_ms = self.node.clock().now().as_millis();
+            now_ms.saturating_sub(millis(self.backup.config.retention))
         };
-        let mut segments = folder.segments().await?;
-        segments.pop();
-        for (_, name) in segments.iter().filter(|(cut, _)| *cut < oldest.cut) {
-            folder.delete(name).await?;
-        }
-        break;
+        retention::expire(folder, verified, horizon_ms).await
     }
-    Ok(())
 }
