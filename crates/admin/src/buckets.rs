@@ -1,6 +1,5 @@
 //! Management of buckets, for operators and for provisioning files.
 
-mod canned_policy;
 mod desired;
 mod spec;
 
@@ -25,7 +24,6 @@ use serde::{Deserialize, Serialize};
 use crate::model::error::{ChangeError, Conflict, ProvisionError};
 use crate::principals::Principals;
 
-pub use canned_policy::CannedPolicy;
 pub use desired::VersioningSpec;
 use desired::{DesiredBucket, DesiredPolicy};
 pub use spec::{

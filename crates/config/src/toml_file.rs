@@ -34,16 +34,21 @@ impl Mistake {
 }
 
 /// Key of a table, with its value.
-pub(crate) struct Entry<'a> {
-    pub(crate) key: &'a str,
+pub struct Entry<'a> {
+    /// Key without its quotes.
+    pub key: &'a str,
     /// Byte offset of the key in the file.
     pub offset: usize,
-    pub(crate) value: &'a Spanned<DeValue<'a>>,
+    /// Value, with its byte range in the file.
+    pub value: &'a Spanned<DeValue<'a>>,
 }
 
 /// Parses a document. A syntax error names the key on the faulty line only if that key is in `keys`, because
 /// any other text on the line may be a secret.
-pub(crate) fn parse<'a>(text: &'a str, keys: &[&str]) -> Result<DeTable<'a>, Mistake> {
+///
+/// # Errors
+/// The first syntax error.
+pub fn parse<'a>(text: &'a str, keys: &[&str]) -> Result<DeTable<'a>, Mistake> {
     let document = DeTable::parse(text).map_err(|error| {
         let offset = error.span().map_or(0, |span| span.start);
         let position = Position::of(text, offset);
@@ -63,7 +68,7 @@ pub(crate) fn parse<'a>(text: &'a str, keys: &[&str]) -> Result<DeTable<'a>, Mis
 }
 
 /// Returns the entries of a table in the order of the file.
-pub(crate) fn entries<'a>(table: &'a DeTable<'a>) -> Vec<Entry<'a>> {
+pub fn entries<'a>(table: &'a DeTable<'a>) -> Vec<Entry<'a>> {
     let entries = table.iter().map(|(key, value)| Entry {
         key: key.get_ref(),
         offset: key.span().start,

@@ -6,19 +6,27 @@
 )]
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
+use std::num::NonZeroU32;
 use std::path::Path;
 
-use cairn_admin::buckets::CannedPolicy;
+use cairn_policy::CannedPolicy;
 use cairn_runtime::text;
 use cairn_types::name::BucketName;
 use http::Uri;
 use ipnet::IpNet;
 use jiff::{Span, SpanRelativeTo};
 
-use crate::provisioning::DefaultBucket;
-
 /// Result of a parser: the parsed value, or a description of the valid values.
 pub type Parsed<T> = Result<T, &'static str>;
+
+/// Bucket that a variable or a setting names. It is created if it is missing, and otherwise left as it is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DefaultBucket {
+    /// Name under which it is created if it is missing.
+    pub name: BucketName,
+    /// Policy that the bucket gets when it is created.
+    pub policy: CannedPolicy,
+}
 
 /// Parses `true`, `yes`, `on`, `1` and their opposites, in any case.
 pub fn boolean(typed: &str) -> Parsed<bool> {
@@ -51,6 +59,29 @@ pub fn duration(typed: &str) -> Parsed<i64> {
     millis.ok_or(
         "a number of milliseconds such as 30000, or a duration such as \"30s\" (ms, s, m, h, d)",
     )
+}
+
+/// Parses a limit on requests per second, like [`quota_limit`].
+pub fn rate_limit(typed: &str) -> Parsed<Option<NonZeroU32>> {
+    let Some(limit) = quota_limit(typed, count)? else {
+        return Ok(None);
+    };
+    let rate = u32::try_from(limit).ok().and_then(NonZeroU32::new);
+    Ok(Some(rate.ok_or("a number from 1 to 4294967295")?))
+}
+
+/// Parses one limit of a quota with `parse`. Returns `None` for a word that means that there is no limit.
+pub fn quota_limit(typed: &str, parse: fn(&str) -> Parsed<i64>) -> Parsed<Option<u64>> {
+    if is_none(typed) || typed.eq_ignore_ascii_case("unlimited") {
+        return Ok(None);
+    }
+    parse(typed).map(|limit| Some(limit.unsigned_abs()))
+}
+
+/// Returns whether a word removes a setting: `none`, `false`, `no` or `off`, in any case.
+pub fn is_none(typed: &str) -> bool {
+    let typed = text::unquote(typed).to_ascii_lowercase();
+    matches!(typed.as_str(), "none" | "false" | "no" | "off")
 }
 
 /// Parses the address of a listener that is off while its setting is empty.

@@ -33,7 +33,7 @@ impl CannedPolicy {
     }
 
     /// Returns the policy for a bucket as JSON, or `None` if the bucket is to have no policy.
-    pub(super) fn to_json(self, bucket: &BucketName) -> Option<String> {
+    pub fn to_json(self, bucket: &BucketName) -> Option<String> {
         if self == Self::None {
             return None;
         }

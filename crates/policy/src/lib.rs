@@ -17,6 +17,7 @@ pub mod user_names;
 
 mod action;
 mod arn;
+mod canned_policy;
 mod credential;
 mod decimal;
 mod identity;
@@ -28,6 +29,7 @@ mod testing;
 pub use action::Action;
 pub use arn::{AccountNumber, AccountNumberError, Arn, ArnKind, Convention};
 pub use cairn_types::account::{AccessKeyId as AccessKey, AccessKeyIdError as AccessKeyError};
+pub use canned_policy::CannedPolicy;
 pub use credential::{Credential, SecretKey};
 pub use identity::{
     AccountFacts, CanonicalId, CanonicalIdError, Entity, Identity, NamedPolicy, Permissions,

@@ -13,21 +13,44 @@ mod fields;
 mod toml;
 mod yaml;
 
-use std::path::Path;
+use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::{Context, Result, anyhow};
+use cairn_config::toml_file::{LEN_MAX, Mistake};
 use cairn_runtime::text::{self, Position};
-
-use crate::toml_file::LEN_MAX;
-pub use crate::toml_file::Mistake;
 
 pub use fields::{Field, Fields, Schema, Section, is_same_name};
 
 /// Maximum nesting depth of lists and tables. A condition of a bucket policy, the deepest value, is at 9.
 const DEPTH_MAX: usize = 32;
 
-/// Parsed text.
+/// Failure to read a file that people write.
+#[derive(Debug, thiserror::Error)]
+pub enum FileError {
+    /// The file is missing, too long, or not a text.
+    #[error("cannot read the {kind} {}", path.display())]
+    Unreadable {
+        /// Purpose of the file, such as `fault file`.
+        kind: &'static str,
+        /// Path as the user gave it.
+        path: PathBuf,
+        /// Error of opening, reading or decoding the file.
+        source: io::Error,
+    },
+    /// The text has a syntax error or a wrong value.
+    #[error("invalid {kind} {}: {mistake}", path.display())]
+    Invalid {
+        /// Purpose of the file, such as `fault file`.
+        kind: &'static str,
+        /// Path as the user gave it.
+        path: PathBuf,
+        /// First mistake in the text.
+        mistake: Mistake,
+    },
+}
+
+/// Tree of the values of a text, with the format in which messages give their advice.
 #[derive(Debug)]
 pub struct Document {
     root: Node,
@@ -50,7 +73,7 @@ pub struct Node {
 
 #[derive(Debug, Clone)]
 pub(crate) enum Value {
-    /// Missing value. Only YAML has it, spelled as nothing, `~` or `null`.
+    /// Missing value. Only YAML has missing values, spelled as nothing, `~` or `null`.
     Null,
     /// String, number, boolean or date.
     Text(Arc<str>),
@@ -137,14 +160,20 @@ impl Node {
 /// Reads a file and passes its text to `parse`. `kind` describes the file in error messages, such as
 /// `fault file`. Blocks.
 pub fn read_file<T>(
-    kind: &str,
+    kind: &'static str,
     path: &Path,
     parse: impl FnOnce(&str) -> Result<T, Mistake>,
-) -> Result<T> {
-    let name = path.display();
-    let text = text::read_file(path, LEN_MAX);
-    let text = text.with_context(|| format!("cannot read the {kind} {name}"))?;
-    parse(&text).map_err(|mistake| anyhow!("invalid {kind} {name}: {mistake}"))
+) -> Result<T, FileError> {
+    let text = text::read_file(path, LEN_MAX).map_err(|source| FileError::Unreadable {
+        kind,
+        path: path.to_owned(),
+        source,
+    })?;
+    parse(&text).map_err(|mistake| FileError::Invalid {
+        kind,
+        path: path.to_owned(),
+        mistake,
+    })
 }
 
 fn mistake(position: Position, reason: impl Into<String>) -> Mistake {

@@ -1,18 +1,26 @@
-//! Combines provisioning files and default buckets into one ordered list of entries.
+//! Reads provisioning files, and combines them and the default buckets into one ordered list of declarations.
+//!
+//! Each child module has the keys of one section, and converts the section's entries to declarations.
+
+mod bucket;
+mod grant;
+mod key;
+mod user;
 
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::Result;
-use cairn_admin::buckets::{BucketSpec, CannedPolicy};
+use cairn_admin::buckets::BucketSpec;
 use cairn_admin::provision::{Declaration, Rejection};
 use cairn_admin::users::Subject;
+use cairn_config::toml_file::Mistake;
+use cairn_config::values::DefaultBucket;
+use cairn_policy::CannedPolicy;
 use cairn_runtime::text::Position;
 use cairn_s3::dialect::Dialect;
 
-use super::{DefaultBucket, bucket, grant, key, user};
-use crate::document::{self, Document, Fields, Mistake, Node, Section};
+use crate::document::{self, Document, Fields, FileError, Node, Section};
 
 const SECTIONS: [Section; 5] = [
     Section {
@@ -58,7 +66,7 @@ struct Origin {
 
 /// Collects the entries of several files.
 #[derive(Default)]
-pub(super) struct PlanBuilder {
+struct PlanBuilder {
     entries: Vec<(Declaration, Option<Origin>)>,
     /// File that contains each value that must be unique, by the kind of the value and the value.
     unique: HashMap<(&'static str, String), Arc<Path>>,
@@ -75,7 +83,7 @@ impl Plan {
         files: &[PathBuf],
         default_buckets: &[DefaultBucket],
         dialect: Dialect,
-    ) -> Result<Self> {
+    ) -> Result<Self, FileError> {
         let mut builder = PlanBuilder::default();
         let mut seen = HashSet::new();
         for path in files {
@@ -108,12 +116,7 @@ impl Plan {
 }
 
 impl PlanBuilder {
-    pub(super) fn add_file(
-        &mut self,
-        path: &Path,
-        text: &str,
-        dialect: Dialect,
-    ) -> Result<(), Mistake> {
+    fn add_file(&mut self, path: &Path, text: &str, dialect: Dialect) -> Result<(), Mistake> {
         let keys = [
             user::SCHEMA.keys,
             bucket::SCHEMA.keys,
@@ -162,7 +165,7 @@ impl PlanBuilder {
         Ok(())
     }
 
-    pub(super) fn finish(mut self) -> Plan {
+    fn finish(mut self) -> Plan {
         self.entries.sort_by_key(|(entry, _)| entry.order());
         let (declarations, origins) = self.entries.into_iter().unzip();
         Plan {
@@ -250,3 +253,6 @@ fn unique_values(entry: &Declaration) -> Vec<(&'static str, String)> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

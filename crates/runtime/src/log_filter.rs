@@ -26,6 +26,7 @@ const RENAMED: &[(&str, &str)] = &[
     ("cairn_admin::feeds::metrics", "cairn_admin::gauges::feeds"),
     ("cairn_admin::quotas::metrics", "cairn_admin::gauges::quotas"),
     ("cairn::config", "cairn_config"),
+    ("cairn::provisioning", "cairn_provisioning::run"),
     ("cairn_admin::bucket_metrics", "cairn_admin::gauges"),
     ("cairn_admin::collect", "cairn_admin::inspect"),
     ("cairn_admin::collector", "cairn_admin::commands::orphan_collector"),
@@ -33,7 +34,7 @@ const RENAMED: &[(&str, &str)] = &[
     ("cairn_admin::drain", "cairn_admin::commands::drain"),
     ("cairn_admin::feeds", "cairn_admin::commands::feeds"),
     ("cairn_admin::keys", "cairn_admin::commands::keys"),
-    ("cairn_admin::provision", "cairn_admin::commands::provision"),
+    ("cairn_admin::provision", "cairn_provisioning::apply"),
     ("cairn_admin::quotas", "cairn_admin::commands::quotas"),
     ("cairn_admin::rebalance", "cairn_admin::commands::rebalance"),
     ("cairn_admin::removal", "cairn_admin::commands::removal"),
@@ -144,7 +145,11 @@ mod tests {
         for (filter, added) in [
             ("info,cairn=debug,cairn_meta=off", ""),
             ("info,cairn_logging=debug", "cairn_request_log=debug,"),
-            ("info,cairn_admin=off", ""),
+            ("info,cairn_admin::listener=off", ""),
+            (
+                "info,cairn::provisioning::watch=off",
+                "cairn_provisioning::run::watch=off,",
+            ),
             (
                 "info,cairn_admin::feeds::metrics::a",
                 "cairn_admin::gauges::feeds::a,",

@@ -5,6 +5,7 @@
 use std::fmt::Write;
 use std::num::NonZeroU32;
 
+use cairn_policy::CannedPolicy;
 use cairn_policy::policy::{Attachment, Policy, PolicyError};
 use cairn_runtime::text;
 use cairn_s3::code::Code;
@@ -23,7 +24,6 @@ use cairn_types::name::BucketName;
 use cairn_types::settings::{BucketPolicy, Document, DocumentKind, Quota};
 use serde::{Deserialize, Serialize};
 
-use super::canned_policy::CannedPolicy;
 use super::desired::{DesiredBucket, DesiredLock, DesiredPolicy, VersioningSpec};
 use crate::model::error::Conflict;
 

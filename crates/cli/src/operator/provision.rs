@@ -7,7 +7,7 @@ use cairn_admin::listener::api;
 use cairn_admin::listener::users::PROVISION_USER;
 use cairn_admin::peer::CommandError;
 use cairn_admin::provision::{BARRIER_PATH, Declaration, Provisioned};
-use cairn_config::provisioning::Plan;
+use cairn_provisioning::Plan;
 use cairn_s3::dialect::Dialect;
 use http::StatusCode;
 

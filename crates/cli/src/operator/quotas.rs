@@ -7,8 +7,7 @@ use cairn_admin::buckets::{Limit, LimitsEdit, QuotaLimits};
 use cairn_admin::quotas::{EDIT_PATH, OwnerQuota, OwnerQuotaEdit};
 use cairn_admin::units::{Size, counted};
 use cairn_admin::users::Subject;
-use cairn_config::provisioning::{quota_limit, rate_limit};
-use cairn_config::values::{self, Parsed};
+use cairn_config::values::{self, Parsed, quota_limit, rate_limit};
 use cairn_runtime::text;
 use clap::Args;
 

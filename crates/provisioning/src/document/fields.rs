@@ -1,10 +1,10 @@
 //! Reads the tables of a document: matches their keys against the allowed ones, and converts their values.
 
+use cairn_config::toml_file;
+use cairn_config::values::{self, Parsed};
 use cairn_runtime::text::{self, Position};
 
 use super::{Document, Entry, Format, Mistake, Node, Value, mistake};
-use crate::toml_file;
-use crate::values::{self, Parsed};
 
 /// List at the top level of a document: `[[user]]` tables in TOML, or the list `users:` in YAML. Both names
 /// are accepted in both formats.
@@ -19,7 +19,7 @@ pub struct Section {
 pub struct Schema {
     /// Kind of table with its article, for messages: `a bucket`.
     pub subject: &'static str,
-    /// Allowed keys.
+    /// Names in snake case, in the order in which messages list them.
     pub keys: &'static [&'static str],
     /// Pairs of an alternative name and the key that it stands for.
     pub aliases: &'static [(&'static str, &'static str)],

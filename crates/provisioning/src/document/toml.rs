@@ -1,11 +1,11 @@
 //! Converts TOML to the format-neutral form.
 
+use cairn_config::toml_file;
 use cairn_runtime::text::Position;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::{DEPTH_MAX, Entry, Mistake, Node, Value, too_deep};
-use crate::toml_file;
 
 /// Text with an index of its lines, so that finding a position does not require a scan of the whole text.
 struct IndexedText<'a> {

@@ -1,20 +1,20 @@
 //! Reads a bucket of a provisioning file.
 
-use std::num::NonZeroU32;
-
 use cairn_admin::Conflict;
 use cairn_admin::buckets::{
-    BucketSpec, CannedPolicy, CorsRule, LockSpec, PolicySpec, QuotaLimits, RetentionSpec,
-    VersioningSpec, WebsiteSpec,
+    BucketSpec, CorsRule, LockSpec, PolicySpec, QuotaLimits, RetentionSpec, VersioningSpec,
+    WebsiteSpec,
 };
 use cairn_admin::provision::Declaration;
+use cairn_config::toml_file::Mistake;
+use cairn_config::values::{self, Parsed, is_none, quota_limit, rate_limit};
+use cairn_policy::CannedPolicy;
 use cairn_policy::policy::{Attachment, mistakes_in};
 use cairn_runtime::text;
 use cairn_s3::dialect::Dialect;
 use cairn_types::name::BucketName;
 
-use crate::document::{Entry, Field, Fields, Mistake, Node, Schema, Value};
-use crate::values::{self, Parsed};
+use crate::document::{Entry, Field, Fields, Node, Schema, Value};
 
 pub(super) const SCHEMA: Schema = Schema {
     subject: "a bucket",
@@ -120,40 +120,11 @@ pub(super) fn read(
     Ok(Declaration::Bucket(Box::new(spec)))
 }
 
-/// Parses a limit on requests per second, like `quota_limit`.
-///
-/// # Errors
-/// A description of the accepted values.
-pub fn rate_limit(typed: &str) -> Parsed<Option<NonZeroU32>> {
-    let Some(count) = quota_limit(typed, values::count)? else {
-        return Ok(None);
-    };
-    let rate = u32::try_from(count).ok().and_then(NonZeroU32::new);
-    Ok(Some(rate.ok_or("a number from 1 to 4294967295")?))
-}
-
-/// Parses one limit of a quota with `parse`. Returns `None` for a word that means that there is no limit.
-///
-/// # Errors
-/// A description of the accepted values.
-pub fn quota_limit(typed: &str, parse: fn(&str) -> Parsed<i64>) -> Parsed<Option<u64>> {
-    if is_none(typed) || typed.eq_ignore_ascii_case("unlimited") {
-        return Ok(None);
-    }
-    parse(typed).map(|limit| Some(limit.unsigned_abs()))
-}
-
 fn mistake(fields: &Fields<'_>, conflict: &Conflict) -> Mistake {
     match conflict.key.as_deref() {
         Some(key) => fields.mistake(Some(key), format!("{key}: {conflict}")),
         None => fields.mistake(None, conflict.to_string()),
     }
-}
-
-/// Returns whether a word removes a setting.
-fn is_none(typed: &str) -> bool {
-    let typed = text::unquote(typed).to_ascii_lowercase();
-    matches!(typed.as_str(), "none" | "false" | "no" | "off")
 }
 
 /// Parses a boolean, also in the words of the S3 API.

@@ -2,10 +2,11 @@
 
 use cairn_admin::provision::Declaration;
 use cairn_admin::users::{NewKey, Subject, Terms, parse_expiry};
+use cairn_config::toml_file::Mistake;
 use cairn_policy::policy::{Attachment, mistakes_in};
 
 use super::user::{ACCESS_KEY, SECRET_KEY, read_attribute};
-use crate::document::{Field, Fields, Mistake, Schema, Value};
+use crate::document::{Field, Fields, Schema, Value};
 
 pub(super) const SCHEMA: Schema = Schema {
     subject: "a key",

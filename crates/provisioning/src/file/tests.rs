@@ -2,10 +2,10 @@ use std::path::Path;
 
 use cairn_admin::buckets::{BucketSpec, QuotaLimits, VersioningSpec};
 use cairn_admin::provision::Declaration;
+use cairn_config::toml_file::Mistake;
 use cairn_s3::dialect::Dialect;
 
-use super::plan::PlanBuilder;
-use crate::document::Mistake;
+use super::PlanBuilder;
 
 const TOML: &str = r#"[[user]]
 id = 1001

@@ -3,10 +3,11 @@
 use cairn_admin::ChangeError;
 use cairn_admin::provision::Declaration;
 use cairn_admin::users::{Subject, UserSpec};
+use cairn_config::toml_file::Mistake;
 use cairn_runtime::text;
 
 use super::bucket::quota;
-use crate::document::{Field, Fields, Mistake, Schema};
+use crate::document::{Field, Fields, Schema};
 
 pub(super) const SCHEMA: Schema = Schema {
     subject: "a user",
@@ -44,7 +45,7 @@ const ID: Attribute = |user| &mut user.id;
 pub(super) const ACCESS_KEY: Attribute = |user| &mut user.access_key;
 pub(super) const SECRET_KEY: Attribute = |user| &mut user.secret_key;
 
-/// Keys of both schemas.
+/// Keys of users and accounts whose values are texts, each with the attribute that it sets.
 const ATTRIBUTES: [(&str, Attribute); 7] = [
     ("id", ID),
     ("name", |user| &mut user.display_name),
