@@ -18,8 +18,8 @@ def find(pattern: str, *files: str) -> set[str]:
 
 
 def variants(name: str, file: str) -> set[str]:
-    (body,) = find(rf"(?s)enum {name} \{{(.*?)\n\}}", file)
-    return set(re.findall(r"(?m)^    (\w+)", body))
+    ((indent, body),) = find(rf"(?ms)^( *)\S* ?enum {name} \{{(.*?)\n\1\}}", file)
+    return set(re.findall(rf"(?m)^{indent}    (\w+)", body))
 
 
 def enumerations() -> dict[str, set[str]]:

@@ -92,6 +92,11 @@ impl KeyId {
         Self(bits.to_be_bytes())
     }
 
+    /// Parses the 16 hexadecimal digits that `Display` writes.
+    pub fn parse(text: &str) -> Option<Self> {
+        hex::decode(text).ok()?.try_into().ok().map(Self)
+    }
+
     /// Returns the id as a number, the form in which processes report it.
     pub const fn to_u64(self) -> u64 {
         u64::from_be_bytes(self.0)
@@ -123,6 +128,13 @@ mod tests {
         assert_eq!(MasterKey::parse(text.expose()), Ok(key.clone()));
         let base64 = BASE64_STANDARD.encode(hex::decode(text.expose()).unwrap());
         assert_eq!(MasterKey::parse(&format!(" {base64}\n")), Ok(key));
+    }
+
+    #[test]
+    fn key_id_is_parsed_from_its_text() {
+        let id = KeyId::from_u64(0xab);
+        assert_eq!(KeyId::parse(&id.to_string()), Some(id));
+        assert_eq!(KeyId::parse("ab"), None);
     }
 
     #[test]

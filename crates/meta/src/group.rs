@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use cairn_runtime::SharedClock;
 use cairn_schema::encode_command;
+use cairn_types::cluster::ReplicaState;
 use cairn_types::id::{GroupId, NodeId};
 use cairn_types::namespace::{Command, Refusal, Reply};
 use cairn_types::outcome::Outcome;
@@ -289,15 +290,15 @@ impl Group {
         let metrics = self.raft.metrics().borrow_watched().clone();
         let membership = metrics.membership_config.membership();
         let state = match metrics.state {
-            ServerState::Leader => "leader",
-            ServerState::Follower => "follower",
-            ServerState::Candidate => "candidate",
-            ServerState::Learner => "learner",
-            ServerState::Shutdown => "stopped",
+            ServerState::Leader => ReplicaState::Leader,
+            ServerState::Follower => ReplicaState::Follower,
+            ServerState::Candidate => ReplicaState::Candidate,
+            ServerState::Learner => ReplicaState::Learner,
+            ServerState::Shutdown => ReplicaState::Stopped,
         };
         Ok(GroupStatus {
             group: u32::from(self.id.get()),
-            state: state.to_owned(),
+            state: state.to_string(),
             leader: metrics.current_leader.unwrap_or(0),
             term: metrics.current_term,
             last_log_index: metrics.last_log_index.unwrap_or(0),

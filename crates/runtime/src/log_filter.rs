@@ -23,6 +23,8 @@ const CRATES: [&str; 7] = [
 /// Modules that had another path in a release, with their current paths. Longer paths come first.
 #[rustfmt::skip]
 const RENAMED: &[(&str, &str)] = &[
+    ("cairn_admin::collect::blob_counts", "cairn_admin::inspect::disks::blob_counts"),
+    ("cairn_admin::inspect::blob_counts", "cairn_admin::inspect::disks::blob_counts"),
     ("cairn_admin::feeds::metrics", "cairn_admin::gauges::feeds"),
     ("cairn_admin::quotas::metrics", "cairn_admin::gauges::quotas"),
     ("cairn::config", "cairn_config"),

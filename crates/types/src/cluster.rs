@@ -2,15 +2,18 @@
 
 mod changes;
 mod maintenance;
+mod replica;
 mod voters;
 
 use std::collections::BTreeMap;
 
 use crate::id::{ClusterId, DiskId, Epoch, GroupId, NodeId, PlacementGroupId, PoolId};
 use crate::storage_class::{ClassTarget, StorageClass};
+use crate::word::Word;
 
 pub use changes::ChangedIds;
-pub use maintenance::{Controls, DiskCondition, DiskHealth, Maintenance, MemberMove};
+pub use maintenance::{Controls, DiskCondition, DiskHealth, DiskState, Maintenance, MemberMove};
+pub use replica::ReplicaState;
 pub use voters::ChosenVoters;
 
 /// Erasure profile: a stripe has `k` data cells and `m` parity cells, and any `k` cells restore the stripe.
@@ -95,6 +98,12 @@ impl Profile {
     /// needs, or `k` without parity.
     pub const fn write_quorum(self) -> usize {
         if self.m == 0 { self.k() } else { self.k() + 1 }
+    }
+}
+
+impl Word for Profile {
+    fn from_word(word: &str) -> Option<Self> {
+        Self::parse(word).ok()
     }
 }
 

@@ -24,3 +24,4 @@ pub mod storage_class;
 pub mod tag;
 pub mod time;
 pub mod version;
+pub mod word;

@@ -1,6 +1,9 @@
 //! Storage classes of objects.
 
+use std::fmt;
+
 use crate::id::PoolId;
+use crate::word::Word;
 
 /// Place to which an operator has mapped a storage class.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,5 +67,17 @@ impl StorageClass {
     /// Returns the storage class with exactly this name.
     pub fn parse(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|class| class.name() == name)
+    }
+}
+
+impl fmt::Display for StorageClass {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl Word for StorageClass {
+    fn from_word(word: &str) -> Option<Self> {
+        Self::parse(word)
     }
 }

@@ -5,6 +5,7 @@ mod narrowing;
 use cairn_census::placement::{PlannedMove, drain_plan, weakened_groups};
 use cairn_census::reports::Obstacle;
 use cairn_client::topology::Layout;
+use cairn_types::cluster::DiskState;
 use cairn_types::id::DiskId;
 use serde::{Deserialize, Serialize};
 
@@ -152,10 +153,10 @@ fn check(outlook: &Outlook, disks: &[DiskId]) -> Result<Vec<PlannedMove>, Change
     let mut unusable: Vec<String> = others
         .filter(|disk| !disks.contains(disk))
         .filter_map(|disk| {
-            let state = match layout.condition(disk).state_name() {
-                "in" if usage.disks.contains_key(&disk) => return None,
-                "in" => "unreachable",
-                state => state,
+            let state = match layout.condition(disk).state() {
+                DiskState::In if usage.disks.contains_key(&disk) => return None,
+                DiskState::In => "unreachable",
+                state => state.name(),
             };
             Some(format!("{} ({state})", node_name(layout, disk)))
         })

@@ -174,7 +174,7 @@ fn forecast(outlook: &Outlook) -> Balance {
             DiskShare {
                 disk: disk.id.to_string(),
                 node: node_name(layout, disk.id),
-                state: condition.state_name().to_owned(),
+                state: condition.state().name().to_owned(),
                 weight_percent: condition.weight_percent,
                 capacity_bytes: disk.capacity_bytes,
                 live_bytes: usage.disks.get(&disk.id).map(|usage| usage.live_bytes),

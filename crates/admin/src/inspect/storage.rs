@@ -207,7 +207,7 @@ impl<'a> StorageReport<'a> {
             removed_bytes: summary.map_or(0, |summary| summary.removed_bytes),
             damaged_cells: summary.map_or(0, |summary| summary.damaged_cells),
             affected_blobs: blobs,
-            condition: condition.state_name().to_owned(),
+            condition: condition.state().name().to_owned(),
             condition_since_ms: since_ms(&condition),
             weight_percent: Some(condition.weight_percent),
             condition_reason: condition.reason,
@@ -414,7 +414,7 @@ fn check_health(name: &str, condition: &DiskCondition) -> Option<Finding> {
 fn since_ms(condition: &DiskCondition) -> Option<u64> {
     let draining_since = condition
         .draining_since
-        .filter(|_| condition.state_name() == "draining");
+        .filter(|_| condition.state().name() == "draining");
     Some(draining_since.unwrap_or(condition.since).as_millis()).filter(|since| *since > 0)
 }
 

@@ -197,7 +197,7 @@ fn drain_needs_the_current_topology_unless_it_changes_nothing() {
     assert_eq!(times.collect::<Vec<_>>(), [Some(since), Some(group.now)]);
     let third = topology(&group).epoch;
     assert_eq!(change(&mut group, drain(&[1], false, third)), CHANGED);
-    let states = conditions(&group).into_iter().map(|one| one.state_name());
+    let states = conditions(&group).into_iter().map(|one| one.state().name());
     assert_eq!(states.collect::<Vec<_>>(), ["in", "draining"]);
 }
 
@@ -358,7 +358,7 @@ fn retired_disk_loses_its_condition_but_returns_draining_if_it_was() {
         register(&mut group, id, &[id.into()]).unwrap();
     }
     let states = conditions(&group).into_iter();
-    let states: Vec<_> = states.map(|one| (one.disk, one.state_name())).collect();
+    let states: Vec<_> = states.map(|one| (one.disk, one.state().name())).collect();
     assert_eq!(states, [(DiskId::new(6), "draining")]);
 }
 

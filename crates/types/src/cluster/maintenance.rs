@@ -106,15 +106,38 @@ impl DiskCondition {
         self.draining_since.is_some()
     }
 
-    /// Returns the state that operators see: the name of the health, or `draining`. A draining disk that is
-    /// failed or gone is shown as such, because its shards cannot be read.
-    pub const fn state_name(&self) -> &'static str {
-        let is_readable = !matches!(self.health, DiskHealth::Failed | DiskHealth::Gone);
-        if self.is_draining() && is_readable {
-            "draining"
-        } else {
-            self.health.name()
+    /// Returns the state that operators see. A draining disk that is failed or gone is shown as such, because its
+    /// shards cannot be read.
+    pub const fn state(&self) -> DiskState {
+        match self.health {
+            DiskHealth::Failed => DiskState::Failed,
+            DiskHealth::Gone => DiskState::Gone,
+            _ if self.is_draining() => DiskState::Draining,
+            DiskHealth::In => DiskState::In,
+            DiskHealth::Slow => DiskState::Slow,
+            DiskHealth::Full => DiskState::Full,
+            DiskHealth::ReadOnly => DiskState::ReadOnly,
         }
+    }
+}
+
+crate::words! {
+    /// State of a disk that operators see: its [`DiskHealth`], unless it is being drained.
+    pub enum DiskState {
+        /// The disk serves reads and writes.
+        In = "in",
+        /// The disk is much slower than its peers.
+        Slow = "slow",
+        /// The disk has no room for new shards.
+        Full = "full",
+        /// The disk serves only reads.
+        ReadOnly = "readonly",
+        /// The disk is out of service after an error.
+        Failed = "failed",
+        /// The disk has vanished, or its node does not reply.
+        Gone = "gone",
+        /// The disk is readable, and its shards move to other disks at an operator's request.
+        Draining = "draining",
     }
 }
 

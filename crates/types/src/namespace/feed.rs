@@ -175,19 +175,21 @@ pub struct Entry {
     pub payload: Payload,
 }
 
-/// Purpose of a consumer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum ConsumerKind {
-    /// Sends events to one target.
-    Notification,
-    /// Copies versions to one destination.
-    Replication,
-    /// Writes changes to log objects.
-    Journal,
-    /// Writes requests to log objects.
-    AccessLog,
-    /// Copies the bucket from another server, and ignores the entries.
-    Import,
+crate::words! {
+    /// Purpose of a consumer.
+    #[derive(PartialOrd, Ord)]
+    pub enum ConsumerKind {
+        /// Sends events to one target.
+        Notification = "notification",
+        /// Copies versions to one destination.
+        Replication = "replication",
+        /// Writes changes to log objects.
+        Journal = "journal",
+        /// Writes requests to log objects.
+        AccessLog = "access-log",
+        /// Copies the bucket from another server, and ignores the entries.
+        Import = "import",
+    }
 }
 
 impl ConsumerKind {
