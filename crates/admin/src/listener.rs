@@ -17,6 +17,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use cairn_runtime::Metrics;
+use cairn_types::console_paths::{CONTROLS_PREFIX, HEALTH_ALIASES};
 use http::{Method, Request, Response, StatusCode, header};
 use http_body_util::Full;
 use hyper::body::Incoming;
@@ -33,8 +34,8 @@ pub use local::LocalCall;
 use messages::{ErrorResponse, admit, compressed_response, json_of, response, with_type};
 pub use messages::{status_of, text};
 pub use metrics_access::MetricsAccess;
-use pages::{CONTROLS_PREFIX, HEALTH_ALIASES, MountedPages};
-pub use pages::{PageBody, Pages, Peer, Transport, is_reserved_path, page_body};
+use pages::MountedPages;
+pub use pages::{PageBody, Pages, Peer, Transport, page_body};
 use stop::{StopApi, StopControl};
 
 /// Maximum number of connections for metrics scrapers, health probes and operators.

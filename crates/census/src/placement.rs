@@ -14,8 +14,8 @@ use cairn_client::shards::DiskSummary;
 use cairn_client::topology::Layout;
 use cairn_types::cluster::{DiskHealth, PlacementGroup, Profile};
 use cairn_types::id::{DiskId, PlacementGroupId};
+use cairn_types::storage_class::disk_class_name;
 
-use crate::storage_classes::disk_class_name;
 pub use balance::{balance, next_moves};
 use forecast::Forecast;
 

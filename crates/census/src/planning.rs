@@ -9,6 +9,7 @@ use std::collections::HashMap;
 use cairn_client::topology::Layout;
 use cairn_client::topology::pools::{self, TopologyConflicts};
 use cairn_client::{MetaClient, MutateError, QueryError, ShardClient, TopologyCache};
+use cairn_erasure::geometry::DEFAULT_CELL_LEN;
 pub use cairn_erasure::placement::default_profile;
 use cairn_erasure::placement::{Candidate, PlacementError, plan, plan_with_salt};
 use cairn_types::cluster::{DiskHealth, Pool, Profile};
@@ -22,10 +23,6 @@ pub(crate) const GROUPS_PER_DISK: usize = 8;
 
 /// Maximum number of placement groups per change of the topology.
 const MAX_GROUPS: usize = 512;
-
-/// Default length of a cell in bytes. With 1 MiB cells, reading a small range of a large object touches only
-/// a few disks.
-pub const DEFAULT_CELL_LEN: u32 = 1024 * 1024;
 
 /// Reason why a pool was not created, selected or extended.
 #[derive(Debug, thiserror::Error)]

@@ -4,6 +4,7 @@ use cairn_client::topology::pools::{self, TopologyConflicts};
 use cairn_client::{
     Buckets, MetaClient, MutateError, QueryError, Schedule, ShardClient, TopologyCache,
 };
+use cairn_erasure::geometry::DEFAULT_CELL_LEN;
 use cairn_erasure::placement::PlacementError;
 use cairn_types::cluster::{Profile, is_node_name};
 use cairn_types::id::PoolId;
@@ -13,7 +14,7 @@ use cairn_types::storage_class::{ClassTarget, StorageClass};
 use futures::TryStreamExt;
 use futures::future::try_join_all;
 
-use crate::planning::{self, DEFAULT_CELL_LEN, PlanningError};
+use crate::planning::{self, PlanningError};
 
 /// Number of buckets whose scans are started at the same time.
 const CONCURRENT_BUCKETS: usize = 100;
@@ -54,11 +55,6 @@ pub enum InvalidMapping {
         /// Shortage of disks.
         reason: PlacementError,
     },
-}
-
-/// Returns the name by which operators refer to a class of disks.
-pub fn disk_class_name(class: &str) -> &str {
-    if class.is_empty() { "default" } else { class }
 }
 
 /// Maps a storage class to a pool with this profile on the disks of `disk_class`, which is empty for the default

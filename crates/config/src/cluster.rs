@@ -80,7 +80,7 @@ impl Default for PoolSection {
     fn default() -> Self {
         Self {
             profile: String::new(),
-            cell_len_bytes: cairn_census::planning::DEFAULT_CELL_LEN,
+            cell_len_bytes: cairn_erasure::geometry::DEFAULT_CELL_LEN,
         }
     }
 }

@@ -3,8 +3,9 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use cairn_admin::listener::{BaseUrl, MetricsAccess, UrlError, is_reserved_path};
+use cairn_admin::listener::{BaseUrl, MetricsAccess, UrlError};
 use cairn_runtime::Secret;
+use cairn_types::console_paths::is_reserved_path;
 use serde::{Deserialize, Serialize};
 
 use crate::{Config, ConfigError};

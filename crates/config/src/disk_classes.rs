@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use cairn_admin::storage_classes::parse_disk_class;
+use cairn_types::storage_class::parse_disk_class;
 
 use crate::{Config, ConfigError};
 

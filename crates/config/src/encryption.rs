@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use cairn_keys::key_name;
 use cairn_types::account::CanonicalId;
 use cairn_types::encryption::KmsParameters;
+use cairn_types::key_names::key_name;
 use http::Uri;
 use serde::{Deserialize, Serialize};
 

@@ -12,6 +12,10 @@ pub const BLOB_LEN_MAX: u64 = 1 << 30;
 /// Maximum length of a cell: 1 MiB, which fits one message on the wire.
 pub const CELL_LEN_MAX: u32 = 1 << 20;
 
+/// Default length of a cell in bytes. With 1 MiB cells, reading a small range of a large object touches only
+/// a few disks.
+pub const DEFAULT_CELL_LEN: u32 = 1024 * 1024;
+
 /// Maximum number of stripes in a blob, and so of cells in a shard. The limit bounds the memory for a shard's
 /// row in the index. It shortens blobs only if cells have less than 64 KiB.
 pub const STRIPES_MAX: u32 = 16_384;

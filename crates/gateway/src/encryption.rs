@@ -6,10 +6,11 @@ mod key_access;
 use bytes::Bytes;
 use cairn_crypto::{DataKey, WrappingKey};
 use cairn_engine::StageOptions;
-use cairn_keys::{KeyError, key_name};
+use cairn_keys::KeyError;
 use cairn_s3::encryption::{CustomerKey, CustomerKeyUse, has_customer_key, set_encryption};
 use cairn_s3::error::S3Error;
 use cairn_types::encryption::{Encryption, EncryptionMode};
+use cairn_types::key_names::key_name;
 use cairn_types::object::ObjectHeaders;
 use http::HeaderMap;
 

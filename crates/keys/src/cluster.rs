@@ -13,10 +13,11 @@ use cairn_crypto::package::sealed_under;
 use cairn_crypto::{KeyRing, MasterKey, OpenError, Purpose};
 use cairn_runtime::{Secret, random};
 use cairn_types::encryption::{ClusterKey, KeyVersion};
+use cairn_types::key_names::{DEFAULT_KEY, IDENTITY_KEY, is_key_name};
 use cairn_types::namespace::{ENCRYPTION_VERSION, IDENTITY_VERSION, Refusal};
 use futures::future::BoxFuture;
 
-use crate::{DEFAULT_KEY, IDENTITY_KEY, KeyError, is_key_name};
+use crate::KeyError;
 use cache::{KeyCache, LEASE_TIMEOUT};
 pub use identity::IdentityKey;
 use latch::Latch;

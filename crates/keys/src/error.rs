@@ -3,8 +3,7 @@
 use cairn_client::{MutateError, QueryError};
 use cairn_crypto::KeyId;
 use cairn_types::encryption::ClusterKey;
-
-use crate::IDENTITY_KEY;
+use cairn_types::key_names::IDENTITY_KEY;
 
 /// Failure to use or change a key. It never affects a stored object.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

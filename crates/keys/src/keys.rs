@@ -6,12 +6,13 @@ use cairn_client::{MetaClient, SealedKeys};
 use cairn_crypto::{DataKey, WrappingKey};
 use cairn_runtime::Metrics;
 use cairn_types::encryption::{Encryption, EncryptionMode};
+use cairn_types::key_names::{DEFAULT_KEY, key_name};
 use futures::future::BoxFuture;
 
 use crate::envelope::{Envelope, KeyOrigin};
 use crate::provider::{IssuedKey, KeyProvider, KeyRequest};
 use crate::vault::Vault;
-use crate::{ClusterKeys, DEFAULT_KEY, KeyError, MasterKeys, TokenTrouble, VaultConfig, key_name};
+use crate::{ClusterKeys, KeyError, MasterKeys, TokenTrouble, VaultConfig};
 
 /// Configuration of key management.
 #[derive(Clone, Default)]

@@ -5,6 +5,7 @@ use std::collections::hash_map::Entry;
 
 use bytes::Bytes;
 use cairn_types::id::{BucketId, GroupId};
+use cairn_types::key_names::is_key_name;
 use cairn_types::namespace::data::{ListedDataKey, ResealedDataKey};
 use futures::future::BoxFuture;
 use futures::future::join_all;
@@ -12,7 +13,7 @@ use futures::future::join_all;
 use crate::envelope::{Envelope, KeyOrigin};
 use crate::keys::context;
 use crate::provider::{IssuedKey, KeyRequest};
-use crate::{KeyError, Keys, is_key_name};
+use crate::{KeyError, Keys};
 
 /// Number of data keys that are opened concurrently and stored by one command. It is small because the command
 /// rewrites whole versions, including inline bytes.

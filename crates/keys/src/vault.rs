@@ -18,13 +18,14 @@ use cairn_crypto::WrappingKey;
 use cairn_remote::HttpClient;
 use cairn_runtime::metrics::Counter;
 use cairn_runtime::{Metrics, SharedClock, error_chain, text, threads};
+use cairn_types::key_names::is_key_name;
 use futures::future::BoxFuture;
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
+use crate::KeyError;
 use crate::provider::{IssuedKey, KeyProvider, KeyRequest, REFERENCE_LEN_MAX};
-use crate::{KeyError, is_key_name};
 use reused::ReusedReplies;
 pub use token::TokenTrouble;
 

@@ -1,7 +1,8 @@
-//! Storage classes of objects.
+//! Storage classes of objects, and the classes of disks that they are mapped to.
 
 use std::fmt;
 
+use crate::cluster::is_node_name;
 use crate::id::PoolId;
 use crate::word::Word;
 
@@ -80,4 +81,17 @@ impl Word for StorageClass {
     fn from_word(word: &str) -> Option<Self> {
         Self::parse(word)
     }
+}
+
+/// Returns the name by which operators refer to a class of disks. The topology stores `default` as empty.
+pub fn disk_class_name(class: &str) -> &str {
+    if class.is_empty() { "default" } else { class }
+}
+
+/// Returns the name of a class of disks as the topology stores it; `None` if the name is not valid.
+pub fn parse_disk_class(typed: &str) -> Option<&str> {
+    if typed.is_empty() || typed == disk_class_name("") {
+        return Some("");
+    }
+    is_node_name(typed).then_some(typed)
 }

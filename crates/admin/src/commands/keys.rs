@@ -5,9 +5,10 @@ pub mod reseal;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_keys::{DEFAULT_KEY, IDENTITY_KEY, KeyError, key_name};
+use cairn_keys::KeyError;
 use cairn_runtime::threads;
 use cairn_types::encryption::{ClusterKey, KeyVersion};
+use cairn_types::key_names::{DEFAULT_KEY, IDENTITY_KEY, key_name};
 use cairn_types::namespace::ENCRYPTION_VERSION;
 use serde::{Deserialize, Serialize};
 

@@ -1,14 +1,12 @@
 //! `cairn admin storage-class`: shows and changes the targets of the storage classes.
 
-use cairn_census::storage_classes::{
-    MappingError, disk_class_name, map_to_pool, map_to_tier, unmap,
-};
+use cairn_census::storage_classes::{MappingError, map_to_pool, map_to_tier, unmap};
 use cairn_client::reports::ProcessReport;
 use cairn_client::topology::Layout;
-use cairn_types::cluster::{Profile, is_node_name};
+use cairn_types::cluster::Profile;
 use cairn_types::id::PoolId;
 use cairn_types::namespace::LIFECYCLE_VERSION;
-use cairn_types::storage_class::StorageClass;
+use cairn_types::storage_class::{StorageClass, disk_class_name, parse_disk_class};
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
@@ -63,14 +61,6 @@ pub struct ClassMapping {
     pub disk_class: String,
     /// Risk or obstacle of the mapping.
     pub warning: Option<String>,
-}
-
-/// Returns the name of a class of disks as the topology stores it; `None` if the name is not valid.
-pub fn parse_disk_class(typed: &str) -> Option<&str> {
-    if typed.is_empty() || typed == disk_class_name("") {
-        return Some("");
-    }
-    is_node_name(typed).then_some(typed)
 }
 
 pub(crate) async fn list(admin: &Admin) -> Result<Vec<ClassMapping>, ChangeError> {

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use cairn_request_log::{AuditLog, LOGGED_PARAMETERS, RequestRecord};
 use cairn_runtime::{Mutex, SharedClock, SystemClock};
+use cairn_types::console_paths::CONTROLS_PREFIX;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, Method, Request, StatusCode, header};
 use hyper::body::Incoming;
 use serde_json::{Map, Value};
 
-use super::pages::CONTROLS_PREFIX;
 use crate::commands::iam::{self, IamCall};
 use crate::peer::PING;
 

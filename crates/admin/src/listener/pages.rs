@@ -1,4 +1,4 @@
-//! Interface to the web pages, which another crate renders, and the paths that they must leave free.
+//! Interface to the web pages, which another crate renders.
 
 use std::io;
 use std::net::SocketAddr;
@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_runtime::net::TcpStream;
+use cairn_types::console_paths::is_reserved_path;
 use futures::future::BoxFuture;
 use http::{Request, Response, header};
 use http_body_util::combinators::UnsyncBoxBody;
@@ -13,27 +14,6 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Semaphore;
-
-/// Start of the paths of all test controls.
-pub(super) const CONTROLS_PREFIX: &str = "/_cairn/";
-
-/// Health paths of other products that `cairn dev` also serves on its console. Callers wait for any of them
-/// before they send their first request, so all of them report readiness, even those named `live`.
-pub(super) const HEALTH_ALIASES: [&str; 13] = [
-    "/rustfs/console/health",
-    "/rustfs/console/health/live",
-    "/rustfs/console/health/ready",
-    "/minio/health/live",
-    "/minio/health/ready",
-    "/minio/health/cluster",
-    "/minio/health/cluster/read",
-    "/health",
-    "/health/live",
-    "/health/ready",
-    "/healthz",
-    "/readyz",
-    "/status",
-];
 
 /// Body of a page or of a streamed download. An error closes the connection.
 pub type PageBody = UnsyncBoxBody<Bytes, io::Error>;
@@ -74,14 +54,6 @@ pub(super) struct MountedPages {
 /// Converts a body that is complete in memory.
 pub fn page_body(body: Full<Bytes>) -> PageBody {
     body.map_err(|never| match never {}).boxed_unsync()
-}
-
-/// Whether a path belongs to health checks, metrics, the admin API or the test controls, and so never to a page.
-pub fn is_reserved_path(path: &str) -> bool {
-    let prefixes = ["/-/", "/admin/v1/", CONTROLS_PREFIX];
-    path == "/metrics"
-        || HEALTH_ALIASES.contains(&path)
-        || prefixes.iter().any(|prefix| path.starts_with(prefix))
 }
 
 /// Whether a request is for a page. Scripts that wait for `/` expect the status 200 instead of a redirect.

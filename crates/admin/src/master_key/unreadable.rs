@@ -4,8 +4,8 @@ use std::fmt;
 
 use cairn_client::Identities;
 use cairn_crypto::{KeyId, KeyRing};
-use cairn_keys::IDENTITY_KEY;
 use cairn_types::encryption::ClusterKey;
+use cairn_types::key_names::IDENTITY_KEY;
 
 use super::secrets::{access_keys, master_keys_in_use, master_keys_of};
 use crate::model::units::counted;

@@ -9,7 +9,7 @@ use cairn_admin::keys::{
     SavedMasterKeys,
 };
 use cairn_admin::units::{Time, counted};
-use cairn_keys::IDENTITY_KEY;
+use cairn_types::key_names::IDENTITY_KEY;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 

@@ -5,7 +5,7 @@ use cairn_admin::peer::CommandError;
 use cairn_admin::placement::{self, Member, Placement, PlacementPage};
 use cairn_admin::units::{Size, Time, counted};
 use cairn_admin::usage::{CAPACITY_PATH, Capacity, Trend};
-use cairn_census::storage_classes::disk_class_name;
+use cairn_types::storage_class::disk_class_name;
 use http::StatusCode;
 
 use super::{Cli, request};

@@ -12,7 +12,7 @@ use cairn_admin::status::{
 };
 use cairn_admin::units::{Seconds, Size, Time, counted};
 use cairn_census::conversion::ConversionState;
-use cairn_census::storage_classes::disk_class_name;
+use cairn_types::storage_class::disk_class_name;
 
 use super::census::text::summary;
 use crate::text::Text;

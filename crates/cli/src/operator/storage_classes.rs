@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use cairn_admin::storage_classes::{ClassChange, ClassMapping, LIST_PATH, MAP_PATH, Target};
-use cairn_census::storage_classes::disk_class_name;
+use cairn_types::storage_class::disk_class_name;
 use clap::{ArgGroup, Subcommand};
 
 use super::{Cli, report_line, request};

@@ -3,13 +3,14 @@
 //! Source: AWS, "Using server-side encryption with AWS KMS keys (SSE-KMS)", section "Permissions".
 
 use cairn_crypto::DataKey;
-use cairn_keys::{DEFAULT_KEY, Keys, key_name};
+use cairn_keys::Keys;
 use cairn_policy::context::Context;
 use cairn_policy::{Action, Resource};
 use cairn_s3::code::Code;
 use cairn_s3::encryption::{CustomerKey, CustomerKeyUse};
 use cairn_s3::error::S3Error;
 use cairn_types::encryption::EncryptionMode;
+use cairn_types::key_names::{DEFAULT_KEY, key_name};
 use cairn_types::object::{ObjectHeaders, ObjectVersion};
 
 use crate::Gateway;

@@ -6,9 +6,9 @@ use cairn_client::SealedKeys;
 use cairn_identity::{
     DEFAULT_ACCOUNT, Group, ManagedPolicy, OidcProvider, Role, SessionDetails, Tag, User,
 };
-use cairn_keys::IDENTITY_KEY;
 use cairn_policy::{CanonicalId, SessionKind};
 use cairn_types::encryption::{ClusterKey, KeyVersion};
+use cairn_types::key_names::IDENTITY_KEY;
 use cairn_types::time::Timestamp;
 
 use crate::cluster::{ALLOW, Cluster, DENY, START_MS, is_allowed};

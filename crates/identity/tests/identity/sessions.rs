@@ -7,8 +7,8 @@ use cairn_identity::{
     FederatedOrigin, IdentityError, IdentityService, IssuedSession, LookupError, OidcProvider,
     Role, SessionDetails, SessionSource, SessionSubject, Signer, User,
 };
-use cairn_keys::IDENTITY_KEY;
 use cairn_policy::SecretKey;
+use cairn_types::key_names::IDENTITY_KEY;
 
 use crate::cluster::{Cluster, OTHER_ACCOUNT, create, keys};
 

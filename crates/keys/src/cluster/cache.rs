@@ -7,8 +7,9 @@ use std::time::Duration;
 use cairn_client::SealedKeys;
 use cairn_runtime::{Mutex, SharedClock};
 use cairn_types::encryption::ClusterKey;
+use cairn_types::key_names::{DEFAULT_KEY, IDENTITY_KEY, is_key_name};
 
-use crate::{DEFAULT_KEY, IDENTITY_KEY, KeyError, is_key_name};
+use crate::KeyError;
 
 /// Time for which a copy counts as current, and so the longest time for which a disabled key still works.
 pub(super) const LEASE_TIMEOUT: Duration = Duration::from_secs(1);

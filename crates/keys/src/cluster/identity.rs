@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use cairn_runtime::Secret;
 use cairn_types::encryption::ClusterKey;
+use cairn_types::key_names::IDENTITY_KEY;
 
 use super::{ClusterKeys, LEASE_TIMEOUT, newest_version};
+use crate::KeyError;
 use crate::provider::{IssuedKey, KeyProvider, KeyRequest};
-use crate::{IDENTITY_KEY, KeyError};
 
 /// Maximum wait for the queries of other requests.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use cairn_census::planning::{DEFAULT_CELL_LEN, ensure_pool, extend_pool};
+use cairn_census::planning::{ensure_pool, extend_pool};
 use cairn_census::reports::{CENSUS_RECORD, GroupCensus};
 use cairn_census::{Census, filling};
 use cairn_client::{MetaClient, TopologyCache, WorkRecords};
+use cairn_erasure::geometry::DEFAULT_CELL_LEN;
 use cairn_runtime::{Mutex, Tasks};
 use cairn_testkit::catalog_node::genesis;
 use cairn_types::cluster::Profile;

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_client::MutateError;
-use cairn_keys::{IDENTITY_KEY, KeyError, ResealedPage, key_name};
+use cairn_keys::{KeyError, ResealedPage};
 use cairn_types::id::{BucketId, GroupId};
+use cairn_types::key_names::{IDENTITY_KEY, key_name};
 use cairn_types::namespace::{ENCRYPTION_VERSION, Refusal};
 use serde::{Deserialize, Serialize};
 

@@ -1,6 +1,6 @@
-//! Names of keys, and the ids by which clients refer to them.
+//! Names of encryption keys, and the ids by which clients refer to them.
 
-use cairn_types::encryption::ClusterKey;
+use crate::encryption::ClusterKey;
 
 /// Name of the built-in cluster key, which is created at its first use. SSE-S3 uses it, and so does SSE-KMS
 /// if neither the request nor the configuration names a key.
@@ -10,7 +10,7 @@ pub const DEFAULT_KEY: &str = "default";
 /// no other key has it, and no S3 request can refer to it.
 pub const IDENTITY_KEY: &str = "cairn/identity";
 
-/// Whether `text` is a valid name of a key. Such a name needs no escaping in the path of a URL.
+/// Whether `text` is a valid name of a key. A valid name needs no escaping in the path of a URL.
 pub fn is_key_name(text: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     text.starts_with(|first: char| first.is_ascii_alphanumeric())
