@@ -6,7 +6,8 @@
 //! Imports have no cycle, not even between a module and its children. No module imports one that is listed after it:
 //!
 //! 1. `model`: errors, the status, the disks below a directory, and units.
-//! 2. `peer`, `master_key`, `principals`: signed requests, master keys, and the identities of a provisioning file.
+//! 2. `steps`, `peer`, `master_key`, `principals`: the driver of work in steps, signed requests, master keys, and
+//!    the identities of a provisioning file.
 //! 3. `inspect`: queries the state of all nodes, and derives the findings.
 //! 4. `buckets`, `users`, `grants`, `manage`, `monitor`: changes of buckets, users, grants and nodes, and the
 //!    periodic check.
@@ -25,6 +26,7 @@ mod model;
 mod monitor;
 pub mod peer;
 mod principals;
+pub mod steps;
 pub mod users;
 
 pub use commands::{

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use cairn_census::{BucketTotal, GroupScan, Page, Tally, bucket_totals};
 use cairn_client::{Buckets, QueryError};
-use cairn_types::id::BlobId;
+use cairn_types::id::{BlobId, DiskId};
 use cairn_types::name::BucketName;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::namespace::{DIGEST_VERSION, Refusal};
@@ -24,6 +24,7 @@ use tokio::time::timeout;
 
 use super::Admin;
 use crate::model::error::ChangeError;
+use crate::steps::{self, TimeLimit, Work};
 
 use affected::{AffectedBlob, Namer};
 use cursor::Cursor;
@@ -105,7 +106,7 @@ pub(crate) async fn step(admin: &Admin, request: StepRequest) -> Result<Step, Ch
     manager.require_maintenance().await?;
     let clock = manager.meta.clock();
     let started = clock.now();
-    let deadline = clock.monotonic() + STEP_INTERVAL;
+    let time_limit = TimeLimit::start(&**clock, STEP_INTERVAL);
     let layout = manager.layout().await?;
     let buckets = Buckets::new(manager.meta.clone());
     let bucket = match &request.scope.bucket {
@@ -117,56 +118,101 @@ pub(crate) async fn step(admin: &Admin, request: StepRequest) -> Result<Step, Ch
     // A digest has nothing about single buckets or disks.
     let uses_digests =
         has_digests && bucket.is_none() && lost.disks.is_empty() && request.list_limit == 0;
-    // The console of an older release can continue only one scan.
-    let concurrency = if has_digests { CONCURRENCY } else { 1 };
     let groups = layout.topology().placement_groups.iter();
-    let mut cursor = Cursor::parse(request.from.as_deref(), groups.map(|group| group.id))?;
+    let mut count = Count {
+        admin,
+        bucket: bucket.as_deref(),
+        lost_disks: &lost.disks,
+        uses_digests,
+        // The console of an older release can continue only one scan.
+        concurrency: if has_digests { CONCURRENCY } else { 1 },
+        cursor: Cursor::parse(request.from.as_deref(), groups.map(|group| group.id))?,
+        scans: Vec::new(),
+        scanned_blobs: 0,
+        tally: Tally::new(started, layout.topology().epoch),
+        namer: Namer::new(buckets.clone(), request.list_limit),
+    };
+    steps::run(&mut count, time_limit).await?;
+    let end = match count.pause() {
+        Some(paused) => paused,
+        None => StepEnd::Finished {
+            totals: read_totals(&buckets, bucket.as_deref()).await?,
+            now_ms: clock.now().as_millis(),
+        },
+    };
+    Ok(Step {
+        tally: count.tally,
+        affected: count.namer.listed,
+        end,
+    })
+}
 
-    let mut tally = Tally::new(started, layout.topology().epoch);
-    let mut namer = Namer::new(buckets.clone(), request.list_limit);
-    let mut scans = Vec::new();
-    let mut scanned = 0;
-    loop {
-        let mut starts = cursor.take(concurrency - scans.len());
-        if uses_digests {
-            starts = count_by_digests(admin, starts, &mut tally).await?;
+/// Part of a count that one step makes. A batch is a page of each placement group that is being scanned.
+struct Count<'a> {
+    admin: &'a Admin,
+    /// `None` counts all buckets.
+    bucket: Option<&'a BucketEntry>,
+    lost_disks: &'a [DiskId],
+    uses_digests: bool,
+    /// Maximum length of `scans`.
+    concurrency: usize,
+    cursor: Cursor,
+    scans: Vec<GroupScan>,
+    scanned_blobs: u64,
+    tally: Tally,
+    namer: Namer,
+}
+
+impl Count<'_> {
+    /// Takes further placement groups from the cursor, in place of those that are finished.
+    async fn begin_groups(&mut self) -> Result<(), QueryError> {
+        let mut starts = self.cursor.take(self.concurrency - self.scans.len());
+        if self.uses_digests {
+            starts = count_by_digests(self.admin, starts, &mut self.tally).await?;
         }
+        let surveyor = &self.admin.monitor.inspector.surveyor;
+        let topology = &self.admin.manager.topology;
         for start in starts {
-            let surveyor = &admin.monitor.inspector.surveyor;
-            let scan = surveyor.scan_from(manager.topology.current(), start);
-            scans.push(scan.following(manager.topology.clone()));
+            let scan = surveyor.scan_from(topology.current(), start);
+            self.scans.push(scan.following(topology.clone()));
         }
-        for mut page in next_pages(&mut scans).await? {
-            if let Some(bucket) = &bucket {
+        Ok(())
+    }
+
+    /// Returns the position for the next step; `None` if the count is finished.
+    fn pause(&self) -> Option<StepEnd> {
+        let positions = self.scans.iter().filter_map(GroupScan::position);
+        self.cursor.pause(positions.collect())
+    }
+}
+
+impl Work for Count<'_> {
+    type Error = ChangeError;
+
+    async fn advance(&mut self) -> Result<(), ChangeError> {
+        self.begin_groups().await?;
+        for mut page in next_pages(&mut self.scans).await? {
+            if let Some(bucket) = self.bucket {
                 page.blobs.retain(|blob| blob.entry.bucket == bucket.bucket);
             }
             for blob in &mut page.blobs {
-                blob.assume_lost(&lost.disks);
+                blob.assume_lost(self.lost_disks);
             }
-            scanned += page.blobs.len() as u64;
-            tally.add(&page);
-            namer.add(&manager.topology.current(), &page).await?;
+            self.scanned_blobs += page.blobs.len() as u64;
+            self.tally.add(&page);
+            let layout = self.admin.manager.topology.current();
+            self.namer.add(&layout, &page).await?;
         }
-        let positions = scans.iter().filter_map(GroupScan::position).collect();
-        let Some(end) = cursor.pause(positions) else {
-            break;
-        };
-        let is_full = scanned >= STEP_BLOBS || namer.listed.len() >= STEP_LIST_LEN;
-        if is_full || clock.monotonic() >= deadline {
-            return Ok(Step {
-                tally,
-                affected: namer.listed,
-                end,
-            });
-        }
+        Ok(())
     }
-    let totals = read_totals(&buckets, bucket.as_deref()).await?;
-    let now_ms = clock.now().as_millis();
-    Ok(Step {
-        tally,
-        affected: namer.listed,
-        end: StepEnd::Finished { totals, now_ms },
-    })
+
+    fn is_finished(&self) -> bool {
+        self.scans.is_empty() && self.cursor.is_empty()
+    }
+
+    fn is_full(&self) -> bool {
+        self.scanned_blobs >= STEP_BLOBS || self.namer.listed.len() >= STEP_LIST_LEN
+    }
 }
 
 /// Counts the placement groups that are not begun and that their digests prove whole, which spares the lookup of

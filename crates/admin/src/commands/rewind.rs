@@ -13,7 +13,6 @@ mod version;
 
 use std::time::Duration;
 
-use cairn_runtime::SharedClock;
 use cairn_types::name::BucketName;
 use futures::future::{BoxFuture, join_all};
 use http::Method;
@@ -28,6 +27,7 @@ use self::version::Description;
 use crate::commands::Admin;
 use crate::model::error::ChangeError;
 use crate::model::units::Time;
+use crate::steps::{self, TimeLimit, Work};
 
 /// Path that runs one step of a rewind as the root user.
 pub const STEP_PATH: &str = "/admin/v1/rewind";
@@ -92,7 +92,8 @@ pub fn step<'a>(
             // Listings have whole seconds, so the new versions must not share one with earlier versions.
             tokio::time::sleep(Duration::from_millis(1001 - now_ms % 1000)).await;
         } else {
-            advance(&bucket, &rewind, &mut step, clock).await?;
+            let mut pass = Pass::new(&bucket, &rewind, &mut step);
+            steps::run(&mut pass, TimeLimit::start(&**clock, STEP_INTERVAL)).await?;
         }
         Ok(step)
     })
@@ -131,32 +132,61 @@ async fn check_plausible(bucket: &Bucket<'_>, rewind: &Rewind) -> Result<(), Rew
     Ok(())
 }
 
-/// Processes batches of keys until the step or the folder ends.
-async fn advance(
-    bucket: &Bucket<'_>,
-    rewind: &Rewind,
-    step: &mut Step,
-    clock: &SharedClock,
-) -> Result<(), RewindError> {
-    let deadline = clock.monotonic() + STEP_INTERVAL;
-    while !step.is_done {
-        let page = history::page(bucket, rewind, &step.position.after).await?;
-        let mut rest = page.histories.as_slice();
-        while !rest.is_empty() {
-            let (batch, later) = rest.split_at(batch_len(rest));
-            rest = later;
-            run_batch(bucket, rewind, batch, step).await?;
-            let is_full = clock.monotonic() >= deadline || step.changes.len() >= STEP_CHANGES_MAX;
-            if is_full || step.position.upload.is_some() {
-                return Ok(());
-            }
+/// Pass over the keys that follow the position of a step.
+struct Pass<'a> {
+    bucket: &'a Bucket<'a>,
+    rewind: &'a Rewind,
+    step: &'a mut Step,
+    /// Keys that are listed, but not yet processed.
+    listed: Vec<History>,
+    is_listing_complete: bool,
+}
+
+impl<'a> Pass<'a> {
+    const fn new(bucket: &'a Bucket<'a>, rewind: &'a Rewind, step: &'a mut Step) -> Self {
+        Self {
+            bucket,
+            rewind,
+            step,
+            listed: Vec::new(),
+            is_listing_complete: false,
         }
-        step.is_done = page.is_last;
     }
-    if let Some(upload) = step.position.upload.take() {
-        copy::abort(bucket, &upload).await;
+
+    async fn finish(&mut self) {
+        self.step.is_done = true;
+        if let Some(upload) = self.step.position.upload.take() {
+            copy::abort(self.bucket, &upload).await;
+        }
     }
-    Ok(())
+}
+
+impl Work for Pass<'_> {
+    type Error = RewindError;
+
+    async fn advance(&mut self) -> Result<(), RewindError> {
+        if self.listed.is_empty() && !self.is_listing_complete {
+            let page = history::page(self.bucket, self.rewind, &self.step.position.after).await?;
+            self.listed = page.histories;
+            self.is_listing_complete = page.is_last;
+        }
+        // Only the last page can be empty.
+        if self.listed.is_empty() {
+            self.finish().await;
+            return Ok(());
+        }
+        let len = batch_len(&self.listed);
+        let batch: Vec<History> = self.listed.drain(..len).collect();
+        run_batch(self.bucket, self.rewind, &batch, self.step).await
+    }
+
+    fn is_finished(&self) -> bool {
+        self.step.is_done
+    }
+
+    fn is_full(&self) -> bool {
+        self.step.changes.len() >= STEP_CHANGES_MAX || self.step.position.upload.is_some()
+    }
 }
 
 /// Returns the number of keys in the next batch, at least 1.

@@ -48,6 +48,11 @@ impl Cursor {
         starts
     }
 
+    /// Whether `take` has returned all groups.
+    pub(super) fn is_empty(&self) -> bool {
+        self.starts.as_slice().is_empty()
+    }
+
     /// Returns the end of a step whose unfinished scans are at `positions`; `None` if nothing is left to count.
     pub(super) fn pause(&self, mut positions: Vec<BlobId>) -> Option<StepEnd> {
         let groups_left = (positions.len() + self.starts.len()) as u64;

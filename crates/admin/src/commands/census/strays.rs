@@ -11,7 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{STEP_INTERVAL, STEP_LIST_LEN, parse_blob};
 use crate::commands::Admin;
+use crate::manage::ClusterManager;
 use crate::model::error::ChangeError;
+use crate::steps::{self, TimeLimit, Work};
 
 /// Path of the endpoint that makes one step of the search. It changes nothing.
 pub const STEP_PATH: &str = "/admin/v1/fsck-step";
@@ -104,55 +106,98 @@ pub struct Step {
 /// Checks disks in the order of their ids for a few seconds.
 pub(crate) async fn step(admin: &Admin, request: StepRequest) -> Result<Step, ChangeError> {
     let manager = &admin.manager;
-    let clock = manager.meta.clock();
-    let deadline = clock.monotonic() + STEP_INTERVAL;
-    let (first, mut after) = match &request.from {
-        None => (DiskId::new(0), None),
-        Some(Position { disk, after }) => (
-            DiskId::parse(disk).map_err(ChangeError::refused)?,
-            after.as_deref().map(parse_blob).transpose()?,
-        ),
-    };
-    let layout = manager.layout().await?;
-    let disks = layout.topology().disks.iter().map(|disk| disk.id);
-    let mut disks: Vec<DiskId> = disks.filter(|disk| *disk >= first).rev().collect();
-    after = after.filter(|_| disks.last() == Some(&first));
-    let blobs = Blobs::new(manager.meta.clone());
-    let mut strays = Strays::default();
-    while let Some(&disk) = disks.last() {
-        let (shards, last) = list_batch(&manager.shards, disk, after)
-            .await
-            .unwrap_or_else(|_| {
-                strays.unreachable_disks.push(disk.to_string());
-                (Vec::new(), None)
-            });
-        // The layout is newer than the list, so it has every move that has brought shards to the disk.
+    let time_limit = TimeLimit::start(&**manager.meta.clock(), STEP_INTERVAL);
+    let mut search = Search::resume(manager, &request).await?;
+    steps::run(&mut search, time_limit).await?;
+    Ok(Step {
+        next: search.position(),
+        disks_left: search.disks.len() as u64,
+        strays: search.strays,
+    })
+}
+
+/// Part of a search that one step makes.
+struct Search<'a> {
+    manager: &'a ClusterManager,
+    blobs: Blobs,
+    list_limit: usize,
+    /// Disks that are not finished. The last one is being checked.
+    disks: Vec<DiskId>,
+    /// Last blob that was checked on the last of `disks`.
+    after: Option<BlobId>,
+    strays: Strays,
+}
+
+impl<'a> Search<'a> {
+    async fn resume(
+        manager: &'a ClusterManager,
+        request: &StepRequest,
+    ) -> Result<Self, ChangeError> {
+        let (first, after) = match &request.from {
+            None => (DiskId::new(0), None),
+            Some(Position { disk, after }) => (
+                DiskId::parse(disk).map_err(ChangeError::refused)?,
+                after.as_deref().map(parse_blob).transpose()?,
+            ),
+        };
         let layout = manager.layout().await?;
-        let unreferenced = find_unreferenced(&blobs, &layout, &shards).await?;
+        let disks = layout.topology().disks.iter().map(|disk| disk.id);
+        let disks: Vec<DiskId> = disks.filter(|disk| *disk >= first).rev().collect();
+        Ok(Self {
+            manager,
+            blobs: Blobs::new(manager.meta.clone()),
+            list_limit: request.list_limit,
+            // The disk of the position may have been removed since the last step.
+            after: after.filter(|_| disks.last() == Some(&first)),
+            disks,
+            strays: Strays::default(),
+        })
+    }
+
+    fn position(&self) -> Option<Position> {
+        self.disks.last().map(|disk| Position {
+            disk: disk.to_string(),
+            after: self.after.map(|blob| blob.to_string()),
+        })
+    }
+}
+
+impl Work for Search<'_> {
+    type Error = ChangeError;
+
+    async fn advance(&mut self) -> Result<(), ChangeError> {
+        let Some(&disk) = self.disks.last() else {
+            return Ok(());
+        };
+        let listed = list_batch(&self.manager.shards, disk, self.after).await;
+        let (shards, last) = listed.unwrap_or_else(|_| {
+            self.strays.unreachable_disks.push(disk.to_string());
+            (Vec::new(), None)
+        });
+        // The layout is newer than the list, so it has every move that has brought shards to the disk.
+        let layout = self.manager.layout().await?;
+        let unreferenced = find_unreferenced(&self.blobs, &layout, &shards).await?;
         let batch = Batch {
             disk,
             shards,
             unreferenced,
         };
-        strays.add(&layout, &batch, clock.now(), request.list_limit);
-        after = last;
+        let now = self.manager.meta.clock().now();
+        self.strays.add(&layout, &batch, now, self.list_limit);
+        self.after = last;
         if last.is_none() {
-            disks.pop();
+            self.disks.pop();
         }
-        if clock.monotonic() >= deadline || strays.unreferenced.len() >= STEP_LIST_LEN {
-            break;
-        }
+        Ok(())
     }
-    let next = disks.last().map(|disk| Position {
-        disk: disk.to_string(),
-        after: after.map(|blob| blob.to_string()),
-    });
-    let disks_left = disks.len() as u64;
-    Ok(Step {
-        strays,
-        next,
-        disks_left,
-    })
+
+    fn is_finished(&self) -> bool {
+        self.disks.is_empty()
+    }
+
+    fn is_full(&self) -> bool {
+        self.strays.unreferenced.len() >= STEP_LIST_LEN
+    }
 }
 
 /// Live shards of one disk, and those of their blobs that have no reference.

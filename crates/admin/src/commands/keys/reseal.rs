@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_client::MutateError;
-use cairn_keys::{KeyError, ResealedPage};
+use cairn_keys::{KeyError, Keys, ResealedPage};
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::key_names::{IDENTITY_KEY, key_name};
 use cairn_types::namespace::{ENCRYPTION_VERSION, Refusal};
@@ -15,12 +15,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::commands::Admin;
 use crate::model::error::ChangeError;
+use crate::steps::{self, TimeLimit, Work};
 
 /// Path of the endpoint that takes a [`Resealing`], and returns it after one more step.
 pub const STEP_PATH: &str = "/admin/v1/reseal-step";
 
 /// Time after which a step begins no further page.
-const STEP_TIMEOUT: Duration = Duration::from_secs(3);
+const STEP_INTERVAL: Duration = Duration::from_secs(3);
 
 /// State of a pass over all buckets. The first request needs only the name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,48 +70,104 @@ pub(crate) async fn step(admin: &Admin, state: Resealing) -> Result<Resealing, C
     for entry in admin.buckets.entries().await? {
         ranges.extend(entry.ranges.iter().map(|range| (entry.bucket, range.group)));
     }
-    let clock = admin.manager.meta.clock();
-    let deadline = clock.monotonic() + STEP_TIMEOUT;
-    let reseal = |bucket, group, from| admin.keys.reseal_page(&name, group, bucket, from);
-    Ok(advance(state, ranges, reseal, || clock.monotonic() < deadline).await?)
+    let mut pass = Pass {
+        keys: &admin.keys,
+        name: &name,
+        cursor: Cursor::resume(ranges, state.next.unwrap_or_default()),
+        tally: state.tally,
+    };
+    let time_limit = TimeLimit::start(&**admin.manager.meta.clock(), STEP_INTERVAL);
+    steps::run(&mut pass, time_limit).await?;
+    Ok(Resealing {
+        name: state.name,
+        tally: pass.tally,
+        buckets_left: pass.cursor.buckets_left(),
+        next: pass.cursor.position(),
+    })
 }
 
-/// Reseals pages from the position of `state` on: at least one, and more while `has_time` returns true.
-async fn advance<F: Future<Output = Result<ResealedPage, KeyError>>>(
-    mut state: Resealing,
-    mut ranges: BTreeSet<(BucketId, GroupId)>,
-    reseal: impl Fn(BucketId, GroupId, Bytes) -> F,
-    has_time: impl Fn() -> bool,
-) -> Result<Resealing, KeyError> {
-    let position = state.next.take().unwrap_or_default();
-    let start = (BucketId::new(position.bucket), GroupId::new(position.group));
-    let mut left = ranges.split_off(&start);
-    // The bucket of the position may have been deleted since the last step.
-    let mut from = left.contains(&start).then(|| Bytes::from(position.from));
-    while let Some(&(bucket, group)) = left.first() {
-        let page = match reseal(bucket, group, from.unwrap_or_default()).await {
+/// Part of a pass over all buckets that one step makes. A batch is a page of data keys.
+struct Pass<'a> {
+    keys: &'a Keys,
+    name: &'a str,
+    cursor: Cursor,
+    tally: Tally,
+}
+
+impl Work for Pass<'_> {
+    type Error = KeyError;
+
+    async fn advance(&mut self) -> Result<(), KeyError> {
+        if let Some(&(bucket, group)) = self.cursor.ranges.first() {
+            let from = self.cursor.from.clone();
+            let result = self.keys.reseal_page(self.name, group, bucket, from).await;
+            self.tally.add(&self.cursor.move_past(result)?);
+        }
+        Ok(())
+    }
+
+    fn is_finished(&self) -> bool {
+        self.cursor.ranges.is_empty()
+    }
+
+    /// The response has only sums, so its length is fixed.
+    fn is_full(&self) -> bool {
+        false
+    }
+}
+
+/// Pages that a pass has yet to reseal.
+struct Cursor {
+    /// Unfinished buckets, with each of their data groups.
+    ranges: BTreeSet<(BucketId, GroupId)>,
+    /// Start of the next page in the first range; empty at its beginning.
+    from: Bytes,
+}
+
+impl Cursor {
+    /// Leaves out the ranges and pages before `position`.
+    fn resume(mut all: BTreeSet<(BucketId, GroupId)>, position: Position) -> Self {
+        let start = (BucketId::new(position.bucket), GroupId::new(position.group));
+        let ranges = all.split_off(&start);
+        // The bucket of the position may have been deleted since the last step.
+        let from = if ranges.contains(&start) {
+            Bytes::from(position.from)
+        } else {
+            Bytes::new()
+        };
+        Self { ranges, from }
+    }
+
+    /// Moves behind the page that was resealed, and returns it. A deleted bucket counts as one empty page.
+    fn move_past(
+        &mut self,
+        result: Result<ResealedPage, KeyError>,
+    ) -> Result<ResealedPage, KeyError> {
+        let page = match result {
             Err(KeyError::Metadata(MutateError::Refused(Refusal::NoSuchBucket))) => {
                 ResealedPage::default()
             }
             page => page?,
         };
-        state.tally.add(&page);
-        from = page.next;
-        if from.is_none() {
-            left.pop_first();
+        self.from = page.next.clone().unwrap_or_default();
+        if page.next.is_none() {
+            self.ranges.pop_first();
         }
-        if !has_time() {
-            break;
-        }
+        Ok(page)
     }
-    let buckets: BTreeSet<BucketId> = left.iter().map(|(bucket, _)| *bucket).collect();
-    state.buckets_left = buckets.len() as u64;
-    state.next = left.first().map(|(bucket, group)| Position {
-        bucket: bucket.get(),
-        group: group.get(),
-        from: from.unwrap_or_default().into(),
-    });
-    Ok(state)
+
+    fn buckets_left(&self) -> u64 {
+        let buckets: BTreeSet<BucketId> = self.ranges.iter().map(|(bucket, _)| *bucket).collect();
+        buckets.len() as u64
+    }
+
+    fn position(&self) -> Option<Position> {
+        self.ranges.first().map(|(bucket, group)| Position {
+            bucket: bucket.get(),
+            group: group.get(),
+            from: self.from.to_vec(),
+        })
+    }
 }
 
 impl Tally {
@@ -123,36 +180,36 @@ impl Tally {
 
 #[cfg(test)]
 mod tests {
-    use std::cell::RefCell;
-
     use super::*;
 
-    #[tokio::test]
-    async fn steps_visit_each_page_once_while_buckets_are_deleted() {
-        let visited = RefCell::new(Vec::new());
-        // Each bucket has two pages, except for bucket 4, which is listed but gone.
-        let reseal = |bucket: BucketId, _, from: Bytes| {
-            visited.borrow_mut().push((bucket.get(), from.len()));
-            std::future::ready(match bucket.get() {
-                4 => Err(MutateError::Refused(Refusal::NoSuchBucket).into()),
-                _ => Ok(ResealedPage {
-                    resealed: 10,
-                    next: from.is_empty().then(|| Bytes::from_static(b"x")),
-                    ..ResealedPage::default()
-                }),
-            })
-        };
-        let mut state = Resealing::default();
+    /// Each bucket has two pages, except for bucket 4, which is listed but gone.
+    fn reseal_page(at: &Position) -> Result<ResealedPage, KeyError> {
+        match at.bucket {
+            4 => Err(MutateError::Refused(Refusal::NoSuchBucket).into()),
+            _ => Ok(ResealedPage {
+                resealed: 10,
+                next: at.from.is_empty().then(|| Bytes::from_static(b"x")),
+                ..ResealedPage::default()
+            }),
+        }
+    }
+
+    #[test]
+    fn steps_visit_each_page_once_while_buckets_are_deleted() {
+        let mut visited = Vec::new();
+        let mut tally = Tally::default();
+        let mut next = None;
         for step in 0..6 {
             let ids = (1..=4).filter(|id| *id != 2 || step < 3);
             let ranges = ids.map(|id| (BucketId::new(id), GroupId::new(1))).collect();
-            state = advance(state, ranges, reseal, || false).await.unwrap();
-            assert_eq!(state.next.is_none(), step == 5);
+            let mut cursor = Cursor::resume(ranges, next.unwrap_or_default());
+            let at = cursor.position().unwrap();
+            visited.push((at.bucket, at.from.len()));
+            tally.add(&cursor.move_past(reseal_page(&at)).unwrap());
+            next = cursor.position();
+            assert_eq!(next.is_none(), step == 5);
         }
-        assert_eq!(
-            visited.take(),
-            [(1, 0), (1, 1), (2, 0), (3, 0), (3, 1), (4, 0)]
-        );
-        assert_eq!(state.tally.resealed, 50);
+        assert_eq!(visited, [(1, 0), (1, 1), (2, 0), (3, 0), (3, 1), (4, 0)]);
+        assert_eq!(tally.resealed, 50);
     }
 }
