@@ -31,9 +31,11 @@ mod reports;
 pub(crate) mod rewind;
 pub(crate) mod scrub;
 mod status;
+mod steps;
 pub(crate) mod stop;
 pub(crate) mod storage_classes;
 mod users;
+mod wait;
 pub(crate) mod watch;
 
 use std::fmt::Display;

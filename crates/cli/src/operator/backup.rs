@@ -8,7 +8,8 @@ use cairn_admin::backup::{Backup, BackupRequest, NO_BACKUP, REQUEST_PATH, STATUS
 use cairn_admin::units::{Size, span};
 use clap::{Args, Subcommand};
 
-use super::progress::{Progress, Unit, WaitArguments};
+use super::progress::{Progress, Unit};
+use super::wait::WaitArguments;
 use super::{Cli, exit_code, request};
 use crate::text::Text;
 

@@ -12,7 +12,9 @@ use cairn_admin::census::outlook::{self, Outlook};
 use cairn_census::Census;
 use clap::{Args, Subcommand};
 
-use super::progress::{Progress, Unit, WaitArguments};
+use super::progress::{Progress, Unit};
+use super::steps::Driver;
+use super::wait::WaitArguments;
 use super::{Cli, EXIT_PROBLEMS, exit_code, request};
 
 use count::{AffectedList, Count, CountState, StraySearch};
@@ -84,7 +86,7 @@ pub(super) fn fsck(cli: &Cli, arguments: &FsckArguments) -> Result<ExitCode> {
             )
         })
     };
-    WaitArguments::UNLIMITED.follow("fsck", async || search.step(&cli.api).await, progress)?;
+    Driver::new("fsck").run(async || Ok(search.step(&cli.api).await?), progress)?;
     let report = FsckReport::new(census, affected, search.strays);
     cli.print(&report, || report.to_string())?;
     Ok(exit_code(report.counts.is_whole()))
@@ -118,8 +120,7 @@ fn count(
         )),
         CountState::Finished(..) => None,
     };
-    let waited =
-        WaitArguments::UNLIMITED.follow(label, async || count.step(&cli.api).await, progress)?;
+    let waited = Driver::new(label).run(async || Ok(count.step(&cli.api).await?), progress)?;
     let finished = match waited.last {
         CountState::Finished(census, affected) => Some((*census, affected)),
         CountState::Running { .. } => None,

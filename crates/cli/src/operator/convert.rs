@@ -11,7 +11,8 @@ use cairn_admin::convert::{
 use cairn_admin::units::{Size, counted};
 use clap::{ArgGroup, Args};
 
-use super::progress::{Progress, Unit, WaitArguments};
+use super::progress::{Progress, Unit};
+use super::wait::WaitArguments;
 use super::{Cli, exit_code, request};
 
 /// Options of `cairn admin convert`.

@@ -8,8 +8,10 @@ use cairn_admin::listener::api::{self, NodeReference};
 use cairn_admin::removal::{self, DiskRemoval, NodeRemovalCheck, Removal};
 use clap::Args;
 
-use super::progress::{Progress, Unit, WaitArguments, Waited, delay_note, request};
+use super::progress::{Progress, Unit, delay_note};
 use super::rebalance::moves_table;
+use super::steps::Waited;
+use super::wait::{WaitArguments, request};
 use super::{Cli, change, report_line};
 
 /// Arguments of `cairn admin drain`.

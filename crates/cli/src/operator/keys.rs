@@ -13,7 +13,8 @@ use cairn_types::key_names::IDENTITY_KEY;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
-use super::progress::{Progress, Unit, WaitArguments};
+use super::progress::{Progress, Unit};
+use super::steps::Driver;
 use super::{Cli, exit_code, request};
 use crate::text::Table;
 
@@ -133,8 +134,7 @@ fn reseal(cli: &Cli, name: &str, version: Option<usize>) -> Result<ExitCode> {
         state = cli.api.post(STEP_PATH, &state).await?;
         Ok(state.clone())
     };
-    let wait = WaitArguments::UNLIMITED;
-    let tally = wait.follow("reseal", step, progress)?.last.tally;
+    let tally = Driver::new("reseal").run(step, progress)?.last.tally;
     let report = ResealReport {
         name,
         version,

@@ -1,52 +1,24 @@
-//! `--wait`: polls a server until its work is done, and shows the progress on standard error.
+//! Progress of long work on standard error.
 
 use std::collections::VecDeque;
 use std::fmt::Write as _;
 use std::io::{self, IsTerminal, Write};
-use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::Result;
-use cairn_admin::peer::CommandError;
 use cairn_admin::printable;
 use cairn_admin::units::{Seconds, Size};
 use cairn_census::reports::Obstacle;
-use cairn_config::Period;
-use cairn_runtime::SystemClock;
-use clap::Args;
-use http::StatusCode;
 
-use super::{block_on, exit_code, report_line};
-
-/// Pause between two requests.
-pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
+use super::report_line;
 
 /// Shortest time between two lines of progress if standard error is not a terminal.
 const LINE_INTERVAL: Duration = Duration::from_secs(5);
-
-/// Time for which a wait goes on without any response, for example during a restart of the server.
-pub(super) const OUTAGE_TIMEOUT: Duration = Duration::from_mins(10);
-
-/// Time for which a first request is repeated while the cluster is unavailable.
-const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Length of the past over which the rate is averaged.
 const RATE_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Number of characters in the bar.
 const BAR_LEN: usize = 20;
-
-/// Options of a command that starts or shows long work.
-#[derive(Debug, Clone, Copy, Default, Args)]
-pub(crate) struct WaitArguments {
-    /// Wait until the work is done, and show its progress. Interrupting the command does not stop the work.
-    #[arg(long)]
-    pub(super) wait: bool,
-    /// Longest wait, such as 90s or 2h. After it, the command exits with 2 and the work goes on [default: no
-    /// limit].
-    #[arg(long, value_name = "DURATION", requires = "wait")]
-    pub(super) timeout: Option<Period>,
-}
 
 /// Unit in which work is counted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -80,92 +52,6 @@ impl Progress {
             note,
         }
     }
-}
-
-/// Last response of a wait.
-pub(super) struct Waited<T> {
-    pub(super) last: T,
-    /// Whether `--timeout` ended the wait.
-    pub(super) is_timed_out: bool,
-}
-
-impl<T> Waited<T> {
-    /// Returns 2 if the wait timed out, otherwise 0.
-    pub(super) fn exit_code(&self) -> ExitCode {
-        exit_code(!self.is_timed_out)
-    }
-}
-
-impl WaitArguments {
-    /// Wait of a command that drives its work step by step.
-    pub(super) const UNLIMITED: Self = Self {
-        wait: true,
-        timeout: None,
-    };
-
-    /// Calls `poll` once, or with `--wait` until `progress` returns `None`
-    /// for the response. `label` begins each line of progress.
-    ///
-    /// `poll` must be safe to repeat. After its first success, a wait outlasts restarts of the server and
-    /// elections.
-    pub(super) fn follow<T>(
-        &self,
-        label: &str,
-        mut poll: impl AsyncFnMut() -> Result<T, CommandError>,
-        progress: impl Fn(&T) -> Option<Progress>,
-    ) -> Result<Waited<T>> {
-        let clock = SystemClock::shared();
-        let start = clock.monotonic();
-        let elapsed = || clock.monotonic().saturating_sub(start);
-        let mut display = ProgressDisplay::new(label);
-        block_on(async {
-            let mut last = poll().await?;
-            let mut responded = elapsed();
-            let mut outage = None;
-            let is_timed_out = loop {
-                let Some(mut state) = progress(&last).filter(|_| self.wait) else {
-                    break false;
-                };
-                if self.timeout.is_some_and(|limit| elapsed() >= limit.get()) {
-                    break true;
-                }
-                state.note = outage.take().unwrap_or(state.note);
-                display.show(&state, elapsed());
-                tokio::time::sleep(POLL_INTERVAL).await;
-                match poll().await {
-                    Ok(response) => (last, responded) = (response, elapsed()),
-                    Err(error)
-                        if error.is_transient() && elapsed() < responded + OUTAGE_TIMEOUT =>
-                    {
-                        outage = Some(format!("trying again: {error}"));
-                    }
-                    Err(error) => return Err(error.into()),
-                }
-            };
-            if is_timed_out {
-                write_line(&format!("{label}: not done in time; the work goes on"));
-            }
-            Ok(Waited { last, is_timed_out })
-        })?
-    }
-}
-
-/// Sends a request, and repeats it for a while if the server reports that it has changed nothing because it
-/// is unavailable, as during an election.
-pub(super) fn request<T>(mut send: impl AsyncFnMut() -> Result<T, CommandError>) -> Result<T> {
-    let clock = SystemClock::shared();
-    let deadline = clock.monotonic() + ELECTION_TIMEOUT;
-    block_on(async {
-        loop {
-            match send().await {
-                Err(CommandError::Refused {
-                    status: StatusCode::SERVICE_UNAVAILABLE,
-                    ..
-                }) if clock.monotonic() < deadline => tokio::time::sleep(POLL_INTERVAL).await,
-                response => return Ok(response?),
-            }
-        }
-    })?
 }
 
 /// Progress on standard error: one line with a bar on a terminal, otherwise a line every few seconds.
@@ -265,7 +151,8 @@ pub(super) fn clear_line() {
     }
 }
 
-fn write_line(line: &str) {
+/// Writes a line that stays, in place of the progress.
+pub(super) fn write_line(line: &str) {
     clear_line();
     report_line(line);
 }
@@ -310,21 +197,6 @@ mod tests {
         }
     }
 
-    fn refusal(status: StatusCode) -> CommandError {
-        let text = String::new();
-        CommandError::Refused { status, text }
-    }
-
-    fn follow(timeout: &str, responses: Vec<Result<u64, CommandError>>) -> Result<Waited<u64>> {
-        let arguments = WaitArguments {
-            wait: true,
-            timeout: timeout.parse().ok(),
-        };
-        let mut responses = responses.into_iter();
-        let poll = async || responses.next().unwrap();
-        arguments.follow("test", poll, |left| (*left > 0).then(|| bytes(*left)))
-    }
-
     #[test]
     fn line_has_share_rate_and_time_left() {
         let mut display = ProgressDisplay::new("drain");
@@ -333,14 +205,5 @@ mod tests {
         assert_eq!(first, "drain: 0 % of 400.0 MiB");
         let second = display.describe(&bytes(300 << 20), Duration::from_secs(10));
         assert_eq!(second, "drain: 25 % of 400.0 MiB, 10.0 MiB/s, 30 s left");
-    }
-
-    #[test]
-    fn wait_outlasts_an_outage_but_not_a_refusal_or_its_timeout() {
-        let unavailable = refusal(StatusCode::SERVICE_UNAVAILABLE);
-        let done = follow("", vec![Ok(1), Err(unavailable), Ok(0)]).unwrap();
-        assert_eq!((done.last, done.is_timed_out), (0, false));
-        assert!(follow("", vec![Ok(1), Err(refusal(StatusCode::CONFLICT))]).is_err());
-        assert!(follow("0", vec![Ok(1)]).unwrap().is_timed_out);
     }
 }

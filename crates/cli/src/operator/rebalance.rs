@@ -11,7 +11,8 @@ use cairn_runtime::SystemClock;
 use cairn_types::cluster::DiskCondition;
 use clap::{Args, ValueEnum};
 
-use super::progress::{Progress, Unit, WaitArguments, delay_note, request};
+use super::progress::{Progress, Unit, delay_note};
+use super::wait::{WaitArguments, request};
 use super::{Cli, parse_percent};
 use crate::text::Table;
 

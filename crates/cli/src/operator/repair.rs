@@ -11,7 +11,9 @@ use cairn_admin::units::Size;
 use clap::{Args, Subcommand};
 
 use super::census::count::{Count, CountState};
-use super::progress::{Progress, Unit, WaitArguments, Waited, delay_note, request};
+use super::progress::{Progress, Unit, delay_note};
+use super::steps::Waited;
+use super::wait::{WaitArguments, request};
 use super::{Cli, parse_percent};
 
 /// Number of polls between two counts while the coordinator has work.

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use cairn_admin::feeds::Selection;
+use cairn_admin::peer::CommandError;
 use cairn_admin::printable;
 use cairn_admin::replication::{BucketDestination, COMPARE_PATH, RESYNC_PATH, Resync, STATUS_PATH};
 use cairn_admin::units::{Seconds, Size, counted};
@@ -14,7 +15,9 @@ use clap::{Args, Subcommand};
 use serde::Serialize;
 
 use super::buckets::parse_name;
-use super::progress::{self, Progress, Unit, WaitArguments};
+use super::progress::{Progress, Unit, clear_line};
+use super::steps::Driver;
+use super::wait::{self, WaitArguments};
 use super::{Cli, exit_code, print, request};
 use crate::text::Table;
 
@@ -94,7 +97,7 @@ fn resync(cli: &Cli, scope: &Scope, wait: WaitArguments) -> Result<bool> {
         destination: scope.destination.clone(),
         replicas: scope.replicas,
     };
-    let started: Vec<String> = progress::request(async || cli.api.post(RESYNC_PATH, &body).await)?;
+    let started: Vec<String> = wait::request(async || cli.api.post(RESYNC_PATH, &body).await)?;
     let selection = Selection {
         bucket: Some(body.bucket),
     };
@@ -123,28 +126,29 @@ fn compare(cli: &Cli, arguments: &CompareArguments) -> Result<bool> {
         after: arguments.after.clone(),
     };
     let mut total = Comparison::default();
-    let mut printed = Ok(());
     let step = async || {
         let page: ComparePage = cli.api.post_slow(COMPARE_PATH, &body).await?;
         if !cli.json && !page.differences.is_empty() {
-            progress::clear_line();
-            printed = print(false, &(), || {
+            clear_line();
+            print(false, &(), || {
                 page.differences.iter().map(difference_line).collect()
-            });
+            })?;
         }
         body.after.clone_from(&page.next);
         total.add(page);
-        Ok((body.after.is_some() && printed.is_ok()).then(|| total.to_string()))
+        Ok(body
+            .after
+            .is_some()
+            .then(|| without_total(total.to_string())))
     };
-    let walked =
-        WaitArguments::UNLIMITED.follow("compare", step, |note| note.clone().map(without_total));
-    walked.with_context(|| match &body.after {
+    let compared = Driver::new("compare").run(step, Option::clone);
+    compared.map_err(|error| match &body.after {
+        _ if !error.is::<CommandError>() => error,
         Some(after) if body.after != arguments.after => {
-            format!("{total} so far; continue with --after {after:?}")
+            error.context(format!("{total} so far; continue with --after {after:?}"))
         }
-        _ => format!("cannot compare bucket {}", body.bucket),
+        _ => error.context(format!("cannot compare bucket {}", body.bucket)),
     })?;
-    printed?;
     cli.print(&total, || total.to_string())?;
     Ok(total.difference_count == 0)
 }

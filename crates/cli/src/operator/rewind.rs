@@ -3,7 +3,8 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
+use cairn_admin::peer::CommandError;
 use cairn_admin::printable;
 use cairn_admin::rewind::{Action, Change, Position, Rewind, STEP_PATH, Step, StepRequest, Totals};
 use cairn_admin::units::{Size, Time};
@@ -12,8 +13,9 @@ use cairn_runtime::{SystemClock, millis};
 use clap::Args;
 use serde::Serialize;
 
-use super::progress::{OUTAGE_TIMEOUT, POLL_INTERVAL, Progress, ProgressDisplay, Unit, clear_line};
-use super::{Cli, block_on, exit_code, report_line};
+use super::progress::{Progress, Unit, clear_line};
+use super::steps::{Driver, Retry};
+use super::{Cli, exit_code, report_line};
 use crate::text::write_stdout;
 
 /// Maximum length of each list in the JSON output.
@@ -72,52 +74,40 @@ pub(super) fn run(cli: &Cli, arguments: &RewindArguments) -> Result<ExitCode> {
         changes: Vec::new(),
         skipped_keys: Vec::new(),
     };
-    block_on(run_steps(cli, &mut report))??;
+    run_steps(cli, &mut report)?;
     cli.print(&report, || report.summary())?;
     Ok(exit_code(report.totals.skipped == 0))
 }
 
-async fn run_steps(cli: &Cli, report: &mut Report) -> Result<()> {
-    let clock = SystemClock::shared();
-    let mut display = ProgressDisplay::new("rewind");
+fn run_steps(cli: &Cli, report: &mut Report) -> Result<()> {
+    let driver = Driver {
+        pause: Duration::ZERO,
+        retry: Retry::SinceFailure,
+        // Unless it is a dry run, the first step only fixes the time of the start.
+        shows_first_step: false,
+        ..Driver::new("rewind")
+    };
     let mut request = StepRequest {
         rewind: report.rewind.clone(),
         position: None,
     };
-    let time = Time(request.rewind.time_ms);
-    let mut outage_start: Option<Duration> = None;
-    loop {
-        let note = match cli.api.post_slow::<Step>(STEP_PATH, &request).await {
-            Ok(step) => {
-                outage_start = None;
-                report.add(step.changes, &step.position, cli.json)?;
-                if step.is_done {
-                    return Ok(());
-                }
-                let note = counts(
-                    &report.totals,
-                    step.position.copied_bytes(),
-                    report.rewind.is_dry_run,
-                );
-                if request.position.replace(step.position).is_none() {
-                    continue;
-                }
-                note
-            }
-            Err(error) if request.position.is_none() => return Err(error.into()),
-            Err(error) => {
-                let now = clock.monotonic();
-                if !error.is_transient() || now > *outage_start.get_or_insert(now) + OUTAGE_TIMEOUT
-                {
-                    return Err(error).context(format!(
-                        "the rewind is unfinished; run it again with --to {time}"
-                    ));
-                }
-                tokio::time::sleep(POLL_INTERVAL).await;
-                format!("trying again: {error}")
-            }
-        };
-        display.show(&Progress::left(0, Unit::Bytes, note), clock.monotonic());
+    let step = async || {
+        let step: Step = cli.api.post_slow(STEP_PATH, &request).await?;
+        report.add(step.changes, &step.position, cli.json)?;
+        let bytes = step.position.copied_bytes();
+        let note = counts(&report.totals, bytes, report.rewind.is_dry_run);
+        request.position = Some(step.position);
+        Ok((!step.is_done).then(|| Progress::left(0, Unit::Bytes, note)))
+    };
+    let result = driver.run(step, Option::clone);
+    match result {
+        Err(error) if request.position.is_some() && error.is::<CommandError>() => {
+            let time = Time(request.rewind.time_ms);
+            Err(error.context(format!(
+                "the rewind is unfinished; run it again with --to {time}"
+            )))
+        }
+        result => result.map(drop),
     }
 }
 

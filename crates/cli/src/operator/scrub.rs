@@ -10,7 +10,8 @@ use cairn_config::Period;
 use cairn_runtime::millis;
 use clap::Subcommand;
 
-use super::progress::{Progress, Unit, WaitArguments};
+use super::progress::{Progress, Unit};
+use super::wait::WaitArguments;
 use super::{Cli, exit_code, request};
 use crate::text::{Table, Text};
 

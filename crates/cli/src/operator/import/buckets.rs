@@ -3,6 +3,7 @@
 use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use cairn_admin::import::{CHANGE_PATH, PLAN_PATH, START_PATH, STATUS_PATH, SURVEY_PATH};
@@ -14,13 +15,14 @@ use cairn_import::control::{
     StartRequest, StatusRequest, SurveyRequest,
 };
 use cairn_import::{Phase, Survey, Throttle};
-use cairn_runtime::SystemClock;
 use clap::{Args, Subcommand};
 
 use super::source_key;
 use super::text::{Reports, activity, notes, refusals};
 use crate::operator::buckets::parse_size;
-use crate::operator::progress::{self, Progress, ProgressDisplay, Unit, WaitArguments};
+use crate::operator::progress::{Progress, Unit};
+use crate::operator::steps::{Driver, Retry};
+use crate::operator::wait::{WaitArguments, outlast_election};
 use crate::operator::{Cli, exit_code, report_line, request};
 use crate::text::Text;
 
@@ -273,16 +275,20 @@ fn plan(cli: &Cli, arguments: &SourceArguments, is_thorough: bool) -> Result<Exi
 /// Adds the results of all pages of a bucket to its plan.
 fn survey(cli: &Cli, source: &Source, plan: &mut PlannedBucket, is_thorough: bool) -> Result<()> {
     let label = printable::line(&plan.bucket);
-    let clock = SystemClock::shared();
-    let mut display = ProgressDisplay::new(&label);
+    let driver = Driver {
+        pause: Duration::ZERO,
+        retry: Retry::Never,
+        ..Driver::new(&label)
+    };
     let mut body = SurveyRequest {
         source: source.clone(),
         bucket: plan.bucket.clone(),
         after: String::new(),
         is_thorough,
     };
-    loop {
-        let page: Survey = progress::request(async || cli.api.post_slow(SURVEY_PATH, &body).await)?;
+    let step = async || {
+        let page: Survey =
+            outlast_election(async || cli.api.post_slow(SURVEY_PATH, &body).await).await?;
         plan.total += page.total;
         plan.problems.extend(page.problems);
         for note in page.notes {
@@ -290,11 +296,14 @@ fn survey(cli: &Cli, source: &Source, plan: &mut PlannedBucket, is_thorough: boo
                 plan.notes.push(note);
             }
         }
-        let Some(next) = page.next else { return Ok(()) };
+        let Some(next) = page.next else {
+            return Ok(None);
+        };
         body.after = next;
         let note = format!("{} so far", counted(plan.total.versions, "version"));
-        display.show(&Progress::left(0, Unit::Bytes, note), clock.monotonic());
-    }
+        Ok(Some(Progress::left(0, Unit::Bytes, note)))
+    };
+    driver.run(step, Option::clone).map(drop)
 }
 
 fn status(cli: &Cli, selection: &Selection, wait: WaitArguments) -> Result<ExitCode> {
