@@ -9,6 +9,8 @@ mod report;
 
 use std::path::Path;
 
+use cairn_process::backup;
+use cairn_process::services::root_user;
 use anyhow::{Context, Result, ensure};
 use cairn_admin::units::Time;
 use cairn_cli::arguments::{RestoreArguments, TargetArguments};
@@ -18,7 +20,6 @@ use cairn_meta::{Restore, RestoreTarget};
 use cairn_runtime::SystemClock;
 
 use crate::roles::check_nobody_runs;
-use crate::{backup, identity};
 use disks::StoppedServer;
 use report::Restored;
 
@@ -46,7 +47,7 @@ pub(super) fn run(
     json: bool,
     arguments: &RestoreArguments,
 ) -> Result<()> {
-    crate::private_files::restrict_umask();
+    cairn_process::system::umask::restrict_umask();
     ensure!(
         target.cluster.is_none() && target.console_address.is_none(),
         "restore-metadata works on files: name the configuration of one metadata node with --config, or the \

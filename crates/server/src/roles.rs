@@ -20,6 +20,16 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
+use cairn_process::system::sockets;
+use cairn_process::clients::Clients;
+use cairn_process::system::shutdown::{self, EXIT_TIMEOUT};
+use cairn_process::context::ProcessContext;
+use cairn_process::keys::master_key::Secrets;
+use cairn_process::monitoring::MonitoredProcess;
+use cairn_process::clients::remotes::Remotes;
+use cairn_process::services::Services;
+use cairn_process::system::signals::{Signals, StopSignals};
+use cairn_process::gateway::web_pages::WebPages;
 use anyhow::{Context, Result};
 use cairn_admin::listener::{AdminListener, Probe};
 use cairn_admin::status::Readiness;
@@ -38,13 +48,6 @@ use cairn_types::id::{ClusterId, NodeId};
 use futures::future::LocalBoxFuture;
 use tokio::sync::watch;
 
-use crate::clients::{self, Clients, EXIT_TIMEOUT, ProcessContext};
-use crate::master_key::Secrets;
-use crate::monitoring::MonitoredProcess;
-use crate::remotes::Remotes;
-use crate::services::Services;
-use crate::signals::{Signals, StopSignals};
-use crate::web_pages::WebPages;
 
 use discovery::DiscoveredCluster;
 use members::{KnownMembers, MemberFiles, MemberKeeper};
@@ -97,7 +100,7 @@ pub(crate) fn run(role: Role, file: Option<&Path>) -> Result<()> {
     let config = Config::load(file, &environment)?;
     let setup = RoleSetup::new(role, config, &environment)?;
     setup.config.start_logging(&environment)?;
-    crate::polling::configure(&environment)?;
+    cairn_process::system::polling::configure(&environment)?;
     let runtime = setup.config.node.runtime().context("start the runtime")?;
     let served = runtime.block_on(async {
         let signals = Signals::of_process().context("install the signal handlers")?;
@@ -140,7 +143,7 @@ async fn serve(setup: RoleSetup, signals: StopSignals) -> Result<()> {
     let secrets = setup.secrets;
     secrets.root.log_warnings();
     let remotes = Remotes::of_role(role, &config)?;
-    crate::processor::log_build_and_kernels();
+    cairn_process::system::processor::log_build_and_kernels();
     let context = ProcessContext {
         clock: setup.clock,
         metrics: setup.metrics,
@@ -150,7 +153,7 @@ async fn serve(setup: RoleSetup, signals: StopSignals) -> Result<()> {
     let checks = SelfChecks::default();
     let transport =
         Transport::load(&config, role, &context.metrics, &checks, &context.tasks).await?;
-    let console_listener = clients::bind(config.console.address, "console.address").await?;
+    let console_listener = sockets::bind(config.console.address, "console.address").await?;
     let readiness = SharedProbe::starting();
     let stop = Stop::new(Arc::clone(&context.clock));
     let console = AdminListener::new(context.metrics.clone(), readiness.probe(stop.clone()));
@@ -189,7 +192,7 @@ async fn serve(setup: RoleSetup, signals: StopSignals) -> Result<()> {
         Role::Storage => Box::pin(storage::serve(process, setup.mount, &mut signals)).await,
     };
     console_tasks.stop_and_join(EXIT_TIMEOUT).await;
-    clients::stop(&audit_tasks).await;
+    shutdown::stop(&audit_tasks).await;
     served
 }
 

@@ -6,6 +6,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use cairn_process::keys::master_key::existing_keys;
+use cairn_process::system::shutdown;
+use cairn_machine::{start, replicas};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use cairn_cli::arguments::RestoreArguments;
 use cairn_config::{Config, Environment};
@@ -20,8 +23,7 @@ use cairn_types::id::DiskId;
 use super::copies::ReadableCopies;
 use super::report::{NewerBlob, Restored};
 use super::{new_target, unchanged};
-use crate::master_key::existing_keys;
-use crate::{clients, dev, replicas, roles};
+use crate::roles;
 
 const NO_KEY: &str = "the backup is encrypted, but there is no master key: put master.key back, or name \
                       your copy with --master-key-file";
@@ -90,7 +92,7 @@ impl StoppedServer {
             let other = other.display();
             bail!("{one} and {other} belong to different servers: name the directories of one");
         }
-        crate::directories::check_one_history(&directories)?;
+        cairn_machine::directories::check_one_history(&directories)?;
         let (first, _) = disks.first().with_context(|| {
             format!(
                 "found no disk ({}): as the server's user, name the same directories as for `cairn serve`, or none for a cluster",
@@ -165,7 +167,7 @@ pub(super) async fn prepare_node(
     let advice = "start all storage nodes, restart those that kept running, and use a metadata node that their \
                   cluster.members lists";
     let built = build(found, target, arguments, advice).await;
-    clients::stop(&tasks).await;
+    shutdown::stop(&tasks).await;
     let (restore, mut restored) = built?;
     let advice = "start the cluster, or use --from-replica if its majority is lost";
     restored

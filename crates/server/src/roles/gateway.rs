@@ -3,6 +3,17 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use cairn_process::system::{shutdown, sockets};
+use cairn_process::clients::Clients;
+use cairn_process::keys::cluster_keys::check_key_owners;
+use cairn_process::gateway::{GatewayParts, trusted_proxies};
+use cairn_process::keys::master_key::Secrets;
+use cairn_process::system::open_files::{self, ReservedFiles, TooFewFiles};
+use cairn_process::provisioning::WatchedFile;
+use cairn_process::system::signals::Signals;
+use cairn_process::gateway::web_pages::WebPages;
+use cairn_process::certificate;
+use cairn_process::gateway::websites;
 use anyhow::Result;
 use cairn_admin::status::Readiness;
 use cairn_engine::WriteProbe;
@@ -16,15 +27,6 @@ use cairn_types::id::NodeId;
 use super::members::MemberFiles;
 use super::stopping::Work;
 use super::{Process, discovery, registration, reporting, unless_stopped};
-use crate::clients::{self, Clients};
-use crate::encryption::check_key_owners;
-use crate::gateway::{GatewayParts, trusted_proxies};
-use crate::master_key::Secrets;
-use crate::open_files::{self, ReservedFiles, TooFewFiles};
-use crate::provisioning::WatchedFile;
-use crate::signals::Signals;
-use crate::web_pages::WebPages;
-use crate::{certificate, websites};
 
 /// Number of connections to other roles to reserve file descriptors for, until the gateway has found the
 /// cluster and can compute the real number.
@@ -57,12 +59,12 @@ pub(super) async fn serve(
         config.s3.max_connections,
         own_address.iter().len() + sites.len(),
     )?;
-    let socket = clients::bind(config.s3.address, "s3.address").await?;
+    let socket = sockets::bind(config.s3.address, "s3.address").await?;
     let s3_address = socket.local_addr()?;
     tracing::info!(address = %config.s3.address, "the gateway is listening");
     let mut sockets = vec![(socket, ListenerKind::S3)];
     if let Some(address) = own_address {
-        let socket = clients::bind(address, "active_storage.address").await?;
+        let socket = sockets::bind(address, "active_storage.address").await?;
         tracing::info!(%address, "the active storage API is listening");
         sockets.push((socket, ListenerKind::ActiveStorage));
     }
@@ -103,9 +105,9 @@ pub(super) async fn serve(
         tracing::info!(signal, "stopping");
     }
     process.readiness.set(|| Readiness::NotReady("stopping"));
-    clients::drain(&frontend, config).await;
-    clients::stop(&consumers).await;
-    clients::stop(&clients).await;
+    shutdown::drain(&frontend, config).await;
+    shutdown::stop(&consumers).await;
+    shutdown::stop(&clients).await;
     Ok(())
 }
 

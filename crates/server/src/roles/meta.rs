@@ -8,6 +8,11 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_process::backup::Backup;
+use cairn_process::system::{shutdown, sockets};
+use cairn_process::clients::Clients;
+use cairn_process::system::open_files::{self, ReservedFiles};
+use cairn_process::system::signals::Signals;
 use anyhow::{Context, Result, bail};
 use cairn_admin::status::Readiness;
 use cairn_client::{MetaClient, MutateError, TopologyCache};
@@ -28,10 +33,6 @@ use super::discovery::{self, Attempts, DiscoveredCluster, MemberResponse};
 use super::members::MemberFiles;
 use super::stopping::{Neighborhood, Neighbors, TurnsService, Work};
 use super::{Process, registration, reporting, unless_stopped};
-use crate::backup::Backup;
-use crate::clients::{self, Clients};
-use crate::open_files::{self, ReservedFiles};
-use crate::signals::Signals;
 
 /// Interval at which genesis is proposed to the leader of the root group.
 const PROPOSE_INTERVAL: Duration = Duration::from_secs(1);
@@ -88,14 +89,14 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
         failure = meta.failed() => Err(opening::describe_failure(&process, &failure)),
     };
     process.readiness.set(|| Readiness::NotReady("stopping"));
-    clients::stop(&clients).await;
+    shutdown::stop(&clients).await;
     match ended {
         // During the shutdown, other nodes take over as leaders and pending requests still get their
         // responses.
         Ok(()) => meta.shutdown().await,
         Err(_) => meta.close().await,
     }
-    clients::stop(&services).await;
+    shutdown::stop(&services).await;
     ended
 }
 
@@ -542,7 +543,7 @@ fn meta_config(config: &Config, dial: Dial) -> MetaConfig {
     meta_config.name.clone_from(&config.node.name);
     meta_config.data_groups = config.meta.data_groups;
     meta_config.snapshot_entries = config.meta.snapshot_entries;
-    meta_config.resources = crate::meta_resources::of_node(config);
+    meta_config.resources = cairn_process::nodes::meta_resources::of_node(config);
     meta_config.log_bytes = config.meta.log_bytes;
     meta_config.set_election_timeout(Duration::from_millis(config.meta.election_timeout_ms));
     meta_config.scrub_period = config.meta.scrub_period.get();
@@ -599,7 +600,7 @@ fn serve_grpc(
         .add_service(replication)
         .add_service(meta.reports_service())
         .add_service(InterceptedService::new(turns.server(), neighbor_check));
-    clients::spawn_service(
+    sockets::spawn_service(
         "meta service",
         tasks,
         cairn_rpc::server::serve(router, incoming),
@@ -619,8 +620,8 @@ mod tests {
 
     use super::super::{KnownMembers, SharedProbe, Stop, Transport};
     use super::*;
-    use crate::clients::ProcessContext;
-    use crate::master_key::Secrets;
+    use cairn_process::context::ProcessContext;
+    use cairn_process::keys::master_key::Secrets;
     use cairn_config::{Aliases, Environment, RootKeys};
 
     /// Running metadata node that has not joined a cluster.
@@ -661,7 +662,7 @@ mod tests {
                 members: KnownMembers::new(config.members().unwrap()),
                 checks,
                 config,
-                remotes: crate::remotes::Remotes::default(),
+                remotes: cairn_process::clients::remotes::Remotes::default(),
                 audit: cairn_request_log::AuditLog::default(),
                 console: AdminListener::new(context.metrics.clone(), readiness.probe(stop.clone())),
                 context,

@@ -240,7 +240,7 @@ mod tests {
         let check = CallerCheck::new(CLUSTER, NodeId::new(1), STORAGE_CALLERS);
         let service = InterceptedService::new(storage.service(), check);
         let router = cairn_rpc::server::builder(&metrics).add_service(service);
-        crate::clients::spawn_service(
+        cairn_process::system::sockets::spawn_service(
             "storage service",
             &tasks,
             router.serve_with_incoming(incoming),

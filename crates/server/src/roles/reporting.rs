@@ -4,6 +4,8 @@ mod own_address;
 
 use std::time::Duration;
 
+use cairn_process::keys::master_key::remedy_for_key_file;
+use cairn_process::monitoring::MonitoredProcess;
 use anyhow::Result;
 use cairn_admin::SelfChecks;
 use cairn_admin::master_key::MasterKeys;
@@ -17,8 +19,6 @@ use cairn_types::namespace::APPLY_VERSION;
 use tokio::sync::watch;
 
 use super::{Process, SharedProbe};
-use crate::master_key::remedy_for_key_file;
-use crate::monitoring::MonitoredProcess;
 
 /// Pause between two reports. The metadata nodes forget a process after ten seconds.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);

@@ -12,6 +12,8 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_process::services::root_user;
+use cairn_process::services::root_user::root_check;
 use cairn_admin::Authenticate;
 use cairn_admin::listener::stop::{StopControl, StopState, StopStatus};
 use cairn_config::RootCredentials;
@@ -20,8 +22,6 @@ use cairn_runtime::SharedClock;
 use cairn_types::time::Timestamp;
 use tokio::sync::watch;
 
-use crate::clients;
-use crate::identity::root_check;
 
 pub(super) use neighbors::{Neighborhood, Neighbors};
 pub(super) use service::TurnsService;
@@ -261,7 +261,7 @@ async fn watch_neighbors(neighbors: Option<&mut Neighbors>) -> Infallible {
 
 /// Creates the check of signatures for requests to stop. It needs no cluster, so it works during the start.
 pub(super) fn stop_check(root: &RootCredentials, region: &str, clock: SharedClock) -> Authenticate {
-    let (access_key, secret) = clients::key_pair(root);
+    let (access_key, secret) = root_user::key_pair(root);
     let id = CanonicalId::parse("root").expect("a word is a valid id");
     let identity = Arc::new(Identity::root(id));
     let credential = Credential { secret, identity };

@@ -9,6 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use self::directories::{DirectoryContents, RegisteredDisks};
+use cairn_process::system::{shutdown, sockets};
+use cairn_process::system::open_files::{self, ReservedFiles};
+use cairn_process::system::signals::Signals;
 use anyhow::{Context, Result, bail};
 use cairn_admin::status::Readiness;
 use cairn_client::{Peers, ShardClient, TopologyCache};
@@ -28,9 +31,6 @@ use super::discovery::DiscoveredCluster;
 use super::members::MemberFiles;
 use super::stopping::{Neighborhood, Neighbors, TurnsService, Work};
 use super::{Process, discovery, registration, reporting, unless_stopped};
-use crate::clients;
-use crate::open_files::{self, ReservedFiles};
-use crate::signals::Signals;
 pub(crate) use registered::RegisteredStorage;
 
 /// Timeout for reading the disks' labels, which determine the identity of the node. The start does not wait
@@ -92,8 +92,8 @@ pub(super) async fn serve(process: Process, mount: Mount, signals: &mut Signals)
         tracing::info!(signal, "stopping");
     }
     process.readiness.set(|| Readiness::NotReady("stopping"));
-    clients::stop(&clients).await;
-    clients::stop(&services).await;
+    shutdown::stop(&clients).await;
+    shutdown::stop(&services).await;
     storage.close().await;
     stop.map(drop).map_err(Into::into)
 }
@@ -235,7 +235,7 @@ async fn open(
     let contents = DirectoryContents::read(&section.directories, LABEL_TIMEOUT).await;
     let registered = RegisteredDisks::of(&topology.current(), node);
     let mut config = contents.select(&section.directories, &registered, replaces_lost);
-    crate::composition::apply_storage_settings(&process.config, &mut config);
+    cairn_machine::composition::apply_storage_settings(&process.config, &mut config);
     config.node_name.clone_from(&process.config.node.name);
     config.mount = mount;
     config.opens_in_background = true;
@@ -344,7 +344,7 @@ fn serve_grpc(
         .add_service(InterceptedService::new(compute, compute_check))
         .add_service(peer_reads)
         .add_service(InterceptedService::new(turns.server(), neighbor_check));
-    clients::spawn_service(
+    sockets::spawn_service(
         "storage service",
         tasks,
         cairn_rpc::server::serve(router, incoming),
@@ -368,9 +368,9 @@ mod tests {
     use cairn_types::id::{DiskId, Epoch, PoolId};
 
     use super::*;
-    use crate::clients::ProcessContext;
-    use crate::directories::Directories;
-    use crate::replicas::Replicas;
+    use cairn_process::context::ProcessContext;
+    use cairn_machine::directories::Directories;
+    use cairn_machine::replicas::Replicas;
     use cairn_config::{Config, DiskClasses};
 
     fn row(id: u64, name: &str, incarnation: u64) -> StorageNode {

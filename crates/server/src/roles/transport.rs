@@ -3,6 +3,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use cairn_process::certificate::{self, PemFiles};
+use cairn_process::system::sockets::cannot_listen;
 use anyhow::{Result, anyhow, ensure};
 use cairn_admin::SelfChecks;
 use cairn_config::{Config, Role};
@@ -12,8 +14,6 @@ use cairn_rpc::tls::{Credentials, Tls, Validity};
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, SystemClock, Tasks, polling};
 
-use crate::certificate::{self, PemFiles};
-use crate::clients::cannot_listen;
 
 /// Interval at which the remaining lifetime of the certificate is checked.
 const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(10);

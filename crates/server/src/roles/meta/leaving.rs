@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use cairn_process::clients::attempts::Attempts;
 use anyhow::Result;
 use cairn_client::MetaClient;
 use cairn_client::meta::ReplicaStatus;
@@ -13,7 +14,6 @@ use cairn_runtime::threads;
 use cairn_types::id::NodeId;
 use futures::future::join_all;
 
-use crate::roles::discovery::Attempts;
 use crate::roles::registration;
 
 /// Waits until the node has left all its groups. Returns at once if its id is still registered, because it then

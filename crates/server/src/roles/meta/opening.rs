@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use cairn_machine::salvage;
 use anyhow::{Context, Result, anyhow, bail};
 use cairn_meta::{Failure, Meta, MetaConfig};
 use cairn_rpc::identity::{CallerIdentity, Role};
@@ -14,7 +15,6 @@ use cairn_types::namespace::{DataQuery, Query, RootQuery, RootView};
 use futures::future::join_all;
 
 use crate::roles::{Process, discovery};
-use crate::salvage;
 
 /// Opens the node. The files of a damaged node are moved aside if the other nodes have all of its data. It
 /// then starts empty, with a new id.

@@ -1,0 +1,186 @@
+//! `cairn serve` and `cairn dev`: a complete cluster in one process.
+
+mod banner;
+pub(crate) mod ellipsis;
+mod empty_store;
+mod hand_over;
+mod init_directory;
+mod ports;
+mod reaper;
+mod serve;
+mod setup;
+mod small_machine;
+
+use std::path::{Path, PathBuf};
+
+use cairn_process::clients;
+use cairn_process::system::shutdown::EXIT_TIMEOUT;
+use cairn_process::system::paths::canonical;
+use cairn_process::keys::master_key::Secrets;
+use cairn_process::clients::remotes::Remotes;
+use anyhow::{Context, Result};
+use cairn_admin::SelfChecks;
+use cairn_cli::arguments::{DevArguments, ServerArguments};
+use cairn_cli::configure;
+use cairn_config::{Aliases, Config, Environment, RootKeys};
+use cairn_storage::memory::{Memory, MemoryDirectory};
+use rustix::fs::Access;
+
+
+use setup::Setup;
+
+/// Checked inputs of a server. They are all read before the server opens a port or a data directory.
+struct Plan {
+    config: Config,
+    secrets: Secrets,
+    remotes: Remotes,
+    setup: Setup,
+    checks: SelfChecks,
+    /// Memory that holds the object data, if the server runs with `--in-memory`.
+    memory: Option<Memory>,
+    /// Whether the banner needs the line that callers of `RustFS` wait for.
+    expects_rustfs: bool,
+    /// Name of a cluster key that is created if it is missing.
+    kms_key: Option<String>,
+    accepts_outdated: bool,
+    /// Directory of `--accept-outdated=DIR`.
+    kept_history: Option<PathBuf>,
+    /// Directory of `--hand-over`.
+    hand_over: Option<PathBuf>,
+}
+
+/// Runs `cairn serve` until SIGTERM or SIGINT.
+pub(crate) fn serve(arguments: &ServerArguments) -> Result<()> {
+    let environment = Environment::of_process()?;
+    let config = configure::load_for_real_data(arguments, &environment)?;
+    run_with(config, arguments, &environment, &Aliases::default())
+}
+
+/// Runs `cairn dev` until SIGTERM or SIGINT.
+pub(crate) fn run(arguments: &DevArguments) -> Result<()> {
+    let environment = Environment::of_process()?;
+    let aliases = Aliases::of_process(arguments.foreign.as_ref())?;
+    let config = configure::load(arguments, &environment, &aliases)?;
+    run_with(config, &arguments.server, &environment, &aliases)
+}
+
+fn run_with(
+    mut config: Config,
+    arguments: &ServerArguments,
+    environment: &Environment,
+    aliases: &Aliases,
+) -> Result<()> {
+    let unused = config.check_one_server()?;
+    anyhow::ensure!(
+        config.backup.url.is_empty() || (config.backup.on_disks && !config.dev.in_memory),
+        "backup.url needs the backup of the metadata on the disks: remove backup.on_disks and dev.in_memory"
+    );
+    config.dev.directories = ellipsis::expand_all(&config.dev.directories, config.is_drop_in)?;
+    config.serve.meta_directories = ellipsis::expand_all(&config.serve.meta_directories, false)?;
+    if let Some(name) = &arguments.node_name {
+        config.node.name.clone_from(name);
+    }
+    let hand_over = arguments.hand_over.as_deref().map(canonical);
+    let meta_directories = &mut config.serve.meta_directories;
+    meta_directories.retain(|path| {
+        hand_over
+            .as_ref()
+            .is_none_or(|only| canonical(path) != *only)
+    });
+    meta_directories.extend(hand_over.clone());
+    check_disk_classes(&config)?;
+    let root = if config.is_for_real_data {
+        RootKeys::of_serve(&config, environment)?
+    } else {
+        RootKeys::of_dev(&config, environment, aliases)?
+    };
+    let secrets = Secrets::configured(root, &config, environment)?;
+    let setup = Setup::read(&config)?;
+    config.start_logging(environment)?;
+    cairn_process::system::polling::configure(environment)?;
+    for mistake in unused {
+        tracing::warn!(%mistake, "ignored a setting");
+    }
+    if config.is_for_real_data {
+        Aliases::log_unread();
+    } else {
+        aliases.log_ignored(config.is_drop_in);
+    }
+    aliases.add_webhooks(&mut config);
+    let kms_key = aliases.add_kms_key(&mut config);
+    secrets.root.log_warnings();
+    let remotes = Remotes::all(&config)?;
+    cairn_process::system::processor::log_build_and_kernels();
+    // Dropping this value removes the directory, so it must outlive the runtime.
+    let memory_directory = config
+        .dev
+        .in_memory
+        .then(MemoryDirectory::create)
+        .transpose()?;
+    let memory = memory_directory
+        .as_ref()
+        .map(|directory| use_memory(&mut config, directory.path()));
+    if memory.is_none() {
+        small_machine::adapt(&mut config);
+    }
+    select_spool_directory(&mut config);
+    let runtime = config.node.runtime().context("start the runtime")?;
+    let served = runtime.block_on(serve::run(Plan {
+        config,
+        secrets,
+        remotes,
+        setup,
+        checks: SelfChecks::default(),
+        memory,
+        expects_rustfs: aliases.expects_rustfs,
+        kms_key,
+        accepts_outdated: arguments.accept_outdated.is_some(),
+        kept_history: arguments.accept_outdated.iter().flatten().last().cloned(),
+        hand_over,
+    }));
+    runtime.shutdown_timeout(EXIT_TIMEOUT);
+    served
+}
+
+/// Checks that the classes of disks leave a directory for the write pool.
+fn check_disk_classes(config: &Config) -> Result<()> {
+    let directories = &config.dev.directories;
+    let classes = config.disk_classes(directories)?;
+    anyhow::ensure!(
+        directories.iter().any(|path| classes.of(path).is_empty()),
+        "storage.disk_class and storage.disk_classes must leave a directory in the default class, for STANDARD objects"
+    );
+    Ok(())
+}
+
+/// Changes the configuration so that the server writes nothing to a disk, and returns the memory for object
+/// data. `directory` is on a file system in memory, and takes the few files that the server still needs.
+fn use_memory(config: &mut Config, directory: &Path) -> Memory {
+    // Resident memory counts against the room for objects, so the allocator must not keep freed pages for later.
+    mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 0);
+    let memory = Memory::new(Some(config.dev.memory_limit_bytes).filter(|limit| *limit > 0));
+    config.dev.directories = vec![directory.to_owned()];
+    config.serve.meta_directories.clear();
+    config.storage.disk_class.clear();
+    config.storage.disk_classes.clear();
+    if !config.is_set("engine.spool_directory") {
+        directory.clone_into(&mut config.engine.spool_directory);
+    }
+    if config.engine.budget_bytes == 0 {
+        config.engine.budget_bytes = clients::default_budget_bytes(memory.limit_bytes());
+    }
+    tracing::info!("all data is kept in memory, and is lost when the server stops");
+    memory
+}
+
+/// Moves the spool to the first data directory if its default directory is not writable, as in a container
+/// with a read-only root file system.
+fn select_spool_directory(config: &mut Config) {
+    let is_writable = rustix::fs::access(&config.engine.spool_directory, Access::WRITE_OK).is_ok();
+    if !is_writable
+        && !config.is_set("engine.spool_directory")
+        && let Some(first) = config.dev.directories.first()
+    {
+        config.engine.spool_directory.clone_from(first);
+    }
+}

@@ -1,0 +1,234 @@
+//! Start of the S3 gateway, of the web pages and of the consumers of feeds, for `cairn gateway` and `cairn dev`.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_admin::listener::AdminListener;
+use cairn_admin::{Admin, Outbound};
+use cairn_config::{Config, S3Section, Switch};
+use cairn_console::Pages;
+use cairn_engine::Engine;
+use cairn_events::Notifier;
+use cairn_federation::Federation;
+use cairn_feed::{Handler, Runner};
+use cairn_gateway::{
+    ActiveStorageConfig, ConsoleOrigins, DevOptions, Gateway, GatewayConfig, Identities,
+    Signatures, TrustedProxies,
+};
+use cairn_identity_api::IdentityApi;
+use cairn_identity_api::sts::Sts;
+use cairn_import::control::Control;
+use cairn_import::{Importer, Worker};
+use cairn_replication::{Dependencies, Replication};
+use cairn_request_log::AuditLog;
+use cairn_runtime::Tasks;
+use cairn_s3::dialect::Dialect;
+use cairn_types::namespace::feed::ConsumerKind;
+
+use crate::context::ProcessContext;
+use crate::clients::remotes::Remotes;
+use crate::gateway::root_iam::RootIam;
+use crate::gateway::root_s3::RootS3;
+use crate::services::Services;
+use crate::gateway::web_pages::WebPages;
+
+/// Parts of a process on which its gateway builds.
+pub(crate) struct GatewayParts<'a> {
+    pub(crate) config: &'a Config,
+    pub(crate) context: &'a ProcessContext,
+    pub(crate) services: &'a Services,
+    pub(crate) engine: &'a Engine,
+    /// Admin API, which the gateway completes and then opens on `listener`.
+    pub(crate) admin: &'a Admin,
+    pub(crate) listener: &'a AdminListener,
+    pub(crate) remotes: &'a Remotes,
+    pub(crate) audit: &'a AuditLog,
+    /// `None` if the pages are off.
+    pub(crate) pages: Option<&'a WebPages>,
+}
+
+impl GatewayParts<'_> {
+    /// Creates the gateway and starts its background work, without waiting for any request. `s3_addresses` are the
+    /// bound addresses of the S3 API, the main one last. `dev` is `None` in a cluster.
+    ///
+    /// `tasks` must stop after the listeners and before the clients, because they store the last log lines and
+    /// cursors at their stop.
+    pub(crate) fn start(
+        &self,
+        s3_addresses: Vec<SocketAddr>,
+        federation: Federation,
+        dev: Option<DevOptions>,
+        tasks: &Tasks,
+    ) -> Arc<Gateway> {
+        let config = self.config;
+        let metrics = &self.context.metrics;
+        let identities = &self.services.identities;
+        let notifier_config = config.notifier(self.remotes.targets.clone());
+        let meta = self.services.clients.meta.clone();
+        let notifier = Notifier::new(notifier_config, meta, identities.clone(), metrics.clone());
+        let is_drop_in = dev.as_ref().is_some_and(|dev| dev.is_drop_in);
+        let with_api = || {
+            let sts = Sts::new(federation.clone(), Arc::clone(&self.context.clock))
+                .with_drop_in(is_drop_in);
+            let api = IdentityApi::new(identities.clone(), sts, config.s3.dialect.into());
+            let service = identities.clone();
+            Identities { service, api }
+        };
+        let services = cairn_gateway::Services {
+            identities: with_api(),
+            keys: self.services.keys.clone(),
+            remotes: self.remotes.replication.clone(),
+            notifier: notifier.clone(),
+        };
+        let s3_port = s3_addresses.last().unwrap_or(&config.s3.address).port();
+        let gateway_config = gateway_config(config, s3_addresses, dev);
+        let engine = self.engine.clone();
+        let clock = Arc::clone(&self.context.clock);
+        let importer = Importer::new(engine.clone(), self.services.keys.clone(), tasks.clone());
+        let gateway = Gateway::new(engine, services, gateway_config, clock, metrics.clone())
+            .with_imports(importer.clone())
+            .with_minio(crate::gateway::minio::api(self, is_drop_in));
+        let gateway =
+            Arc::new(gateway.with_logs(self.audit.clone(), config.access_log.for_gateway()));
+        gateway.watch_limits(tasks);
+        let imports = Control {
+            importer,
+            local: Arc::new(RootS3 {
+                gateway: Arc::clone(&gateway),
+                identities: identities.clone(),
+                region: config.s3.region.clone(),
+                clock: Arc::clone(&self.context.clock),
+            }),
+            root_id: identities.config().root.identity.id.to_string(),
+        };
+        let replication = self.start_consumers(&gateway, notifier, &imports, tasks);
+        let outbound = Outbound {
+            targets: self.remotes.targets.clone(),
+            replication,
+            imports,
+            failures: gateway.recent_failures(),
+            iam: Box::new(RootIam {
+                identities: with_api(),
+                clock: Arc::clone(&self.context.clock),
+            }),
+        };
+        let admin = Admin {
+            outbound: Some(Arc::new(outbound)),
+            ..self.admin.clone()
+        };
+        self.listener.open(admin.clone());
+        if let Some(pages) = self.pages {
+            pages.open(self.create_pages(&gateway, admin, s3_port, federation));
+        }
+        gateway
+    }
+
+    fn create_pages(
+        &self,
+        gateway: &Arc<Gateway>,
+        admin: Admin,
+        s3_port: u16,
+        federation: Federation,
+    ) -> Arc<Pages> {
+        let Config { console, s3, .. } = self.config;
+        let layout = self.services.clients.topology.current();
+        let config = cairn_console::Config {
+            public_url: console.public_url(),
+            s3_url: console.s3_url(),
+            has_operator_policies: console.operator_policies,
+            s3_port,
+            s3_has_tls: !s3.tls_certificate_file.as_os_str().is_empty(),
+            region: s3.region.clone(),
+            cluster_id: layout.topology().cluster.to_string(),
+        };
+        let services = cairn_console::Services {
+            gateway: Arc::clone(gateway),
+            admin,
+            audit: self.audit.clone(),
+            identities: self.services.identities.clone(),
+            federation,
+            buckets: self.engine.buckets().clone(),
+            meta: self.services.clients.meta.clone(),
+            clock: Arc::clone(&self.context.clock),
+        };
+        Pages::new(config, services)
+    }
+
+    fn start_consumers(
+        &self,
+        gateway: &Arc<Gateway>,
+        notifier: Notifier,
+        imports: &Control,
+        tasks: &Tasks,
+    ) -> Replication {
+        let root = &self.services.identities.config().root;
+        let replication = Replication::new(Dependencies {
+            engine: self.engine.clone(),
+            keys: self.services.keys.clone(),
+            remotes: self.remotes.replication.clone(),
+            local: Arc::<Gateway>::clone(gateway),
+            root_owner: root.identity.id.to_string(),
+            metrics: self.context.metrics.clone(),
+        });
+        let events = notifier.start(Arc::<Gateway>::clone(gateway), tasks);
+        let logs = gateway.start_access_logs(tasks);
+        let passes = Worker::new(imports.importer.clone(), Arc::clone(&imports.local));
+        let handlers: [(_, Arc<dyn Handler>); 5] = [
+            (ConsumerKind::Notification, events),
+            (ConsumerKind::Replication, Arc::new(replication.clone())),
+            (ConsumerKind::Journal, Arc::clone(&logs)),
+            (ConsumerKind::AccessLog, logs),
+            (ConsumerKind::Import, Arc::new(passes)),
+        ];
+        let topology = self.services.clients.topology.clone();
+        let runner = Runner {
+            meta: self.services.clients.meta.clone(),
+            handlers: BTreeMap::from(handlers),
+            is_quiet: Arc::new(move || topology.current().controls().is_quiet),
+        };
+        cairn_feed::start(runner, tasks);
+        replication
+    }
+}
+
+fn gateway_config(
+    config: &Config,
+    s3_addresses: Vec<SocketAddr>,
+    dev: Option<DevOptions>,
+) -> GatewayConfig {
+    GatewayConfig {
+        region: config.s3.region.clone(),
+        dialect: config.s3.dialect.into(),
+        domains: config.s3.domains.clone(),
+        block_public_access: config.s3.block_public_access,
+        root_lists_all_buckets: config.s3.root_lists_all_buckets,
+        lists_usable_buckets: config.s3.list_usable_buckets.forced(),
+        signatures: Signatures {
+            accepts_version_two: config.s3.signature_v2 != Switch::Off,
+            expires_code: Dialect::from(config.s3.dialect).presigned_expiry_out_of_range(),
+        },
+        idle_timeout: Duration::from_millis(config.s3.idle_timeout_ms),
+        drain_delay: Duration::from_millis(config.s3.drain_delay_ms),
+        active_storage: ActiveStorageConfig {
+            allows_basic_without_tls: config.active_storage.allow_basic_without_tls,
+            s3_addresses,
+            endpoints: config.active_storage.endpoints(),
+        },
+        websites: crate::gateway::websites::for_gateway(config),
+        lifecycle_day: config.lifecycle.day(),
+        console: config.console.pages.then(|| ConsoleOrigins {
+            public: config
+                .console
+                .public_url()
+                .map(|url| url.origin().to_owned()),
+        }),
+        dev,
+    }
+}
+
+/// Returns the proxies whose statements about their clients are accepted.
+pub(crate) fn trusted_proxies(s3: &S3Section) -> TrustedProxies {
+    TrustedProxies::new(s3.proxy_networks(), s3.proxy_protocol)
+}

@@ -1,0 +1,154 @@
+//! Keeps the files of a server from the other users of its machine.
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Component, Path, PathBuf};
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use cairn_admin::SelfChecks;
+use cairn_admin::status::ServerStatus;
+use cairn_config::{Config, Environment, RootKeys};
+use cairn_runtime::{polling, threads};
+use rustix::fs::{Mode, StatVfsMountFlags};
+use rustix::process::umask;
+use tokio::sync::watch;
+
+use crate::keys::master_key;
+
+/// Pause between two looks at the modes of the key files.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Permissions that no new file or directory gets.
+const PRIVATE_UMASK: Mode = Mode::RWXG.union(Mode::RWXO);
+
+/// Permission of all users to read a file.
+const READABLE_BY_OTHERS: u32 = 0o004;
+
+/// Umask with which the process was started.
+static INHERITED_UMASK: OnceLock<Mode> = OnceLock::new();
+
+/// Files with the master keys, the root keys and the private keys for TLS, apart from those in the directories.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct KeyFiles {
+    paths: Vec<PathBuf>,
+    is_container: bool,
+}
+
+/// Makes all files and directories that this process creates, also through libraries, private to its user.
+pub(crate) fn restrict_umask() {
+    INHERITED_UMASK.get_or_init(|| umask(PRIVATE_UMASK));
+}
+
+/// Calls `start` with the inherited umask, so that a script of the operator creates its files as it would elsewhere.
+/// Files that other threads create meanwhile are inside directories that are private already.
+pub(crate) fn with_inherited_umask<T>(start: impl FnOnce() -> T) -> T {
+    let Some(inherited) = INHERITED_UMASK.get() else {
+        return start();
+    };
+    umask(*inherited);
+    let started = start();
+    umask(PRIVATE_UMASK);
+    started
+}
+
+impl KeyFiles {
+    /// Collects the configured files. Blocks.
+    pub(crate) fn of(root: &RootKeys, config: &Config, environment: &Environment) -> Self {
+        let mut paths = root.files(environment);
+        let settings = [
+            &config.cluster.master_key_file,
+            &config.s3.tls_key_file,
+            &config.tls.key_file,
+        ];
+        paths.extend(
+            settings
+                .into_iter()
+                .filter(|path| !path.as_os_str().is_empty())
+                .cloned(),
+        );
+        Self {
+            paths,
+            is_container: config.dev.container,
+        }
+    }
+
+    /// Reports the files that others may read to `checks`, with the master keys in the directories of `server`.
+    /// Runs forever.
+    pub(crate) async fn keep_checking(
+        self,
+        server: Option<watch::Sender<ServerStatus>>,
+        checks: SelfChecks,
+    ) {
+        loop {
+            let mut files = self.clone();
+            if let Some(server) = &server {
+                let status = server.borrow();
+                let present = status.directories.iter().filter(|one| one.is_present);
+                files
+                    .paths
+                    .extend(present.map(|one| Path::new(&one.path).join(master_key::FILE)));
+            }
+            if let Ok(readable) = threads::spawn_blocking(move || files.readable()).await {
+                checks.set_readable_key_files(readable);
+            }
+            polling::pause(CHECK_INTERVAL).await;
+        }
+    }
+
+    /// Returns the files that all users may read. Access for a group is taken to be intended. Blocks.
+    fn readable(&self) -> Vec<PathBuf> {
+        let is_readable = |path: &PathBuf| {
+            let metadata = path.metadata();
+            metadata.is_ok_and(|file| {
+                file.is_file() && file.permissions().mode() & READABLE_BY_OTHERS != 0
+            })
+        };
+        let mut readable: Vec<_> = (self.paths.iter())
+            .filter_map(|path| path.canonicalize().ok())
+            .filter(|path| is_readable(path) && !self.is_mounted_secret(path))
+            .collect();
+        readable.sort();
+        readable.dedup();
+        readable
+    }
+
+    /// Whether a file is a secret of Kubernetes or Docker. Only the container sees it, and cannot change its mode.
+    fn is_mounted_secret(&self, path: &Path) -> bool {
+        // Kubernetes keeps the files in a directory with a name such as `..2030_01_31_12_00_00.123`.
+        let is_projected =
+            |part: Component<'_>| part.as_os_str().as_encoded_bytes().starts_with(b"..");
+        let is_read_only = || {
+            let mount = rustix::fs::statvfs(path);
+            mount.is_ok_and(|mount| mount.f_flag.contains(StatVfsMountFlags::RDONLY))
+        };
+        path.components().any(is_projected)
+            || path.starts_with("/run/secrets")
+            || (self.is_container && is_read_only())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn only_files_that_all_may_read_and_that_are_no_mounted_secrets_count() {
+        let directory = tempfile::tempdir().unwrap();
+        let top = directory.path().canonicalize().unwrap();
+        fs::create_dir(top.join("..2030")).unwrap();
+        for (name, mode) in [("open", 0o644), ("group", 0o640), ("..2030/key", 0o644)] {
+            fs::write(top.join(name), "").unwrap();
+            fs::set_permissions(top.join(name), fs::Permissions::from_mode(mode)).unwrap();
+        }
+        std::os::unix::fs::symlink("..2030/key", top.join("secret")).unwrap();
+        let files = KeyFiles {
+            paths: ["open", "group", "secret", "missing", "open"]
+                .map(|name| top.join(name))
+                .into(),
+            is_container: false,
+        };
+        assert_eq!(files.readable(), [top.join("open")]);
+    }
+}

@@ -1,0 +1,154 @@
+//! Start of the background workers.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Result;
+use cairn_client::Blobs;
+use cairn_config::Config;
+use cairn_engine::{Dependencies, Engine, StragglerLimits};
+use cairn_full_backup::Activity;
+use cairn_lifecycle::Day;
+use cairn_runtime::{Metrics, Tasks};
+use cairn_workers::{
+    Collector, Converter, Coordinator, IsResponsible, Lifecycle, Recoder, Transfers, UploadExpiry,
+    Workers, WorkersConfig,
+};
+
+use crate::clients::Clients;
+use crate::clients::remotes::Remotes;
+
+/// Memory for the few blobs that a metadata node re-encodes or transfers at a time.
+const BUDGET_BYTES: u64 = 128 * 1024 * 1024;
+
+/// Time for which re-encoding waits for a late disk. A copy that lacks a shard is of no use.
+const STRAGGLER_GRACE: Duration = Duration::from_secs(20);
+
+impl Clients {
+    /// Starts the workers for the groups that this process is responsible for. With the result, a backup pauses the
+    /// removal of blobs.
+    pub(crate) fn start_workers(
+        &self,
+        config: &Config,
+        recoder: Recoder,
+        remotes: &Remotes,
+        is_responsible: IsResponsible,
+        tasks: &Tasks,
+    ) -> Arc<Activity> {
+        remotes.places.keep(self, &is_responsible, tasks);
+        let converter = Converter {
+            is_responsible: Arc::clone(&is_responsible),
+            recoder: recoder.clone(),
+            meta: self.meta.clone(),
+            topology: self.topology.clone(),
+            shards: self.shards.clone(),
+            metrics: self.context.metrics.clone(),
+        };
+        tasks.spawn_essential("convert", converter.run());
+        self.start_lifecycle(config, recoder, remotes, Arc::clone(&is_responsible), tasks);
+        let section = &config.workers;
+        let workers_config = WorkersConfig {
+            reclaim_interval: Duration::from_millis(section.reclaim_interval_ms),
+            collect_interval: Duration::from_millis(section.collect_interval_ms),
+            collect_age: Duration::from_millis(section.collect_age_ms),
+        };
+        let abort_after = config.cluster.abort_uploads_after.get();
+        if !abort_after.is_zero() {
+            let expiry = UploadExpiry {
+                is_responsible: Arc::clone(&is_responsible),
+                meta: self.meta.clone(),
+                topology: self.topology.clone(),
+                metrics: self.context.metrics.clone(),
+                abort_after,
+            };
+            tasks.spawn_essential("abort uploads", expiry.run());
+        }
+        let activity = Arc::<Activity>::default();
+        let backup = Arc::clone(&activity);
+        let leads = Arc::clone(&is_responsible);
+        let workers = Workers::new(
+            Arc::new(move |group| leads(group) && !backup.holds_blobs()),
+            Blobs::new(self.meta.clone()),
+            self.shards.clone(),
+            self.topology.clone(),
+            Arc::clone(&self.context.clock),
+            self.context.metrics.clone(),
+        );
+        workers.start(workers_config, tasks);
+        let coordinator = Coordinator {
+            is_responsible,
+            meta: self.meta.clone(),
+            topology: self.topology.clone(),
+            shards: self.shards.clone(),
+            clock: Arc::clone(&self.context.clock),
+            away_grace: config.cluster.away_grace.get(),
+            collector: Some(Collector::new(workers, workers_config)),
+            metrics: self.context.metrics.clone(),
+        };
+        tasks.spawn_essential("coordinator", coordinator.run());
+        activity
+    }
+
+    /// Starts the worker for lifecycle rules, and the removal of unreferenced copies from the cold tiers. Both
+    /// work on the data groups that this process is responsible for.
+    fn start_lifecycle(
+        &self,
+        config: &Config,
+        recoder: Recoder,
+        remotes: &Remotes,
+        is_responsible: IsResponsible,
+        tasks: &Tasks,
+    ) {
+        let day = config.lifecycle.day();
+        if day != Day::REAL {
+            let day = day.duration();
+            tracing::info!(?day, "lifecycle.day is set for tests: objects expire early");
+        }
+        let transfers = Transfers::new(
+            recoder,
+            self.meta.clone(),
+            self.topology.clone(),
+            remotes.tiers.clone(),
+            remotes.places.tier_guard(),
+            self.context.metrics.clone(),
+        );
+        let sweeping = transfers
+            .clone()
+            .sweep(Arc::clone(&is_responsible), day.duration());
+        tasks.spawn_essential("sweep tiers", sweeping);
+        let lifecycle = Lifecycle {
+            is_responsible,
+            meta: self.meta.clone(),
+            topology: self.topology.clone(),
+            metrics: self.context.metrics.clone(),
+            day,
+            transfers,
+        };
+        tasks.spawn_essential("lifecycle", lifecycle.run());
+    }
+
+    /// Creates a re-encoder that does all work in this process.
+    pub(crate) fn recoder(&self, engine: Engine) -> Recoder {
+        Recoder::new(engine, self.topology.clone(), self.context.metrics.clone())
+    }
+
+    /// Creates a small engine for these workers in a process that has no gateway.
+    pub(crate) fn conversion_engine(&self, config: &Config, tasks: &Tasks) -> Result<Engine> {
+        let parts = Dependencies {
+            // The published metrics of an engine describe the requests of clients.
+            metrics: Metrics::new(),
+            ..self.engine_parts(1, tasks)?
+        };
+        let config = cairn_engine::Config {
+            narrow_len_max: config.engine.small_limit_bytes,
+            budget_bytes: BUDGET_BYTES,
+            stragglers: StragglerLimits {
+                min_grace: STRAGGLER_GRACE,
+                grace: STRAGGLER_GRACE,
+                ..StragglerLimits::default()
+            },
+            ..cairn_engine::Config::default()
+        };
+        Ok(Engine::new(parts, config))
+    }
+}
