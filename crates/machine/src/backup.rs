@@ -11,9 +11,6 @@ mod verify;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use cairn_process::history::server_name;
-use cairn_process::keys::master_key::Secrets;
-use cairn_process::backup::new_target;
 use anyhow::{Context, Result, bail, ensure};
 use cairn_admin::status::{FullBackup, ServerStatus};
 use cairn_census::history::History;
@@ -22,6 +19,9 @@ use cairn_config::BackupSection;
 use cairn_crypto::KeyRing;
 use cairn_full_backup::{Activity, Archive, Error, Lineage, Origin, Point};
 use cairn_meta::{BackupStore, RestoreTarget};
+use cairn_process::backup::new_target;
+use cairn_process::history::server_name;
+use cairn_process::keys::master_key::Secrets;
 use cairn_runtime::{Backoff, Metrics, SharedClock, millis, polling};
 use tokio::sync::watch;
 
@@ -72,7 +72,7 @@ impl Schedule {
         secrets: &Secrets,
         activity: Arc<Activity>,
     ) -> Option<Self> {
-        let machine = &roles.machine;
+        let machine = &roles.supervisor;
         let clients = &roles.clients;
         let (Some(store), Some(keys), Some(metadata)) =
             (place, secrets.ring(), machine.replicas.backup_store())

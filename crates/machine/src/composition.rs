@@ -1,19 +1,7 @@
 //! Wires all roles together in one process, for `cairn serve` and `cairn dev`.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use cairn_process::system::shutdown;
-use cairn_process::clients::Clients;
-use cairn_process::context::ProcessContext;
-use cairn_process::system::paths::canonical;
-use cairn_process::history::{self, Cause};
-use cairn_process::keys::master_key::{Secrets, remedy_for_key_file};
-use cairn_process::monitoring::DEV;
-use cairn_process::clients::remotes::Remotes;
-use cairn_process::nodes::disks::RegisteredStorage;
-use cairn_process::nodes::registration::wait_for_class_support;
-use cairn_process::services::Services;
 use anyhow::{Context, Result, bail};
 use cairn_admin::master_key::secret_counts;
 use cairn_admin::status::ServerStatus;
@@ -23,6 +11,18 @@ use cairn_client::{MetaClient, Peers, TopologyCache};
 use cairn_config::Config;
 use cairn_engine::{Engine, WriteProbe};
 use cairn_federation::Federation;
+use cairn_process::clients::Clients;
+use cairn_process::clients::remotes::Remotes;
+use cairn_process::context::ProcessContext;
+use cairn_process::history::{self, Cause};
+use cairn_process::keys::master_key::{Secrets, remedy_for_key_file};
+use cairn_process::monitoring::DEV;
+use cairn_process::nodes::disks::RegisteredStorage;
+use cairn_process::nodes::registration::wait_for_class_support;
+use cairn_process::nodes::settings::apply_storage_settings;
+use cairn_process::services::Services;
+use cairn_process::system::paths::canonical;
+use cairn_process::system::shutdown;
 use cairn_rpc::identity::{COMPUTE_CALLERS, CallerCheck, CallerIdentity, Role, STORAGE_CALLERS};
 use cairn_rpc::in_process::{Listener, in_process};
 use cairn_rpc::socket::Dialer;
@@ -35,9 +35,9 @@ use tonic::service::interceptor::InterceptedService;
 
 use crate::backup::Schedule;
 use crate::directories::{DISK, Directories, Directory, NewHistory};
-use crate::supervisor::pool::PoolKeeper;
-use crate::supervisor::{Machine, Progress};
 use crate::replicas::Replicas;
+use crate::supervisor::pool::PoolKeeper;
+use crate::supervisor::{Progress, Supervisor};
 
 /// Id of the process's storage node, the only one of the cluster.
 const NODE: NodeId = NodeId::new(1);
@@ -45,7 +45,7 @@ const NODE: NodeId = NodeId::new(1);
 /// All roles except the gateway, running and connected.
 pub(crate) struct Roles {
     pub(crate) cluster: ClusterId,
-    pub(crate) machine: Machine,
+    pub(crate) supervisor: Supervisor,
     pub(crate) engine: Engine,
     pub(crate) clients: Clients,
     /// Background work of the gateway, which needs all other roles until it has stopped.
@@ -81,7 +81,7 @@ impl Roles {
             &meta,
             &storage,
         ));
-        let (machine, pool) = tokio::select! {
+        let (supervisor, pool) = tokio::select! {
             registered = registering => registered?,
             failure = replicas.failed() => return Err(failure),
             // The replicas close on a stop, so a call to them would run into its timeout.
@@ -89,7 +89,7 @@ impl Roles {
         };
 
         client_tasks.spawn_essential("follow the disks", pool.run());
-        let topology = machine.topology.clone();
+        let topology = supervisor.topology.clone();
         storage.watch(&topology);
         let clients = Clients::new(meta, topology, peers, context, &client_tasks);
         let engine = clients.engine(config, &client_tasks)?;
@@ -102,7 +102,7 @@ impl Roles {
         serve_storage(&storage, work, cluster, listener, context, &server_tasks);
         Ok(Self {
             cluster,
-            machine,
+            supervisor,
             engine,
             clients,
             consumer_tasks: context.tasks.child(),
@@ -153,7 +153,7 @@ impl Roles {
             config,
             secrets,
             write_health.subscribe(),
-            Some(self.machine.status.clone()),
+            Some(self.supervisor.status.clone()),
         );
         let probe = WriteProbe::new(&self.engine, write_health);
         self.client_tasks
@@ -181,13 +181,13 @@ impl Roles {
     ) -> Result<()> {
         let clients = &self.clients;
         let tasks = &self.client_tasks;
-        if let Some(due) = self.machine.directories.roster.due_history {
+        if let Some(due) = self.supervisor.directories.roster.due_history {
             let cause = match due {
                 NewHistory::AcceptedOutdated => Cause::AcceptedOutdated,
                 NewHistory::Copied => Cause::Copied,
             };
             history::begin(clients, cause).await?;
-            self.machine.directories.roster.due_history = None;
+            self.supervisor.directories.roster.due_history = None;
         }
         let identities = &services.identities;
         identities.latest().await.context("read the access keys")?;
@@ -201,11 +201,11 @@ impl Roles {
         if let Some(keys) = services.master_keys.clone() {
             tasks.spawn_essential("reseal secrets", keys.keep_resealing());
         }
-        self.machine
+        self.supervisor
             .replicas
             .keep_backup(clients, secrets.ring(), tasks);
-        self.machine.directories.roster.has_own_keys |= !secrets.root.primary.is_well_known();
-        Box::pin(self.machine.run_round(secrets)).await?;
+        self.supervisor.directories.roster.has_own_keys |= !secrets.root.primary.is_well_known();
+        Box::pin(self.supervisor.run_round(secrets)).await?;
         DEV.start_monitor(admin.monitor.clone(), clients, secrets, tasks);
         Ok(())
     }
@@ -230,13 +230,13 @@ impl Roles {
     /// Stops all roles in reverse order of their start, so that clients stop before the services they call.
     pub(crate) async fn stop(mut self) {
         shutdown::stop(&self.consumer_tasks).await;
-        self.machine.replicas.flush_backup().await;
+        self.supervisor.replicas.flush_backup().await;
         shutdown::stop(&self.client_tasks).await;
-        self.machine.replicas.wait_for_followers().await;
+        self.supervisor.replicas.wait_for_followers().await;
         shutdown::stop(&self.server_tasks).await;
-        self.machine.storage.close().await;
-        self.machine.replicas.close().await;
-        self.machine.directories.record_stop().await;
+        self.supervisor.storage.close().await;
+        self.supervisor.replicas.close().await;
+        self.supervisor.directories.record_stop().await;
     }
 }
 
@@ -269,17 +269,6 @@ async fn open_storage(
         Storage::open(&storage_config, NODE, cluster, clock, &tasks, &metrics)
     });
     Ok(opening.await.context("open the disks")??)
-}
-
-/// Copies the settings that a single server and a storage node have in common.
-pub(crate) fn apply_storage_settings(config: &Config, storage: &mut StorageConfig) {
-    let section = &config.storage;
-    storage.read_grace = Duration::from_millis(section.read_grace_ms);
-    storage.scrub_period = section.scrub_period.get();
-    storage.index_directory.clone_from(&section.index_directory);
-    storage.index_cache_bytes = section.index_cache_bytes;
-    storage.open_files = section.open_files;
-    storage.disk_threads = section.disk_threads;
 }
 
 /// Serves the disks to the other roles of this process.
@@ -334,7 +323,7 @@ async fn register_disks(
     replicas: &Replicas,
     client: &MetaClient,
     storage: &Storage,
-) -> Result<(Machine, PoolKeeper)> {
+) -> Result<(Supervisor, PoolKeeper)> {
     let classes = config.disk_classes(&config.dev.directories)?;
     wait_for_class_support(client, &classes).await;
     let topology = TopologyCache::load(client.clone())
@@ -351,7 +340,7 @@ async fn register_disks(
     } else {
         DEV.name
     };
-    let mut machine = Machine {
+    let mut supervisor = Supervisor {
         directories,
         replicas: replicas.clone(),
         storage: storage.clone(),
@@ -361,8 +350,8 @@ async fn register_disks(
         running: watch::Sender::new(replicas.clone()),
         progress: Progress::default(),
     };
-    machine.record_contents();
-    machine.publish(secrets).await;
+    supervisor.record_contents();
+    supervisor.publish(secrets).await;
     let mut disks = RegisteredStorage {
         storage: Arc::new(storage.clone()),
         client: client.clone(),
@@ -382,10 +371,85 @@ async fn register_disks(
     disks.register().await.context("register the disks")?;
     let pool = PoolKeeper {
         disks,
-        status: machine.status.subscribe(),
+        status: supervisor.status.subscribe(),
         profile: config.profile()?,
         cell_len: config.pool.cell_len_bytes,
     };
     pool.select_pool().await?;
-    Ok((machine, pool))
+    Ok((supervisor, pool))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use cairn_config::DiskClasses;
+    use cairn_runtime::{Metrics, SystemClock};
+
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn rejected_registration_is_repeated_only_by_a_start_at_the_same_address() {
+        let root = tempfile::tempdir().unwrap();
+        let context = ProcessContext {
+            clock: SystemClock::shared(),
+            metrics: Metrics::new(),
+            tasks: Tasks::new(),
+        };
+        let clock = &context.clock;
+        let tasks = &context.tasks;
+        let mut directories = Directories::at(&[root.path().join("metadata")]).unwrap();
+        let config = Config::default();
+        let starting = Replicas::start(&config, &mut directories, &context, tasks);
+        let replicas = starting.await.unwrap();
+        let cluster = replicas.cluster();
+        let node = NodeId::new(7);
+        let caller = CallerIdentity::new(cluster, node, Role::Storage);
+        let channels = replicas.channels();
+        let client = MetaClient::new(caller, channels, Arc::clone(clock), DEFAULT_REQUEST_TIMEOUT);
+        let opening = {
+            let config = StorageConfig::new(vec![root.path().join("disk")]);
+            let clock = Arc::clone(clock);
+            let metrics = context.metrics.clone();
+            let tasks = tasks.clone();
+            threads::spawn_blocking(move || {
+                Storage::open(&config, node, cluster, clock, &tasks, &metrics)
+            })
+        };
+        let mut running = RegisteredStorage {
+            storage: Arc::new(opening.await.unwrap().unwrap()),
+            topology: TopologyCache::load(client.clone()).await.unwrap(),
+            client,
+            accepted_disks: Vec::new(),
+            row: StorageNode {
+                id: node,
+                name: "storage-7".to_owned(),
+                address: String::new(),
+                admin_address: String::new(),
+                incarnation: 2,
+                location: Location::default(),
+            },
+            classes: DiskClasses::default(),
+            registered_disks: Vec::new(),
+        };
+        running.register().await.unwrap();
+
+        // Simulates a process of the same node that was started earlier, and that detects a new disk.
+        running.row.incarnation = 1;
+        running.registered_disks = Vec::new();
+        let refused = running.register_changes().await.unwrap_err();
+        assert!(refused.to_string().contains("rejects"), "{refused}");
+        running.register_changes().await.unwrap();
+
+        running.row.address = "127.0.0.1:1".to_owned();
+        running.register_at_start().await.unwrap_err();
+        // The registered run had the same address, so it has ended.
+        running.row.address.clear();
+        running.register_at_start().await.unwrap();
+        assert_eq!(running.row.incarnation, 3);
+
+        assert!(tasks.stop_and_join(Duration::from_secs(10)).await);
+        running.storage.close().await;
+        replicas.close().await;
+    }
 }

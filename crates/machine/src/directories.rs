@@ -5,8 +5,10 @@
 
 mod discovery;
 mod doubt;
+pub mod ellipsis;
 mod histories;
 mod lineage;
+mod master_key;
 mod merging;
 mod origin;
 mod records;
@@ -29,7 +31,7 @@ use rustix::io::Errno;
 use discovery::Contents;
 pub(crate) use discovery::other_store;
 use histories::Histories;
-pub(crate) use histories::check_one_history;
+pub use histories::check_one_history;
 use records::Copies;
 use roster::Roster;
 pub(crate) use roster::{Directory, NewHistory, Presence};
@@ -298,17 +300,6 @@ impl Directories {
         self.replicas.push((node, dir.to_owned()));
         Ok(())
     }
-}
-
-/// Returns a path without links, as far as it exists. Blocks.
-pub(crate) fn canonical(path: &Path) -> PathBuf {
-    let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
-    let resolved = path.ancestors().find_map(|existing| {
-        let mut resolved = fs::canonicalize(existing).ok()?;
-        resolved.extend(path.strip_prefix(existing).ok()?);
-        Some(resolved)
-    });
-    resolved.unwrap_or(path)
 }
 
 /// Returns the names of the empty directories in a data directory, except for those that Cairn created. Blocks.

@@ -17,13 +17,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_process::backup::Backup;
-use cairn_process::clients::Clients;
-use cairn_process::context::ProcessContext;
 use anyhow::{Context, Result, bail};
 use cairn_config::{Config, values};
 use cairn_crypto::KeyRing;
 use cairn_meta::{BackupStore, ClusterIdentity, Meta};
+use cairn_process::backup::Backup;
+use cairn_process::clients::Clients;
+use cairn_process::context::ProcessContext;
 use cairn_rpc::channel::Channel;
 use cairn_rpc::in_process::InProcess;
 use cairn_runtime::{Tasks, random, threads};
@@ -34,7 +34,7 @@ use futures::future::join_all;
 use crate::directories::Directories;
 
 use opener::Opener;
-pub(crate) use opener::move_aside;
+pub use opener::move_aside;
 use unusable::Unusable;
 pub(crate) use voters::VoterChange;
 

@@ -3,24 +3,26 @@
 //! The restored metadata refers to the disks of the original. The roles are started without a gateway and without
 //! workers, each blob is written anew, and the old disks are then taken out of the topology.
 
+mod points;
+
 use std::fs;
 use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use cairn_process::backup::configured_store;
-use cairn_process::system::shutdown;
-use cairn_process::clients::Clients;
-use cairn_process::context::ProcessContext;
-use cairn_process::keys::master_key::Secrets;
-use cairn_process::monitoring::DEV;
 use anyhow::{Context, Result, bail, ensure};
 use cairn_admin::units::{Size, Time, counted};
 use cairn_cli::arguments::FullRestoreArguments;
 use cairn_client::Blobs;
 use cairn_config::{Aliases, Config, Environment, RootKeys, atomic_file};
 use cairn_full_backup::OpenPoint;
+use cairn_process::backup::{configured_store, new_target};
+use cairn_process::clients::Clients;
+use cairn_process::context::ProcessContext;
+use cairn_process::keys::master_key::Secrets;
+use cairn_process::monitoring::DEV;
+use cairn_process::system::shutdown;
 use cairn_runtime::{SystemClock, Tasks};
 use cairn_types::cluster::Topology;
 use cairn_types::id::BlobId;
@@ -28,12 +30,11 @@ use cairn_types::namespace::maintenance::MAX_RETIRED_GROUPS;
 use cairn_types::namespace::{Control, MaintenanceMutation, RootMutation};
 use cairn_types::storage_class::ClassTarget;
 
-use super::new_target;
-use super::points::{Histories, lacking_imports};
+use self::points::{Histories, lacking_imports};
 use crate::backup::last_point::LastPoint;
 use crate::composition::Roles;
-use crate::directories::ellipsis::expand_all;
 use crate::directories::Directories;
+use crate::directories::ellipsis::expand_all;
 
 /// File that keeps a server from starting with a part of its objects.
 const MARKER: &str = "restore-unfinished";
@@ -47,7 +48,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Time after which the server is left to finish the copies of the metadata.
 const COPIES_TIMEOUT: Duration = Duration::from_mins(10);
 
-pub(crate) fn run(arguments: &FullRestoreArguments) -> Result<()> {
+pub fn run(arguments: &FullRestoreArguments) -> Result<()> {
     let environment = Environment::of_process()?;
     let mut config = Config::load(arguments.config.as_deref(), &environment)?;
     if let Some(from) = &arguments.from {
@@ -218,10 +219,10 @@ async fn fill(
     let missing = remove_old_disks(clients, old).await?;
     let deadline = clients.context.clock.monotonic() + COPIES_TIMEOUT;
     loop {
-        Box::pin(roles.machine.run_round(secrets)).await?;
-        let status = roles.machine.status.borrow().clone();
+        Box::pin(roles.supervisor.run_round(secrets)).await?;
+        let status = roles.supervisor.status.borrow().clone();
         let is_settled =
-            roles.machine.directories.roster.holders.len() >= status.metadata_copies_wanted;
+            roles.supervisor.directories.roster.holders.len() >= status.metadata_copies_wanted;
         if is_settled || clients.context.clock.monotonic() > deadline {
             return Ok(missing);
         }

@@ -16,7 +16,7 @@ events, imports, cold tiers and backup.url. Check its objects, and then run `cai
 
 /// Rebuilds the metadata and installs the result. Requires `--accept-loss` if changes would be lost, and
 /// `--only-copy` if the node was one of several voters.
-pub(crate) fn run(arguments: &SalvageArguments) -> Result<()> {
+pub fn run(arguments: &SalvageArguments) -> Result<()> {
     let dir = &arguments.directory;
     let salvage = Salvage::prepare(dir)
         .with_context(|| format!("cannot salvage {}, which is unchanged", dir.display()))?;
@@ -57,7 +57,7 @@ pub(crate) fn run(arguments: &SalvageArguments) -> Result<()> {
 
 /// Adds recovery advice to an error about damaged metadata in `dir` that cannot be restored from other
 /// copies.
-pub(crate) fn with_advice(error: &anyhow::Error, dir: &Path) -> anyhow::Error {
+pub fn with_advice(error: &anyhow::Error, dir: &Path) -> anyhow::Error {
     anyhow!(
         "{error:#}. Keep this directory: too few other copies are available to replace it. Start with the other \
          copies if there are any; otherwise restore it from its backup: see `cairn admin restore-metadata --help`. \
@@ -67,7 +67,7 @@ pub(crate) fn with_advice(error: &anyhow::Error, dir: &Path) -> anyhow::Error {
 }
 
 /// Warns that metadata with known damage is in use.
-pub(crate) fn warn_of_damage(dir: &Path, reason: &str) {
+pub fn warn_of_damage(dir: &Path, reason: &str) {
     tracing::warn!(dir = %dir.display(), reason, "using damaged metadata, because too few other copies are available; see `cairn salvage --help`");
 }
 

@@ -1,68 +1,86 @@
-//! Life of a single server: the order in which it starts, opens its ports, becomes ready and stops.
+//! `cairn serve` and `cairn dev`: the order in which a single server starts, becomes ready and stops.
+//!
+//! 1. `plan` reads and checks the settings, the keys and the files for provisioning.
+//! 2. `ports` reserves the ports, and `frontend` opens the console, which reports `starting`.
+//! 3. `crate::directories` finds out what the directories contain.
+//! 4. `crate::composition` starts metadata, storage and engine. The users and buckets of `setup` are created.
+//! 5. `frontend` creates the gateway. The ports open, the scripts of `init_directory` run, and `banner` is printed.
+//! 6. `crate::supervisor` follows the directories until a signal arrives. Then the parts stop in reverse order.
+
+mod banner;
+mod empty_store;
+mod frontend;
+mod hand_over;
+mod init_directory;
+mod plan;
+mod ports;
+mod reaper;
+mod setup;
+mod small_machine;
 
 use std::io::{self, IsTerminal};
-use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::sync::Arc;
 
-use cairn_process::services::root_user;
-use cairn_process::system::sockets;
-use cairn_process::system::shutdown::{self, DRAIN_TIMEOUT};
-use cairn_process::context::ProcessContext;
-use cairn_process::keys::cluster_keys::{check_key_owners, create_missing_key};
-use cairn_process::gateway::{GatewayParts, trusted_proxies};
-use cairn_process::system::open_files::{self, ReservedFiles};
-use cairn_process::services::Services;
-use cairn_process::system::signals::Signals;
-use cairn_process::gateway::web_pages::WebPages;
-use cairn_process::{certificate, monitoring};
-use cairn_process::gateway::websites;
 use anyhow::{Context, Result, anyhow, ensure};
 use cairn_admin::Admin;
-use cairn_admin::listener::{AdminListener, Probe};
-use cairn_admin::status::Readiness;
-use cairn_cli::local_server::local_address;
-use cairn_config::Config;
+use cairn_cli::arguments::{DevArguments, ServerArguments};
+use cairn_cli::configure;
+use cairn_config::{Aliases, Config, Environment};
 use cairn_federation::Federation;
-use cairn_gateway::faults::Faults;
 use cairn_gateway::listen::{self, ConnectionSlots, Listener};
-use cairn_gateway::{DevOptions, Gateway};
+use cairn_process::context::ProcessContext;
+use cairn_process::gateway::trusted_proxies;
+use cairn_process::gateway::websites;
+use cairn_process::keys::cluster_keys::{check_key_owners, create_missing_key};
+use cairn_process::services::Services;
+use cairn_process::system::open_files::{self, ReservedFiles};
+use cairn_process::system::shutdown::{self, DRAIN_TIMEOUT};
+use cairn_process::system::signals::Signals;
+use cairn_process::{certificate, monitoring};
 use cairn_request_log::AuditLog;
 use cairn_runtime::{SystemClock, Tasks};
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio::sync::watch;
 
-use super::init_directory::ScriptTarget;
-use super::ports::ReservedPort;
-use super::setup::Setup;
-use super::{Plan, banner, empty_store, hand_over, reaper};
+use self::frontend::Frontend;
+use self::plan::Plan;
+use self::ports::ReservedPort;
+use self::setup::Setup;
 use crate::composition::Roles;
 use crate::directories::{Directories, replica_count};
-use crate::replicas::Replicas;
-use cairn_server::restore;
-use crate::test_controls;
+use crate::restore;
 
-/// Timeout for the console's connections to end.
-const CONSOLE_STOP_TIMEOUT: Duration = Duration::from_secs(1);
+/// Runs `cairn serve` until SIGTERM or SIGINT.
+pub fn serve(arguments: &ServerArguments) -> Result<()> {
+    let environment = Environment::of_process()?;
+    let config = configure::load_for_real_data(arguments, &environment)?;
+    run(config, arguments, &environment, &Aliases::default())
+}
 
-/// Parts of the server that face its clients. They exist before the metadata and the disks are opened.
-struct Frontend {
-    s3_address: SocketAddr,
-    console_address: SocketAddr,
-    console: Arc<AdminListener>,
-    pages: Option<Arc<WebPages>>,
-    probe: Probe,
-    /// Metadata replicas that the probe checks. They are set when the start is complete.
-    replicas: Arc<OnceLock<watch::Receiver<Replicas>>>,
-    faults: Faults,
-    audit: AuditLog,
-    s3_tasks: Tasks,
-    console_tasks: Tasks,
+/// Runs `cairn dev` until SIGTERM or SIGINT.
+pub fn dev(arguments: &DevArguments) -> Result<()> {
+    let environment = Environment::of_process()?;
+    let aliases = Aliases::of_process(arguments.foreign.as_ref())?;
+    let config = configure::load(arguments, &environment, &aliases)?;
+    run(config, &arguments.server, &environment, &aliases)
+}
+
+fn run(
+    config: Config,
+    arguments: &ServerArguments,
+    environment: &Environment,
+    aliases: &Aliases,
+) -> Result<()> {
+    // Dropping the second value removes the directory of `--in-memory`, so it must outlive the runtime.
+    let (plan, _memory_directory) = Plan::read(config, arguments, environment, aliases)?;
+    let runtime = plan.config.node.runtime().context("start the runtime")?;
+    let served = runtime.block_on(run_and_stop(plan));
+    runtime.shutdown_timeout(shutdown::EXIT_TIMEOUT);
+    served
 }
 
 /// Runs the server, and stops all tasks afterwards, even if startup failed or was interrupted.
-pub(super) async fn run(plan: Plan) -> Result<()> {
+async fn run_and_stop(plan: Plan) -> Result<()> {
     let context = ProcessContext {
         clock: SystemClock::shared(),
         metrics: monitoring::DEV.metrics(),
@@ -102,7 +120,9 @@ async fn serve_until_stopped(
     if let Some(target) = &plan.hand_over {
         hand_over::prepare(&mut directories, target)?;
     }
-    plan.secrets = plan.secrets.with_stored_key(&directories)?;
+    plan.secrets = plan
+        .secrets
+        .with_stored_key(&directories.for_master_key())?;
     let slots = connection_limit(&plan.config, &directories, extra_ports.len() + sites.len())?;
     let Some((mut roles, services, admin)) =
         start_unless_stopped(&mut plan, directories, &federation, context, &mut signals).await?
@@ -114,7 +134,7 @@ async fn serve_until_stopped(
     }
 
     let gateway = frontend.create_gateway(&plan, &roles, (&services, &admin), federation, context);
-    let replicas = roles.machine.running.subscribe();
+    let replicas = roles.supervisor.running.subscribe();
     let opening = async {
         websites::serve(sites, &gateway, &slots, &frontend.s3_tasks);
         for port in [main_port].into_iter().chain(extra_ports) {
@@ -133,170 +153,16 @@ async fn serve_until_stopped(
     };
     let reason = tokio::select! {
         stop = signals.stop_requested() => stop.map_err(Into::into),
-        failure = Box::pin(roles.machine.supervise(&plan.secrets)) => Err(failure),
+        failure = Box::pin(roles.supervisor.supervise(&plan.secrets)) => Err(failure),
         Err(error) = opening => Err(error),
     };
     if let Ok(signal) = &reason {
         tracing::info!(signal, "stopping");
         shutdown::drain(&frontend.s3_tasks, &plan.config).await;
     }
-    frontend
-        .console_tasks
-        .stop_and_join(CONSOLE_STOP_TIMEOUT)
-        .await;
+    frontend.close_console().await;
     roles.stop().await;
     reason.map(drop)
-}
-
-impl Frontend {
-    /// Starts the console, which reports `starting` until the server is ready.
-    async fn open_console(
-        config: &Config,
-        s3_address: SocketAddr,
-        audit: AuditLog,
-        context: &ProcessContext,
-    ) -> Result<Self> {
-        let options = "--console-address, --console-port or console.address";
-        let listener = sockets::bind(config.console.address, options).await?;
-        let console_address = listener.local_addr()?;
-        let s3_tasks = context.tasks.child();
-        let console_tasks = context.tasks.child();
-        let replicas = Arc::new(OnceLock::new());
-        let probe = readiness_probe(Arc::clone(&replicas), s3_tasks.clone());
-        let console = AdminListener::for_dev(
-            context.metrics.clone(),
-            Arc::clone(&probe),
-            s3_address.port(),
-        );
-        console.protect_metrics(config.console.metrics_access()?);
-        if config.is_for_real_data && config.has_unintended_public_metrics() {
-            tracing::warn!(
-                address = %console_address,
-                "whoever reaches the console can read /metrics, with the names of all buckets: set console.public_metrics \
-                 to false, or set console.metrics_token_file; to keep the metrics public, set console.public_metrics to true"
-            );
-        }
-        let pages = WebPages::mount(config, &console);
-        let serving = Arc::clone(&console).serve(listener, audit.clone(), console_tasks.clone());
-        console_tasks.spawn_essential("console listener", serving);
-        Ok(Self {
-            s3_address,
-            console_address,
-            console,
-            pages,
-            probe,
-            replicas,
-            faults: Faults::default(),
-            audit,
-            s3_tasks,
-            console_tasks,
-        })
-    }
-
-    /// Creates the gateway, and enables the admin API and the test controls on the console.
-    fn create_gateway(
-        &self,
-        plan: &Plan,
-        roles: &Roles,
-        (services, admin): (&Services, &Admin),
-        federation: Federation,
-        context: &ProcessContext,
-    ) -> Arc<Gateway> {
-        let Plan {
-            config,
-            secrets,
-            setup,
-            ..
-        } = plan;
-        let controls = test_controls::controls(test_controls::Controls {
-            is_enabled: config.dev.has_test_controls(&secrets.root),
-            root_keys: secrets.root.all().map(root_user::key_pair).collect(),
-            admin: admin.clone(),
-            provisioner: setup.provisioner.clone(),
-            faults: self.faults.clone(),
-            initial_faults: setup.faults.clone(),
-            tasks: self.console_tasks.clone(),
-        });
-
-        roles.machine.status.send_modify(|status| {
-            status.endpoint = banner::endpoint(config, self.s3_address);
-            status.region.clone_from(&config.s3.region);
-        });
-        self.console.open_controls(Arc::clone(&controls));
-        let probe = Arc::clone(&self.probe);
-        let options = DevOptions {
-            is_ready: Arc::new(move || probe() == Readiness::Ready),
-            is_drop_in: config.is_drop_in,
-            is_in_memory: config.dev.in_memory,
-            accepts_any_location: config.is_drop_in && !config.is_set("s3.region"),
-            creates_missing_buckets: config.dev.auto_create_buckets,
-            cors_origins: config.cors_origins(&secrets.root),
-            faults: self.faults.clone(),
-            controls,
-        };
-        let extra_ports = config.dev.extra_ports.iter();
-        let extra_addresses = extra_ports.map(|port| (self.s3_address.ip(), *port).into());
-        let addresses = extra_addresses.chain([self.s3_address]).collect();
-        let parts = GatewayParts {
-            config,
-            context,
-            services,
-            listener: &self.console,
-            engine: &roles.engine,
-            admin,
-            remotes: &plan.remotes,
-            audit: &self.audit,
-            pages: self.pages.as_deref(),
-        };
-        parts.start(addresses, federation, Some(options), &roles.consumer_tasks)
-    }
-
-    /// Runs the init scripts. Then lets the health checks succeed, and prints the banner.
-    async fn become_ready(
-        &self,
-        plan: &Plan,
-        admin: &Admin,
-        replicas: watch::Receiver<Replicas>,
-    ) -> Result<()> {
-        let config = &plan.config;
-        let console = self.console_address;
-        let target = ScriptTarget {
-            config,
-            endpoint: config.s3.url(local_address(self.s3_address)),
-            console: local_address(console),
-            root: &plan.secrets.root.primary,
-        };
-        let Setup {
-            scripts,
-            localstack_scripts,
-            faults,
-            ..
-        } = &plan.setup;
-        // Fault rules are meant for the tests, so they must not make an init script fail.
-        let suspends_faults = scripts.len() + localstack_scripts.len() > 0 && !faults.is_empty();
-        if suspends_faults {
-            self.faults.replace(Vec::new());
-        }
-        for script in scripts {
-            target.run(script).await?;
-        }
-        for script in localstack_scripts {
-            target.attempt(script).await;
-        }
-        if suspends_faults {
-            self.faults.replace(faults.clone());
-        }
-        reaper::start(&self.console_tasks).context("install the handler of SIGCHLD")?;
-        tracing::info!(address = %console, web_pages = config.console.pages, "the console serves health checks (/-/ready), metrics (/metrics) and `cairn admin`");
-        // Cannot fail, because the replicas are set only here.
-        let _ = self.replicas.set(replicas);
-        if config.is_for_real_data {
-            banner::print_summary(plan, console, &admin.monitor.check().await);
-        } else {
-            banner::print(config, self.s3_address, console, plan.expects_rustfs);
-        }
-        Ok(())
-    }
 }
 
 /// Installs the handler of SIGHUP. Returns `None`, and installs nothing, if the server runs in a terminal and
@@ -324,7 +190,7 @@ async fn reload_on_hangups(
 /// Prepares the directories, and checks the region if they contain no cluster yet.
 fn prepare_directories(config: &Config, kept_history: Option<&Path>) -> Result<Directories> {
     let directories = Directories::discover_keeping(config, kept_history)?;
-    restore::everything::check_complete(&directories)?;
+    restore::check_complete(&directories)?;
     let directories = directories.prepare()?;
     if directories.are_new() {
         config.check_new_region()?;
@@ -402,7 +268,7 @@ async fn start(
     if is_new {
         tracing::info!(directories = ?plan.config.dev.directories, "created a new, empty store");
     }
-    plan.config.s3.region = roles.machine.replicas.region(&plan.config);
+    plan.config.s3.region = roles.supervisor.replicas.region(&plan.config);
     let opening = async {
         let checks = plan.checks.clone();
         let (services, admin) = roles
@@ -447,25 +313,10 @@ async fn start(
     }
 }
 
-/// Creates the readiness probe. The process is ready when `replicas` has been set, the S3 API is not shutting
-/// down, and the metadata groups have leaders.
-fn readiness_probe(replicas: Arc<OnceLock<watch::Receiver<Replicas>>>, s3_tasks: Tasks) -> Probe {
-    Arc::new(move || {
-        if s3_tasks.is_stopping() {
-            return Readiness::NotReady("stopping");
-        }
-        match replicas.get() {
-            None => Readiness::NotReady("starting"),
-            Some(replicas) if replicas.borrow().is_ready() => Readiness::Ready,
-            Some(_) => Readiness::NotReady("no-metadata-leader"),
-        }
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use cairn_config::{Aliases, Environment, RootKeys};
+    use cairn_config::RootKeys;
 
     async fn start_and_stop(config: &Config, directories: Directories) {
         let context = ProcessContext {
@@ -475,7 +326,9 @@ mod tests {
         };
         let environment = Environment::default();
         let root = RootKeys::of_dev(config, &environment, &Aliases::default()).unwrap();
-        let secrets = cairn_process::keys::master_key::Secrets::configured(root, config, &environment).unwrap();
+        let secrets =
+            cairn_process::keys::master_key::Secrets::configured(root, config, &environment)
+                .unwrap();
         let roles = Box::pin(Roles::start(config, directories, &secrets, &context)).await;
         roles.unwrap().stop().await;
         shutdown::stop(&context.tasks).await;

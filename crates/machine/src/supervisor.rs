@@ -10,11 +10,11 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cairn_process::keys::master_key::Secrets;
 use anyhow::{Context, Result, ensure};
 use cairn_admin::Medium;
 use cairn_admin::status::{DirectoryStatus, ServerStatus};
 use cairn_client::{MetaClient, TopologyCache};
+use cairn_process::keys::master_key::Secrets;
 use cairn_runtime::threads;
 use cairn_storage::Storage;
 use cairn_types::id::{DiskId, NodeId};
@@ -33,7 +33,7 @@ const ATTEMPTS: u32 = 20;
 const PROBE_ROUNDS: u64 = 10;
 
 /// Directories of a server, with the roles that use them.
-pub(crate) struct Machine {
+pub(crate) struct Supervisor {
     pub(crate) directories: Directories,
     pub(crate) replicas: Replicas,
     pub(crate) storage: Storage,
@@ -59,7 +59,7 @@ pub(crate) struct Progress {
     drained_disks: BTreeSet<DiskId>,
 }
 
-impl Machine {
+impl Supervisor {
     /// Runs rounds until the server has to stop, and returns the reason. Cancel safe if the server then stops.
     pub(crate) async fn supervise(&mut self, secrets: &Secrets) -> anyhow::Error {
         loop {
@@ -346,7 +346,7 @@ impl Machine {
         let read = move |one: &Directory| {
             Some((
                 medium_of(&one.path, &published)?,
-                keys.tend_master_key_in(one, may_write),
+                one.tend_master_key(&keys, may_write),
             ))
         };
         let facts = self.directories.in_each(Directory::is_present, read).await;

@@ -6,7 +6,6 @@ mod faults;
 
 use std::sync::Arc;
 
-use cairn_process::provisioning::Provisioner;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -16,6 +15,7 @@ use cairn_admin::{Admin, ChangeError};
 use cairn_gateway::ControlHandler;
 use cairn_gateway::faults::{Faults, Rule};
 use cairn_policy::SecretKey;
+use cairn_process::provisioning::Provisioner;
 use cairn_runtime::{Tasks, text};
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
@@ -23,8 +23,7 @@ use serde_json::{Value, json};
 use subtle::ConstantTimeEq;
 use tokio::sync::oneshot;
 
-
-pub(crate) use faults::{faults_text, read_faults, rules_to_json};
+pub use faults::{faults_text, read_faults, rules_to_json};
 
 const DISABLED: &str = "the test controls are disabled, because they can delete all data: only `cairn dev` has \
                         them, with dev.test_controls set to on (CAIRN_DEV_TEST_CONTROLS=on)";

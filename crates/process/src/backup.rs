@@ -2,9 +2,8 @@
 
 mod bucket;
 mod directory;
-pub(crate) mod everything;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,11 +12,12 @@ use cairn_client::Blobs;
 use cairn_config::{BackupLocation, BackupSection, RemoteBucket};
 use cairn_crypto::KeyRing;
 use cairn_disk_backup::DiskStore;
-use cairn_meta::{BackupConfig, BackupStore};
-use cairn_runtime::Tasks;
+use cairn_meta::{BackupConfig, BackupStore, RestoreTarget};
+use cairn_runtime::{SystemClock, Tasks};
 
 use crate::clients::Clients;
 use crate::clients::remotes;
+use crate::services::root_user::root_id;
 
 use bucket::BucketStore;
 use directory::DirectoryStore;
@@ -26,15 +26,15 @@ use directory::DirectoryStore;
 const DISCARD_INTERVAL: Duration = Duration::from_hours(1);
 
 /// Backup of a process with metadata.
-pub(crate) struct Backup {
+pub struct Backup {
     /// `None` if there is no backup.
-    pub(crate) config: Option<BackupConfig>,
+    pub config: Option<BackupConfig>,
     disks: Arc<DiskStore>,
 }
 
 impl Backup {
     /// Selects the place. Without `elsewhere`, the disks are the default if `can_use_disks`, which needs a master key.
-    pub(crate) fn new(
+    pub fn new(
         section: &BackupSection,
         elsewhere: Option<Arc<dyn BackupStore>>,
         can_use_disks: bool,
@@ -56,7 +56,7 @@ impl Backup {
     }
 
     /// Gives the backup access to the disks. If it has another place or is off, a task in `tasks` frees them.
-    pub(crate) fn connect(&self, clients: &Clients, keys: Option<&KeyRing>, tasks: &Tasks) {
+    pub fn connect(&self, clients: &Clients, keys: Option<&KeyRing>, tasks: &Tasks) {
         let Some(keys) = keys else {
             return;
         };
@@ -83,7 +83,7 @@ impl Backup {
 
 /// Returns the place that `backup.url` names. Reads the files of keys and certificates, but does not access the
 /// place, which may be away. Blocks.
-pub(crate) fn configured_store(section: &BackupSection) -> Result<Option<Arc<dyn BackupStore>>> {
+pub fn configured_store(section: &BackupSection) -> Result<Option<Arc<dyn BackupStore>>> {
     Ok(match section.location()? {
         None => None,
         Some(BackupLocation::Directory(path)) => Some(directory_store(path)),
@@ -111,5 +111,16 @@ async fn discard_unused(disks: Arc<DiskStore>, blobs: Blobs) {
         {
             tracing::debug!(%error, "failed to remove the unused backup from the disks");
         }
+    }
+}
+
+/// Returns the node `name` at `address`, with its files in `dir`, as the target of a restore that begins now.
+pub fn new_target(dir: &Path, name: String, address: String) -> RestoreTarget {
+    RestoreTarget {
+        dir: dir.to_owned(),
+        name,
+        address,
+        root_user: |cluster| root_id(cluster).as_str().to_owned(),
+        now: SystemClock::shared().now(),
     }
 }

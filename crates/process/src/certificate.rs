@@ -1,6 +1,6 @@
 //! TLS certificate of the S3 API: loaded at startup, and reloaded when its files change.
 
-pub(crate) mod directory;
+pub mod directory;
 mod watch;
 
 use std::sync::Arc;
@@ -17,11 +17,11 @@ use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 
 use crate::context::ProcessContext;
-pub(crate) use watch::PemFiles;
+pub use watch::PemFiles;
 
 /// Loads the certificate for HTTPS listeners; `None` if none is configured. A task in `tasks` reloads the
 /// certificate when its files change.
-pub(crate) async fn load(
+pub async fn load(
     section: &S3Section,
     context: &ProcessContext,
     checks: &SelfChecks,
@@ -54,7 +54,7 @@ pub(crate) async fn load(
 }
 
 /// Describes the certificate in the file that `setting` names, for the status.
-pub(crate) fn reported(setting: &str, validity: Validity) -> ReportedCertificate {
+pub fn reported(setting: &str, validity: Validity) -> ReportedCertificate {
     ReportedCertificate {
         setting: setting.to_owned(),
         not_before: validity.not_before.as_secs(),

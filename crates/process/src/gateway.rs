@@ -1,5 +1,11 @@
 //! Start of the S3 gateway, of the web pages and of the consumers of feeds, for `cairn gateway` and `cairn dev`.
 
+mod minio;
+mod root_iam;
+mod root_s3;
+pub mod web_pages;
+pub mod websites;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -27,26 +33,26 @@ use cairn_runtime::Tasks;
 use cairn_s3::dialect::Dialect;
 use cairn_types::namespace::feed::ConsumerKind;
 
-use crate::context::ProcessContext;
+use self::root_iam::RootIam;
+use self::root_s3::RootS3;
+use self::web_pages::WebPages;
 use crate::clients::remotes::Remotes;
-use crate::gateway::root_iam::RootIam;
-use crate::gateway::root_s3::RootS3;
+use crate::context::ProcessContext;
 use crate::services::Services;
-use crate::gateway::web_pages::WebPages;
 
 /// Parts of a process on which its gateway builds.
-pub(crate) struct GatewayParts<'a> {
-    pub(crate) config: &'a Config,
-    pub(crate) context: &'a ProcessContext,
-    pub(crate) services: &'a Services,
-    pub(crate) engine: &'a Engine,
+pub struct GatewayParts<'a> {
+    pub config: &'a Config,
+    pub context: &'a ProcessContext,
+    pub services: &'a Services,
+    pub engine: &'a Engine,
     /// Admin API, which the gateway completes and then opens on `listener`.
-    pub(crate) admin: &'a Admin,
-    pub(crate) listener: &'a AdminListener,
-    pub(crate) remotes: &'a Remotes,
-    pub(crate) audit: &'a AuditLog,
+    pub admin: &'a Admin,
+    pub listener: &'a AdminListener,
+    pub remotes: &'a Remotes,
+    pub audit: &'a AuditLog,
     /// `None` if the pages are off.
-    pub(crate) pages: Option<&'a WebPages>,
+    pub pages: Option<&'a WebPages>,
 }
 
 impl GatewayParts<'_> {
@@ -55,7 +61,7 @@ impl GatewayParts<'_> {
     ///
     /// `tasks` must stop after the listeners and before the clients, because they store the last log lines and
     /// cursors at their stop.
-    pub(crate) fn start(
+    pub fn start(
         &self,
         s3_addresses: Vec<SocketAddr>,
         federation: Federation,
@@ -89,7 +95,7 @@ impl GatewayParts<'_> {
         let importer = Importer::new(engine.clone(), self.services.keys.clone(), tasks.clone());
         let gateway = Gateway::new(engine, services, gateway_config, clock, metrics.clone())
             .with_imports(importer.clone())
-            .with_minio(crate::gateway::minio::api(self, is_drop_in));
+            .with_minio(minio::api(self, is_drop_in));
         let gateway =
             Arc::new(gateway.with_logs(self.audit.clone(), config.access_log.for_gateway()));
         gateway.watch_limits(tasks);
@@ -216,7 +222,7 @@ fn gateway_config(
             s3_addresses,
             endpoints: config.active_storage.endpoints(),
         },
-        websites: crate::gateway::websites::for_gateway(config),
+        websites: websites::for_gateway(config),
         lifecycle_day: config.lifecycle.day(),
         console: config.console.pages.then(|| ConsoleOrigins {
             public: config
@@ -229,6 +235,6 @@ fn gateway_config(
 }
 
 /// Returns the proxies whose statements about their clients are accepted.
-pub(crate) fn trusted_proxies(s3: &S3Section) -> TrustedProxies {
+pub fn trusted_proxies(s3: &S3Section) -> TrustedProxies {
     TrustedProxies::new(s3.proxy_networks(), s3.proxy_protocol)
 }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-pub(crate) use cairn_census::history::Cause;
+pub use cairn_census::history::Cause;
 use cairn_census::history::{History, PlaceRecord};
 use cairn_client::WorkRecords;
 use cairn_config::{BackupLocation, Config, RemoteBucket};
@@ -42,7 +42,7 @@ const LEADER_INTERVAL: Duration = Duration::from_secs(1);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Begins a new history, and makes the store quiet. A repeated call begins yet another one, which is harmless.
-pub(crate) async fn begin(clients: &Clients, cause: Cause) -> Result<()> {
+pub async fn begin(clients: &Clients, cause: Cause) -> Result<()> {
     let meta = &clients.meta;
     let activation = async {
         while meta.apply_version().await? < QUIET_VERSION {
@@ -69,7 +69,7 @@ pub(crate) async fn begin(clients: &Clients, cause: Cause) -> Result<()> {
 }
 
 /// Records that the history which a restore of the metadata has begun is that of a restore of everything.
-pub(crate) async fn record_full_restore(clients: &Clients) -> Result<()> {
+pub async fn record_full_restore(clients: &Clients) -> Result<()> {
     let records = WorkRecords::new(clients.meta.clone());
     let history = History {
         cause: Some(Cause::Restored),
@@ -80,7 +80,7 @@ pub(crate) async fn record_full_restore(clients: &Clients) -> Result<()> {
 
 /// Shared places of a process with metadata. Clones share them.
 #[derive(Clone, Default)]
-pub(crate) struct Places {
+pub struct Places {
     backup: Option<Arc<Place>>,
     tiers: Vec<Arc<Place>>,
     state: Option<Arc<Place>>,
@@ -95,7 +95,7 @@ impl Places {
     }
 
     /// Like `of_server`, for a metadata node.
-    pub(crate) fn of_cluster(config: &Config) -> Result<Self> {
+    pub fn of_cluster(config: &Config) -> Result<Self> {
         Self::new(config, Kind::MetadataBackup)
     }
 
@@ -131,7 +131,7 @@ impl Places {
     }
 
     /// Returns the files at `backup.url`. They can be changed only after `keep`, and while the mark is the store's own.
-    pub(crate) fn backup(&self) -> Option<Arc<dyn BackupStore>> {
+    pub fn backup(&self) -> Option<Arc<dyn BackupStore>> {
         Some(Arc::<Place>::clone(self.backup.as_ref()?))
     }
 
@@ -155,20 +155,20 @@ impl Places {
     }
 
     /// Connects the places to the metadata. Repeated calls do nothing.
-    pub(crate) fn connect(&self, clients: &Clients) {
+    pub fn connect(&self, clients: &Clients) {
         for place in self.all() {
             place.connect(clients);
         }
     }
 
     /// Checks all places now, and reacts to what they show. Leaves those that fail or are slow to the regular check.
-    pub(crate) async fn check(&self) {
+    pub async fn check(&self) {
         let checks = join_all(self.all().map(|place| place.refusal(Access::Watch)));
         drop(tokio::time::timeout(CHECK_TIMEOUT, checks).await);
     }
 
     /// Connects the places to the metadata, and watches their marks while this process leads the root group.
-    pub(crate) fn keep(&self, clients: &Clients, is_responsible: &IsResponsible, tasks: &Tasks) {
+    pub fn keep(&self, clients: &Clients, is_responsible: &IsResponsible, tasks: &Tasks) {
         if clients.topology.current().controls().is_quiet {
             tracing::info!(
                 "the store is quiet: it expires nothing, and sends or deletes nothing elsewhere, until `cairn admin promote`"
@@ -197,7 +197,7 @@ impl Places {
 }
 
 /// Returns the name that distinguishes copies of a store: the host, and a server's first directory. Blocks.
-pub(crate) fn server_name(first: Option<&Path>) -> String {
+pub fn server_name(first: Option<&Path>) -> String {
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     match first {
         Some(first) => format!("{}:{}", host.trim(), first.display()),

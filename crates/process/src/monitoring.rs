@@ -1,5 +1,7 @@
 //! Metrics that describe a process, its audit log, and its background checks of the cluster.
 
+mod abandoned_uploads;
+
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
@@ -15,23 +17,22 @@ use cairn_runtime::{Metrics, Tasks};
 use cairn_types::namespace::APPLY_VERSION;
 use tokio::sync::watch;
 
-use crate::monitoring::abandoned_uploads;
 use crate::clients::Clients;
+use crate::clients::remotes::Remotes;
 use crate::context::ProcessContext;
 use crate::keys::master_key::Secrets;
-use crate::clients::remotes::Remotes;
 use crate::services::Services;
 
 /// Name and role of a process in metrics and in the status.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct MonitoredProcess<'a> {
-    pub(crate) name: &'a str,
+pub struct MonitoredProcess<'a> {
+    pub name: &'a str,
     role: &'static str,
     serves_s3: bool,
 }
 
 /// The process of a single server.
-pub(crate) const DEV: MonitoredProcess<'static> = MonitoredProcess {
+pub const DEV: MonitoredProcess<'static> = MonitoredProcess {
     name: "dev",
     role: "dev",
     serves_s3: true,
@@ -39,7 +40,7 @@ pub(crate) const DEV: MonitoredProcess<'static> = MonitoredProcess {
 
 impl<'a> MonitoredProcess<'a> {
     /// Describes a process with one role.
-    pub(crate) fn new(role: Role, config: &'a Config) -> Self {
+    pub fn new(role: Role, config: &'a Config) -> Self {
         let (role, serves_s3) = match role {
             Role::Gateway => ("gateway", true),
             Role::Meta => ("meta", false),
@@ -54,7 +55,7 @@ impl<'a> MonitoredProcess<'a> {
     }
 
     /// Creates the metrics of the process.
-    pub(crate) fn metrics(self) -> Metrics {
+    pub fn metrics(self) -> Metrics {
         let metrics = Metrics::new();
         let labels = [
             ("version", env!("CARGO_PKG_VERSION")),
@@ -66,7 +67,7 @@ impl<'a> MonitoredProcess<'a> {
     }
 
     /// Starts the audit log. Its tasks must stop after all listeners, and then write the last records. Blocks.
-    pub(crate) fn start_audit(
+    pub fn start_audit(
         self,
         config: &Config,
         remotes: &Remotes,
@@ -86,7 +87,7 @@ impl<'a> MonitoredProcess<'a> {
     }
 
     /// Returns a report with the name of the process, and with the settings that the status compares.
-    pub(crate) fn report(self, config: &Config) -> ProcessReport {
+    pub fn report(self, config: &Config) -> ProcessReport {
         ProcessReport {
             name: self.name.to_owned(),
             tiers: config.tiers.keys().cloned().collect(),
@@ -98,7 +99,7 @@ impl<'a> MonitoredProcess<'a> {
     }
 
     /// Creates the monitor, which checks the cluster. Its periodic checks begin with `start_monitor`.
-    pub(crate) fn monitor(
+    pub fn monitor(
         self,
         services: &Services,
         config: &Config,
@@ -132,7 +133,7 @@ impl<'a> MonitoredProcess<'a> {
     }
 
     /// Starts the periodic checks of the cluster. A process that serves S3 also exports metrics of buckets.
-    pub(crate) fn start_monitor(
+    pub fn start_monitor(
         self,
         monitor: Monitor,
         clients: &Clients,

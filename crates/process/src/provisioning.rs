@@ -16,7 +16,7 @@ use cairn_runtime::threads;
 use cairn_s3::dialect::Dialect;
 use tokio::sync::{Mutex, MutexGuard};
 
-pub(crate) use watch::WatchedFile;
+pub use watch::WatchedFile;
 
 /// Interval between attempts while the metadata nodes are unavailable.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
@@ -27,7 +27,7 @@ const ATTEMPTS_WHILE_RUNNING: u32 = 5;
 
 /// Applies the provisioning files and the default buckets of `cairn dev`. Clones share their state.
 #[derive(Clone)]
-pub(crate) struct Provisioner {
+pub struct Provisioner {
     sources: Arc<Sources>,
     /// Contents of the files when they were last valid. The lock is held during a whole start, reload or
     /// reset, so that their steps never interleave.
@@ -41,7 +41,7 @@ struct Sources {
 }
 
 /// Exclusive right to change the server's buckets. Reloads and resets wait until it is dropped.
-pub(crate) struct ProvisionerGuard<'a> {
+pub struct ProvisionerGuard<'a> {
     plan: MutexGuard<'a, Plan>,
 }
 
@@ -50,7 +50,7 @@ impl Provisioner {
     ///
     /// # Errors
     /// When a file cannot be read or is invalid.
-    pub(crate) fn read(
+    pub fn read(
         files: Vec<PathBuf>,
         default_buckets: Vec<DefaultBucket>,
         dialect: Dialect,
@@ -70,7 +70,7 @@ impl Provisioner {
     ///
     /// # Errors
     /// When an entry conflicts with the existing users or buckets.
-    pub(crate) async fn apply(&self, admin: &Admin) -> Result<()> {
+    pub async fn apply(&self, admin: &Admin) -> Result<()> {
         let plan = self.plan.lock().await;
         log_warnings(&plan);
         check(&plan, admin, u32::MAX).await?;
@@ -79,7 +79,7 @@ impl Provisioner {
 
     /// Reads the files again, applies them, and logs the outcome. If a file is invalid or conflicts with the
     /// existing users or buckets, nothing is changed, and later resets use the previous contents.
-    pub(crate) async fn reload(&self, admin: &Admin) {
+    pub async fn reload(&self, admin: &Admin) {
         let mut plan = self.plan.lock().await;
         let sources = Arc::clone(&self.sources);
         let checking = async {
@@ -109,7 +109,7 @@ impl Provisioner {
     }
 
     /// Waits until no reload or reset is running, and blocks further ones.
-    pub(crate) async fn lock(&self) -> ProvisionerGuard<'_> {
+    pub async fn lock(&self) -> ProvisionerGuard<'_> {
         ProvisionerGuard {
             plan: self.plan.lock().await,
         }
@@ -119,7 +119,7 @@ impl Provisioner {
 impl ProvisionerGuard<'_> {
     /// Deletes all buckets with their contents, all quotas and all IAM entities, and then applies the files again without
     /// reading them anew. Returns the number of deleted buckets.
-    pub(crate) async fn reset(&self, admin: &Admin) -> Result<usize> {
+    pub async fn reset(&self, admin: &Admin) -> Result<usize> {
         let purged = retry(ATTEMPTS_WHILE_RUNNING, || admin.buckets.purge_all()).await;
         let count = purged.context("cannot delete all buckets")?;
         let cleared = retry(ATTEMPTS_WHILE_RUNNING, || admin.clear_quotas()).await;

@@ -1,5 +1,8 @@
 //! Services of a process that its gateway and its admin API share.
 
+mod explain;
+pub mod root_user;
+
 use std::sync::Arc;
 
 use cairn_admin::buckets::{BucketAdmin, BucketOptions};
@@ -18,26 +21,26 @@ use cairn_runtime::Tasks;
 use cairn_s3::dialect::Dialect;
 use cairn_types::id::ClusterId;
 
+use self::explain::{explainer, grants};
+use self::root_user::key_pair;
+use self::root_user::{root_check, root_credential, root_id};
 use crate::clients::Clients;
-use crate::services::root_user::key_pair;
-use crate::services::explain::{explainer, grants};
-use crate::services::root_user::{root_check, root_credential, root_id};
-use crate::keys::master_key::Secrets;
 use crate::clients::remotes::Remotes;
+use crate::keys::master_key::Secrets;
 
 /// Clients of the other roles, and the identities and keys of the cluster.
-pub(crate) struct Services {
-    pub(crate) clients: Clients,
-    pub(crate) identities: IdentityService,
-    pub(crate) keys: Keys,
+pub struct Services {
+    pub clients: Clients,
+    pub identities: IdentityService,
+    pub keys: Keys,
     /// `None` if the process has no master key.
-    pub(crate) master_keys: Option<MasterKeys>,
+    pub master_keys: Option<MasterKeys>,
     master_key_saver: Option<MasterKeySaver>,
 }
 
 impl Services {
     /// Creates the services, without any request. `federation` is `None` in a process that serves no sessions.
-    pub(crate) fn new(
+    pub fn new(
         clients: &Clients,
         config: &Config,
         secrets: &Secrets,
@@ -95,14 +98,14 @@ impl Services {
     }
 
     /// Starts the task that renews Vault's token, if there is one.
-    pub(crate) fn keep_vault_token(&self, monitor: &Monitor, tasks: &Tasks) {
+    pub fn keep_vault_token(&self, monitor: &Monitor, tasks: &Tasks) {
         if let Some(renewing) = monitor.keep_vault_token(&self.keys) {
             tasks.spawn_essential("renew the token for Vault", renewing);
         }
     }
 
     /// Creates the admin API, without the commands that need a gateway.
-    pub(crate) fn admin(&self, config: &Config, monitor: Monitor) -> Admin {
+    pub fn admin(&self, config: &Config, monitor: Monitor) -> Admin {
         let Self {
             clients,
             identities,

@@ -27,7 +27,7 @@ const STRAGGLER_GRACE: Duration = Duration::from_secs(20);
 impl Clients {
     /// Starts the workers for the groups that this process is responsible for. With the result, a backup pauses the
     /// removal of blobs.
-    pub(crate) fn start_workers(
+    pub fn start_workers(
         &self,
         config: &Config,
         recoder: Recoder,
@@ -128,12 +128,12 @@ impl Clients {
     }
 
     /// Creates a re-encoder that does all work in this process.
-    pub(crate) fn recoder(&self, engine: Engine) -> Recoder {
+    pub fn recoder(&self, engine: Engine) -> Recoder {
         Recoder::new(engine, self.topology.clone(), self.context.metrics.clone())
     }
 
     /// Creates a small engine for these workers in a process that has no gateway.
-    pub(crate) fn conversion_engine(&self, config: &Config, tasks: &Tasks) -> Result<Engine> {
+    pub fn conversion_engine(&self, config: &Config, tasks: &Tasks) -> Result<Engine> {
         let parts = Dependencies {
             // The published metrics of an engine describe the requests of clients.
             metrics: Metrics::new(),

@@ -1,44 +1,13 @@
-//! The roles of a Cairn process, and their composition.
+//! The command `cairn`: the dispatch of its commands, and the three roles of a cluster with their composition.
+//!
+//! A single server (`cairn serve`, `cairn dev`) is in `cairn-machine`. The parts that both a single server and a
+//! role start are in `cairn-process`. Arguments and the operator's commands are in `cairn-cli`.
 //!
 //! This is a library, because Cargo compiles a library at the same time as its dependencies, but a binary only
 //! after them.
 
-mod abandoned_uploads;
-mod backup;
-mod certificate;
-mod clients;
-mod composition;
-mod dev;
-mod directories;
-mod encryption;
-mod explain;
-mod gateway;
-mod history;
-mod identity;
-mod machine;
-mod master_key;
-mod meta_resources;
-mod minio;
-mod monitoring;
-mod objects;
-mod open_files;
-mod polling;
-mod private_files;
-mod processor;
-mod provisioning;
-mod remotes;
-mod replicas;
 mod restore;
 mod roles;
-mod root_iam;
-mod root_s3;
-mod salvage;
-mod services;
-mod signals;
-mod testing;
-mod web_pages;
-mod websites;
-mod workers;
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -49,17 +18,20 @@ use cairn_cli::arguments::{Arguments, Command};
 use cairn_cli::manual;
 use cairn_cli::operator::{self, ServerCommands};
 use cairn_config::Role;
+use cairn_machine::{salvage, start, test_controls};
+use cairn_process::system::umask;
 
 pub use roles::RoleSetup;
-pub use signals::StopSignals;
 
 const SERVER_COMMANDS: ServerCommands = ServerCommands {
     restore_metadata: restore::run,
     read_faults: |file| {
-        let rules = testing::read_faults(file)?;
-        Ok(testing::rules_to_json(rules.iter().map(|rule| (rule, 0))))
+        let rules = test_controls::read_faults(file)?;
+        Ok(test_controls::rules_to_json(
+            rules.iter().map(|rule| (rule, 0)),
+        ))
     },
-    faults_text: testing::faults_text,
+    faults_text: test_controls::faults_text,
 };
 
 /// Runs the command that the arguments of this process name. Only a release has a `commit`, for `--version`.
@@ -75,16 +47,16 @@ pub fn run(commit: Option<&str>) -> ExitCode {
             | Command::Salvage(_)
             | Command::Restore(_)
     ) {
-        private_files::restrict_umask();
+        umask::restrict_umask();
     }
     let done = match &arguments.command {
-        Command::Dev(dev) => exit(dev::run(dev)),
-        Command::Serve(serve) => exit(dev::serve(serve)),
+        Command::Dev(dev) => exit(start::dev(dev)),
+        Command::Serve(serve) => exit(start::serve(serve)),
         Command::Gateway(role) => exit(roles::run(Role::Gateway, role.config.as_deref())),
         Command::Meta(role) => exit(roles::run(Role::Meta, role.config.as_deref())),
         Command::Storage(role) => exit(roles::run(Role::Storage, role.config.as_deref())),
         Command::Salvage(salvage) => exit(salvage::run(salvage)),
-        Command::Restore(arguments) => exit(restore::everything::run(arguments)),
+        Command::Restore(arguments) => exit(cairn_machine::restore::run(arguments)),
         Command::Healthcheck(console) => operator::healthcheck(console),
         Command::Admin(admin) => operator::admin(admin, &SERVER_COMMANDS),
         Command::Completions { shell } => manual::print_completions(*shell),

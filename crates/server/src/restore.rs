@@ -2,22 +2,18 @@
 
 mod copies;
 mod disks;
-pub(crate) mod everything;
 mod histories;
-mod points;
 mod report;
 
 use std::path::Path;
 
-use cairn_process::backup;
-use cairn_process::services::root_user;
 use anyhow::{Context, Result, ensure};
 use cairn_admin::units::Time;
 use cairn_cli::arguments::{RestoreArguments, TargetArguments};
 use cairn_cli::operator::{block_on, print};
 use cairn_config::{Config, Environment, Member, Role};
-use cairn_meta::{Restore, RestoreTarget};
-use cairn_runtime::SystemClock;
+use cairn_meta::Restore;
+use cairn_process::backup::{self, new_target};
 
 use crate::roles::check_nobody_runs;
 use disks::StoppedServer;
@@ -130,16 +126,6 @@ async fn prepare_node(
     }
     check_nobody_runs(config, members).await?;
     Ok((restore, restored))
-}
-
-pub(crate) fn new_target(dir: &Path, name: String, address: String) -> RestoreTarget {
-    RestoreTarget {
-        dir: dir.to_owned(),
-        name,
-        address,
-        root_user: |cluster| identity::root_id(cluster).as_str().to_owned(),
-        now: SystemClock::shared().now(),
-    }
 }
 
 fn unchanged(dir: &Path) -> String {

@@ -20,16 +20,6 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use cairn_process::system::sockets;
-use cairn_process::clients::Clients;
-use cairn_process::system::shutdown::{self, EXIT_TIMEOUT};
-use cairn_process::context::ProcessContext;
-use cairn_process::keys::master_key::Secrets;
-use cairn_process::monitoring::MonitoredProcess;
-use cairn_process::clients::remotes::Remotes;
-use cairn_process::services::Services;
-use cairn_process::system::signals::{Signals, StopSignals};
-use cairn_process::gateway::web_pages::WebPages;
 use anyhow::{Context, Result};
 use cairn_admin::listener::{AdminListener, Probe};
 use cairn_admin::status::Readiness;
@@ -39,6 +29,17 @@ use cairn_client::reports::WriteHealth;
 use cairn_client::{MetaClient, Peers, TopologyCache};
 use cairn_config::{Config, Environment, Role, RootKeys};
 use cairn_federation::Federation;
+use cairn_process::clients::Clients;
+use cairn_process::clients::remotes::Remotes;
+use cairn_process::context::ProcessContext;
+use cairn_process::gateway::web_pages::WebPages;
+use cairn_process::keys::master_key::Secrets;
+use cairn_process::monitoring::MonitoredProcess;
+use cairn_process::nodes::registration::load_topology;
+use cairn_process::services::Services;
+use cairn_process::system::shutdown::{self, EXIT_TIMEOUT};
+use cairn_process::system::signals::{Signals, StopSignals};
+use cairn_process::system::sockets;
 use cairn_request_log::AuditLog;
 use cairn_rpc::identity::CallerIdentity;
 use cairn_rpc::socket::Dialer;
@@ -48,13 +49,10 @@ use cairn_types::id::{ClusterId, NodeId};
 use futures::future::LocalBoxFuture;
 use tokio::sync::watch;
 
-
 use discovery::DiscoveredCluster;
 use members::{KnownMembers, MemberFiles, MemberKeeper};
-pub(crate) use registration::wait_for_class_support;
 pub(crate) use restore::{check_nobody_runs, offered_disks};
 use stopping::Stop;
-pub(crate) use storage::RegisteredStorage;
 use transport::Transport;
 
 /// Role that is ready to start. A simulation starts many in one process, each with its own clock and disks.
@@ -255,7 +253,7 @@ impl Process {
         dialer: &Dialer,
         tasks: &Tasks,
     ) -> Clients {
-        let topology = registration::topology(&meta).await;
+        let topology = load_topology(&meta).await;
         let peers = Peers::new(caller, dialer.clone(), []);
         Clients::new(meta, topology, peers, &self.context, tasks)
     }

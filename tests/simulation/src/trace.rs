@@ -39,7 +39,7 @@ pub(crate) fn hash() -> u64 {
 fn is_hashed(source: &Metadata<'_>) -> bool {
     // The log of the selected kernels describes the real processor.
     source.target().starts_with("cairn")
-        && source.target() != "cairn::processor"
+        && source.target() != "cairn_process::system::processor"
         && *source.level() <= Level::INFO
 }
 

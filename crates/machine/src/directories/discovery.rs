@@ -6,15 +6,16 @@ use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 
 use anyhow::{Result, ensure};
 use cairn_config::Config;
+use cairn_process::system::paths::canonical;
 use cairn_types::id::{ClusterId, NodeId};
 use rustix::fs::Access;
 use rustix::io::Errno;
 
+use super::has_entries;
 use super::histories::{Fork, Histories};
 use super::origin::{self, Inode};
 use super::records::FILE_TIMEOUT;
 use super::roster::{Directory, Presence, Roster};
-use super::{canonical, has_entries};
 
 /// Contents of a directory before the server opens it.
 pub(super) struct Contents {

@@ -22,7 +22,7 @@ struct Pattern<'a> {
 ///
 /// # Errors
 /// When a range is descending or too large, or a path is a URL in drop-in mode.
-pub(crate) fn expand_all(paths: &[PathBuf], is_drop_in: bool) -> Result<Vec<PathBuf>> {
+pub fn expand_all(paths: &[PathBuf], is_drop_in: bool) -> Result<Vec<PathBuf>> {
     let mut directories = Vec::new();
     for path in paths {
         match path.to_str() {

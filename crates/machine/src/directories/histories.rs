@@ -9,13 +9,14 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, bail, ensure};
 use cairn_admin::units::Time;
+use cairn_process::system::paths::canonical;
 use cairn_runtime::Mutex;
 use cairn_storage::config::Admission;
 
+use super::DISK;
 use super::discovery::Contents;
 use super::origin::is_late_copy;
 use super::roster::{self, Roster};
-use super::{DISK, canonical};
 use crate::replicas::move_aside;
 
 /// Relation of a directory's roster to the one that a server goes on with.
@@ -273,7 +274,7 @@ impl Admission for SharedRoster {
 }
 
 /// Fails if the directories of a stopped server hold several histories. Blocks.
-pub(crate) fn check_one_history(paths: &[PathBuf]) -> Result<()> {
+pub fn check_one_history(paths: &[PathBuf]) -> Result<()> {
     let found: Vec<_> = paths.iter().map(|path| Contents::at(path, false)).collect();
     let histories = Histories::among(&found, None);
     if let [first, second, ..] = histories.sides.as_slice() {

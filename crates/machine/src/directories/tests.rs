@@ -1,5 +1,7 @@
 use super::*;
 
+use cairn_process::system::paths::canonical;
+
 fn fill(path: &Path) {
     fs::create_dir_all(path).unwrap();
     fs::write(path.join("something"), "").unwrap();

@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_process::context::ProcessContext;
-use cairn_process::nodes::meta_resources;
 use anyhow::{Context, Result};
 use cairn_config::Config;
 use cairn_meta::{BackupConfig, Dial, Frontiers, Meta, MetaConfig, OpenError, Resources};
+use cairn_process::context::ProcessContext;
+use cairn_process::nodes::settings::meta_resources;
 use cairn_rpc::in_process::{InProcess, Services, in_process};
+use cairn_runtime::process;
 use cairn_runtime::{RwLock, Tasks};
 use cairn_types::id::NodeId;
 
@@ -47,7 +48,7 @@ impl Opener {
             frontiers: Frontiers::default(),
             context: context.clone(),
             backup,
-            resources: meta_resources::of_single_server(config),
+            resources: shared_resources(config),
             connectors: Connectors::default(),
             tasks: tasks.clone(),
         }
@@ -156,7 +157,7 @@ fn dial(connectors: &Connectors) -> Dial {
     clippy::disallowed_methods,
     reason = "followed by a sync of the directory"
 )]
-pub(crate) fn move_aside(dir: &Path) -> std::io::Result<PathBuf> {
+pub fn move_aside(dir: &Path) -> std::io::Result<PathBuf> {
     let parent = dir.parent().unwrap_or(dir);
     let aside = (1..1000)
         .map(|number| parent.join(format!("meta.damaged-{number}")))
@@ -167,4 +168,16 @@ pub(crate) fn move_aside(dir: &Path) -> std::io::Result<PathBuf> {
     std::fs::rename(dir, &aside)?;
     std::fs::File::open(parent)?.sync_all()?;
     Ok(aside)
+}
+
+/// Returns the limits of memory, threads and files that all replicas share.
+fn shared_resources(config: &Config) -> Resources {
+    let default_bytes = if config.dev.in_memory {
+        // A larger cache would only hold a second copy of the data.
+        48 * 1024 * 1024
+    } else {
+        process::memory_bytes() / 8
+    };
+    // The server can get more replicas while it runs.
+    meta_resources(config, default_bytes, replica_count(usize::MAX))
 }

@@ -42,7 +42,7 @@ pub(super) async fn warn(plan: &Plan, roles: &Roles, is_new: bool) -> Result<()>
         other,
         "this store is new and empty, but another one is known: check the directories"
     );
-    let status = roles.machine.status.clone();
+    let status = roles.supervisor.status.clone();
     status.send_modify(|status| status.other_store = Some(other));
     roles
         .consumer_tasks

@@ -3,8 +3,8 @@
 use std::io::Write;
 use std::path::Path;
 
-use cairn_process::system::signals::Signals;
 use anyhow::{Result, anyhow, ensure};
+use cairn_process::system::signals::Signals;
 use serde_json::to_value;
 
 use super::Plan;
@@ -32,10 +32,10 @@ pub(super) fn prepare(directories: &mut Directories, target: &Path) -> Result<()
 pub(super) async fn finish(plan: &Plan, mut roles: Roles, signals: &mut Signals) -> Result<()> {
     let moved = tokio::select! {
         _ = signals.stop_requested() => Err(anyhow!("the hand-over was interrupted: run the command again")),
-        moved = Box::pin(roles.machine.gather_metadata(&plan.secrets)) => moved,
+        moved = Box::pin(roles.supervisor.gather_metadata(&plan.secrets)) => moved,
     };
     let disks: Vec<_> = roles
-        .machine
+        .supervisor
         .directories
         .data()
         .map(Directory::disk_path)

@@ -1,145 +1,123 @@
-//! `cairn serve` and `cairn dev`: a complete cluster in one process.
-
-mod banner;
-pub(crate) mod ellipsis;
-mod empty_store;
-mod hand_over;
-mod init_directory;
-mod ports;
-mod reaper;
-mod serve;
-mod setup;
-mod small_machine;
+//! Reads and checks the inputs of a server: its settings, its keys and its files for provisioning.
 
 use std::path::{Path, PathBuf};
 
-use cairn_process::clients;
-use cairn_process::system::shutdown::EXIT_TIMEOUT;
-use cairn_process::system::paths::canonical;
-use cairn_process::keys::master_key::Secrets;
-use cairn_process::clients::remotes::Remotes;
-use anyhow::{Context, Result};
+use anyhow::Result;
 use cairn_admin::SelfChecks;
-use cairn_cli::arguments::{DevArguments, ServerArguments};
-use cairn_cli::configure;
+use cairn_cli::arguments::ServerArguments;
 use cairn_config::{Aliases, Config, Environment, RootKeys};
+use cairn_process::clients;
+use cairn_process::clients::remotes::Remotes;
+use cairn_process::keys::master_key::Secrets;
+use cairn_process::system::paths::canonical;
+use cairn_process::system::{polling, processor};
 use cairn_storage::memory::{Memory, MemoryDirectory};
 use rustix::fs::Access;
 
-
-use setup::Setup;
+use super::setup::Setup;
+use super::small_machine;
+use crate::directories::ellipsis;
 
 /// Checked inputs of a server. They are all read before the server opens a port or a data directory.
-struct Plan {
-    config: Config,
-    secrets: Secrets,
-    remotes: Remotes,
-    setup: Setup,
-    checks: SelfChecks,
+pub(super) struct Plan {
+    pub(super) config: Config,
+    pub(super) secrets: Secrets,
+    pub(super) remotes: Remotes,
+    pub(super) setup: Setup,
+    pub(super) checks: SelfChecks,
     /// Memory that holds the object data, if the server runs with `--in-memory`.
-    memory: Option<Memory>,
+    pub(super) memory: Option<Memory>,
     /// Whether the banner needs the line that callers of `RustFS` wait for.
-    expects_rustfs: bool,
+    pub(super) expects_rustfs: bool,
     /// Name of a cluster key that is created if it is missing.
-    kms_key: Option<String>,
-    accepts_outdated: bool,
+    pub(super) kms_key: Option<String>,
+    pub(super) accepts_outdated: bool,
     /// Directory of `--accept-outdated=DIR`.
-    kept_history: Option<PathBuf>,
+    pub(super) kept_history: Option<PathBuf>,
     /// Directory of `--hand-over`.
-    hand_over: Option<PathBuf>,
+    pub(super) hand_over: Option<PathBuf>,
 }
 
-/// Runs `cairn serve` until SIGTERM or SIGINT.
-pub(crate) fn serve(arguments: &ServerArguments) -> Result<()> {
-    let environment = Environment::of_process()?;
-    let config = configure::load_for_real_data(arguments, &environment)?;
-    run_with(config, arguments, &environment, &Aliases::default())
+impl Plan {
+    /// Completes and checks `config`, reads the keys, and starts the log. Blocks.
+    ///
+    /// With `--in-memory`, also returns the directory of the server's files, which is removed when it is dropped.
+    pub(super) fn read(
+        mut config: Config,
+        arguments: &ServerArguments,
+        environment: &Environment,
+        aliases: &Aliases,
+    ) -> Result<(Self, Option<MemoryDirectory>)> {
+        let unused = config.check_one_server()?;
+        anyhow::ensure!(
+            config.backup.url.is_empty() || (config.backup.on_disks && !config.dev.in_memory),
+            "backup.url needs the backup of the metadata on the disks: remove backup.on_disks and dev.in_memory"
+        );
+        let hand_over = arguments.hand_over.as_deref().map(canonical);
+        expand_directories(&mut config, hand_over.as_deref())?;
+        if let Some(name) = &arguments.node_name {
+            config.node.name.clone_from(name);
+        }
+        check_disk_classes(&config)?;
+        let root = if config.is_for_real_data {
+            RootKeys::of_serve(&config, environment)?
+        } else {
+            RootKeys::of_dev(&config, environment, aliases)?
+        };
+        let secrets = Secrets::configured(root, &config, environment)?;
+        let setup = Setup::read(&config)?;
+        config.start_logging(environment)?;
+        polling::configure(environment)?;
+        for mistake in unused {
+            tracing::warn!(%mistake, "ignored a setting");
+        }
+        if config.is_for_real_data {
+            Aliases::log_unread();
+        } else {
+            aliases.log_ignored(config.is_drop_in);
+        }
+        aliases.add_webhooks(&mut config);
+        let kms_key = aliases.add_kms_key(&mut config);
+        secrets.root.log_warnings();
+        let remotes = Remotes::all(&config)?;
+        processor::log_build_and_kernels();
+        let memory_directory = config
+            .dev
+            .in_memory
+            .then(MemoryDirectory::create)
+            .transpose()?;
+        let memory = memory_directory
+            .as_ref()
+            .map(|directory| use_memory(&mut config, directory.path()));
+        if memory.is_none() {
+            small_machine::adapt(&mut config);
+        }
+        select_spool_directory(&mut config);
+        let plan = Self {
+            config,
+            secrets,
+            remotes,
+            setup,
+            checks: SelfChecks::default(),
+            memory,
+            expects_rustfs: aliases.expects_rustfs,
+            kms_key,
+            accepts_outdated: arguments.accept_outdated.is_some(),
+            kept_history: arguments.accept_outdated.iter().flatten().last().cloned(),
+            hand_over,
+        };
+        Ok((plan, memory_directory))
+    }
 }
 
-/// Runs `cairn dev` until SIGTERM or SIGINT.
-pub(crate) fn run(arguments: &DevArguments) -> Result<()> {
-    let environment = Environment::of_process()?;
-    let aliases = Aliases::of_process(arguments.foreign.as_ref())?;
-    let config = configure::load(arguments, &environment, &aliases)?;
-    run_with(config, &arguments.server, &environment, &aliases)
-}
-
-fn run_with(
-    mut config: Config,
-    arguments: &ServerArguments,
-    environment: &Environment,
-    aliases: &Aliases,
-) -> Result<()> {
-    let unused = config.check_one_server()?;
-    anyhow::ensure!(
-        config.backup.url.is_empty() || (config.backup.on_disks && !config.dev.in_memory),
-        "backup.url needs the backup of the metadata on the disks: remove backup.on_disks and dev.in_memory"
-    );
+/// Expands the ranges in the directories, and makes `hand_over` the last directory for metadata. Blocks.
+fn expand_directories(config: &mut Config, hand_over: Option<&Path>) -> Result<()> {
     config.dev.directories = ellipsis::expand_all(&config.dev.directories, config.is_drop_in)?;
     config.serve.meta_directories = ellipsis::expand_all(&config.serve.meta_directories, false)?;
-    if let Some(name) = &arguments.node_name {
-        config.node.name.clone_from(name);
-    }
-    let hand_over = arguments.hand_over.as_deref().map(canonical);
     let meta_directories = &mut config.serve.meta_directories;
-    meta_directories.retain(|path| {
-        hand_over
-            .as_ref()
-            .is_none_or(|only| canonical(path) != *only)
-    });
-    meta_directories.extend(hand_over.clone());
-    check_disk_classes(&config)?;
-    let root = if config.is_for_real_data {
-        RootKeys::of_serve(&config, environment)?
-    } else {
-        RootKeys::of_dev(&config, environment, aliases)?
-    };
-    let secrets = Secrets::configured(root, &config, environment)?;
-    let setup = Setup::read(&config)?;
-    config.start_logging(environment)?;
-    cairn_process::system::polling::configure(environment)?;
-    for mistake in unused {
-        tracing::warn!(%mistake, "ignored a setting");
-    }
-    if config.is_for_real_data {
-        Aliases::log_unread();
-    } else {
-        aliases.log_ignored(config.is_drop_in);
-    }
-    aliases.add_webhooks(&mut config);
-    let kms_key = aliases.add_kms_key(&mut config);
-    secrets.root.log_warnings();
-    let remotes = Remotes::all(&config)?;
-    cairn_process::system::processor::log_build_and_kernels();
-    // Dropping this value removes the directory, so it must outlive the runtime.
-    let memory_directory = config
-        .dev
-        .in_memory
-        .then(MemoryDirectory::create)
-        .transpose()?;
-    let memory = memory_directory
-        .as_ref()
-        .map(|directory| use_memory(&mut config, directory.path()));
-    if memory.is_none() {
-        small_machine::adapt(&mut config);
-    }
-    select_spool_directory(&mut config);
-    let runtime = config.node.runtime().context("start the runtime")?;
-    let served = runtime.block_on(serve::run(Plan {
-        config,
-        secrets,
-        remotes,
-        setup,
-        checks: SelfChecks::default(),
-        memory,
-        expects_rustfs: aliases.expects_rustfs,
-        kms_key,
-        accepts_outdated: arguments.accept_outdated.is_some(),
-        kept_history: arguments.accept_outdated.iter().flatten().last().cloned(),
-        hand_over,
-    }));
-    runtime.shutdown_timeout(EXIT_TIMEOUT);
-    served
+    meta_directories.retain(|path| hand_over.is_none_or(|only| canonical(path) != only));
+    meta_directories.extend(hand_over.map(Path::to_owned));
+    Ok(())
 }
 
 /// Checks that the classes of disks leave a directory for the write pool.

@@ -7,10 +7,10 @@
 use std::io;
 use std::net::SocketAddr;
 
-use cairn_process::system::sockets::cannot_listen;
 use anyhow::Result;
 use cairn_config::Config;
 use cairn_gateway::listen::ListenerKind;
+use cairn_process::system::sockets::cannot_listen;
 use cairn_runtime::net::TcpListener;
 use tokio::net::TcpSocket;
 

@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use cairn_process::provisioning::Provisioner;
 use anyhow::Result;
 use cairn_config::provisioning::DefaultBucket;
 use cairn_config::{Config, values};
 use cairn_gateway::faults::Rule;
 use cairn_gateway::is_reserved_bucket_name;
+use cairn_process::provisioning::Provisioner;
 
 use super::init_directory::{InitDirectory, localstack_scripts};
 use crate::directories::foreign_empty_directories;

@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-use cairn_process::nodes::disks::RegisteredStorage;
 use anyhow::{Context, Result};
 use cairn_admin::status::ServerStatus;
 use cairn_census::planning::{ensure_pool, extend_pool};
 use cairn_erasure::placement::default_profile;
+use cairn_process::nodes::disks::RegisteredStorage;
 use cairn_types::cluster::Profile;
 use cairn_types::id::DiskId;
 use tokio::sync::watch;
-
 
 /// Pause between two rounds.
 const ROUND_INTERVAL: Duration = Duration::from_millis(500);

@@ -46,18 +46,18 @@ const PARAMETERS: [&str; 3] = ["code", "duration", "after"];
 ///
 /// # Errors
 /// When the file cannot be read or is invalid.
-pub(crate) fn read_faults(path: &Path) -> Result<Vec<Rule>> {
+pub fn read_faults(path: &Path) -> Result<Vec<Rule>> {
     document::read_file("fault file", path, |text| parse(text, Some(path)))
 }
 
 /// Returns rules in the format of `/_cairn/faults`. Each rule comes with the number of its hits.
-pub(crate) fn rules_to_json<'a>(rules: impl Iterator<Item = (&'a Rule, u64)>) -> Value {
+pub fn rules_to_json<'a>(rules: impl Iterator<Item = (&'a Rule, u64)>) -> Value {
     let rules: Vec<Value> = rules.map(|(rule, hits)| rule_to_json(rule, hits)).collect();
     json!({ "faults": rules })
 }
 
 /// Formats a response of `/_cairn/faults` for humans, with one line for each rule.
-pub(crate) fn faults_text(response: &Value) -> String {
+pub fn faults_text(response: &Value) -> String {
     let rules = response.get("faults").and_then(Value::as_array);
     let line = |(index, rule): (usize, &Value)| {
         let pairs = SCHEMA.keys.iter().filter_map(|key| {

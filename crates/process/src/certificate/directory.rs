@@ -49,7 +49,7 @@ struct LoadedCertificate {
 }
 
 /// Loads the certificates. A task in `tasks` follows the changes of the directory, and passes them to `checks`.
-pub(crate) async fn load(directory: &Path, checks: &SelfChecks, tasks: &Tasks) -> Result<Arc<Tls>> {
+pub async fn load(directory: &Path, checks: &SelfChecks, tasks: &Tasks) -> Result<Arc<Tls>> {
     let directory = directory.to_owned();
     let mut folders = BTreeMap::new();
     let tls = Arc::new(Tls::by_host_name(Vec::new()));

@@ -15,7 +15,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const CHECKS_BEFORE_WARNING: u32 = 4;
 
 /// Files that belong together, such as a certificate and its key.
-pub(crate) struct PemFiles<const N: usize> {
+pub struct PemFiles<const N: usize> {
     paths: [PathBuf; N],
     /// Bytes of the files in use, before decoding.
     loaded: [Vec<u8>; N],
@@ -25,7 +25,7 @@ pub(crate) struct PemFiles<const N: usize> {
 
 impl<const N: usize> PemFiles<N> {
     /// Reads the files.
-    pub(crate) async fn read(paths: [PathBuf; N]) -> Result<Self> {
+    pub async fn read(paths: [PathBuf; N]) -> Result<Self> {
         let loaded = read_bytes(&paths).await?;
         let contents = loaded.clone().map(decode);
         Ok(Self {
@@ -36,7 +36,7 @@ impl<const N: usize> PemFiles<N> {
     }
 
     /// Returns the contents, in the order of the paths.
-    pub(crate) const fn contents(&self) -> &[Vec<u8>; N] {
+    pub const fn contents(&self) -> &[Vec<u8>; N] {
         &self.contents
     }
 
@@ -46,7 +46,7 @@ impl<const N: usize> PemFiles<N> {
     /// valid by itself. So contents are loaded only after two checks have read the same. If `load` fails, it
     /// is tried again at each check, because a certificate may become valid with time; one warning is logged,
     /// and `results` has an obstacle to a restart until the files are usable again.
-    pub(crate) fn watch(
+    pub fn watch(
         mut self,
         settings: &'static str,
         results: &SelfChecks,

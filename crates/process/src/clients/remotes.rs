@@ -24,18 +24,18 @@ const SECRET_FILE_LEN_MAX: u64 = 4096;
 
 /// Servers outside the cluster, as far as a process uses them.
 #[derive(Default)]
-pub(crate) struct Remotes {
+pub struct Remotes {
     pub(crate) vault: Option<VaultConfig>,
-    pub(crate) tiers: BTreeMap<String, Bucket>,
+    pub tiers: BTreeMap<String, Bucket>,
     /// `backup.url` and the tiers, with their marks.
-    pub(crate) places: Places,
+    pub places: Places,
     pub(crate) targets: Targets,
-    pub(crate) replication: cairn_replication::Remotes,
+    pub replication: cairn_replication::Remotes,
 }
 
 impl Remotes {
     /// Creates the clients of all configured servers.
-    pub(crate) fn all(config: &Config) -> Result<Self> {
+    pub fn all(config: &Config) -> Result<Self> {
         Ok(Self {
             tiers: tiers(config)?,
             places: Places::of_server(config)?,
@@ -44,7 +44,7 @@ impl Remotes {
     }
 
     /// Creates the clients that a role uses, so that roles can share their settings without sharing secrets.
-    pub(crate) fn of_role(role: Role, config: &Config) -> Result<Self> {
+    pub fn of_role(role: Role, config: &Config) -> Result<Self> {
         let mut targets = config.targets.clone();
         targets.retain(|name, _| role == Role::Gateway || *name == config.audit.target);
         let common = Self {
@@ -72,7 +72,7 @@ impl Remotes {
 }
 
 /// Creates the client of a bucket.
-pub(crate) fn bucket(settings: &RemoteBucket) -> Result<Bucket> {
+pub fn bucket(settings: &RemoteBucket) -> Result<Bucket> {
     let address = settings.address()?;
     let (client, credentials) = s3_client(settings, address.endpoint)?;
     let config = BucketConfig {

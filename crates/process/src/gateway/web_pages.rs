@@ -16,7 +16,7 @@ use crate::gateway::trusted_proxies;
 use crate::system::open_files;
 
 /// Web pages of a gateway or of `cairn dev`. They respond with 503 until `open`.
-pub(crate) struct WebPages {
+pub struct WebPages {
     proxies: TrustedProxies,
     has_public_url: bool,
     tls: OnceLock<Arc<Tls>>,
@@ -25,7 +25,7 @@ pub(crate) struct WebPages {
 
 impl WebPages {
     /// Adds the pages to `console`. Returns `None` if they are off.
-    pub(crate) fn mount(config: &Config, console: &AdminListener) -> Option<Arc<Self>> {
+    pub fn mount(config: &Config, console: &AdminListener) -> Option<Arc<Self>> {
         config.console.pages.then(|| {
             let pages = Arc::new(Self {
                 proxies: trusted_proxies(&config.s3),
@@ -40,12 +40,12 @@ impl WebPages {
     }
 
     /// Enables HTTPS besides HTTP.
-    pub(crate) fn use_certificate(&self, tls: &Arc<Tls>) {
+    pub fn use_certificate(&self, tls: &Arc<Tls>) {
         self.tls.get_or_init(|| Arc::clone(tls));
     }
 
     /// Begins to serve `pages`.
-    pub(crate) fn open(&self, pages: Arc<Pages>) {
+    pub fn open(&self, pages: Arc<Pages>) {
         self.pages.get_or_init(|| pages);
     }
 

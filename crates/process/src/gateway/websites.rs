@@ -10,16 +10,12 @@ use cairn_gateway::{Gateway, Websites};
 use cairn_runtime::Tasks;
 use cairn_s3::route::Addressing;
 
-use crate::gateway::trusted_proxies;
 use crate::certificate;
+use crate::gateway::trusted_proxies;
 use crate::system::sockets;
 
 /// Binds the configured addresses. A task in `tasks` follows the changes of the certificates.
-pub(crate) async fn bind(
-    config: &Config,
-    checks: &SelfChecks,
-    tasks: &Tasks,
-) -> Result<Vec<Listener>> {
+pub async fn bind(config: &Config, checks: &SelfChecks, tasks: &Tasks) -> Result<Vec<Listener>> {
     let [plain, secure] = config.website.addresses()?;
     let tls = match secure {
         Some(_) => Some(
@@ -47,7 +43,7 @@ pub(crate) async fn bind(
 }
 
 /// Serves websites with at most half of the `slots`, so that visitors cannot lock out the clients of the S3 API.
-pub(crate) fn serve(
+pub fn serve(
     listeners: Vec<Listener>,
     gateway: &Arc<Gateway>,
     slots: &ConnectionSlots,

@@ -27,7 +27,7 @@ const NEW_CLUSTER_AGE_MS: u64 = 60_000;
 impl Clients {
     /// Waits briefly for the metadata format with encryption and IAM, so that both work from the first request on.
     /// A new cluster and `cairn dev` activate it right after their start. Does not delay a rolling upgrade.
-    pub(crate) async fn wait_for_format(&self) {
+    pub async fn wait_for_format(&self) {
         let buckets = Buckets::new(self.meta.clone());
         let waiting = async {
             while let Ok(Some(info)) = buckets.cluster().await
@@ -55,7 +55,7 @@ impl Clients {
 
     /// Gives a new version to each enabled cluster key whose master key is lost. A write would do the same, but
     /// the operator may remove `cluster.replace_lost_master_key` before each key has had one.
-    pub(crate) async fn renew_lost_keys(&self, keys: &Keys, secrets: &Secrets) {
+    pub async fn renew_lost_keys(&self, keys: &Keys, secrets: &Secrets) {
         let Some(ring) = secrets.ring() else {
             return;
         };
@@ -77,7 +77,7 @@ impl Clients {
 }
 
 /// Creates a cluster key unless a provider has one of this name. A failure does not stop the start.
-pub(crate) async fn create_missing_key(keys: &Keys, name: &str) {
+pub async fn create_missing_key(keys: &Keys, name: &str) {
     if keys.check(name).await.is_ok() {
         return;
     }
@@ -90,7 +90,7 @@ pub(crate) async fn create_missing_key(keys: &Keys, name: &str) {
 
 /// Warns in the background about each entry of `encryption.key_owners` whose key or owner does not exist. A key
 /// whose name is misspelled there stays open to all accounts.
-pub(crate) fn check_key_owners(services: &Services, config: &Config, tasks: &Tasks) {
+pub fn check_key_owners(services: &Services, config: &Config, tasks: &Tasks) {
     let keys = services.keys.clone();
     let identities = services.identities.clone();
     let entries = config.encryption.owners_by_key();

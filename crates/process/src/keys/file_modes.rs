@@ -1,16 +1,14 @@
-//! Keeps the files of a server from the other users of its machine.
+//! Finds the files with secret keys that other users of the machine may read, for the status.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Component, Path, PathBuf};
-use std::sync::OnceLock;
 use std::time::Duration;
 
 use cairn_admin::SelfChecks;
 use cairn_admin::status::ServerStatus;
 use cairn_config::{Config, Environment, RootKeys};
 use cairn_runtime::{polling, threads};
-use rustix::fs::{Mode, StatVfsMountFlags};
-use rustix::process::umask;
+use rustix::fs::StatVfsMountFlags;
 use tokio::sync::watch;
 
 use crate::keys::master_key;
@@ -18,37 +16,14 @@ use crate::keys::master_key;
 /// Pause between two looks at the modes of the key files.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Permissions that no new file or directory gets.
-const PRIVATE_UMASK: Mode = Mode::RWXG.union(Mode::RWXO);
-
 /// Permission of all users to read a file.
 const READABLE_BY_OTHERS: u32 = 0o004;
-
-/// Umask with which the process was started.
-static INHERITED_UMASK: OnceLock<Mode> = OnceLock::new();
 
 /// Files with the master keys, the root keys and the private keys for TLS, apart from those in the directories.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct KeyFiles {
     paths: Vec<PathBuf>,
     is_container: bool,
-}
-
-/// Makes all files and directories that this process creates, also through libraries, private to its user.
-pub(crate) fn restrict_umask() {
-    INHERITED_UMASK.get_or_init(|| umask(PRIVATE_UMASK));
-}
-
-/// Calls `start` with the inherited umask, so that a script of the operator creates its files as it would elsewhere.
-/// Files that other threads create meanwhile are inside directories that are private already.
-pub(crate) fn with_inherited_umask<T>(start: impl FnOnce() -> T) -> T {
-    let Some(inherited) = INHERITED_UMASK.get() else {
-        return start();
-    };
-    umask(*inherited);
-    let started = start();
-    umask(PRIVATE_UMASK);
-    started
 }
 
 impl KeyFiles {

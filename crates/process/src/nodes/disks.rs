@@ -8,27 +8,28 @@ use cairn_config::DiskClasses;
 use cairn_storage::{DiskInfo, Storage};
 use cairn_types::cluster::{Disk, StorageNode};
 use cairn_types::id::DiskId;
+use cairn_types::namespace::RootMutation;
 
-use cairn_server::roles::registration;
+use super::registration;
 
 /// Running storage node, with its last registration.
-pub(crate) struct RegisteredStorage {
-    pub(crate) storage: Arc<Storage>,
-    pub(crate) client: MetaClient,
-    pub(crate) topology: TopologyCache,
-    pub(crate) row: StorageNode,
-    pub(crate) classes: DiskClasses,
+pub struct RegisteredStorage {
+    pub storage: Arc<Storage>,
+    pub client: MetaClient,
+    pub topology: TopologyCache,
+    pub row: StorageNode,
+    pub classes: DiskClasses,
     /// Disks of the last registration that the cluster accepted.
-    pub(crate) accepted_disks: Vec<DiskId>,
+    pub accepted_disks: Vec<DiskId>,
     /// Disks that were sent in the last registration, whether or not the cluster accepted it.
-    pub(crate) registered_disks: Vec<DiskInfo>,
+    pub registered_disks: Vec<DiskInfo>,
 }
 
 impl RegisteredStorage {
     /// Like `register`, but supersedes earlier runs whose registrations were committed late.
-    pub(crate) async fn register_at_start(&mut self) -> Result<()> {
+    pub async fn register_at_start(&mut self) -> Result<()> {
         while let Err(error) = self.register().await {
-            let layout = registration::topology(&self.client).await.current();
+            let layout = registration::load_topology(&self.client).await.current();
             let known = layout.node(self.row.id).into_iter();
             let own = known
                 .filter(|known| known.address == self.row.address)
@@ -40,7 +41,7 @@ impl RegisteredStorage {
     }
 
     /// Registers all disks whose labels have been read, including those that are out of service.
-    pub(crate) async fn register(&mut self) -> Result<()> {
+    pub async fn register(&mut self) -> Result<()> {
         let labelled = self.storage.disks();
         let disks = labelled.iter().map(|disk| Disk {
             id: disk.id,
@@ -48,8 +49,11 @@ impl RegisteredStorage {
             capacity_bytes: disk.capacity_bytes,
             class: self.classes.of(&disk.path).to_owned(),
         });
-        let row = self.row.clone();
-        let registered = registration::register_storage(&self.client, row, disks.collect()).await;
+        let mutation = RootMutation::RegisterStorage {
+            node: self.row.clone(),
+            disks: disks.collect(),
+        };
+        let registered = registration::register(&self.client, mutation).await;
         if registered.is_ok() {
             self.accepted_disks = labelled.iter().map(|disk| disk.id).collect();
         }
@@ -63,7 +67,7 @@ impl RegisteredStorage {
     ///
     /// # Errors
     /// When the cluster rejects the registration permanently.
-    pub(crate) async fn register_changes(&mut self) -> Result<()> {
+    pub async fn register_changes(&mut self) -> Result<()> {
         let cached = self.topology.current();
         let mut accepted = self.accepted_disks.iter();
         let are_all_known = accepted.all(|disk| cached.disk(*disk).is_some());

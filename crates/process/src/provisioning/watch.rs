@@ -33,7 +33,7 @@ const FILE_ATTEMPTS: u32 = 4;
 const PAUSE_MS_MAX: usize = 1000;
 
 /// Provisioning file of a gateway.
-pub(crate) struct WatchedFile {
+pub struct WatchedFile {
     path: PathBuf,
     dialect: Dialect,
     admin: Admin,
@@ -52,7 +52,7 @@ struct Application {
 
 impl WatchedFile {
     /// Starts applying `cluster.provision_file`, if it is set.
-    pub(crate) fn start(config: &Config, admin: Admin, context: &ProcessContext, tasks: &Tasks) {
+    pub fn start(config: &Config, admin: Admin, context: &ProcessContext, tasks: &Tasks) {
         if config.cluster.provision_file.as_os_str().is_empty() {
             return;
         }

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use cairn_admin::Authenticate;
+use cairn_config::RootCredentials;
 use cairn_identity::IdentityService;
-use cairn_policy::{CanonicalId, Credential};
+use cairn_policy::{CanonicalId, Credential, SecretKey};
 use cairn_runtime::SharedClock;
 use cairn_s3::auth::{Authenticator, Caller};
 use cairn_s3::query::Query;
@@ -38,7 +39,7 @@ pub(crate) fn root_credential(
 }
 
 /// Creates the check that an admin request is signed with a key that `root_credential` finds.
-pub(crate) fn root_check(
+pub fn root_check(
     region: &str,
     clock: SharedClock,
     root_credential: impl Fn(&str) -> Option<Credential> + Send + Sync + 'static,
@@ -56,4 +57,10 @@ pub(crate) fn root_check(
             }
         }
     })
+}
+
+/// Returns an access key together with its secret key, in the form that verifies signatures.
+pub fn key_pair(credentials: &RootCredentials) -> (String, SecretKey) {
+    let secret_key = SecretKey::new(credentials.secret_key.expose());
+    (credentials.access_key.clone(), secret_key)
 }

@@ -23,11 +23,11 @@ const CONNECTIONS_MIN: u64 = 64;
 /// Numbers of disks, replicas and internal connections for which file descriptors are reserved. Client
 /// connections get the remaining descriptors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct ReservedFiles {
-    pub(crate) disks: usize,
-    pub(crate) replicas: usize,
+pub struct ReservedFiles {
+    pub disks: usize,
+    pub replicas: usize,
     /// Connections to other roles.
-    pub(crate) role_connections: usize,
+    pub role_connections: usize,
 }
 
 /// The limit of open files is too low for the disks and the minimum number of connections.
@@ -36,13 +36,13 @@ pub(crate) struct ReservedFiles {
     "the limit of open files is {limit}, but disks and connections need {needed}: raise the limit \
      (`ulimit -Hn`, `LimitNOFILE=` of systemd, `--ulimit nofile=` of Docker)"
 )]
-pub(crate) struct TooFewFiles {
+pub struct TooFewFiles {
     limit: u64,
     needed: u64,
 }
 
 /// Raises the soft limit of open files to the hard limit. Returns the resulting limit.
-pub(crate) fn raise() -> u64 {
+pub fn raise() -> u64 {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
     // After a failure the old limit still applies, and the next line returns it.
@@ -52,12 +52,12 @@ pub(crate) fn raise() -> u64 {
 
 /// Raises the limit on open files, and checks that it covers `reserved` plus the minimum number of
 /// connections. Used by roles that serve no S3 clients.
-pub(crate) fn raise_for(reserved: ReservedFiles) -> Result<(), TooFewFiles> {
+pub fn raise_for(reserved: ReservedFiles) -> Result<(), TooFewFiles> {
     check(raise(), reserved, CONNECTIONS_MIN)
 }
 
 /// Returns the number of client connections that `limit` allows, at most `wanted`.
-pub(crate) fn connections(
+pub fn connections(
     limit: u64,
     reserved: ReservedFiles,
     wanted: usize,

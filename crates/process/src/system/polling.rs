@@ -15,7 +15,7 @@ const DIVISOR_MAX: u32 = 20;
 ///
 /// # Errors
 /// The value is not a whole number from 1 to [`DIVISOR_MAX`].
-pub(crate) fn configure(environment: &Environment) -> Result<()> {
+pub fn configure(environment: &Environment) -> Result<()> {
     if let Some(divisor) = read_divisor(environment)? {
         cairn_runtime::polling::set_divisor(divisor);
         tracing::info!(%divisor, "shortened the polling intervals for a test");

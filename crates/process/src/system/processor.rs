@@ -1,7 +1,7 @@
 //! Log of the facts that decide the speed of a server: its build, and the kernels for its processor.
 
 /// Logs whether this is a quick build, and the kernels that are selected for this processor.
-pub(crate) fn log_build_and_kernels() {
+pub fn log_build_and_kernels() {
     if env!("BUILT_PROFILE") != "release" {
         tracing::info!("this is a quick build, which runs slower; `make build` makes the fast one");
     }

@@ -8,7 +8,7 @@ use tokio::signal::unix::{SignalKind, signal};
 pub type StopSignals = BoxStream<'static, &'static str>;
 
 /// Receives SIGTERM, SIGINT, and failures of essential tasks, which also stop the process.
-pub(crate) struct Signals {
+pub struct Signals {
     names: StopSignals,
     tasks: Tasks,
 }
@@ -19,11 +19,11 @@ impl Signals {
     ///
     /// # Errors
     /// When the operating system refuses the handlers.
-    pub(crate) fn handle(tasks: &Tasks) -> std::io::Result<Self> {
+    pub fn handle(tasks: &Tasks) -> std::io::Result<Self> {
         Ok(Self::new(Self::of_process()?, tasks))
     }
 
-    pub(crate) fn new(names: StopSignals, tasks: &Tasks) -> Self {
+    pub fn new(names: StopSignals, tasks: &Tasks) -> Self {
         Self {
             names,
             tasks: tasks.clone(),
@@ -31,7 +31,7 @@ impl Signals {
     }
 
     /// Installs the signal handlers, and returns the signals.
-    pub(crate) fn of_process() -> std::io::Result<StopSignals> {
+    pub fn of_process() -> std::io::Result<StopSignals> {
         let named = |kind, name| {
             signal(kind).map(move |mut signal| {
                 stream::poll_fn(move |cx| signal.poll_recv(cx)).map(move |()| name)
@@ -45,7 +45,7 @@ impl Signals {
     ///
     /// # Errors
     /// When an essential task has panicked, so that the process must stop.
-    pub(crate) async fn stop_requested(&mut self) -> Result<&'static str, TaskFailure> {
+    pub async fn stop_requested(&mut self) -> Result<&'static str, TaskFailure> {
         tokio::select! {
             Some(name) = self.names.next() => Ok(name),
             failure = self.tasks.failed() => Err(failure),

@@ -6,14 +6,16 @@ use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use cairn_process::keys::master_key::existing_keys;
-use cairn_process::system::shutdown;
-use cairn_machine::{start, replicas};
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use cairn_cli::arguments::RestoreArguments;
 use cairn_config::{Config, Environment};
 use cairn_disk_backup::FoundDisks;
+use cairn_machine::directories::{check_one_history, ellipsis};
+use cairn_machine::replicas;
 use cairn_meta::{BackupError, BackupStore, Restore, RestoreTarget};
+use cairn_process::backup::new_target;
+use cairn_process::keys::master_key::existing_keys;
+use cairn_process::system::shutdown;
 use cairn_runtime::{Tasks, error_chain};
 use cairn_storage::disk::posix::PosixDisk;
 use cairn_storage::{OfflineDisk, identify, label};
@@ -22,7 +24,7 @@ use cairn_types::id::DiskId;
 
 use super::copies::ReadableCopies;
 use super::report::{NewerBlob, Restored};
-use super::{new_target, unchanged};
+use super::unchanged;
 use crate::roles;
 
 const NO_KEY: &str = "the backup is encrypted, but there is no master key: put master.key back, or name \
@@ -59,7 +61,7 @@ impl StoppedServer {
             _ => return Ok(None),
         };
         let typed = [typed.as_slice(), &config.serve.meta_directories].concat();
-        let directories = dev::ellipsis::expand_all(&typed, false)?;
+        let directories = ellipsis::expand_all(&typed, false)?;
         let places: Vec<_> = directories.iter().map(|path| path.join("disk")).collect();
         let mut disks = Vec::new();
         let mut unusable = Vec::new();
@@ -92,7 +94,7 @@ impl StoppedServer {
             let other = other.display();
             bail!("{one} and {other} belong to different servers: name the directories of one");
         }
-        cairn_machine::directories::check_one_history(&directories)?;
+        check_one_history(&directories)?;
         let (first, _) = disks.first().with_context(|| {
             format!(
                 "found no disk ({}): as the server's user, name the same directories as for `cairn serve`, or none for a cluster",

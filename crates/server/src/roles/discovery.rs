@@ -1,7 +1,6 @@
 //! Cluster discovery. A starting process has only the addresses of its known members, and queries them for
 //! the cluster's identity and its current metadata nodes.
 
-use std::error::Error;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
@@ -9,11 +8,11 @@ use cairn_client::MetaClient;
 use cairn_config::Member;
 use cairn_meta::ClusterIdentity;
 use cairn_meta::bootstrap::{self, Identity};
+use cairn_process::clients::attempts::Attempts;
 use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::Role;
 use cairn_rpc::socket::Dialer;
 use cairn_rpc::tls::NodeName;
-use cairn_runtime::Backoff;
 use cairn_types::id::{ClusterId, GroupId, NodeId};
 use futures::future::join_all;
 
@@ -25,9 +24,6 @@ pub(super) const BEFORE_RESTORE: &str = "its metadata is from before the last re
 /// Timeout for a metadata node to identify itself.
 const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Intervals between attempts.
-const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
-
 /// Time without a response from the root group, or from all groups, after which rediscovery starts. It is
 /// longer than an election takes.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -37,9 +33,6 @@ const ROUNDS_PER_WARNING: u64 = 30;
 
 /// Interval at which rediscovery checks for missing responses.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Number of failed discovery attempts between two warnings.
-const ATTEMPTS_BETWEEN_WARNINGS: u32 = 8;
 
 /// Existing cluster, as reported by its metadata nodes.
 #[derive(Debug, Clone)]
@@ -72,18 +65,12 @@ pub(super) struct Rediscovery {
     pub(super) client: MetaClient,
 }
 
-/// Exponential backoff between attempts.
-pub(super) struct Attempts {
-    backoff: Backoff,
-    count: u32,
-}
-
 /// Queries all members until one of them belongs to an existing cluster.
 pub(super) async fn find_cluster(
     members: &KnownMembers,
     dialer: &Dialer,
 ) -> Result<DiscoveredCluster> {
-    let mut attempts = Attempts::new();
+    let mut attempts = Attempts::default();
     loop {
         let responses = members.identify(dialer, None).await?;
         if let Some(cluster) = existing_cluster(&responses)? {
@@ -307,24 +294,5 @@ impl DiscoveredCluster {
                 self.nodes.push((node, address));
             }
         }
-    }
-}
-
-impl Attempts {
-    pub(super) fn new() -> Self {
-        Self {
-            backoff: BACKOFF,
-            count: 0,
-        }
-    }
-
-    pub(super) async fn wait(&mut self) {
-        self.count += 1;
-        tokio::time::sleep(self.backoff.next_delay()).await;
-    }
-
-    /// Whether to log a warning now. Only every few attempts cause one, because a short wait is normal.
-    pub(super) fn should_warn(&self) -> bool {
-        self.count > 0 && self.count.is_multiple_of(ATTEMPTS_BETWEEN_WARNINGS)
     }
 }

@@ -3,23 +3,23 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use cairn_process::system::{shutdown, sockets};
-use cairn_process::clients::Clients;
-use cairn_process::keys::cluster_keys::check_key_owners;
-use cairn_process::gateway::{GatewayParts, trusted_proxies};
-use cairn_process::keys::master_key::Secrets;
-use cairn_process::system::open_files::{self, ReservedFiles, TooFewFiles};
-use cairn_process::provisioning::WatchedFile;
-use cairn_process::system::signals::Signals;
-use cairn_process::gateway::web_pages::WebPages;
-use cairn_process::certificate;
-use cairn_process::gateway::websites;
 use anyhow::Result;
 use cairn_admin::status::Readiness;
 use cairn_engine::WriteProbe;
 use cairn_gateway::Gateway;
 use cairn_gateway::listen::{self, ConnectionSlots, Listener, ListenerKind};
 use cairn_identity::IdentityService;
+use cairn_process::certificate;
+use cairn_process::clients::Clients;
+use cairn_process::gateway::web_pages::WebPages;
+use cairn_process::gateway::websites;
+use cairn_process::gateway::{GatewayParts, trusted_proxies};
+use cairn_process::keys::cluster_keys::check_key_owners;
+use cairn_process::keys::master_key::Secrets;
+use cairn_process::provisioning::WatchedFile;
+use cairn_process::system::open_files::{self, ReservedFiles, TooFewFiles};
+use cairn_process::system::signals::Signals;
+use cairn_process::system::{shutdown, sockets};
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_runtime::{Tasks, random};
 use cairn_types::id::NodeId;
@@ -184,7 +184,7 @@ async fn load_keys(clients: &Clients, identities: &IdentityService) {
         identities.latest().await?;
         anyhow::Ok(clients.cluster_keys.refresh().await?)
     };
-    let mut attempts = discovery::Attempts::new();
+    let mut attempts = discovery::Attempts::default();
     while let Err(error) = load().await {
         tracing::warn!(%error, "waiting for the metadata nodes to respond");
         attempts.wait().await;

@@ -8,16 +8,18 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_process::backup::Backup;
-use cairn_process::system::{shutdown, sockets};
-use cairn_process::clients::Clients;
-use cairn_process::system::open_files::{self, ReservedFiles};
-use cairn_process::system::signals::Signals;
 use anyhow::{Context, Result, bail};
 use cairn_admin::status::Readiness;
 use cairn_client::{MetaClient, MutateError, TopologyCache};
 use cairn_config::Config;
 use cairn_meta::{ClusterIdentity, Dial, GenesisError, Meta, MetaConfig, bootstrap};
+use cairn_process::backup::Backup;
+use cairn_process::clients::Clients;
+use cairn_process::clients::attempts::Attempts;
+use cairn_process::nodes::settings::meta_resources;
+use cairn_process::system::open_files::{self, ReservedFiles};
+use cairn_process::system::signals::Signals;
+use cairn_process::system::{shutdown, sockets};
 use cairn_rpc::identity::{CallerCheck, CallerIdentity, ClusterCell, RAFT_CALLERS, Role};
 use cairn_rpc::socket::{Dialer, Incoming};
 use cairn_rpc::status::is_misdirected;
@@ -29,7 +31,7 @@ use cairn_workers::{CallRecoder, IsResponsible, Planner};
 use tonic::Code;
 use tonic::service::interceptor::InterceptedService;
 
-use super::discovery::{self, Attempts, DiscoveredCluster, MemberResponse};
+use super::discovery::{self, DiscoveredCluster, MemberResponse};
 use super::members::MemberFiles;
 use super::stopping::{Neighborhood, Neighbors, TurnsService, Work};
 use super::{Process, registration, reporting, unless_stopped};
@@ -232,7 +234,7 @@ async fn become_voter(clients: &Clients, node: NodeId) -> Result<()> {
         return Ok(());
     }
     tracing::info!("becoming a voter, because cluster.members lists this node");
-    let mut attempts = Attempts::new();
+    let mut attempts = Attempts::default();
     loop {
         let change = RootMutation::SetMetaVoter {
             node,
@@ -270,7 +272,7 @@ impl<'a> JoiningNode<'a> {
     /// - Otherwise it joins the cluster of the other configured members.
     /// - If all members are available and none has a cluster, the first member creates one.
     async fn join_cluster(&self) -> Result<DiscoveredCluster> {
-        let mut attempts = Attempts::new();
+        let mut attempts = Attempts::default();
         loop {
             let me = Some(self.process.config.node.name.as_str());
             let mut responses = self.process.members.identify(self.dialer, me).await?;
@@ -543,7 +545,7 @@ fn meta_config(config: &Config, dial: Dial) -> MetaConfig {
     meta_config.name.clone_from(&config.node.name);
     meta_config.data_groups = config.meta.data_groups;
     meta_config.snapshot_entries = config.meta.snapshot_entries;
-    meta_config.resources = cairn_process::nodes::meta_resources::of_node(config);
+    meta_config.resources = meta_resources(config, cairn_runtime::process::memory_bytes() / 4, 1);
     meta_config.log_bytes = config.meta.log_bytes;
     meta_config.set_election_timeout(Duration::from_millis(config.meta.election_timeout_ms));
     meta_config.scrub_period = config.meta.scrub_period.get();
@@ -620,9 +622,9 @@ mod tests {
 
     use super::super::{KnownMembers, SharedProbe, Stop, Transport};
     use super::*;
+    use cairn_config::{Aliases, Environment, RootKeys};
     use cairn_process::context::ProcessContext;
     use cairn_process::keys::master_key::Secrets;
-    use cairn_config::{Aliases, Environment, RootKeys};
 
     /// Running metadata node that has not joined a cluster.
     struct Node {

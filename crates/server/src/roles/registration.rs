@@ -1,17 +1,17 @@
-//! Registers this node in the root group. Refuses to start if another process has the same identity.
+//! Registers a metadata node, and keeps a node from starting if another process has the same identity.
 
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use cairn_client::{MetaClient, MutateError, Peers, TopologyCache};
-use cairn_config::DiskClasses;
+use cairn_client::{MetaClient, Peers, TopologyCache};
+use cairn_process::nodes::registration::{after_late_run, load_topology, register};
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::socket::Dialer;
-use cairn_types::cluster::{Disk, MetaNode, StorageNode};
+use cairn_types::cluster::{MetaNode, StorageNode};
 use cairn_types::id::{ClusterId, NodeId};
-use cairn_types::namespace::{LIFECYCLE_VERSION, Refusal, RootMutation};
+use cairn_types::namespace::RootMutation;
 
-use super::discovery::{self, Attempts};
+use super::discovery;
 
 /// Interval at which roles check the topology for changes that concern them.
 pub(super) const TOPOLOGY_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -29,7 +29,7 @@ pub(super) async fn register_meta(
     dialer: &Dialer,
     mut node: MetaNode,
 ) -> Result<()> {
-    let layout = topology(client).await.current();
+    let layout = load_topology(client).await.current();
     let known = layout.topology().meta_nodes.iter();
     let known = known.filter(|known| known.id == node.id || known.name == node.name);
     node.incarnation = next_incarnation(known.map(|known| known.incarnation), node.incarnation);
@@ -56,7 +56,7 @@ pub(super) async fn register_meta(
         let Err(error) = register(client, registration).await else {
             return Ok(());
         };
-        let layout = topology(client).await.current();
+        let layout = load_topology(client).await.current();
         let known = layout.topology().meta_nodes.iter();
         let own = known.filter(|known| known.name == node.name && known.address == node.address);
         node.incarnation =
@@ -109,71 +109,6 @@ pub(super) fn next_incarnation(known: impl Iterator<Item = u64>, started: u64) -
     known
         .map(|known| known.saturating_add(1))
         .fold(started, u64::max)
-}
-
-/// Returns the incarnation for another attempt if the `refused` one is below one that is registered at this process's
-/// own address. The registration of a killed run may be committed after the next run has read the topology.
-pub(super) fn after_late_run(own: impl Iterator<Item = u64>, refused: u64) -> Option<u64> {
-    own.max().filter(|own| *own > refused)?.checked_add(1)
-}
-
-/// Registers a storage node and its disks. Waits indefinitely for the root group.
-///
-/// # Errors
-/// When the cluster rejects the node, for example because a newer process of the same node has registered.
-pub(super) async fn register_storage(
-    client: &MetaClient,
-    node: StorageNode,
-    disks: Vec<Disk>,
-) -> Result<()> {
-    register(client, RootMutation::RegisterStorage { node, disks }).await
-}
-
-/// Waits until the metadata format can store these classes. A disk that was registered without its class would
-/// receive the data of the default class.
-pub(crate) async fn wait_for_class_support(client: &MetaClient, classes: &DiskClasses) {
-    let mut attempts = Attempts::new();
-    while classes.are_used() && !matches!(client.apply_version().await, Ok(LIFECYCLE_VERSION..)) {
-        if attempts.should_warn() {
-            tracing::warn!(
-                format = LIFECYCLE_VERSION,
-                "waiting for the metadata format with classes of disks: finish the upgrade, or remove storage.disk_class and \
-                 storage.disk_classes"
-            );
-        }
-        attempts.wait().await;
-    }
-}
-
-/// Loads the topology. Waits indefinitely for the root group.
-pub(super) async fn topology(client: &MetaClient) -> TopologyCache {
-    let mut attempts = Attempts::new();
-    loop {
-        match TopologyCache::load(client.clone()).await {
-            Ok(topology) => return topology,
-            Err(error) => tracing::warn!(%error, "waiting for the metadata nodes to respond"),
-        }
-        attempts.wait().await;
-    }
-}
-
-async fn register(client: &MetaClient, registration: RootMutation) -> Result<()> {
-    let mut attempts = Attempts::new();
-    loop {
-        match client.mutate_root(registration.clone()).await {
-            Ok(_) => return Ok(()),
-            Err(MutateError::Refused(refusal @ Refusal::TopologyConflict { .. })) => bail!(
-                "the cluster rejects this node: {refusal}. If the node was removed, start it with a new directory to add it \
-                 as a new node; if another process runs with the same directory, stop that process"
-            ),
-            // The same registration would be refused again, so there is no further attempt.
-            Err(MutateError::Refused(refusal @ Refusal::Malformed { .. })) => {
-                bail!("the cluster rejects this node's name or address: {refusal}")
-            }
-            Err(error) => tracing::warn!(%error, "failed to register this node; retrying"),
-        }
-        attempts.wait().await;
-    }
 }
 
 /// Describes a conflict with another running process.

@@ -4,8 +4,6 @@ mod own_address;
 
 use std::time::Duration;
 
-use cairn_process::keys::master_key::remedy_for_key_file;
-use cairn_process::monitoring::MonitoredProcess;
 use anyhow::Result;
 use cairn_admin::SelfChecks;
 use cairn_admin::master_key::MasterKeys;
@@ -14,6 +12,8 @@ use cairn_client::reports::{ProcessReport, WriteHealth};
 use cairn_client::{MetaClient, Reports};
 use cairn_config::Role;
 use cairn_crypto::{KeyId, KeyRing};
+use cairn_process::keys::master_key::remedy_for_key_file;
+use cairn_process::monitoring::MonitoredProcess;
 use cairn_runtime::Tasks;
 use cairn_types::namespace::APPLY_VERSION;
 use tokio::sync::watch;

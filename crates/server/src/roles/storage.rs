@@ -1,7 +1,6 @@
 //! `cairn storage`: a storage node with its disks.
 
 mod directories;
-mod registered;
 mod shared_disks;
 mod volumes;
 
@@ -9,13 +8,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use self::directories::{DirectoryContents, RegisteredDisks};
-use cairn_process::system::{shutdown, sockets};
-use cairn_process::system::open_files::{self, ReservedFiles};
-use cairn_process::system::signals::Signals;
 use anyhow::{Context, Result, bail};
 use cairn_admin::status::Readiness;
 use cairn_client::{Peers, ShardClient, TopologyCache};
 use cairn_config::Member;
+use cairn_process::nodes::disks::RegisteredStorage;
+use cairn_process::nodes::registration::{load_topology, wait_for_class_support};
+use cairn_process::nodes::settings::apply_storage_settings;
+use cairn_process::system::open_files::{self, ReservedFiles};
+use cairn_process::system::signals::Signals;
+use cairn_process::system::{shutdown, sockets};
 use cairn_rpc::identity::{
     COMPUTE_CALLERS, CallerCheck, CallerIdentity, REPAIR_CALLERS, Role, STORAGE_CALLERS,
 };
@@ -31,7 +33,6 @@ use super::discovery::DiscoveredCluster;
 use super::members::MemberFiles;
 use super::stopping::{Neighborhood, Neighbors, TurnsService, Work};
 use super::{Process, discovery, registration, reporting, unless_stopped};
-pub(crate) use registered::RegisteredStorage;
 
 /// Timeout for reading the disks' labels, which determine the identity of the node. The start does not wait
 /// for slower disks.
@@ -120,7 +121,7 @@ async fn start(
     process.start_rediscovery(&client, cluster, &dialer, services, |_| {});
     reporting::start(process, super::Role::Storage, &client, services).await?;
     let mut row = own_row(process, node);
-    let topology = registration::topology(&client).await;
+    let topology = load_topology(&client).await;
     let layout = topology.current();
     let known = layout.topology().nodes.iter();
     let known = known.filter(|known| known.id == node);
@@ -148,7 +149,7 @@ async fn start(
     );
     let config = &process.config;
     let classes = config.disk_classes(&config.storage.directories)?;
-    registration::wait_for_class_support(&client, &classes).await;
+    wait_for_class_support(&client, &classes).await;
     let mut running = RegisteredStorage {
         storage: Arc::new(storage),
         client,
@@ -235,7 +236,7 @@ async fn open(
     let contents = DirectoryContents::read(&section.directories, LABEL_TIMEOUT).await;
     let registered = RegisteredDisks::of(&topology.current(), node);
     let mut config = contents.select(&section.directories, &registered, replaces_lost);
-    cairn_machine::composition::apply_storage_settings(&process.config, &mut config);
+    apply_storage_settings(&process.config, &mut config);
     config.node_name.clone_from(&process.config.node.name);
     config.mount = mount;
     config.opens_in_background = true;
@@ -360,18 +361,10 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) 
 
 #[cfg(test)]
 mod tests {
-    use cairn_client::MetaClient;
-    use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
-    use cairn_runtime::{Metrics, SystemClock};
-    use cairn_storage::StorageConfig;
     use cairn_types::cluster::Disk;
     use cairn_types::id::{DiskId, Epoch, PoolId};
 
     use super::*;
-    use cairn_process::context::ProcessContext;
-    use cairn_machine::directories::Directories;
-    use cairn_machine::replicas::Replicas;
-    use cairn_config::{Config, DiskClasses};
 
     fn row(id: u64, name: &str, incarnation: u64) -> StorageNode {
         StorageNode {
@@ -382,62 +375,6 @@ mod tests {
             incarnation,
             location: Location::default(),
         }
-    }
-
-    #[tokio::test(flavor = "multi_thread")]
-    async fn rejected_registration_is_repeated_only_by_a_start_at_the_same_address() {
-        let root = tempfile::tempdir().unwrap();
-        let context = ProcessContext {
-            clock: SystemClock::shared(),
-            metrics: Metrics::new(),
-            tasks: Tasks::new(),
-        };
-        let clock = &context.clock;
-        let tasks = &context.tasks;
-        let mut directories = Directories::at(&[root.path().join("metadata")]).unwrap();
-        let config = Config::default();
-        let starting = Replicas::start(&config, &mut directories, &context, tasks);
-        let replicas = starting.await.unwrap();
-        let cluster = replicas.cluster();
-        let node = NodeId::new(7);
-        let caller = CallerIdentity::new(cluster, node, Role::Storage);
-        let channels = replicas.channels();
-        let client = MetaClient::new(caller, channels, Arc::clone(clock), DEFAULT_REQUEST_TIMEOUT);
-        let opening = {
-            let config = StorageConfig::new(vec![root.path().join("disk")]);
-            let clock = Arc::clone(clock);
-            let metrics = context.metrics.clone();
-            let tasks = tasks.clone();
-            blocking(move || Storage::open(&config, node, cluster, clock, &tasks, &metrics))
-        };
-        let mut running = RegisteredStorage {
-            storage: Arc::new(opening.await.unwrap().unwrap()),
-            topology: TopologyCache::load(client.clone()).await.unwrap(),
-            client,
-            accepted_disks: Vec::new(),
-            row: row(7, "storage-7", 2),
-            classes: DiskClasses::default(),
-            registered_disks: Vec::new(),
-        };
-        running.register().await.unwrap();
-
-        // Simulates a process of the same node that was started earlier, and that detects a new disk.
-        running.row.incarnation = 1;
-        running.registered_disks = Vec::new();
-        let refused = running.register_changes().await.unwrap_err();
-        assert!(refused.to_string().contains("rejects"), "{refused}");
-        running.register_changes().await.unwrap();
-
-        running.row.address = "127.0.0.1:1".to_owned();
-        running.register_at_start().await.unwrap_err();
-        // The registered run had the same address, so it has ended.
-        running.row.address.clear();
-        running.register_at_start().await.unwrap();
-        assert_eq!(running.row.incarnation, 3);
-
-        assert!(tasks.stop_and_join(Duration::from_secs(10)).await);
-        running.storage.close().await;
-        replicas.close().await;
     }
 
     #[test]

@@ -37,7 +37,7 @@ impl LoadedKeys {
     /// the keys in use, the task reports that to `checks`, with `remedy`.
     ///
     /// `meta` is `None` in a process that uses no key, and so needs only a valid file.
-    pub(crate) fn watch(
+    pub fn watch(
         &self,
         meta: Option<MetaClient>,
         checks: SelfChecks,

@@ -5,28 +5,27 @@
 
 use std::sync::Arc;
 
-use cairn_process::clients::attempts::Attempts;
 use anyhow::Result;
 use cairn_client::MetaClient;
 use cairn_client::meta::ReplicaStatus;
 use cairn_meta::{GroupStatus, Meta};
+use cairn_process::clients::attempts::Attempts;
+use cairn_process::nodes::registration::load_topology;
 use cairn_runtime::threads;
 use cairn_types::id::NodeId;
 use futures::future::join_all;
 
-use crate::roles::registration;
-
 /// Waits until the node has left all its groups. Returns at once if its id is still registered, because it then
 /// belongs to another process.
 pub(super) async fn leave_groups(meta: &Arc<Meta>, client: &MetaClient) -> Result<()> {
-    let layout = registration::topology(client).await.current();
+    let layout = load_topology(client).await.current();
     let mut registered = layout.topology().meta_nodes.iter();
     if registered.any(|node| node.id == meta.node()) {
         return Ok(());
     }
     // While this node leads the root group, no other node changes any members.
     meta.keep_members();
-    let mut attempts = Attempts::new();
+    let mut attempts = Attempts::default();
     loop {
         let groups = remaining_groups(meta, client).await?;
         if groups.is_empty() {
@@ -41,7 +40,7 @@ pub(super) async fn leave_groups(meta: &Arc<Meta>, client: &MetaClient) -> Resul
         }
         attempts.wait().await;
         // This updates the client's list of nodes, because a new node may have become a leader.
-        registration::topology(client).await;
+        load_topology(client).await;
     }
 }
 

@@ -1,0 +1,32 @@
+//! What every Cairn process starts, be it a single server or one role of a cluster.
+//!
+//! This crate turns the settings into running parts of the lower crates, and connects those parts. It does not
+//! decide which parts a process has, or in which order they start: `cairn-machine` does that for `cairn serve` and
+//! `cairn dev`, and `cairn-server` for the roles.
+//!
+//! | module | subject |
+//! |---|---|
+//! | [`system`] | signals, sockets, open files, the umask, and the time limits of a stop |
+//! | [`context`] | the clock, the metrics and the tasks of the process |
+//! | [`keys`] | the master keys and their files, and the cluster keys at the start |
+//! | [`certificate`] | TLS certificates, and their reload |
+//! | [`clients`] | clients of the other roles and of servers outside the cluster |
+//! | [`nodes`] | settings and registration of metadata and storage nodes |
+//! | [`services`] | identities, keys and the admin API, with `cairn admin explain` |
+//! | [`gateway`] | the S3 gateway, with websites, web pages and the consumers of feeds |
+//! | [`workers`] | the background workers |
+//! | [`monitoring`] | the audit log and the periodic checks of the cluster |
+
+pub mod backup;
+pub mod certificate;
+pub mod clients;
+pub mod context;
+pub mod gateway;
+pub mod history;
+pub mod keys;
+pub mod monitoring;
+pub mod nodes;
+pub mod provisioning;
+pub mod services;
+pub mod system;
+pub mod workers;
