@@ -78,28 +78,33 @@ fn lost_majority_is_restored_from_a_directory_and_then_from_one_replica() {
 
     assert_old_majority_is_kept_out(&cluster, &old);
 
-    assert_refused(
-        &restore(&cluster, "meta-2", &["--from-replica"]),
-        "runs as a metadata node",
-    );
-    cluster.run(&["down"]);
-    for name in ["meta-1", "meta-3"] {
-        take_directory(&cluster, name, "refused");
-    }
-    assert_first_history_can_be_chosen(&cluster);
-    let restored = restore(&cluster, "meta-2", &["--from-replica"]);
-    assert!(restored.status.success(), "{restored:?}");
-    assert!(
-        directory(&cluster, "meta-2")
-            .join("damaged-1/db/CURRENT")
-            .exists()
-    );
-    come_up(&cluster);
+    restore_from_the_only_replica(&cluster);
     kept.extend(write(&runtime, &cluster, "at-last"));
     let statuses: Vec<_> = kept_callers.iter().map(identities::status).collect();
     assert_eq!(statuses, [200; 6]);
     assert_readable(&runtime, &cluster, &kept);
     cluster.finish(&["from before the cluster was restored"]);
+}
+
+/// Loses all metadata nodes but `meta-2`, and starts the cluster from its replica.
+fn restore_from_the_only_replica(cluster: &Cluster) {
+    assert_refused(
+        &restore(cluster, "meta-2", &["--from-replica"]),
+        "runs as a metadata node",
+    );
+    cluster.run(&["down"]);
+    for name in ["meta-1", "meta-3"] {
+        take_directory(cluster, name, "refused");
+    }
+    assert_first_history_can_be_chosen(cluster);
+    let restored = restore(cluster, "meta-2", &["--from-replica"]);
+    assert!(restored.status.success(), "{restored:?}");
+    assert!(
+        directory(cluster, "meta-2")
+            .join("damaged-1/db/CURRENT")
+            .exists()
+    );
+    come_up(cluster);
 }
 
 #[test]

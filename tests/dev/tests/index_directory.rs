@@ -12,6 +12,11 @@ use cairn_dev_tests::wait;
 
 use crate::fixture::{BUCKET, KIB, runtime};
 
+fn copy(from: &Path, to: &Path) {
+    let status = Command::new("cp").arg("-r").args([from, to]).status();
+    assert!(status.unwrap().success());
+}
+
 #[test]
 fn index_follows_the_setting_and_is_never_used_when_outdated() {
     let scratch = Scratch::new("index-directory");
@@ -24,16 +29,6 @@ fn index_follows_the_setting_and_is_never_used_when_outdated() {
         plain
             .clone()
             .env("CAIRN_STORAGE_INDEX_DIRECTORY", path.to_str().unwrap())
-    };
-    let copy = |from: &Path, to: &Path| {
-        assert!(
-            Command::new("cp")
-                .arg("-r")
-                .args([from, to])
-                .status()
-                .unwrap()
-                .success()
-        );
     };
     let places = |path: &Path| {
         (

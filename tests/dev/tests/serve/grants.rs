@@ -136,20 +136,16 @@ fn any_folder_can_be_granted_and_a_grant_ends_with_its_bucket() {
     assert_eq!(rows(&run(&server, "access --user eve", 0)).len(), 2);
 }
 
-#[test]
-fn listing_and_revocation_name_all_else_that_lets_a_person_in() {
-    let (_scratch, options) = serve(1);
-    let server = Server::start(&options);
-    run(&server, "bucket create office", 0);
-    let dana = add_writer(&server, "dana", "office");
-    run(&server, "iam create-group --group-name staff", 0);
+/// Lets `dana` delete in `office/tmp` through a group and read `office` from one network, and denies `office/hr`.
+fn give_dana_other_policies(server: &Server) {
+    run(server, "iam create-group --group-name staff", 0);
     run(
-        &server,
+        server,
         "iam add-user-to-group --group-name staff --user-name dana",
         0,
     );
     put_policy(
-        &server,
+        server,
         "group staff",
         "tidy",
         &policy(&allow("s3:DeleteObject", "office/tmp/*")),
@@ -159,11 +155,20 @@ fn listing_and_revocation_name_all_else_that_lets_a_person_in() {
     let mut denial = allow("s3:*", "office/hr/*");
     denial["Effect"] = "Deny".into();
     put_policy(
-        &server,
+        server,
         "user dana",
         "own",
         &policy(&json!([from_home, denial])),
     );
+}
+
+#[test]
+fn listing_and_revocation_name_all_else_that_lets_a_person_in() {
+    let (_scratch, options) = serve(1);
+    let server = Server::start(&options);
+    run(&server, "bucket create office", 0);
+    let dana = add_writer(&server, "dana", "office");
+    give_dana_other_policies(&server);
 
     assert_eq!(
         rows(&run(&server, "access office/tmp/a", 0)),
