@@ -16,6 +16,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use cairn_types::mode::Mode;
 use cairn_runtime::Metrics;
 use cairn_types::console_paths::{CONTROLS_PREFIX, HEALTH_ALIASES};
 use http::{Method, Request, Response, StatusCode, header};
@@ -61,32 +62,33 @@ pub struct AdminListener {
     probe: Probe,
     metrics_access: OnceLock<MetricsAccess>,
     admin: OnceLock<Admin>,
-    /// Port of the S3 API if the process is `cairn dev`; `None` in a cluster.
-    dev_s3_port: Option<u16>,
+    mode: Mode,
+    /// Port of the S3 API of one server, for the page `/`; `None` in a cluster.
+    s3_port: Option<u16>,
     controls: OnceLock<ControlHandler>,
     stop: OnceLock<StopApi>,
     pages: OnceLock<MountedPages>,
 }
 
 impl AdminListener {
-    /// Creates a console. `/metrics` returns `metrics`, and `/-/ready` calls `probe`.
+    /// Creates the console of a role in a cluster. `/metrics` returns `metrics`, and `/-/ready` calls `probe`.
     pub fn new(metrics: Metrics, probe: Probe) -> Arc<Self> {
-        Arc::new(Self::create(metrics, probe, None))
+        Arc::new(Self::create(metrics, probe, Mode::Cluster, None))
     }
 
-    /// Creates the console of `cairn dev`, which also serves the health paths of other products. The page `/`
-    /// mentions `s3_port`, the port of the S3 API.
-    pub fn for_dev(metrics: Metrics, probe: Probe, s3_port: u16) -> Arc<Self> {
-        Arc::new(Self::create(metrics, probe, Some(s3_port)))
+    /// Creates the console of `cairn serve` or `cairn dev`. The page `/` mentions `s3_port`, the port of the S3 API.
+    pub fn for_one_server(metrics: Metrics, probe: Probe, mode: Mode, s3_port: u16) -> Arc<Self> {
+        Arc::new(Self::create(metrics, probe, mode, Some(s3_port)))
     }
 
-    fn create(metrics: Metrics, probe: Probe, dev_s3_port: Option<u16>) -> Self {
+    fn create(metrics: Metrics, probe: Probe, mode: Mode, s3_port: Option<u16>) -> Self {
         Self {
             metrics,
             probe,
             metrics_access: OnceLock::new(),
             admin: OnceLock::new(),
-            dev_s3_port,
+            mode,
+            s3_port,
             controls: OnceLock::new(),
             stop: OnceLock::new(),
             pages: OnceLock::new(),
@@ -142,11 +144,10 @@ impl AdminListener {
                 None => text(StatusCode::SERVICE_UNAVAILABLE, "starting\n"),
             };
         }
-        let is_dev = self.dev_s3_port.is_some();
         if path.starts_with(CONTROLS_PREFIX) {
             return match self.controls.get() {
                 Some(handler) => controls::respond(handler, request).await,
-                None if is_dev => text(StatusCode::SERVICE_UNAVAILABLE, "starting\n"),
+                None if self.mode.routes_test_controls() => text(StatusCode::SERVICE_UNAVAILABLE, "starting\n"),
                 None => text(
                     StatusCode::NOT_FOUND,
                     "only `cairn dev` has test controls, and this process belongs to a cluster\n",
@@ -175,7 +176,7 @@ impl AdminListener {
                     )
                 })
             }
-            _ if is_dev && HEALTH_ALIASES.contains(&path) => readiness("ready\n", (self.probe)()),
+            _ if self.mode.serves_foreign_health_paths() && HEALTH_ALIASES.contains(&path) => readiness("ready\n", (self.probe)()),
             _ => text(
                 StatusCode::NOT_FOUND,
                 "unknown path; available: /-/live, /-/ready, /-/writable, /metrics, /admin/v1/status, /admin/v1/users, /admin/v1/buckets\n",
@@ -208,7 +209,7 @@ impl AdminListener {
                 "This process has no web pages. Gateways and `cairn dev` have them, unless console.pages is off."
             }
         };
-        match self.dev_s3_port {
+        match self.s3_port {
             Some(port) => format!(
                 "{WELCOME}{pages}\n\nS3 clients must use port {port} instead of this port. If the server runs in a container,\n\
                  they must use the port to which {port} is mapped.\n"

@@ -133,16 +133,15 @@ impl Gateway {
 
     /// Returns rules that allow everything to the origins in `dev.cors_origins`.
     fn default_cors_rules(&self) -> Option<Rules> {
-        let dev = self
-            .config
-            .dev
-            .as_ref()
-            .filter(|dev| !dev.cors_origins.is_empty())?;
+        let origins = &self.config.one_server.as_ref()?.cors_origins;
+        if origins.is_empty() {
+            return None;
+        }
         let rule = Rule {
             id: None,
             allowed_headers: vec![Pattern::new("*".to_owned()).ok()?],
             allowed_methods: CorsMethod::ALL.into(),
-            allowed_origins: dev.cors_origins.clone(),
+            allowed_origins: origins.clone(),
             expose_headers: EXPOSED_HEADERS.split(' ').map(str::to_owned).collect(),
             max_age_seconds: None,
         };

@@ -23,8 +23,7 @@ pub(crate) use chosen::ChosenEncryption;
 use key_access::{DECRYPT, authorize_key, key_arn};
 
 impl Gateway {
-    /// Rejects an SSE-C key that has crossed a network without TLS, unless the dialect accepts that or the
-    /// gateway belongs to `cairn dev`.
+    /// Rejects an SSE-C key that has crossed a network without TLS, unless the mode or the dialect accepts that.
     pub(crate) fn check_key_transport(
         &self,
         headers: &HeaderMap,
@@ -32,7 +31,7 @@ impl Gateway {
     ) -> Result<(), S3Error> {
         let is_accepted = origin.encryption != origin::Encryption::Plain
             || origin.client.is_some_and(|client| client.is_loopback())
-            || self.config.dev.is_some()
+            || self.config.mode.accepts_customer_keys_without_tls()
             || !self.config.dialect.requires_tls_for_customer_keys();
         if !is_accepted && has_customer_key(headers) {
             return Err(CustomerKey::insecure_connection());

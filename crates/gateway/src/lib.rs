@@ -9,7 +9,8 @@
 //! `local_call` serves the console, on behalf of a `browser`. `minio` is the entry to MinIO's own APIs.
 //! `website` serves buckets as static websites, on listeners of their own.
 //!
-//! `dev` and `faults` contain the features that only `cairn dev` has.
+//! `non_s3_paths` serves health checks and test controls. `one_server` has the options of `cairn serve` and
+//! `cairn dev`. `dev` and `faults` contain the features that only `cairn dev` has.
 
 mod acl;
 mod active_storage;
@@ -37,6 +38,8 @@ pub mod listen;
 mod local_call;
 mod lookahead;
 mod minio;
+mod non_s3_paths;
+mod one_server;
 mod ops;
 mod origin;
 mod pipeline;
@@ -65,6 +68,7 @@ use std::time::Duration;
 
 use crate::rate_limit::RateLimiter;
 use arc_swap::ArcSwapOption;
+use cairn_types::mode::Mode;
 use cairn_engine::Engine;
 use cairn_engine::budget::Budget;
 use cairn_events::Notifier;
@@ -88,10 +92,11 @@ pub use authorize::{BucketRights, StoredRules, explain};
 use body_drain::DrainedBody;
 pub use browser::Browser;
 pub use cors::console::{ConsoleOrigins, ORIGIN_PARAMETER};
-pub use dev::{ControlHandler, DevOptions, is_reserved_bucket_name};
 pub use identities::Identities;
 pub use local_call::{CallError, LOCAL_HOST};
 pub use minio::MinioAdminCall;
+pub use non_s3_paths::{ControlHandler, is_reserved_bucket_name};
+pub use one_server::OneServerOptions;
 pub use ops::SettingMode;
 pub use proxies::TrustedProxies;
 use query_api::QueryAuthenticators;
@@ -112,6 +117,8 @@ const QUERY_BUDGET_BYTES: u64 = 32 * 1024 * 1024;
 /// Settings of a gateway.
 #[derive(Debug, Clone)]
 pub struct GatewayConfig {
+    /// Mode of the process, which handlers ask for its decisions.
+    pub mode: Mode,
     /// Region reported for all buckets.
     pub region: String,
     /// S3 server whose behaviour the gateway follows where implementations differ.
@@ -122,7 +129,8 @@ pub struct GatewayConfig {
     pub block_public_access: bool,
     /// Whether `ListBuckets` returns the buckets of all owners to the root user.
     pub root_lists_all_buckets: bool,
-    /// Whether `ListBuckets` includes the buckets that a caller may use; `None` for drop-in mode and after an import.
+    /// Whether `ListBuckets` includes the buckets that a caller may use.
+    /// With `None`, it does so if the mode calls for it, and after an import from MinIO.
     pub lists_usable_buckets: Option<bool>,
     /// Settings for verifying request signatures.
     pub signatures: Signatures,
@@ -139,15 +147,8 @@ pub struct GatewayConfig {
     pub console: Option<ConsoleOrigins>,
     /// Addresses of websites.
     pub websites: Websites,
-    /// Features of `cairn dev`; `None` in a cluster.
-    pub dev: Option<DevOptions>,
-}
-
-impl GatewayConfig {
-    /// Whether the gateway belongs to a `cairn dev` that runs in drop-in mode.
-    fn is_drop_in(&self) -> bool {
-        self.dev.as_ref().is_some_and(|dev| dev.is_drop_in)
-    }
+    /// Options of `cairn serve` and `cairn dev`; `None` in a cluster.
+    pub one_server: Option<OneServerOptions>,
 }
 
 /// Configurable parts of signature verification.

@@ -10,7 +10,7 @@
 //! Requests of the active storage API leave this path at its start, for the module `active_storage`, those
 //! of IAM and STS for `query_api`, those of MinIO's admin API for `minio`, and those of websites for `website`.
 //!
-//! `cairn dev` adds some paths and steps of its own, which are in the module `dev`.
+//! The module `non_s3_paths` serves some requests before these steps. `cairn dev` adds the steps in the module `dev`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,7 +39,8 @@ use crate::api_error::{ApiError, UnavailableReason, catch_panic};
 use crate::authorize::context::RequestEnvironment;
 use crate::authorize::{AuthorizedRequest, RequestCaller};
 use crate::bucket_headers;
-use crate::dev::{DevEndpoint, DevRequest};
+use crate::dev::DevRequest;
+use crate::non_s3_paths::NonS3Path;
 use crate::faults::Disconnect;
 use crate::header_case;
 use crate::listen::ListenerKind;
@@ -118,8 +119,8 @@ impl Gateway {
         if minio::is_admin_request(self, &parts) {
             return Ok(self.serve_minio_admin(parts, body, origin).boxed().await);
         }
-        if let Some(endpoint) = DevEndpoint::of(self, &parts).await {
-            if let DevEndpoint::Controls(_) = endpoint {
+        if let Some(endpoint) = NonS3Path::of(self, &parts).await {
+            if let NonS3Path::Controls(_) = endpoint {
                 note::call("admin", HttpRequestId::new(), origin);
                 note::operation("test-controls");
             }
@@ -142,8 +143,8 @@ impl Gateway {
             Ok(response) => response,
             Err(error) => {
                 let mut error = error.with_condition(write_condition_name(&parts.headers));
-                if let Some(dev) = &self.config.dev {
-                    dev.explain_full_memory(&mut error);
+                if let Some(server) = &self.config.one_server {
+                    server.explain_full_memory(&mut error);
                 }
                 let format = ErrorFormat::of(&parts, self.config.dialect);
                 let mut response =

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_types::mode::Mode;
 use cairn_client::{Buckets, MetaClient, Peers, ShardClient, TopologyCache};
 use cairn_engine::{Config, Dependencies, Engine};
 use cairn_events::{Notifier, NotifierConfig};
@@ -93,7 +94,8 @@ pub(crate) fn without_metadata(clock: &SharedClock) -> Gateway {
         lifecycle_day: Day::REAL,
         active_storage: ActiveStorageConfig::default(),
         console: Some(crate::ConsoleOrigins::default()),
-        dev: None,
+        mode: Mode::Cluster,
+        one_server: None,
     };
     let engine = Engine::new(parts, Config::default());
     Gateway::new(engine, services, config, Arc::clone(clock), metrics)

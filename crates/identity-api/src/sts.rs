@@ -10,6 +10,7 @@ mod web_identity;
 
 use std::time::Duration;
 
+use cairn_types::mode::Mode;
 use cairn_federation::{Federation, Throttle};
 use cairn_policy::Action;
 use cairn_runtime::SharedClock;
@@ -29,7 +30,7 @@ const SET_SOURCE_IDENTITY: Action = Action::new("sts:SetSourceIdentity");
 pub struct Sts {
     federation: Federation,
     sessions: Throttle,
-    is_drop_in: bool,
+    mode: Mode,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -49,14 +50,15 @@ impl Sts {
         Self {
             federation,
             sessions: Throttle::new(SESSIONS_PER_SECOND, interval, clock),
-            is_drop_in: false,
+            mode: Mode::default(),
         }
     }
 
-    /// Makes `AssumeRole` accept the placeholders and durations of MinIO's users.
+    /// Sets the mode, which decides about the placeholders and durations of `AssumeRole`. The default is that of a
+    /// cluster.
     #[must_use]
-    pub fn with_drop_in(self, is_drop_in: bool) -> Self {
-        Self { is_drop_in, ..self }
+    pub fn with_mode(self, mode: Mode) -> Self {
+        Self { mode, ..self }
     }
 }
 
@@ -96,7 +98,7 @@ impl StsAction {
 
     pub(crate) async fn run(self, api: &IdentityApi, call: &Call<'_>) -> Result<Reply, QueryError> {
         match self {
-            Self::AssumeRole if assume_role::names_role(call.params, api.sts.is_drop_in) => {
+            Self::AssumeRole if assume_role::names_role(call.params, api.sts.mode) => {
                 assume_role::run(api, call).await
             }
             Self::AssumeRole => own_sessions::assume_self(api, call).await,

@@ -33,9 +33,9 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
     let config = &context.gateway.config;
     check_name(config, &input.bucket)?;
     let accepts_any_location = config
-        .dev
+        .one_server
         .as_ref()
-        .is_some_and(|dev| dev.accepts_any_location);
+        .is_some_and(|server| server.accepts_any_location);
     if let Some(location) = &input.location
         && *location != config.region
         && !accepts_any_location
@@ -98,7 +98,7 @@ fn authorize(context: OperationContext<'_>, input: &CreateBucketInput) -> Result
 /// # Errors
 /// `InvalidBucketName` in drop-in mode, if a health path begins with the name.
 pub(crate) fn check_name(config: &GatewayConfig, name: &BucketName) -> Result<(), S3Error> {
-    if !(config.is_drop_in() && is_reserved_bucket_name(name.as_str())) {
+    if config.mode.accepts_reserved_bucket_names() || !is_reserved_bucket_name(name.as_str()) {
         return Ok(());
     }
     let code = Code::InvalidBucketName;
@@ -144,8 +144,7 @@ async fn recreate(
         return Err(error(Code::BucketAlreadyExists));
     }
     let config = &context.gateway.config;
-    // Programs written for the servers that drop-in mode replaces expect this error in every region.
-    if config.is_drop_in() {
+    if config.mode.rejects_recreated_buckets() {
         return Err(error(Code::BucketAlreadyOwnedByYou));
     }
     // The request's tags are not applied to an existing bucket, so a success response would mislead.

@@ -99,7 +99,7 @@ async fn lists_usable(context: OperationContext<'_>) -> Result<bool, ApiError> {
     Ok(match gateway.config.lists_usable_buckets {
         _ if is_local(context.parts) => true,
         Some(is_on) => is_on,
-        None if gateway.config.is_drop_in() => true,
+        None if gateway.config.mode.lists_usable_buckets_by_default() => true,
         None => cairn_minio::mapping::is_imported(&*gateway.identities.service.current().await?),
     })
 }

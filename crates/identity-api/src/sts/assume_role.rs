@@ -1,5 +1,6 @@
 //! `AssumeRole`: a session of a role, for the holder of an access key or of another session.
 
+use cairn_types::mode::Mode;
 use cairn_identity::SessionSource;
 use cairn_policy::Subject;
 use cairn_policy::authorization::TrustCaller;
@@ -24,10 +25,10 @@ const PLACEHOLDER_ARN: &str = "arn:xxx:xxx:xxx:xxxx";
 
 /// Whether the call is for a role. An empty or mistyped ARN counts as one, so that a mistake never yields the
 /// caller's own rights. In drop-in mode, every ARN outside AWS's partitions is a placeholder.
-pub(super) fn names_role(params: &Params, is_drop_in: bool) -> bool {
+pub(super) fn names_role(params: &Params, mode: Mode) -> bool {
     params.get("RoleArn").is_some_and(|arn| {
         let is_foreign = arn.starts_with("arn:") && !arn.starts_with("arn:aws");
-        !(arn == PLACEHOLDER_ARN || (is_drop_in && is_foreign))
+        !(arn == PLACEHOLDER_ARN || (is_foreign && mode.ignores_foreign_role_arns()))
     })
 }
 

@@ -33,7 +33,7 @@ pub(super) async fn get_federation_token(
 
 /// Runs `AssumeRole` without a role, as MinIO does. Tags are refused, because they would replace the caller's.
 pub(super) async fn assume_self(api: &IdentityApi, call: &Call<'_>) -> Result<Reply, QueryError> {
-    let limit = if api.sts.is_drop_in {
+    let limit = if api.sts.mode.allows_year_long_sessions() {
         DROP_IN_SECONDS_MAX
     } else {
         SECONDS_MAX

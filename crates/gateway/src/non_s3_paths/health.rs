@@ -11,7 +11,6 @@ use cairn_types::namespace::Refusal;
 use http::request::Parts;
 use http::{HeaderValue, Method, Response, StatusCode, header};
 
-use super::DevOptions;
 use crate::Gateway;
 use crate::request_engine::RequestEngine;
 
@@ -46,23 +45,22 @@ pub fn is_reserved_bucket_name(name: &str) -> bool {
 }
 
 /// Checks the server's health if the request is an unsigned, path-style GET or HEAD of a health path. Returns
-/// `None` for all other requests. Outside drop-in mode, also returns `None` if the path addresses an existing
-/// bucket.
-pub(super) async fn check(
-    gateway: &Gateway,
-    options: Option<&DevOptions>,
-    parts: &Parts,
-) -> Option<Report> {
+/// `None` for all other requests, and if the path addresses an existing bucket.
+pub(super) async fn check(gateway: &Gateway, parts: &Parts) -> Option<Report> {
+    let mode = gateway.config.mode;
     let path = PATHS.into_iter().find(|path| *path == parts.uri.path())?;
     let is_health_check = matches!(parts.method, Method::GET | Method::HEAD)
-        && (options.is_some() || first_segment(path) == "minio")
+        && (mode.serves_foreign_health_paths() || first_segment(path) == "minio")
         && gateway.addressing.is_path_style(parts)
         && is_unsigned(gateway, parts);
     if !is_health_check {
         return None;
     }
-    let mut is_ready = options.map_or_else(|| !gateway.is_draining(), |dev| (dev.is_ready)());
-    if !gateway.config.is_drop_in()
+    let mut is_ready = match &gateway.config.one_server {
+        Some(server) => (server.is_ready)(),
+        None => !gateway.is_draining(),
+    };
+    if mode.accepts_reserved_bucket_names()
         && let Ok(name) = BucketName::parse(first_segment(path))
     {
         let engine = RequestEngine::new(&gateway.engine, &gateway.clock).get();

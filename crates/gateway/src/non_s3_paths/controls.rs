@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use cairn_types::console_paths::CONTROLS_PREFIX;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::request::Parts;
@@ -13,9 +14,6 @@ use http_body_util::{BodyExt, LengthLimitError, Limited};
 use crate::Gateway;
 use crate::request_body::RequestBody;
 
-/// Start of all paths of the test controls. `_cairn` is not a valid bucket name, so no bucket is hidden.
-const PATH_PREFIX: &str = "/_cairn/";
-
 /// Maximum length of a request body in bytes.
 const BODY_LEN_MAX: usize = 256 * 1024;
 
@@ -25,8 +23,9 @@ pub type ControlHandler =
     Arc<dyn Fn(Request<Bytes>) -> BoxFuture<'static, Response<Bytes>> + Send + Sync>;
 
 /// Whether a request is for the test controls. In a virtual-hosted request, the same path is an object key.
+/// `_cairn` is not a valid bucket name, so no bucket is hidden.
 pub(super) fn is_requested(gateway: &Gateway, parts: &Parts) -> bool {
-    parts.uri.path().starts_with(PATH_PREFIX) && gateway.addressing.is_path_style(parts)
+    parts.uri.path().starts_with(CONTROLS_PREFIX) && gateway.addressing.is_path_style(parts)
 }
 
 /// Reads the body of a request, and passes the request to `handler`.
