@@ -16,9 +16,9 @@ use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use cairn_types::mode::Mode;
 use cairn_runtime::Metrics;
 use cairn_types::console_paths::{CONTROLS_PREFIX, HEALTH_ALIASES};
+use cairn_types::mode::Mode;
 use http::{Method, Request, Response, StatusCode, header};
 use http_body_util::Full;
 use hyper::body::Incoming;
@@ -147,7 +147,9 @@ impl AdminListener {
         if path.starts_with(CONTROLS_PREFIX) {
             return match self.controls.get() {
                 Some(handler) => controls::respond(handler, request).await,
-                None if self.mode.routes_test_controls() => text(StatusCode::SERVICE_UNAVAILABLE, "starting\n"),
+                None if self.mode.routes_test_controls() => {
+                    text(StatusCode::SERVICE_UNAVAILABLE, "starting\n")
+                }
                 None => text(
                     StatusCode::NOT_FOUND,
                     "only `cairn dev` has test controls, and this process belongs to a cluster\n",
@@ -176,7 +178,9 @@ impl AdminListener {
                     )
                 })
             }
-            _ if self.mode.serves_foreign_health_paths() && HEALTH_ALIASES.contains(&path) => readiness("ready\n", (self.probe)()),
+            _ if self.mode.serves_foreign_health_paths() && HEALTH_ALIASES.contains(&path) => {
+                readiness("ready\n", (self.probe)())
+            }
             _ => text(
                 StatusCode::NOT_FOUND,
                 "unknown path; available: /-/live, /-/ready, /-/writable, /metrics, /admin/v1/status, /admin/v1/users, /admin/v1/buckets\n",

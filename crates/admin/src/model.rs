@@ -3,6 +3,7 @@
 pub(crate) mod error;
 pub(crate) mod medium;
 pub mod printable;
+mod reported_mode;
 pub mod status;
 pub mod units;
 

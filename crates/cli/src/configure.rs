@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
 use cairn_config::{Aliases, Config, Environment};
+use cairn_types::mode::Mode;
 
 use crate::arguments::{DevArguments, ServerArguments};
 
@@ -29,20 +30,14 @@ pub fn load(
     }
     config.dev.in_memory |= arguments.in_memory;
     config.profile()?;
-    if config.dev.directories.is_empty() {
-        config
-            .dev
-            .directories
-            .push(PathBuf::from(DEFAULT_DIRECTORY));
+    if config.data_directories().is_empty() {
+        config.set_data_directories(vec![PathBuf::from(DEFAULT_DIRECTORY)]);
     }
-    if config.is_drop_in
+    if config.mode().takes_region_from_clients()
         && !config.is_set("s3.region")
         && let Some(region) = aliases.region_of_new_store()
     {
         region.clone_into(&mut config.s3.region);
-    }
-    if !config.is_set("active_storage.allow_basic_without_tls") {
-        config.active_storage.allow_basic_without_tls = true;
     }
     place_console(&mut config, &arguments.server);
     if config.dev.container {
@@ -59,17 +54,14 @@ pub fn load(
 ///
 /// # Errors
 /// Also when no directory is named, or a setting is meant for tests.
-pub fn load_for_real_data(
-    arguments: &ServerArguments,
-    environment: &Environment,
-) -> Result<Config> {
+pub fn load_for_serve(arguments: &ServerArguments, environment: &Environment) -> Result<Config> {
     let mut config = Config::load(arguments.config.as_deref(), environment)?;
     apply_arguments(&mut config, arguments);
     config.profile()?;
-    config.use_for_real_data()?;
+    config.set_mode(Mode::Serve)?;
     config.check_one_server()?;
     ensure!(
-        !config.dev.directories.is_empty(),
+        !config.data_directories().is_empty(),
         "name one directory for each disk, as in `cairn serve /srv/cairn`, or set serve.directories"
     );
     place_console(&mut config, arguments);
@@ -78,7 +70,7 @@ pub fn load_for_real_data(
 
 fn apply_arguments(config: &mut Config, arguments: &ServerArguments) {
     if !arguments.directories.is_empty() {
-        config.dev.directories.clone_from(&arguments.directories);
+        config.set_data_directories(arguments.directories.clone());
     }
     if let Some(address) = arguments.address {
         config.s3.address = address;
@@ -96,10 +88,10 @@ fn apply_arguments(config: &mut Config, arguments: &ServerArguments) {
         config.console.address.set_port(port);
     }
     if let Some(profile) = &arguments.profile {
-        config.dev.profile.clone_from(profile);
+        config.set_profile(profile.clone());
     }
     if let Some(file) = &arguments.provision {
-        config.dev.provision_file.clone_from(file);
+        config.set_server_provision_file(file.clone());
     }
     if !arguments.meta_directory.is_empty() {
         config
@@ -119,8 +111,10 @@ fn place_console(config: &mut Config, arguments: &ServerArguments) {
         || arguments.console_address.is_some()
         || arguments.console_port.is_some();
     let port = config.console.address.port();
-    // `minio server --address :9001` is a valid command, so the console's default port must give way.
-    if config.is_drop_in && !is_configured && port == config.s3.address.port() {
+    if config.mode().moves_console_off_s3_port()
+        && !is_configured
+        && port == config.s3.address.port()
+    {
         config.console.address.set_port(port + 1);
     }
     // The console is never switched off completely, because `cairn healthcheck` and `cairn admin` need it.

@@ -11,6 +11,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use cairn_runtime::text;
+use cairn_types::mode::Mode;
 use toml::Value;
 
 use crate::load::{Assignment, Draft, Origin};
@@ -148,15 +149,11 @@ impl Aliases {
     }
 
     /// Applies the variables that stand for settings. Blocks.
-    pub(super) fn apply_variables(
-        &self,
-        draft: &mut Draft,
-        is_drop_in: bool,
-    ) -> Result<(), ConfigError> {
+    pub(super) fn apply_variables(&self, draft: &mut Draft, mode: Mode) -> Result<(), ConfigError> {
         // The order is reversed so that the first alias of a setting is applied last, and therefore wins.
         for alias in variables().rev() {
             match self.apply(alias, draft) {
-                Err(error) if alias.is_shared() && !is_drop_in => {
+                Err(error) if alias.is_shared() && !mode.owns_shared_variables() => {
                     draft.warnings.push(error.to_string());
                 }
                 applied => applied?,

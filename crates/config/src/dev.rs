@@ -4,11 +4,9 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
 use cairn_s3::cors::Pattern;
-use cairn_types::cluster::Profile;
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::parse_profile;
-use crate::{Config, ConfigError, LogOutputName, RootKeys, Switch};
+use crate::{Config, LogOutputName, RootKeys, Switch};
 
 /// Host names under which a browser reaches its own machine.
 const LOOPBACK_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
@@ -20,12 +18,12 @@ const LOOPBACK_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct DevSection {
-    /// Data directories of `cairn dev`, one per disk.
-    pub directories: Vec<PathBuf>,
+    /// Data directories, one per disk.
+    pub(crate) directories: Vec<PathBuf>,
     /// Erasure profile such as `4+2` (data+parity). Empty selects a profile by the number of directories. A
     /// changed profile applies to new objects only.
-    pub profile: String,
-    /// Whether the process runs in the container image. This selects drop-in mode and other defaults.
+    pub(crate) profile: String,
+    /// Whether the process runs in the container image. This selects other defaults, and drop-in mode for `cairn dev`.
     pub container: bool,
     /// Whether all data is kept in memory and lost when the server stops.
     pub in_memory: bool,
@@ -40,7 +38,7 @@ pub struct DevSection {
     /// defaults to all origins, or with well-known keys to those on loopback.
     cors_origins: Vec<String>,
     /// TOML or YAML file with users and buckets, which is applied at startup and on SIGHUP.
-    pub provision_file: PathBuf,
+    pub(crate) provision_file: PathBuf,
     /// Directory with provisioning files and shell scripts, which are applied and run at startup.
     pub init_directory: PathBuf,
     /// File with rules that make selected requests fail on purpose.
@@ -52,7 +50,7 @@ pub struct DevSection {
     /// Whether the console listens on the interface in `console.address`. If not, it listens on loopback.
     pub expose_console: bool,
     /// URL at which clients reach the S3 API. It is only shown in the startup banner.
-    pub public_url: String,
+    pub(crate) public_url: String,
 }
 
 impl Default for DevSection {
@@ -115,7 +113,7 @@ impl Config {
     /// Returns the origins that may use buckets without CORS rules, and logs the invalid ones.
     pub fn cors_origins(&self, root: &RootKeys) -> Vec<Pattern> {
         let mut origins = self.dev.cors_origins.clone();
-        if self.is_drop_in && !self.is_set("dev.cors_origins") {
+        if self.mode.allows_cors_by_default() && !self.is_set("dev.cors_origins") {
             for host in LOOPBACK_HOSTS {
                 for scheme in ["http", "https"] {
                     origins.extend(["", ":*"].map(|port| format!("{scheme}://{host}{port}")));
@@ -132,13 +130,5 @@ impl Config {
                 .ok()
         };
         origins.iter().filter_map(parse).collect()
-    }
-
-    /// Returns the configured erasure profile of `cairn dev`.
-    ///
-    /// # Errors
-    /// When a setting is invalid.
-    pub fn profile(&self) -> Result<Option<Profile>, ConfigError> {
-        parse_profile("dev.profile", &self.dev.profile)
     }
 }

@@ -122,7 +122,8 @@ impl RootKeys {
         aliases: &Aliases,
     ) -> Result<Self, ConfigError> {
         let read_alias = |names| read_pair(names, 1, |name| aliases.raw(name));
-        let is_for_clients = |names: &KeyNames| names.are_shared && !config.is_drop_in;
+        let is_for_clients =
+            |names: &KeyNames| names.are_shared && !config.mode.owns_shared_variables();
         let variables = KeyNames::of_variables().filter(|names| !is_for_clients(names));
         let configured = KeyNames::of_flags()
             .map(read_alias)

@@ -25,6 +25,7 @@ mod lifecycle;
 mod limits;
 mod load;
 mod log;
+mod mode;
 mod named;
 mod period;
 mod remote_bucket;
@@ -43,6 +44,7 @@ use std::collections::BTreeMap;
 
 use cairn_federation::OidcConfig;
 use cairn_targets::TargetSettings;
+use cairn_types::mode::Mode;
 use serde::{Deserialize, Serialize};
 
 use active_storage::ActiveStorageSection;
@@ -145,13 +147,8 @@ pub struct Config {
     /// Problems that were found before logging started, and that do not stop the start.
     #[serde(skip)]
     warnings: Vec<String>,
-    /// Whether `cairn dev` runs in place of another S3 server and follows that server's conventions. See
-    /// `docs/test/drop-in.md`.
     #[serde(skip)]
-    pub is_drop_in: bool,
-    /// Whether the command is `cairn serve`.
-    #[serde(skip)]
-    pub is_for_real_data: bool,
+    mode: Mode,
 }
 
 /// Value of a setting that can be forced on or off, or be left to the server.

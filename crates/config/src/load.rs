@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use cairn_runtime::text::Position;
 use cairn_runtime::trace::{self, TraceError};
+use cairn_types::mode::Mode;
 use toml::{Table, Value};
 
 use crate::settings::Setting;
@@ -111,15 +112,17 @@ impl Draft {
 }
 
 impl Config {
-    /// Reads the file, if one is given, and applies the `CAIRN_` variables on top. Blocks.
+    /// Reads the file, if one is given, and applies the `CAIRN_` variables on top. The result has the mode of a
+    /// cluster until `set_mode` changes that. Blocks.
     ///
     /// # Errors
     /// When the file cannot be read, or a setting is unknown or invalid.
     pub fn load(file: Option<&Path>, environment: &Environment) -> Result<Self, ConfigError> {
-        Self::load_with_aliases(file, environment, &Aliases::default())
+        Self::merge(file, environment, &Aliases::default(), |_| Mode::Cluster)
     }
 
-    /// Like `load`, but also applies the variables and command-line options of other S3 servers. Blocks.
+    /// Like `load`, for `cairn dev`: also applies the variables and command-line options of other S3 servers. These,
+    /// or `dev.container`, select drop-in mode. Blocks.
     ///
     /// # Errors
     /// See `load`.
@@ -127,6 +130,22 @@ impl Config {
         file: Option<&Path>,
         environment: &Environment,
         aliases: &Aliases,
+    ) -> Result<Self, ConfigError> {
+        Self::merge(file, environment, aliases, |is_container| {
+            if is_container || aliases.select_drop_in_mode() {
+                Mode::DropIn
+            } else {
+                Mode::Dev
+            }
+        })
+    }
+
+    /// Applies all sources, and checks the result. `choose_mode` gets the value of `dev.container`.
+    fn merge(
+        file: Option<&Path>,
+        environment: &Environment,
+        aliases: &Aliases,
+        choose_mode: impl FnOnce(bool) -> Mode,
     ) -> Result<Self, ConfigError> {
         let (from_file, named_of_file) = file.map(file::read).transpose()?.unwrap_or_default();
         let from_environment = environment.assignments()?;
@@ -139,18 +158,17 @@ impl Config {
         } else {
             Self::default()
         };
-        let is_drop_in = is_container || aliases.select_drop_in_mode();
+        let mode = choose_mode(is_container);
 
         let mut draft = Draft::new(&defaults);
         draft.assign(from_file);
-        aliases.apply_variables(&mut draft, is_drop_in)?;
+        aliases.apply_variables(&mut draft, mode)?;
         draft.assign(from_environment);
         aliases.apply_flags(&mut draft)?;
         let values = draft.sections.try_into();
         let mut config = Self {
             origins: draft.origins,
             warnings: draft.warnings,
-            is_drop_in,
             ..values.expect("each value was checked against its field")
         };
         config.assign_named(
@@ -160,6 +178,7 @@ impl Config {
         );
         let checked = config.apply_serve_section().and_then(|()| config.check());
         checked.map_err(|error| config.locate(error))?;
+        config.set_mode(mode)?;
         Ok(config)
     }
 

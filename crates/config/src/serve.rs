@@ -2,10 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use cairn_types::cluster::Profile;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::parse_profile;
-use crate::{Config, ConfigError, Switch};
+use crate::{Config, ConfigError};
 
 /// Settings of clusters, each with the one that a single server has for that purpose.
 const OF_CLUSTERS: [(&str, &str); 7] = [
@@ -43,7 +44,8 @@ pub struct ServeSection {
 }
 
 impl Config {
-    /// Copies the settings of `[serve]` to `[dev]`, where the server reads them.
+    /// Copies the settings of `[serve]` over those of `[dev]` with the same names, which then hold the values in
+    /// effect. Other crates reach these only through the methods below.
     pub(super) fn apply_serve_section(&mut self) -> Result<(), ConfigError> {
         fn apply<T: Clone + Default + PartialEq>(from: &T, to: &mut T) {
             if *from != T::default() {
@@ -59,34 +61,49 @@ impl Config {
         parse_profile("serve.profile", &serve.profile).map(drop)
     }
 
-    /// Applies the defaults of `cairn serve`.
+    /// Returns the data directories of one server: `serve.directories`, or else `dev.directories`.
+    pub fn data_directories(&self) -> &[PathBuf] {
+        &self.dev.directories
+    }
+
+    /// Replaces the data directories of one server, whichever section has named them.
+    pub fn set_data_directories(&mut self, directories: Vec<PathBuf>) {
+        self.dev.directories = directories;
+    }
+
+    /// Returns the erasure profile of one server: `serve.profile`, or else `dev.profile`. `None` means that the
+    /// profile follows the number of directories.
     ///
     /// # Errors
-    /// When a setting is meant for tests.
-    pub fn use_for_real_data(&mut self) -> Result<(), ConfigError> {
-        let dev = &self.dev;
-        for (setting, is_on) in [
-            ("dev.in_memory", dev.in_memory),
-            ("dev.faults_file", !dev.faults_file.as_os_str().is_empty()),
-            ("dev.test_controls", dev.test_controls == Switch::On),
-            ("dev.auto_create_buckets", dev.auto_create_buckets),
-        ] {
-            if is_on {
-                let reason = "is for tests: remove it, or use `cairn dev`";
-                return Err(self.locate(ConfigError::value(setting, reason)));
-            }
-        }
-        self.is_for_real_data = true;
-        self.is_drop_in = false;
-        self.dev.test_controls = Switch::Off;
-        self.s3.root_lists_all_buckets |= !self.is_set("s3.root_lists_all_buckets");
-        Ok(())
+    /// When the profile is invalid.
+    pub fn profile(&self) -> Result<Option<Profile>, ConfigError> {
+        parse_profile("dev.profile", &self.dev.profile)
+    }
+
+    /// Replaces the erasure profile of one server with an unchecked text, which `profile` parses.
+    pub fn set_profile(&mut self, typed: String) {
+        self.dev.profile = typed;
+    }
+
+    /// Returns `serve.provision_file`, or else `dev.provision_file`; empty if neither is set.
+    pub fn server_provision_file(&self) -> &Path {
+        &self.dev.provision_file
+    }
+
+    /// Replaces the provisioning file of one server, whichever section has named it.
+    pub fn set_server_provision_file(&mut self, file: PathBuf) {
+        self.dev.provision_file = file;
+    }
+
+    /// Returns `serve.public_url`, or else `dev.public_url`; empty if neither is set.
+    pub fn server_public_url(&self) -> &str {
+        &self.dev.public_url
     }
 
     /// Returns the mistakes of settings that only a cluster uses, for warnings.
     ///
     /// # Errors
-    /// The first such mistake if the server is for real data. Any server refuses `[tls]`, with which it would
+    /// The first mistake, if the mode rejects these settings. Any server refuses `[tls]`, with which it would
     /// speak plain HTTP.
     pub fn check_one_server(&self) -> Result<Vec<ConfigError>, ConfigError> {
         let defaults = Self::default();
@@ -96,7 +113,7 @@ impl Config {
         set.map(|(setting, right)| {
             let reason = format!("is for the processes of a cluster: use {right}");
             let mistake = self.locate(ConfigError::value(setting, reason));
-            if self.is_for_real_data || setting.starts_with("tls.") {
+            if self.mode.rejects_cluster_settings() || setting.starts_with("tls.") {
                 Err(mistake)
             } else {
                 Ok(mistake)

@@ -91,7 +91,9 @@ impl RequestedAcl {
     pub(crate) async fn resolve(gateway: &Gateway, input: AclInput) -> Result<Self, ApiError> {
         Ok(match input {
             AclInput::Unspecified => Self::Absent,
-            AclInput::Canned(canned) if gateway.config.mode.tolerates_canned_acls() => Self::Optional(canned),
+            AclInput::Canned(canned) if gateway.config.mode.tolerates_canned_acls() => {
+                Self::Optional(canned)
+            }
             AclInput::Canned(canned) => Self::Canned(canned),
             AclInput::Grants(grants) => Self::Explicit {
                 owner: None,

@@ -68,7 +68,6 @@ use std::time::Duration;
 
 use crate::rate_limit::RateLimiter;
 use arc_swap::ArcSwapOption;
-use cairn_types::mode::Mode;
 use cairn_engine::Engine;
 use cairn_engine::budget::Budget;
 use cairn_events::Notifier;
@@ -83,6 +82,7 @@ use cairn_s3::auth::Authenticator;
 use cairn_s3::code::Code;
 use cairn_s3::dialect::Dialect;
 use cairn_s3::route::Addressing;
+use cairn_types::mode::Mode;
 use tokio::time::Instant;
 
 pub use active_storage::ActiveStorageConfig;

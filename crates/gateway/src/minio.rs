@@ -70,7 +70,9 @@ pub(crate) async fn route_event_stream(
 pub(crate) fn refuse_api(gateway: &Gateway, parts: &Parts) -> Result<(), S3Error> {
     let message = if is_below(gateway, parts, &["/minio/kms/v1/"]) {
         "Cairn does not have MinIO's API for encryption keys. Use `cairn admin key`."
-    } else if gateway.config.mode.rejects_minio_metrics_paths() && is_below(gateway, parts, &METRICS_PATHS) {
+    } else if gateway.config.mode.rejects_minio_metrics_paths()
+        && is_below(gateway, parts, &METRICS_PATHS)
+    {
         "Cairn does not have MinIO's metrics. Its own are at /metrics on the console's port."
     } else {
         return Ok(());

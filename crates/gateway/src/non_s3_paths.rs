@@ -33,9 +33,7 @@ impl<'a> NonS3Path<'a> {
         {
             return Some(Self::Controls(&options.controls));
         }
-        health::check(gateway, parts)
-            .await
-            .map(Self::Health)
+        health::check(gateway, parts).await.map(Self::Health)
     }
 
     /// Responds to a request for this path.

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_types::mode::Mode;
 use cairn_client::{Buckets, MetaClient, Peers, ShardClient, TopologyCache};
 use cairn_engine::{Config, Dependencies, Engine};
 use cairn_events::{Notifier, NotifierConfig};
@@ -24,6 +23,7 @@ use cairn_s3::code::Code;
 use cairn_s3::dialect::Dialect;
 use cairn_types::cluster::Topology;
 use cairn_types::id::{ClusterId, Epoch, NodeId, PoolId};
+use cairn_types::mode::Mode;
 
 use crate::{ActiveStorageConfig, Gateway, GatewayConfig, Identities, Services, Signatures};
 

@@ -10,10 +10,10 @@ mod web_identity;
 
 use std::time::Duration;
 
-use cairn_types::mode::Mode;
 use cairn_federation::{Federation, Throttle};
 use cairn_policy::Action;
 use cairn_runtime::SharedClock;
+use cairn_types::mode::Mode;
 
 use crate::query::{QueryError, Reply};
 use crate::{Call, IdentityApi};

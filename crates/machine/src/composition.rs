@@ -324,13 +324,13 @@ async fn register_disks(
     client: &MetaClient,
     storage: &Storage,
 ) -> Result<(Supervisor, PoolKeeper)> {
-    let classes = config.disk_classes(&config.dev.directories)?;
+    let classes = config.disk_classes(config.data_directories())?;
     wait_for_class_support(client, &classes).await;
     let topology = TopologyCache::load(client.clone())
         .await
         .context("load the topology")?;
     let status = ServerStatus {
-        is_for_real_data: config.is_for_real_data,
+        mode: config.mode(),
         has_fixed_profile: config.profile()?.is_some(),
         ..ServerStatus::default()
     };

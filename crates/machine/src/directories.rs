@@ -139,7 +139,7 @@ impl Directories {
         let state = config.state_directory();
         let replaces_lost = config.storage.replace_lost;
         let mut found = Contents::of_configured(config)?;
-        if let Some(state) = state.as_ref().filter(|_| config.is_for_real_data) {
+        if let Some(state) = state.as_ref().filter(|_| config.mode().relies_on_witness()) {
             let added = discovery::add_from_witness(&mut found, state);
             added.or_else(|refusal| if replaces_lost { Ok(()) } else { Err(refusal) })?;
         }
@@ -159,7 +159,7 @@ impl Directories {
             copies,
             ..Self::default()
         };
-        directories.separate_copy(config.is_for_real_data);
+        directories.separate_copy(config.mode());
         Ok(directories)
     }
 
@@ -167,7 +167,7 @@ impl Directories {
     #[cfg(test)]
     pub(crate) fn at(paths: &[PathBuf]) -> Result<Self> {
         let mut config = Config::default();
-        config.dev.directories = paths.to_vec();
+        config.set_data_directories(paths.to_vec());
         config.storage.replace_lost = true;
         let mut directories = Self::discover(&config)?.prepare()?;
         directories.forgo_witness();

@@ -190,10 +190,10 @@ impl Replicas {
         self.cluster
     }
 
-    /// Returns the region of the store. This is `s3.region`, with one exception: in drop-in mode, an existing
+    /// Returns the region of the store. This is `s3.region`, with one exception: in some modes, an existing
     /// store keeps the region that it was created with, unless `s3.region` is set explicitly.
     pub(crate) fn region(&self, config: &Config) -> String {
-        let keeps_region = config.is_drop_in && !config.is_set("s3.region");
+        let keeps_region = config.mode().keeps_stored_region() && !config.is_set("s3.region");
         let replicas = self.running.iter().filter(|_| keeps_region);
         let mut recorded = replicas.filter_map(|replica| replica.meta.region());
         recorded

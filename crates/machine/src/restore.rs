@@ -26,6 +26,7 @@ use cairn_process::system::shutdown;
 use cairn_runtime::{SystemClock, Tasks};
 use cairn_types::cluster::Topology;
 use cairn_types::id::BlobId;
+use cairn_types::mode::Mode;
 use cairn_types::namespace::maintenance::MAX_RETIRED_GROUPS;
 use cairn_types::namespace::{Control, MaintenanceMutation, RootMutation};
 use cairn_types::storage_class::ClassTarget;
@@ -62,13 +63,13 @@ pub fn run(arguments: &FullRestoreArguments) -> Result<()> {
         config.cluster.master_key_file.clone_from(file);
     }
     if !arguments.directories.is_empty() {
-        config.dev.directories.clone_from(&arguments.directories);
+        config.set_data_directories(arguments.directories.clone());
     }
-    config.dev.directories = expand_all(&config.dev.directories, false)?;
-    config.serve.meta_directories = expand_all(&config.serve.meta_directories, false)?;
-    // The store keeps its region, as in drop-in mode. Nothing listens, so the root keys do not matter.
-    config.is_drop_in = true;
+    config.set_data_directories(expand_all(config.data_directories())?);
+    config.serve.meta_directories = expand_all(&config.serve.meta_directories)?;
+    config.set_mode(Mode::Restore)?;
     config.backup.on_disks = false;
+    // Nothing listens, so the root keys do not matter.
     let root = RootKeys::of_dev(&config, &Environment::default(), &Aliases::default())?;
     let secrets = Secrets::configured(root, &config, &environment)?;
     cairn_process::system::open_files::raise();
@@ -96,7 +97,7 @@ fn directories(config: &Config) -> impl Iterator<Item = &PathBuf> {
         .serve
         .meta_directories
         .iter()
-        .chain(&config.dev.directories)
+        .chain(config.data_directories())
 }
 
 async fn restore(
@@ -168,7 +169,7 @@ async fn restore(
 fn claim_directories(config: &Config) -> Result<PathBuf> {
     let first = directories(config)
         .next()
-        .filter(|_| !config.dev.directories.is_empty());
+        .filter(|_| !config.data_directories().is_empty());
     let meta = first
         .context("name one empty directory for each disk")?
         .join("meta");

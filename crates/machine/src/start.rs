@@ -53,7 +53,7 @@ use crate::restore;
 /// Runs `cairn serve` until SIGTERM or SIGINT.
 pub fn serve(arguments: &ServerArguments) -> Result<()> {
     let environment = Environment::of_process()?;
-    let config = configure::load_for_real_data(arguments, &environment)?;
+    let config = configure::load_for_serve(arguments, &environment)?;
     run(config, arguments, &environment, &Aliases::default())
 }
 
@@ -266,7 +266,7 @@ async fn start(
     let is_new = directories.are_new() && directories.memory.is_none();
     let mut roles = Roles::start(&plan.config, directories, &plan.secrets, context).await?;
     if is_new {
-        tracing::info!(directories = ?plan.config.dev.directories, "created a new, empty store");
+        tracing::info!(directories = ?plan.config.data_directories(), "created a new, empty store");
     }
     plan.config.s3.region = roles.supervisor.replicas.region(&plan.config);
     let opening = async {
@@ -288,7 +288,7 @@ async fn start(
         roles
             .start_watching(&services, &admin, &plan.secrets)
             .await?;
-        if plan.config.is_for_real_data {
+        if plan.config.mode().checks_for_other_stores() {
             // A store that another copy has replaced is quiet before it expires or sends anything.
             plan.remotes.places.check().await;
             if let Err(error) = Box::pin(empty_store::warn(plan, &roles, is_new)).await {
@@ -340,7 +340,7 @@ mod tests {
             let root = tempfile::tempdir().unwrap();
             let environment = Environment::from_pairs(&[("CAIRN_S3_REGION", typed)]);
             let mut config = Config::load(None, &environment).unwrap();
-            config.dev.directories.push(root.path().to_owned());
+            config.set_data_directories(vec![root.path().to_owned()]);
             let mut unchecked = config.clone();
             unchecked.s3.region = typed.to_owned();
             let empty = Directories::discover(&config).unwrap().prepare().unwrap();

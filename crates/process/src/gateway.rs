@@ -20,7 +20,7 @@ use cairn_events::Notifier;
 use cairn_federation::Federation;
 use cairn_feed::{Handler, Runner};
 use cairn_gateway::{
-    ActiveStorageConfig, ConsoleOrigins, DevOptions, Gateway, GatewayConfig, Identities,
+    ActiveStorageConfig, ConsoleOrigins, Gateway, GatewayConfig, Identities, OneServerOptions,
     Signatures, TrustedProxies,
 };
 use cairn_identity_api::IdentityApi;
@@ -57,7 +57,7 @@ pub struct GatewayParts<'a> {
 
 impl GatewayParts<'_> {
     /// Creates the gateway and starts its background work, without waiting for any request. `s3_addresses` are the
-    /// bound addresses of the S3 API, the main one last. `dev` is `None` in a cluster.
+    /// bound addresses of the S3 API, the main one last. `one_server` is `None` in a cluster.
     ///
     /// `tasks` must stop after the listeners and before the clients, because they store the last log lines and
     /// cursors at their stop.
@@ -65,7 +65,7 @@ impl GatewayParts<'_> {
         &self,
         s3_addresses: Vec<SocketAddr>,
         federation: Federation,
-        dev: Option<DevOptions>,
+        one_server: Option<OneServerOptions>,
         tasks: &Tasks,
     ) -> Arc<Gateway> {
         let config = self.config;
@@ -74,10 +74,9 @@ impl GatewayParts<'_> {
         let notifier_config = config.notifier(self.remotes.targets.clone());
         let meta = self.services.clients.meta.clone();
         let notifier = Notifier::new(notifier_config, meta, identities.clone(), metrics.clone());
-        let is_drop_in = dev.as_ref().is_some_and(|dev| dev.is_drop_in);
         let with_api = || {
             let sts = Sts::new(federation.clone(), Arc::clone(&self.context.clock))
-                .with_drop_in(is_drop_in);
+                .with_mode(config.mode());
             let api = IdentityApi::new(identities.clone(), sts, config.s3.dialect.into());
             let service = identities.clone();
             Identities { service, api }
@@ -89,13 +88,13 @@ impl GatewayParts<'_> {
             notifier: notifier.clone(),
         };
         let s3_port = s3_addresses.last().unwrap_or(&config.s3.address).port();
-        let gateway_config = gateway_config(config, s3_addresses, dev);
+        let gateway_config = gateway_config(config, s3_addresses, one_server);
         let engine = self.engine.clone();
         let clock = Arc::clone(&self.context.clock);
         let importer = Importer::new(engine.clone(), self.services.keys.clone(), tasks.clone());
         let gateway = Gateway::new(engine, services, gateway_config, clock, metrics.clone())
             .with_imports(importer.clone())
-            .with_minio(minio::api(self, is_drop_in));
+            .with_minio(minio::api(self));
         let gateway =
             Arc::new(gateway.with_logs(self.audit.clone(), config.access_log.for_gateway()));
         gateway.watch_limits(tasks);
@@ -202,9 +201,10 @@ impl GatewayParts<'_> {
 fn gateway_config(
     config: &Config,
     s3_addresses: Vec<SocketAddr>,
-    dev: Option<DevOptions>,
+    one_server: Option<OneServerOptions>,
 ) -> GatewayConfig {
     GatewayConfig {
+        mode: config.mode(),
         region: config.s3.region.clone(),
         dialect: config.s3.dialect.into(),
         domains: config.s3.domains.clone(),
@@ -230,7 +230,7 @@ fn gateway_config(
                 .public_url()
                 .map(|url| url.origin().to_owned()),
         }),
-        dev,
+        one_server,
     }
 }
 

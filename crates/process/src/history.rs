@@ -100,14 +100,17 @@ impl Places {
     }
 
     fn new(config: &Config, backup_kind: Kind) -> Result<Self> {
-        let first = config.dev.directories.first();
+        let first = config.data_directories().first();
         let first = first.and_then(|path| std::path::absolute(path).ok());
         let process = Arc::new(Process {
             name: server_name(first.as_deref()),
             ..Process::default()
         });
         let mut places = Self::default();
-        if let Some(path) = config.state_directory().filter(|_| config.is_for_real_data) {
+        if let Some(path) = config
+            .state_directory()
+            .filter(|_| config.mode().marks_state_directory())
+        {
             let files = directory_store(path);
             let location = files.location();
             places.state = Some(Place::new(Kind::StateDirectory, location, files, &process));

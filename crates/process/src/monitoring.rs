@@ -126,7 +126,7 @@ impl<'a> MonitoredProcess<'a> {
             self.report(config),
             write_health,
         );
-        inspector.is_in_memory = self.role == DEV.role && config.dev.in_memory;
+        inspector.is_in_memory = config.mode().can_keep_data_in_memory() && config.dev.in_memory;
         inspector.server = server;
         inspector.identities = Some(services.identities.clone());
         Monitor::new(inspector, clients.context.metrics.clone())

@@ -117,10 +117,10 @@ impl Services {
             root_id: identities.config().root.identity.id.clone(),
             dialect: config.s3.dialect.into(),
             blocks_public_access: config.s3.block_public_access,
-            is_reserved_name: if config.is_drop_in {
-                cairn_gateway::is_reserved_bucket_name
-            } else {
+            is_reserved_name: if config.mode().accepts_reserved_bucket_names() {
                 |_| false
+            } else {
+                cairn_gateway::is_reserved_bucket_name
             },
         };
         let users = Users::new(

@@ -117,7 +117,7 @@ pub(crate) async fn is_held_back(manager: &ClusterManager) -> bool {
 fn with_scope(manager: &ClusterManager, mut backup: Backup) -> Backup {
     if manager
         .server()
-        .is_some_and(|server| server.is_for_real_data)
+        .is_some_and(|server| server.mode.advises_full_backup())
     {
         let scope = "this server, without objects: set backup.url to back them up";
         backup.node = backup.node.map(|_| scope.to_owned());

@@ -147,7 +147,9 @@ async fn mount_warning(manager: &ClusterManager, path: &str) -> Option<String> {
 
 /// Describes what a directory of `cairn serve` shares with another of its directories, or with the system.
 async fn shared_disk(manager: &ClusterManager, path: &str) -> Option<String> {
-    let server = manager.server().filter(|server| server.is_for_real_data)?;
+    let server = manager
+        .server()
+        .filter(|server| server.mode.considers_physical_disks())?;
     let paths = [path.to_owned(), "/".to_owned()];
     let read = move || paths.map(|path| Medium::of(Path::new(&path)));
     let [own, system] = threads::spawn_blocking(read).await.ok()?;

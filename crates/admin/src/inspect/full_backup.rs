@@ -18,7 +18,7 @@ pub(super) fn check(status: &ClusterStatus, now_ms: u64) -> Vec<Finding> {
         server.directories.len() > 1 && status.findings.iter().any(|one| !one.warning);
     let survives = status
         .survives
-        .filter(|_| server.is_for_real_data && !is_degraded);
+        .filter(|_| server.mode.advises_full_backup() && !is_degraded);
     findings.extend(survives.and_then(|survives| check_exposure(server, survives.disks)));
     findings
 }

@@ -359,7 +359,7 @@ mod tests {
             status.server = Some(ServerStatus {
                 directories: directories.into(),
                 metadata_copies_needed: 2,
-                is_for_real_data: true,
+                mode: cairn_types::mode::Mode::Serve,
                 ..ServerStatus::default()
             });
             assert_eq!(metadata_margin(&status).unwrap()[..2], [2, physical]);

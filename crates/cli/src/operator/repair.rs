@@ -149,7 +149,9 @@ fn follow(cli: &Cli, wait: WaitArguments) -> Result<Waited<RepairPoll>> {
 
 fn remainder(status: ClusterStatus) -> Option<String> {
     use FindingKind::{DegradedBlobs, DiskReplaced, NotVoter, UnderReplicated};
-    status.server.filter(|server| server.is_for_real_data)?;
+    status
+        .server
+        .filter(|server| server.mode.awaits_findings_after_repair())?;
     let passing = status.findings.into_iter().find(|finding| {
         matches!(
             FindingKind::of(finding),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use cairn_runtime::text;
+use cairn_types::mode::Mode;
 
 use super::table::{Effect, is_of_other_server};
 use super::{Aliases, variables};
@@ -39,10 +40,10 @@ const TARGET_ADVICE: &str = "configure the target with CAIRN_EVENTS_TARGETS_<NAM
 
 impl Aliases {
     /// Logs the variables that `cairn dev` ignores. Those without a server's prefix count only in drop-in mode.
-    pub fn log_ignored(&self, is_drop_in: bool) {
+    pub fn log_ignored(&self, mode: Mode) {
         let mut by_advice: BTreeMap<_, Vec<&str>> = BTreeMap::new();
         for name in self.values.keys() {
-            if (is_drop_in || has_prefix(name)) && self.is_ignored(name) {
+            if (mode.owns_shared_variables() || has_prefix(name)) && self.is_ignored(name) {
                 let advice = ADVICE.iter().find(|(part, _)| name.contains(part));
                 by_advice
                     .entry(advice.map(|(_, advice)| *advice))

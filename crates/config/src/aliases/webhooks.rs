@@ -36,7 +36,7 @@ impl Aliases {
                 None if suffix.is_empty() => UNNAMED.to_owned(),
                 _ => continue,
             };
-            let reason = if !config.is_drop_in {
+            let reason = if !config.mode.reads_minio_webhooks() {
                 "the server is not in drop-in mode".to_owned()
             } else if config.targets.contains_key(&name) {
                 format!("events.targets.{name} is configured")

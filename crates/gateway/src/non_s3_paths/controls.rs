@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use cairn_types::console_paths::CONTROLS_PREFIX;
 use bytes::Bytes;
+use cairn_types::console_paths::CONTROLS_PREFIX;
 use futures::future::BoxFuture;
 use http::request::Parts;
 use http::{HeaderValue, Request, Response, StatusCode, header};

@@ -22,7 +22,12 @@ use crate::website;
 pub(crate) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let input = ReadObjectInput::parse(&context.request())?;
     // MinIO sends any text in UTF-8.
-    if !context.gateway.config.is_drop_in() {
+    if !context
+        .gateway
+        .config
+        .mode
+        .accepts_any_text_in_response_overrides()
+    {
         ResponseOverrides::check_characters(&context.request())?;
     }
     for _ in context.request_engine.read_attempts() {

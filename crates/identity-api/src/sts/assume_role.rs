@@ -1,9 +1,9 @@
 //! `AssumeRole`: a session of a role, for the holder of an access key or of another session.
 
-use cairn_types::mode::Mode;
 use cairn_identity::SessionSource;
 use cairn_policy::Subject;
 use cairn_policy::authorization::TrustCaller;
+use cairn_types::mode::Mode;
 
 use super::issue;
 use super::request::{HOUR_SECONDS, SessionRequest, session_name};

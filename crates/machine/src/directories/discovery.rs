@@ -28,7 +28,7 @@ pub(super) struct Contents {
 impl Contents {
     /// Reads the configured directories. Blocks.
     pub(super) fn of_configured(config: &Config) -> Result<Vec<Self>> {
-        let data = config.dev.directories.iter().map(|path| (path, false));
+        let data = config.data_directories().iter().map(|path| (path, false));
         let meta = config
             .serve
             .meta_directories

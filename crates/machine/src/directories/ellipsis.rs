@@ -17,22 +17,37 @@ struct Pattern<'a> {
     after: &'a str,
 }
 
-/// Expands the ranges in all paths. Outside drop-in mode, a path that exists exactly as typed is kept, because
-/// data may already be stored there. Blocks.
+/// Expands the ranges in all paths. A path that exists exactly as typed is kept, because data may already be stored
+/// there. Blocks.
 ///
 /// # Errors
-/// When a range is descending or too large, or a path is a URL in drop-in mode.
-pub fn expand_all(paths: &[PathBuf], is_drop_in: bool) -> Result<Vec<PathBuf>> {
+/// When a range is descending or too large.
+pub fn expand_all(paths: &[PathBuf]) -> Result<Vec<PathBuf>> {
     let mut directories = Vec::new();
     for path in paths {
         match path.to_str() {
-            Some(url) if is_drop_in && url.contains("://") => bail!(
-                "{url} is a URL, but `cairn dev` runs on one machine: give it the paths of local directories"
-            ),
-            Some(typed) if is_drop_in || !path.exists() => {
+            Some(typed) if !path.exists() => {
                 directories.extend(expand(typed)?.into_iter().map(PathBuf::from));
             }
             _ => directories.push(path.clone()),
+        }
+    }
+    Ok(directories)
+}
+
+/// Expands the ranges in all paths, even in those that exist as typed.
+///
+/// # Errors
+/// When a range is descending or too large, or a path is a URL, with which MinIO names another machine.
+pub(crate) fn expand_all_as_minio(paths: &[PathBuf]) -> Result<Vec<PathBuf>> {
+    let mut directories = Vec::new();
+    for path in paths {
+        match path.to_str() {
+            Some(url) if url.contains("://") => bail!(
+                "{url} is a URL, but `cairn dev` runs on one machine: give it the paths of local directories"
+            ),
+            Some(typed) => directories.extend(expand(typed)?.into_iter().map(PathBuf::from)),
+            None => directories.push(path.clone()),
         }
     }
     Ok(directories)
@@ -112,9 +127,9 @@ mod tests {
     fn existing_directory_with_a_range_in_its_name_is_expanded_only_in_drop_in_mode() {
         let root = tempfile::tempdir().unwrap();
         let paths = [root.path().join("d{1...2}")];
-        assert_eq!(expand_all(&paths, false).unwrap().len(), 2);
+        assert_eq!(expand_all(&paths).unwrap().len(), 2);
         std::fs::create_dir(&paths[0]).unwrap();
-        assert_eq!(expand_all(&paths, false).unwrap(), paths);
-        assert_eq!(expand_all(&paths, true).unwrap().len(), 2);
+        assert_eq!(expand_all(&paths).unwrap(), paths);
+        assert_eq!(expand_all_as_minio(&paths).unwrap().len(), 2);
     }
 }

@@ -10,6 +10,7 @@ use cairn_config::Config;
 use cairn_runtime::{SystemClock, random, threads};
 use cairn_storage::config::Admission;
 use cairn_types::id::NodeId;
+use cairn_types::mode::Mode;
 use cairn_types::time::Timestamp;
 use futures::future::join_all;
 use tokio::sync::Mutex;
@@ -75,7 +76,7 @@ impl Copies {
         });
         let copies = Self {
             state,
-            always_keeps_witness: config.is_for_real_data || roster.witness != 0,
+            always_keeps_witness: config.mode().relies_on_witness() || roster.witness != 0,
             newest: roster.encode(),
             has_moved,
             is_new_copy: is_copy,
@@ -93,14 +94,13 @@ impl Copies {
 
 impl Directories {
     /// Separates the store from its original, if its directories are copies or have all been put back to an older state.
-    pub(super) fn separate_copy(&mut self, is_for_real_data: bool) {
+    pub(super) fn separate_copy(&mut self, mode: Mode) {
         let is_whole = self.expected().all(Directory::is_present);
         let is_put_back = |witness: &mut Roster| is_whole && is_old_copy(&self.roster, witness);
         self.copies.is_new_copy |= self.copies.witness.take_if(is_put_back).is_some();
         if self.copies.is_new_copy {
             self.roster.witness = 0;
-            // Users of `cairn dev` copy stores as fixtures.
-            if is_for_real_data {
+            if mode.gives_copies_own_history() {
                 self.roster.due_history = Some(NewHistory::Copied);
             }
         }

@@ -89,7 +89,7 @@ impl Opener {
             .set_election_timeout(Duration::from_millis(self.config.meta.election_timeout_ms));
         meta_config.scrub_period = self.config.meta.scrub_period.get();
         meta_config.backup.clone_from(&self.backup);
-        meta_config.allows_purge = !self.config.is_for_real_data;
+        meta_config.allows_purge = self.config.mode().allows_purging_buckets();
         meta_config.frontiers = Some(self.frontiers.clone());
         if let Some(memory) = directories.memory.clone() {
             meta_config.memory = Some(Arc::new(move || {

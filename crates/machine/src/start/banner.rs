@@ -26,7 +26,8 @@ const NOTED_KINDS: [FindingKind; 3] = [
 pub(super) fn print(config: &Config, s3: SocketAddr, console: SocketAddr, expects_rustfs: bool) {
     let banner = text(config, s3, console, expects_rustfs);
     // Programs that parse a JSON log on stderr would fail on the banner.
-    let is_text_allowed = config.is_drop_in || config.log.format == LogFormatName::Text;
+    let is_text_allowed =
+        config.mode().prints_banner_as_minio() || config.log.format == LogFormatName::Text;
     // Write errors are ignored: the server runs even if its output is closed.
     if is_text_allowed && !is_stderr_same_as_stdout() {
         let _ = io::stderr().write_all(banner.as_bytes());
@@ -84,11 +85,7 @@ pub(super) fn print_summary(plan: &Plan, console: SocketAddr, status: &ClusterSt
 /// Returns the URL for clients of a server that listens on `s3`. Blocks.
 pub(super) fn endpoint(config: &Config, s3: SocketAddr) -> String {
     let name = certified_name(&config.s3.tls_certificate_file).filter(|_| !s3.ip().is_loopback());
-    match (
-        config.dev.public_url.as_str(),
-        config.console.s3_url(),
-        name,
-    ) {
+    match (config.server_public_url(), config.console.s3_url(), name) {
         ("", Some(proxy), _) => proxy.origin().to_owned(),
         ("", None, Some(name)) => config.s3.url(format_args!("{name}:{}", s3.port())),
         ("", None, None) => config.s3.url(external_address(s3)),
@@ -98,18 +95,18 @@ pub(super) fn endpoint(config: &Config, s3: SocketAddr) -> String {
 
 fn text(config: &Config, s3: SocketAddr, console: SocketAddr, expects_rustfs: bool) -> String {
     let shown = |address| {
-        if config.is_drop_in {
+        if config.mode().prints_banner_as_minio() {
             external_address(address)
         } else {
             address
         }
     };
-    let public = match config.dev.public_url.as_str() {
+    let public = match config.server_public_url() {
         "" => config.s3.url(shown(s3)),
         url => url.to_owned(),
     };
     let mut lines = vec![
-        if config.is_drop_in {
+        if config.mode().prints_banner_as_minio() {
             format!("API: {public}  {}", config.s3.url(local_address(s3)))
         } else {
             format!("API: {public}")

@@ -12,7 +12,7 @@ use cairn_cli::local_server::local_address;
 use cairn_config::Config;
 use cairn_federation::Federation;
 use cairn_gateway::faults::Faults;
-use cairn_gateway::{DevOptions, Gateway};
+use cairn_gateway::{Gateway, OneServerOptions};
 use cairn_process::context::ProcessContext;
 use cairn_process::gateway::GatewayParts;
 use cairn_process::gateway::web_pages::WebPages;
@@ -64,13 +64,14 @@ impl Frontend {
         let console_tasks = context.tasks.child();
         let replicas = Arc::new(OnceLock::new());
         let probe = readiness_probe(Arc::clone(&replicas), s3_tasks.clone());
-        let console = AdminListener::for_dev(
+        let console = AdminListener::for_one_server(
             context.metrics.clone(),
             Arc::clone(&probe),
+            config.mode(),
             s3_address.port(),
         );
         console.protect_metrics(config.console.metrics_access()?);
-        if config.is_for_real_data && config.has_unintended_public_metrics() {
+        if config.mode().warns_about_public_metrics() && config.has_unintended_public_metrics() {
             tracing::warn!(
                 address = %console_address,
                 "whoever reaches the console can read /metrics, with the names of all buckets: set console.public_metrics \
@@ -125,11 +126,11 @@ impl Frontend {
         });
         self.console.open_controls(Arc::clone(&controls));
         let probe = Arc::clone(&self.probe);
-        let options = DevOptions {
+        let options = OneServerOptions {
             is_ready: Arc::new(move || probe() == Readiness::Ready),
-            is_drop_in: config.is_drop_in,
             is_in_memory: config.dev.in_memory,
-            accepts_any_location: config.is_drop_in && !config.is_set("s3.region"),
+            accepts_any_location: config.mode().accepts_any_location()
+                && !config.is_set("s3.region"),
             creates_missing_buckets: config.dev.auto_create_buckets,
             cors_origins: config.cors_origins(&secrets.root),
             faults: self.faults.clone(),
@@ -191,7 +192,7 @@ impl Frontend {
         tracing::info!(address = %console, web_pages = config.console.pages, "the console serves health checks (/-/ready), metrics (/metrics) and `cairn admin`");
         // Cannot fail, because the replicas are set only here.
         let _ = self.replicas.set(replicas);
-        if config.is_for_real_data {
+        if config.mode().prints_status_in_banner() {
             banner::print_summary(plan, console, &admin.monitor.check().await);
         } else {
             banner::print(config, self.s3_address, console, plan.expects_rustfs);

@@ -138,7 +138,7 @@ impl Drop for RunningScript {
 
 /// Lists the scripts in `LocalStack`'s directory, if the server replaces another one in a container. Blocks.
 pub(super) fn localstack_scripts(config: &Config) -> Vec<PathBuf> {
-    if !(config.is_drop_in && config.dev.container) {
+    if !(config.mode().runs_localstack_scripts() && config.dev.container) {
         return Vec::new();
     }
     let mut paths = list(Path::new(LOCALSTACK_DIRECTORY)).unwrap_or_default();

@@ -59,7 +59,7 @@ impl Plan {
             config.node.name.clone_from(name);
         }
         check_disk_classes(&config)?;
-        let root = if config.is_for_real_data {
+        let root = if config.mode().generates_root_keys() {
             RootKeys::of_serve(&config, environment)?
         } else {
             RootKeys::of_dev(&config, environment, aliases)?
@@ -71,10 +71,10 @@ impl Plan {
         for mistake in unused {
             tracing::warn!(%mistake, "ignored a setting");
         }
-        if config.is_for_real_data {
-            Aliases::log_unread();
+        if config.mode().reads_aliases() {
+            aliases.log_ignored(config.mode());
         } else {
-            aliases.log_ignored(config.is_drop_in);
+            Aliases::log_unread();
         }
         aliases.add_webhooks(&mut config);
         let kms_key = aliases.add_kms_key(&mut config);
@@ -112,8 +112,13 @@ impl Plan {
 
 /// Expands the ranges in the directories, and makes `hand_over` the last directory for metadata. Blocks.
 fn expand_directories(config: &mut Config, hand_over: Option<&Path>) -> Result<()> {
-    config.dev.directories = ellipsis::expand_all(&config.dev.directories, config.is_drop_in)?;
-    config.serve.meta_directories = ellipsis::expand_all(&config.serve.meta_directories, false)?;
+    let directories = if config.mode().reads_directories_as_minio() {
+        ellipsis::expand_all_as_minio(config.data_directories())?
+    } else {
+        ellipsis::expand_all(config.data_directories())?
+    };
+    config.set_data_directories(directories);
+    config.serve.meta_directories = ellipsis::expand_all(&config.serve.meta_directories)?;
     let meta_directories = &mut config.serve.meta_directories;
     meta_directories.retain(|path| hand_over.is_none_or(|only| canonical(path) != only));
     meta_directories.extend(hand_over.map(Path::to_owned));
@@ -122,7 +127,7 @@ fn expand_directories(config: &mut Config, hand_over: Option<&Path>) -> Result<(
 
 /// Checks that the classes of disks leave a directory for the write pool.
 fn check_disk_classes(config: &Config) -> Result<()> {
-    let directories = &config.dev.directories;
+    let directories = config.data_directories();
     let classes = config.disk_classes(directories)?;
     anyhow::ensure!(
         directories.iter().any(|path| classes.of(path).is_empty()),
@@ -137,7 +142,7 @@ fn use_memory(config: &mut Config, directory: &Path) -> Memory {
     // Resident memory counts against the room for objects, so the allocator must not keep freed pages for later.
     mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 0);
     let memory = Memory::new(Some(config.dev.memory_limit_bytes).filter(|limit| *limit > 0));
-    config.dev.directories = vec![directory.to_owned()];
+    config.set_data_directories(vec![directory.to_owned()]);
     config.serve.meta_directories.clear();
     config.storage.disk_class.clear();
     config.storage.disk_classes.clear();
@@ -157,7 +162,7 @@ fn select_spool_directory(config: &mut Config) {
     let is_writable = rustix::fs::access(&config.engine.spool_directory, Access::WRITE_OK).is_ok();
     if !is_writable
         && !config.is_set("engine.spool_directory")
-        && let Some(first) = config.dev.directories.first()
+        && let Some(first) = config.data_directories().first()
     {
         config.engine.spool_directory.clone_from(first);
     }

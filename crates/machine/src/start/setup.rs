@@ -29,7 +29,7 @@ impl Setup {
     /// Reads and checks all files that the configuration names. Blocks.
     pub(super) fn read(config: &Config) -> Result<Self> {
         let init = InitDirectory::read(config)?;
-        let named = configured(&config.dev.provision_file).map(Path::to_owned);
+        let named = configured(config.server_provision_file()).map(Path::to_owned);
         let files: Vec<PathBuf> = named.into_iter().chain(init.provisioning_files).collect();
         let faults = configured(&config.dev.faults_file).map(test_controls::read_faults);
         Ok(Self {
@@ -59,11 +59,9 @@ fn default_buckets(config: &Config) -> Vec<DefaultBucket> {
         .iter()
         .filter_map(parse)
         .collect();
-    // MinIO serves each directory in its data directory as a bucket, so Compose files often create buckets with
-    // `mkdir /data/NAME` before they start the server.
-    if config.is_drop_in
+    if config.mode().creates_buckets_from_directories()
         && !config.dev.in_memory
-        && let Some(first) = config.dev.directories.first()
+        && let Some(first) = config.data_directories().first()
     {
         let mut names = foreign_empty_directories(first);
         names.retain(|name| !name.contains(':') && !is_reserved_bucket_name(name));

@@ -12,10 +12,10 @@ use serde_json::{Map, Value, json};
 use crate::gateway::GatewayParts;
 
 /// Creates the API; `None` if the setting turns it off.
-pub(crate) fn api(parts: &GatewayParts<'_>, is_drop_in: bool) -> Option<AdminApi> {
+pub(crate) fn api(parts: &GatewayParts<'_>) -> Option<AdminApi> {
     let is_always_on = match parts.config.s3.minio_api {
         Switch::Off => return None,
-        Switch::Auto => is_drop_in,
+        Switch::Auto => parts.config.mode().serves_minio_api_by_default(),
         Switch::On => true,
     };
     let monitor = parts.admin.monitor.clone();

@@ -90,11 +90,12 @@ impl Secrets {
         let is_missing = file
             .as_ref()
             .is_some_and(|file| matches!(file.try_exists(), Ok(false)));
-        let master_key = if config.is_for_real_data && is_missing && variable.is_none() {
-            None
-        } else {
-            configured_keys(config, environment)?
-        };
+        let master_key =
+            if config.mode().creates_master_key_file() && is_missing && variable.is_none() {
+                None
+            } else {
+                configured_keys(config, environment)?
+            };
         Ok(Self {
             key_files: KeyFiles::of(&root, config, environment),
             root,

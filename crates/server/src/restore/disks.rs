@@ -50,18 +50,18 @@ impl StoppedServer {
         has_file: bool,
     ) -> Result<Option<Self>> {
         let typed = match &arguments.from_disks {
-            Some(typed) if !typed.is_empty() => typed,
+            Some(typed) if !typed.is_empty() => typed.as_slice(),
             Some(_) if config.cluster.members.is_empty() => {
                 ensure!(
-                    has_file && !config.dev.directories.is_empty(),
+                    has_file && !config.data_directories().is_empty(),
                     "name all directories of `cairn serve` after --from-disks, or a metadata node's configuration with --config"
                 );
-                &config.dev.directories
+                config.data_directories()
             }
             _ => return Ok(None),
         };
-        let typed = [typed.as_slice(), &config.serve.meta_directories].concat();
-        let directories = ellipsis::expand_all(&typed, false)?;
+        let typed = [typed, &config.serve.meta_directories].concat();
+        let directories = ellipsis::expand_all(&typed)?;
         let places: Vec<_> = directories.iter().map(|path| path.join("disk")).collect();
         let mut disks = Vec::new();
         let mut unusable = Vec::new();

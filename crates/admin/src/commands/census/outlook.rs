@@ -158,7 +158,11 @@ pub(crate) async fn outlook(admin: &Admin, names: Vec<String>) -> Result<Outlook
 
 /// Returns the further directories that the failure of the physical disks below the `lost` ones would affect.
 fn sharing_directories(status: &ClusterStatus, lost: &BTreeSet<&str>) -> Vec<String> {
-    let Some(server) = status.server.as_ref().filter(|one| one.is_for_real_data) else {
+    let Some(server) = status
+        .server
+        .as_ref()
+        .filter(|one| one.mode.considers_physical_disks())
+    else {
         return Vec::new();
     };
     let all = server.directories.iter();

@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use cairn_types::id::DiskId;
+use cairn_types::mode::Mode;
 use serde::{Deserialize, Serialize};
 
 use super::{ClusterStatus, DiskStatus, FullBackup};
 use crate::model::medium::Medium;
+use crate::model::reported_mode;
 
 /// Further losses after which every object is still readable, whichever disks, nodes or zones they hit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,8 +60,9 @@ pub struct ServerStatus {
     pub has_witness: bool,
     /// Whether the erasure profile is configured, and so does not follow the number of disks.
     pub has_fixed_profile: bool,
-    /// Whether the command is `cairn serve`.
-    pub is_for_real_data: bool,
+    /// Mode of the server. JSON has only whether that is `cairn serve`, so a reader takes any other for `cairn dev`.
+    #[serde(rename = "is_for_real_data", with = "reported_mode")]
+    pub mode: Mode,
     /// Backup of everything; `None` if `backup.url` is not set.
     pub backup: Option<FullBackup>,
     /// Clause about another store that was known when this one was created, while this one has had no object.
@@ -200,7 +203,7 @@ impl ServerStatus {
     /// Returns each directory with a number for its physical disk. Those of `cairn dev` count as separate.
     pub(crate) fn by_physical_disk(&self) -> impl Iterator<Item = (usize, &DirectoryStatus)> {
         let mut media = vec![Medium::default(); self.directories.len()];
-        if self.is_for_real_data {
+        if self.mode.considers_physical_disks() {
             media = self
                 .directories
                 .iter()
@@ -215,7 +218,7 @@ impl ServerStatus {
     pub(crate) fn on_shared_disks(&self) -> Vec<&DirectoryStatus> {
         let is_shared = |one: &&DirectoryStatus| {
             let mut others = self.failing_with(one);
-            self.is_for_real_data
+            self.mode.considers_physical_disks()
                 && others.any(|other| other.is_for_metadata == one.is_for_metadata)
         };
         self.directories.iter().filter(is_shared).collect()
