@@ -1,374 +1,23 @@
-//! Allowed dependencies between crates: from higher layers to lower ones.
+//! Holds the table of crates in `crates/README.md` against the manifests, the imports and the files.
+//!
+//! The layer of a crate is one above the highest crate that it imports, so no import can point upward. A new
+//! dependency that lifts a crate shows as a change of the map, where a reviewer sees it.
+
+use std::collections::BTreeMap;
 
 use super::{Finding, Tree};
 
-/// One crate of the architecture.
-struct Crate {
-    folder: &'static str,
-    /// Layer number; 0 is the lowest. Tests may use all crates on the same layer or below.
-    layer: u8,
-    /// Crates allowed in `[dependencies]`.
-    may_use: &'static [&'static str],
-}
+const MAP: &str = "crates/README.md";
 
-/// Layers of the architecture, lowest first. Change this table and the map in `crates/README.md` together.
-const LAYERS: &[Crate] = &[
-    Crate {
-        folder: "types",
-        layer: 0,
-        may_use: &[],
-    },
-    Crate {
-        folder: "runtime",
-        layer: 0,
-        may_use: &["types"],
-    },
-    Crate {
-        folder: "md5",
-        layer: 1,
-        may_use: &[],
-    },
-    Crate {
-        folder: "erasure",
-        layer: 1,
-        may_use: &["types"],
-    },
-    Crate {
-        folder: "compute",
-        layer: 1,
-        may_use: &[],
-    },
-    Crate {
-        folder: "policy",
-        layer: 1,
-        may_use: &["types"],
-    },
-    Crate {
-        folder: "crypto",
-        layer: 1,
-        may_use: &["types", "runtime"],
-    },
-    Crate {
-        folder: "lifecycle",
-        layer: 1,
-        may_use: &["types"],
-    },
-    // Protobuf messages shared by the Raft log, the metadata tables and the network.
-    Crate {
-        folder: "schema",
-        layer: 1,
-        may_use: &["types", "policy", "erasure"],
-    },
-    Crate {
-        folder: "s3",
-        layer: 2,
-        may_use: &["lifecycle", "types", "policy"],
-    },
-    Crate {
-        folder: "rpc",
-        layer: 2,
-        may_use: &["compute", "types", "policy", "runtime", "schema"],
-    },
-    Crate {
-        folder: "catalog",
-        layer: 2,
-        may_use: &["types", "policy", "erasure", "schema"],
-    },
-    Crate {
-        folder: "client",
-        layer: 3,
-        may_use: &["compute", "erasure", "crypto", "types", "rpc", "runtime"],
-    },
-    Crate {
-        folder: "remote",
-        layer: 3,
-        may_use: &["s3", "policy", "types", "runtime"],
-    },
-    Crate {
-        folder: "keys",
-        layer: 4,
-        may_use: &["client", "remote", "crypto", "types", "runtime"],
-    },
-    Crate {
-        folder: "engine",
-        layer: 4,
-        may_use: &[
-            "types", "client", "erasure", "md5", "crypto", "compute", "runtime",
-        ],
-    },
-    Crate {
-        folder: "census",
-        layer: 4,
-        may_use: &["types", "client", "erasure", "runtime"],
-    },
-    Crate {
-        folder: "federation",
-        layer: 4,
-        may_use: &["remote", "types", "runtime"],
-    },
-    Crate {
-        folder: "feed",
-        layer: 4,
-        may_use: &["client", "runtime", "types"],
-    },
-    Crate {
-        folder: "targets",
-        layer: 4,
-        may_use: &["policy", "remote", "runtime", "s3"],
-    },
-    Crate {
-        folder: "identity",
-        layer: 5,
-        may_use: &["keys", "client", "policy", "crypto", "types", "runtime"],
-    },
-    Crate {
-        folder: "events",
-        layer: 6,
-        may_use: &[
-            "client", "feed", "policy", "identity", "remote", "runtime", "s3", "targets", "types",
-        ],
-    },
-    Crate {
-        folder: "replication",
-        layer: 6,
-        may_use: &[
-            "client", "engine", "feed", "policy", "keys", "crypto", "remote", "runtime", "s3",
-            "types",
-        ],
-    },
-    Crate {
-        folder: "request-log",
-        layer: 6,
-        may_use: &["client", "feed", "runtime", "s3", "targets", "types"],
-    },
-    Crate {
-        folder: "identity-api",
-        layer: 7,
-        may_use: &[
-            "identity",
-            "federation",
-            "client",
-            "s3",
-            "policy",
-            "types",
-            "runtime",
-        ],
-    },
-    Crate {
-        folder: "minio",
-        layer: 7,
-        may_use: &[
-            "identity", "client", "remote", "s3", "policy", "types", "runtime",
-        ],
-    },
-    Crate {
-        folder: "import",
-        layer: 8,
-        may_use: &[
-            "client",
-            "crypto",
-            "engine",
-            "feed",
-            "keys",
-            "lifecycle",
-            "minio",
-            "policy",
-            "remote",
-            "runtime",
-            "s3",
-            "types",
-        ],
-    },
-    Crate {
-        folder: "gateway",
-        layer: 9,
-        may_use: &[
-            "events",
-            "feed",
-            "request-log",
-            "replication",
-            "minio",
-            "identity-api",
-            "identity",
-            "import",
-            "s3",
-            "engine",
-            "client",
-            "policy",
-            "crypto",
-            "compute",
-            "keys",
-            "lifecycle",
-            "types",
-            "runtime",
-        ],
-    },
-    Crate {
-        folder: "workers",
-        layer: 9,
-        may_use: &[
-            "engine",
-            "census",
-            "client",
-            "erasure",
-            "remote",
-            "lifecycle",
-            "types",
-            "runtime",
-        ],
-    },
-    Crate {
-        folder: "meta",
-        layer: 9,
-        may_use: &["catalog", "rpc", "schema", "types", "runtime"],
-    },
-    Crate {
-        folder: "storage",
-        layer: 9,
-        may_use: &[
-            "rpc", "client", "erasure", "compute", "crypto", "types", "runtime",
-        ],
-    },
-    Crate {
-        folder: "admin",
-        layer: 9,
-        may_use: &[
-            "census",
-            "client",
-            "crypto",
-            "events",
-            "identity",
-            "import",
-            "keys",
-            "minio",
-            "policy",
-            "remote",
-            "replication",
-            "request-log",
-            "runtime",
-            "s3",
-            "targets",
-            "types",
-        ],
-    },
-    Crate {
-        folder: "console",
-        layer: 10,
-        may_use: &[
-            "admin",
-            "client",
-            "federation",
-            "gateway",
-            "policy",
-            "identity",
-            "identity-api",
-            "import",
-            "minio",
-            "crypto",
-            "request-log",
-            "runtime",
-            "s3",
-            "types",
-        ],
-    },
-    Crate {
-        folder: "config",
-        layer: 10,
-        may_use: &[
-            "admin",
-            "census",
-            "engine",
-            "erasure",
-            "events",
-            "federation",
-            "identity",
-            "keys",
-            "lifecycle",
-            "policy",
-            "remote",
-            "request-log",
-            "runtime",
-            "s3",
-            "targets",
-            "types",
-        ],
-    },
-    Crate {
-        folder: "cli",
-        layer: 10,
-        may_use: &[
-            "admin",
-            "census",
-            "config",
-            "import",
-            "keys",
-            "minio",
-            "policy",
-            "replication",
-            "rpc",
-            "runtime",
-            "s3",
-            "types",
-        ],
-    },
-    Crate {
-        folder: "disk-backup",
-        layer: 10,
-        may_use: &[
-            "client", "crypto", "erasure", "meta", "rpc", "runtime", "storage", "types",
-        ],
-    },
-    Crate {
-        folder: "full-backup",
-        layer: 10,
-        may_use: &["client", "crypto", "engine", "meta", "runtime", "types"],
-    },
-    Crate {
-        folder: "server",
-        layer: 11,
-        may_use: &[
-            "admin",
-            "census",
-            "cli",
-            "client",
-            "compute",
-            "config",
-            "console",
-            "crypto",
-            "disk-backup",
-            "full-backup",
-            "engine",
-            "erasure",
-            "events",
-            "federation",
-            "feed",
-            "gateway",
-            "identity",
-            "identity-api",
-            "import",
-            "keys",
-            "lifecycle",
-            "md5",
-            "meta",
-            "minio",
-            "policy",
-            "remote",
-            "replication",
-            "request-log",
-            "rpc",
-            "runtime",
-            "s3",
-            "storage",
-            "targets",
-            "types",
-            "workers",
-        ],
-    },
-];
+/// First line of the table of crates.
+const HEADING: &str = "| layer | crate |";
 
 /// Crates for tests and developers, outside the layers. Product crates must not depend on them, except that
 /// their tests may use `testkit`.
 const TOOLS: &[&str] = &["testkit", "xtask"];
+
+/// Crates that the tests of every crate may use.
+const TEST_SUPPORT: &[&str] = &["testkit", "dev-tests"];
 
 /// Dependency tables of a manifest, and whether they only affect tests.
 const TABLES: &[(&str, bool)] = &[
@@ -377,90 +26,164 @@ const TABLES: &[(&str, bool)] = &[
     ("dev-dependencies", true),
 ];
 
-/// Checks every manifest under `crates/`.
+/// Row of the table of crates.
+struct Row<'a> {
+    layer: u8,
+    /// Line number in the map, from 1.
+    line: usize,
+    /// Cells after the name of the crate.
+    description: &'a str,
+}
+
+/// Checks the map, and every manifest under `crates/`.
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
+    let rows = tree.file(MAP).map(|map| rows(&map.text));
+    let rows = rows.unwrap_or_default();
+    let folders = tree.crate_folders();
     let mut found = Vec::new();
-    for folder in tree.crate_folders() {
-        let path = format!("crates/{folder}/Cargo.toml");
-        let Some(file) = tree.file(&path) else {
-            found.push(Finding::at(
-                &path,
-                "missing: every folder under crates/ is a crate".to_owned(),
-            ));
-            continue;
+    for (folder, row) in &rows {
+        let messages = if folders.contains(folder) {
+            missing_places(tree, folder, row)
+        } else {
+            vec![format!("there is no crate {folder}")]
         };
-        match file.text.parse::<toml::Table>() {
-            Ok(manifest) => found.extend(check_manifest(&path, folder, &manifest)),
-            Err(error) => found.push(Finding::at(
-                &path,
-                format!("not a manifest: {}", error.message()),
-            )),
-        }
+        let at_row = |message| Finding::at_line(MAP, row.line, message);
+        found.extend(messages.into_iter().map(at_row));
+    }
+    for folder in folders {
+        let path = format!("crates/{folder}/Cargo.toml");
+        let text = tree.file(&path).map(|file| file.text.as_str());
+        let messages = match text.map(str::parse::<toml::Table>) {
+            None => vec!["missing: every folder under crates/ is a crate".to_owned()],
+            Some(Err(error)) => {
+                vec![format!("not a manifest: {}", error.message())]
+            }
+            Some(Ok(manifest)) => {
+                let mut messages = check_package(folder, &manifest);
+                if !TOOLS.contains(&folder) {
+                    messages.extend(check_dependencies(tree, &rows, folder, &manifest));
+                }
+                messages
+            }
+        };
+        let at_manifest = |message| Finding::at(&path, message);
+        found.extend(messages.into_iter().map(at_manifest));
     }
     found
 }
 
-fn check_manifest(path: &str, folder: &str, manifest: &toml::Table) -> Vec<Finding> {
+/// Reads the table of crates, by folder. An empty first cell repeats the layer of the row above.
+fn rows(map: &str) -> BTreeMap<&str, Row<'_>> {
+    let lines = map.lines().zip(1..);
+    let table = lines
+        .skip_while(|(text, _)| !text.starts_with(HEADING))
+        .take_while(|(text, _)| text.starts_with('|'));
+    let mut rows = BTreeMap::new();
+    let mut layer = None;
+    for (text, line) in table {
+        let cells: Vec<_> = text.splitn(4, '|').map(str::trim).collect();
+        let [_, number, name, description] = cells[..] else {
+            continue;
+        };
+        if !number.is_empty() {
+            layer = number.parse().ok();
+        }
+        if let Some(layer) = layer {
+            let row = Row {
+                layer,
+                line,
+                description,
+            };
+            rows.insert(name.trim_matches('`'), row);
+        }
+    }
+    rows
+}
+
+/// Finds the names in a row that have the form `folder/` or `file.rs`, and are not in the crate's `src`.
+fn missing_places(tree: &Tree, folder: &str, row: &Row<'_>) -> Vec<String> {
+    let names = row.description.split('`').skip(1).step_by(2);
+    let places = names.filter(|name| name.ends_with('/') || name.strip_suffix(".rs").is_some());
+    let is_missing = |place: &&str| {
+        let path = format!("crates/{folder}/src/{place}");
+        !tree.files().iter().any(|file| file.path.starts_with(&path))
+    };
+    places
+        .filter(is_missing)
+        .map(|place| format!("there is no crates/{folder}/src/{place}"))
+        .collect()
+}
+
+fn check_package(folder: &str, manifest: &toml::Table) -> Vec<String> {
     let mut found = Vec::new();
-    let mut report = |message: String| found.push(Finding::at(path, message));
-    let name = manifest
-        .get("package")
-        .and_then(|package| package.get("name"))
-        .and_then(toml::Value::as_str);
+    let value = |table, key| manifest.get(table).and_then(|table| table.get(key));
+    let name = value("package", "name").and_then(toml::Value::as_str);
     if name != Some(&format!("cairn-{folder}")) {
-        report(format!(
+        found.push(format!(
             "the package in crates/{folder} must be named cairn-{folder}"
         ));
     }
-    let lints = manifest
-        .get("lints")
-        .and_then(|lints| lints.get("workspace"))
-        .and_then(toml::Value::as_bool);
-    if lints != Some(true) {
-        report(
+    if value("lints", "workspace").and_then(toml::Value::as_bool) != Some(true) {
+        found.push(
             "needs `[lints] workspace = true`, which enables the lints of the workspace".to_owned(),
         );
-    }
-    let owner = LAYERS.iter().find(|row| row.folder == folder);
-    if owner.is_none() && !TOOLS.contains(&folder) {
-        report(format!(
-            "crate {folder} is missing in the layer table (crates/xtask/src/tidy/layers.rs)"
-        ));
-    }
-    if let Some(owner) = owner {
-        for (dependency, is_dev) in cairn_dependencies(manifest) {
-            if !is_allowed(owner, &dependency, is_dev) {
-                report(refusal(owner, &dependency, is_dev));
-            }
-        }
     }
     found
 }
 
-fn is_allowed(owner: &Crate, dependency: &str, is_dev: bool) -> bool {
-    let is_below = || {
-        LAYERS
-            .iter()
-            .any(|row| row.folder == dependency && row.layer <= owner.layer)
+/// Checks that a product crate imports its dependencies, and that the map has it directly above the highest one.
+fn check_dependencies(
+    tree: &Tree,
+    rows: &BTreeMap<&str, Row<'_>>,
+    folder: &str,
+    manifest: &toml::Table,
+) -> Vec<String> {
+    let Some(own) = rows.get(folder) else {
+        return vec![format!("crate {folder} is missing in the table of {MAP}")];
     };
-    let is_test_support = matches!(dependency, "testkit" | "dev-tests");
-    owner.may_use.contains(&dependency) || (is_dev && (is_test_support || is_below()))
+    let mut found = Vec::new();
+    let mut highest = None;
+    for (dependency, is_dev) in cairn_dependencies(manifest) {
+        if is_dev && TEST_SUPPORT.contains(&dependency.as_str()) {
+            continue;
+        }
+        let Some(row) = rows.get(dependency.as_str()) else {
+            found.push(format!("{folder} uses {dependency}, which has no layer"));
+            continue;
+        };
+        if !is_imported(tree, folder, &dependency) {
+            found.push(format!("{folder} does not import {dependency}: remove it"));
+        } else if !is_dev {
+            highest = highest.max(Some((row.layer, dependency)));
+        } else if row.layer > own.layer {
+            found.push(format!(
+                "the tests of {folder} use {dependency}: tests may use testkit, dev-tests and crates on layer {} or below",
+                own.layer
+            ));
+        }
+    }
+    match highest {
+        Some((layer, dependency)) if own.layer != layer + 1 => found.push(format!(
+            "{folder} uses {dependency} on layer {layer}, so it belongs on layer {}, but {MAP} has it on {}",
+            layer + 1,
+            own.layer
+        )),
+        None if own.layer != 0 => found.push(format!(
+            "{folder} uses no crate, so it belongs on layer 0, but {MAP} has it on {}",
+            own.layer
+        )),
+        _ => {}
+    }
+    found
 }
 
-fn refusal(owner: &Crate, dependency: &str, is_dev: bool) -> String {
-    let folder = owner.folder;
-    if is_dev {
-        return format!(
-            "the tests of {folder} use {dependency}: tests may use testkit, dev-tests and crates on layer {} or below",
-            owner.layer
-        );
-    }
-    let allowed = if owner.may_use.is_empty() {
-        "no crate".to_owned()
-    } else {
-        owner.may_use.join(", ")
-    };
-    format!("{folder} uses {dependency}: it may use {allowed} (see the layer table)")
+/// Whether the code of the crate in `folder` names the crate in the folder `dependency`.
+fn is_imported(tree: &Tree, folder: &str, dependency: &str) -> bool {
+    let name = format!("cairn_{}", dependency.replace('-', "_"));
+    let mut sources = tree
+        .rust()
+        .filter(|(file, source)| file.crate_folder() == Some(folder) && source.code().contains(&name));
+    sources.any(|(_, source)| source.tokens().iter().any(|token| token.text == name))
 }
 
 /// Returns the folders of all `cairn-*` dependencies in a manifest, including renamed and target-specific
@@ -495,105 +218,88 @@ fn cairn_dependencies(manifest: &toml::Table) -> Vec<(String, bool)> {
 mod tests {
     use super::*;
 
-    /// Checks a manifest of `crates/<folder>` that ends with `tables`.
-    fn findings(folder: &str, tables: &str) -> Vec<String> {
-        let manifest =
-            format!("[package]\nname = \"cairn-{folder}\"\n[lints]\nworkspace = true\n{tables}");
-        let tree = Tree::made_of(&[(&format!("crates/{folder}/Cargo.toml"), &manifest)]);
+    /// Checks a tree of `types` and `engine`, and `s3` with this row, these tables in its manifest, and this code.
+    fn findings(row: &str, tables: &str, code: &str) -> Vec<String> {
+        let manifest = |folder: &str, tables: &str| {
+            format!("[package]\nname = \"cairn-{folder}\"\n[lints]\nworkspace = true\n{tables}")
+        };
+        let map = format!(
+            "{HEADING} subject |\n|---|---|---|\n| 0 | `types` | ids |\n| 1 | `engine` | data |\n{row}\n\
+             | – | `testkit` | tests |"
+        );
+        let tree = Tree::made_of(&[
+            (MAP, &map),
+            ("crates/engine/Cargo.toml", &manifest("engine", USES_TYPES)),
+            ("crates/engine/src/lib.rs", "use cairn_types::Id;"),
+            ("crates/s3/Cargo.toml", &manifest("s3", tables)),
+            ("crates/s3/src/route/path.rs", code),
+            ("crates/types/Cargo.toml", &manifest("types", "")),
+        ]);
         check(&tree).iter().map(ToString::to_string).collect()
     }
 
+    const USES_TYPES: &str = "[dependencies]\ncairn-types.workspace = true";
+    const IMPORTS: &str = "use cairn_engine::Engine; use cairn_types::Id;";
+
+    #[track_caller]
+    fn assert_finds(found: &[String], part: &str) {
+        assert!(found.len() == 1 && found[0].contains(part), "{found:?}");
+    }
+
     #[test]
-    fn layer_table_has_no_upward_dependency() {
-        for row in LAYERS {
-            for used in row.may_use {
-                let below = LAYERS.iter().find(|other| other.folder == *used).unwrap();
-                assert!(below.layer <= row.layer, "{} uses {used}", row.folder);
-            }
+    fn crate_lies_directly_above_its_highest_dependency() {
+        assert!(findings("| | `s3` | HTTP |", USES_TYPES, IMPORTS).is_empty());
+        let too_high = findings("| 2 | `s3` | HTTP |", USES_TYPES, IMPORTS);
+        assert_finds(&too_high, "belongs on layer 1");
+        assert_finds(&findings("| | `s3` | HTTP |", "", ""), "belongs on layer 0");
+    }
+
+    #[test]
+    fn upward_dependency_is_found_in_every_table() {
+        for tables in [
+            "[dependencies]\ncairn-engine.workspace = true",
+            "[build-dependencies]\ncairn-engine.workspace = true",
+            "[target.'cfg(unix)'.dependencies]\ncairn-engine.workspace = true",
+        ] {
+            let found = findings("| 0 | `s3` | HTTP |", tables, IMPORTS);
+            assert_finds(&found, "s3 uses engine on layer 1");
         }
     }
 
     #[test]
-    fn allowed_dependencies_pass() {
-        assert!(
-            findings(
-                "engine",
-                "[dependencies]\ncairn-client.workspace = true\nbytes.workspace = true"
-            )
-            .is_empty()
-        );
-        assert!(findings("testkit", "[dependencies]\ncairn-server.workspace = true").is_empty());
-    }
-
-    #[test]
-    fn forbidden_dependency_is_found() {
-        let found = findings("engine", "[dependencies]\ncairn-s3.workspace = true");
-
-        assert_eq!(found.len(), 1);
-        assert!(
-            found[0]
-                .starts_with("crates/engine/Cargo.toml: engine uses s3: it may use types, client"),
-            "{found:?}"
-        );
-    }
-
-    #[test]
-    fn forbidden_build_target_and_renamed_dependencies_are_found() {
-        assert_eq!(
-            findings(
-                "types",
-                "[build-dependencies]\ncairn-runtime.workspace = true"
-            )
-            .len(),
-            1
-        );
-        assert_eq!(
-            findings(
-                "types",
-                "[target.'cfg(unix)'.dependencies]\ncairn-runtime.workspace = true"
-            )
-            .len(),
-            1
-        );
-        assert_eq!(
-            findings(
-                "types",
-                "[dependencies]\nclock = { package = \"cairn-runtime\", path = \"x\" }"
-            )
-            .len(),
-            1
-        );
+    fn dependency_without_an_import_is_found() {
+        let code = "// cairn_types\nuse cairn_types_of_others::Id;";
+        let found = findings("| 0 | `s3` | HTTP |", USES_TYPES, code);
+        assert_finds(&found, "does not import types");
     }
 
     #[test]
     fn tests_may_use_testkit_and_crates_up_to_their_own_layer() {
-        assert!(findings("s3", "[dev-dependencies]\ncairn-testkit.workspace = true").is_empty());
-        assert!(findings("s3", "[dev-dependencies]\ncairn-catalog.workspace = true").is_empty());
-        assert_eq!(
-            findings("s3", "[dev-dependencies]\ncairn-gateway.workspace = true").len(),
-            1
-        );
+        let using = |table: &str, folder: &str| {
+            let tables = format!("[{table}]\ncairn-{folder}.workspace = true");
+            findings("| 0 | `s3` | HTTP |", &tables, IMPORTS)
+        };
+        assert!(using("dev-dependencies", "testkit").is_empty());
+        assert!(using("dev-dependencies", "types").is_empty());
+        assert_finds(&using("dev-dependencies", "engine"), "the tests of s3");
+        assert_finds(&using("dependencies", "testkit"), "has no layer");
     }
 
     #[test]
-    fn product_crate_must_not_depend_on_testkit() {
-        assert_eq!(
-            findings("server", "[dependencies]\ncairn-testkit.workspace = true").len(),
-            1
-        );
-    }
-
-    #[test]
-    fn crate_without_a_layer_is_found() {
-        assert!(findings("helpers", "")[0].contains("missing in the layer table"));
+    fn map_names_exactly_the_crates_and_only_places_that_exist() {
+        assert_finds(&findings("", "", ""), "s3 is missing in the table");
+        let gone = "| 0 | `s3` | HTTP |\n| | `gone` | nothing |";
+        assert_finds(&findings(gone, "", ""), "no crate gone");
+        let places = "| 0 | `s3` | `route/`, `route/path.rs`, `Route`, `xml/` |";
+        assert_finds(&findings(places, "", ""), "no crates/s3/src/xml/");
     }
 
     #[test]
     fn missing_manifest_wrong_name_and_missing_lints_are_found() {
-        let without = Tree::made_of(&[("crates/types/src/lib.rs", "")]);
+        let without = Tree::made_of(&[("crates/xtask/src/lib.rs", "")]);
         assert_eq!(check(&without).len(), 1);
 
-        let wrong = Tree::made_of(&[("crates/types/Cargo.toml", "[package]\nname = \"types\"")]);
+        let wrong = Tree::made_of(&[("crates/xtask/Cargo.toml", "[package]\nname = \"xtask\"")]);
         assert_eq!(check(&wrong).len(), 2);
     }
 }

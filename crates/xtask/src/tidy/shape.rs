@@ -1,4 +1,4 @@
-//! File lengths, module names, imports and forbidden keywords.
+//! File lengths, module names, imports, packed bindings and forbidden keywords.
 
 use super::source::{Source, Token};
 use super::tree::File;
@@ -55,9 +55,10 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
         found.extend(length(file, source));
         found.extend(module_file(file));
         found.extend(globs(file, source));
+        let tokens = source.tokens();
+        found.extend(packed_lets(file, &tokens));
         found.extend(
-            source
-                .tokens()
+            tokens
                 .windows(3)
                 .filter_map(|tokens| forbidden_tokens(file, tokens)),
         );
@@ -132,6 +133,46 @@ fn globs(file: &File, source: &Source) -> Vec<Finding> {
             Finding::at_line(&file.path, path.line, message)
         })
         .collect()
+}
+
+/// Finds statements of the form `let (a, b) = (x, y);`. A pattern with `else` tests its values together, and passes.
+fn packed_lets(file: &File, tokens: &[Token<'_>]) -> Vec<Finding> {
+    let mut found = Vec::new();
+    let mut rest = tokens;
+    while let Some((first, tail)) = rest.split_first() {
+        rest = tail;
+        if first.text == "let" && is_packed(tail) == Some(true) {
+            let message = "give each value its own `let`".to_owned();
+            found.push(Finding::at_line(&file.path, first.line, message));
+        }
+    }
+    found
+}
+
+/// Whether the tokens after a `let` bind a tuple that is written out in place.
+fn is_packed(tokens: &[Token<'_>]) -> Option<bool> {
+    let mut rest = after_tuple(tokens)?;
+    if let Some(types) = after(":", rest) {
+        rest = after_tuple(types)?;
+    }
+    let rest = after_tuple(after("=", rest)?)?;
+    Some(after(";", rest).is_some())
+}
+
+fn after<'a, 'b>(text: &str, tokens: &'a [Token<'b>]) -> Option<&'a [Token<'b>]> {
+    let (first, rest) = tokens.split_first()?;
+    (first.text == text).then_some(rest)
+}
+
+/// Returns the tokens after the parentheses with which `tokens` begins.
+fn after_tuple<'a, 'b>(tokens: &'a [Token<'b>]) -> Option<&'a [Token<'b>]> {
+    let inside = after("(", tokens)?;
+    let mut depth = 1;
+    let end = inside.iter().position(|token| {
+        depth += i32::from(token.text == "(") - i32::from(token.text == ")");
+        depth == 0
+    })?;
+    inside.get(end + 1..)
 }
 
 /// Checks a window of three consecutive tokens for `dbg!`, `unsafe`, or an inline module whose name is too
@@ -236,6 +277,20 @@ mod tests {
             )
             .is_empty()
         );
+    }
+
+    #[test]
+    fn values_packed_into_one_let_are_found() {
+        for (code, count) in [
+            ("let (a, b) = (f(x), y);", 1),
+            ("let (a, b): (u8, u8) = (\n1,\n2,\n);", 1),
+            ("let (a, b) = pair(x, y);", 0),
+            ("let (a, b) = (0..3).map(f).unzip();", 0),
+            ("let (Some(a), Some(b)) = (x, y) else { return };", 0),
+            ("if let (Some(a), true) = (x, y) {}", 0),
+        ] {
+            assert_eq!(findings("crates/a/src/lib.rs", code).len(), count, "{code}");
+        }
     }
 
     #[test]
