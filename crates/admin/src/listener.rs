@@ -2,7 +2,6 @@
 
 pub mod api;
 mod audit;
-mod base_url;
 mod connection;
 mod controls;
 mod local;
@@ -29,7 +28,6 @@ use crate::model::status::Readiness;
 use crate::peer::gzip;
 
 use api::Route;
-pub use base_url::{BaseUrl, UrlError};
 pub use controls::{ControlHandler, FAULTS_PATH, RESET_PATH};
 pub use local::LocalCall;
 use messages::{ErrorResponse, admit, compressed_response, json_of, response, with_type};

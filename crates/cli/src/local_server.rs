@@ -9,6 +9,7 @@ use std::path::Path;
 use anyhow::Result;
 use cairn_admin::peer::Signer;
 use cairn_config::{Aliases, Config, Environment, RootCredentials, RootKeys};
+use cairn_policy::SecretKey;
 use x509_parser::extensions::GeneralName;
 
 use crate::arguments::{Arguments, Command, DevArguments, ServerArguments, is_program_name};
@@ -76,10 +77,12 @@ impl LocalServer {
             Vec::new()
         };
         pairs.insert(if are_guessed { pairs.len() } else { 0 }, root);
-        Ok((
-            pairs.iter().map(|pair| pair.signer(&self.config)).collect(),
-            are_guessed,
-        ))
+        let signers = pairs.into_iter().map(|pair| Signer {
+            secret_key: SecretKey::new(pair.secret_key.expose()),
+            access_key: pair.access_key,
+            region: self.config.s3.region.clone(),
+        });
+        Ok((signers.collect(), are_guessed))
     }
 }
 

@@ -2,12 +2,10 @@
 
 use std::net::SocketAddr;
 
-use cairn_engine::ReduceLimits;
-use cairn_runtime::process;
 use cairn_s3::endpoint::Endpoint;
 use serde::{Deserialize, Serialize};
 
-use crate::{BUDGET_BYTES_MIN, Config, ConfigError, values};
+use crate::{ConfigError, values};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -20,7 +18,7 @@ pub struct ActiveStorageSection {
     /// Further names of this cluster in the URLs of objects.
     endpoints: Vec<String>,
     /// Maximum length of an array after decompression.
-    pub(crate) max_decoded_bytes: u64,
+    pub max_decoded_bytes: u64,
     /// Memory for all reductions of the process. 0 selects it by the memory limit of the process.
     pub memory_bytes: u64,
     /// Number of threads that compute reductions; 0 uses one per CPU.
@@ -33,7 +31,7 @@ impl Default for ActiveStorageSection {
             address: String::new(),
             allow_basic_without_tls: false,
             endpoints: Vec::new(),
-            max_decoded_bytes: ReduceLimits::default().decoded_len_max,
+            max_decoded_bytes: 1 << 30,
             memory_bytes: 0,
             threads: 0,
         }
@@ -65,23 +63,6 @@ impl ActiveStorageSection {
                      but contains {typed:?}"
                 ),
             )),
-        }
-    }
-}
-
-impl Config {
-    /// Returns the limits of the reductions in this process.
-    pub fn reduce_limits(&self) -> ReduceLimits {
-        let section = &self.active_storage;
-        let memory_max = ReduceLimits::default().memory_bytes;
-        let share = |limit: u64| (limit / 4).clamp(BUDGET_BYTES_MIN, memory_max);
-        ReduceLimits {
-            decoded_len_max: section.max_decoded_bytes,
-            memory_bytes: match section.memory_bytes {
-                0 => process::memory_limit_bytes().map_or(memory_max, share),
-                bytes => bytes,
-            },
-            threads: section.threads,
         }
     }
 }

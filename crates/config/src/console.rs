@@ -1,14 +1,17 @@
 //! Settings of the console's port and its web pages: the section `[console]`.
 
+mod base_url;
+
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use cairn_admin::listener::{BaseUrl, MetricsAccess, UrlError};
 use cairn_runtime::Secret;
 use cairn_types::console_paths::is_reserved_path;
 use serde::{Deserialize, Serialize};
 
 use crate::{Config, ConfigError};
+
+pub use base_url::{BaseUrl, UrlError};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -27,7 +30,7 @@ pub struct ConsoleSection {
     /// File with the bearer token that `/metrics` requires; empty for none.
     metrics_token_file: PathBuf,
     /// Whether other machines may read `/metrics` if no token is set.
-    public_metrics: bool,
+    pub public_metrics: bool,
 }
 
 impl ConsoleSection {
@@ -41,18 +44,14 @@ impl ConsoleSection {
         BaseUrl::parse_origin(&self.s3_url).ok()
     }
 
-    /// Returns the clients that may read `/metrics`. Reads the token in `console.metrics_token_file`, if that is set.
+    /// Reads the token in `console.metrics_token_file`; `None` if that is not set. Blocks.
     ///
     /// # Errors
     /// The file is unreadable, or has no usable token.
-    pub fn metrics_access(&self) -> Result<MetricsAccess, ConfigError> {
+    pub fn metrics_token(&self) -> Result<Option<Secret<String>>, ConfigError> {
         let path = &self.metrics_token_file;
         if path.as_os_str().is_empty() {
-            return Ok(if self.public_metrics {
-                MetricsAccess::Public
-            } else {
-                MetricsAccess::Local
-            });
+            return Ok(None);
         }
         let invalid = |reason: &str| {
             ConfigError::value(
@@ -65,7 +64,7 @@ impl ConsoleSection {
         if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(invalid("expected one word of ASCII characters"));
         }
-        Ok(MetricsAccess::Token(Secret::new(token.to_owned())))
+        Ok(Some(Secret::new(token.to_owned())))
     }
 
     pub(super) fn check(&self) -> Result<(), ConfigError> {

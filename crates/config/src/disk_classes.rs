@@ -46,7 +46,7 @@ impl Config {
     /// # Errors
     /// When a setting is invalid.
     pub fn disk_classes(&self, directories: &[PathBuf]) -> Result<DiskClasses, ConfigError> {
-        let invalid = |setting, reason| self.locate(ConfigError::value(setting, reason));
+        let invalid = |setting, reason| self.invalid(setting, reason);
         let typed = &self.storage.disk_class;
         let of_node = parse_disk_class(typed).map(str::to_owned).ok_or_else(|| {
             invalid(

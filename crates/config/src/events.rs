@@ -1,8 +1,7 @@
 //! Settings of the receivers of events: the sections `[events.targets.NAME]`.
 
-use cairn_targets::{KEYS, LIST_KEYS};
-
 use crate::named::{Family, plain};
+use crate::target::{KEYS, LIST_KEYS};
 use crate::{Config, ConfigError, values};
 
 pub(super) const TARGETS: Family = Family {
@@ -26,7 +25,7 @@ pub(super) const TARGETS: Family = Family {
 impl Config {
     pub(super) fn check_targets(&self) -> Result<(), ConfigError> {
         self.targets.iter().try_for_each(|(name, target)| {
-            target.check().map_err(|mistake| {
+            target.parse().map(drop).map_err(|mistake| {
                 let setting = [TARGETS.section, name, mistake.key].join(".");
                 ConfigError::value(&setting, mistake.reason)
             })

@@ -2,11 +2,7 @@
 
 use std::path::PathBuf;
 
-use cairn_events::NotifierConfig;
-use cairn_federation::{Federation, FederationConfig, LdapConfig};
-use cairn_remote::AddressGuard;
-use cairn_runtime::{Secret, SharedClock, Tasks, text};
-use cairn_targets::Targets;
+use cairn_runtime::{Secret, text};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
@@ -52,65 +48,55 @@ pub(super) const OIDC: Family = Family {
     },
 };
 
-/// Settings of `LdapConfig`, with a file in place of the password.
+/// One section `[oidc.NAME]`. `cairn_federation::OidcConfig` describes the fields, and that crate checks them.
+#[expect(missing_docs, reason = "the fields are those of `OidcConfig`")]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct OidcSection {
+    pub issuer: String,
+    pub audiences: Vec<String>,
+    pub address: String,
+    pub ca_file: PathBuf,
+    pub token_file: PathBuf,
+    pub jwks_file: PathBuf,
+    pub client_id: String,
+    pub client_secret_file: PathBuf,
+    pub scopes: Vec<String>,
+    pub roles: Vec<String>,
+}
+
+/// Settings of `cairn_federation::LdapConfig`, with a file in place of the password. Without `url`, there is no
+/// directory.
+#[expect(missing_docs, reason = "the fields are those of `LdapConfig`")]
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub(super) struct LdapSection {
-    url: String,
-    insecure: bool,
-    ca_file: PathBuf,
-    bind_dn: String,
+pub struct LdapSection {
+    pub url: String,
+    pub insecure: bool,
+    pub ca_file: PathBuf,
+    pub bind_dn: String,
     bind_password_file: PathBuf,
-    user_base: String,
-    user_filter: String,
-    username_attribute: String,
-    group_base: String,
-    group_filter: String,
-    roles: Vec<String>,
-    recheck_interval: Period,
+    pub user_base: String,
+    pub user_filter: String,
+    pub username_attribute: String,
+    pub group_base: String,
+    pub group_filter: String,
+    pub roles: Vec<String>,
+    pub recheck_interval: Period,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub(super) struct OutboundSection {
-    /// Internal addresses and networks to which such requests may go.
+pub struct OutboundSection {
+    /// Internal addresses and networks to which requests for the URLs of users may go.
     allowed_networks: Vec<String>,
     /// File with the CA certificates of the servers; empty for those of the system.
-    ca_file: PathBuf,
+    pub ca_file: PathBuf,
 }
 
-impl Config {
-    /// Creates the clients of the identity providers, without contacting them. Blocks while it reads files.
-    ///
-    /// # Errors
-    /// When a setting is invalid, or a file cannot be read.
-    pub fn federation(&self, clock: SharedClock, tasks: Tasks) -> Result<Federation, ConfigError> {
-        let config = FederationConfig {
-            oidc: self.oidc.clone(),
-            ldap: self.ldap.read().map_err(|error| self.locate(error))?,
-            allowed_networks: self.allowed_networks(),
-            ca_file: self.outbound.ca_file.clone(),
-        };
-        Federation::new(config, clock, tasks).map_err(|error| {
-            let reason = format!("cannot be used: {}", error.reason);
-            self.locate(ConfigError::value(&error.setting, reason))
-        })
-    }
-
-    /// Returns the settings of notifications, whose topics have the same limits as the providers of accounts.
-    pub fn notifier(&self, targets: Targets) -> NotifierConfig {
-        NotifierConfig {
-            targets,
-            guard: AddressGuard::new(&self.allowed_networks()),
-            ca_file: Some(self.outbound.ca_file.clone())
-                .filter(|file| !file.as_os_str().is_empty()),
-            region: self.s3.region.clone(),
-        }
-    }
-
+impl OutboundSection {
     /// Returns the internal networks to which requests for the URLs of users may go.
-    fn allowed_networks(&self) -> Vec<IpNet> {
-        let networks = self.outbound.allowed_networks.iter();
+    pub fn allowed_networks(&self) -> Vec<IpNet> {
+        let networks = self.allowed_networks.iter();
         // Invalid entries were refused when the setting was read.
         networks.flat_map(|text| values::network(text)).collect()
     }
@@ -118,21 +104,19 @@ impl Config {
 
 impl Default for LdapSection {
     fn default() -> Self {
-        let config = LdapConfig::default();
         Self {
-            url: config.url,
-            insecure: config.insecure,
-            ca_file: config.ca_file,
-            bind_dn: config.bind_dn,
-            user_base: config.user_base,
-            user_filter: config.user_filter,
-            username_attribute: config.username_attribute,
-            group_base: config.group_base,
-            group_filter: config.group_filter,
-            roles: config.roles,
-
+            url: String::new(),
+            insecure: false,
+            ca_file: PathBuf::new(),
+            bind_dn: String::new(),
             bind_password_file: PathBuf::new(),
-            recheck_interval: Period::from_secs(config.recheck_interval.as_secs()),
+            user_base: String::new(),
+            user_filter: "(objectClass=person)".to_owned(),
+            username_attribute: "uid".to_owned(),
+            group_base: String::new(),
+            group_filter: "(member={dn})".to_owned(),
+            roles: Vec::new(),
+            recheck_interval: Period::from_secs(60),
         }
     }
 }
@@ -146,49 +130,30 @@ impl LdapSection {
         }
         Ok(())
     }
+}
 
-    /// Returns the settings with the password; `None` if no directory is configured. Blocks.
-    fn read(&self) -> Result<Option<LdapConfig>, ConfigError> {
-        if self.url.is_empty() {
-            return Ok(None);
+impl Config {
+    /// Reads the password in `ldap.bind_password_file`; empty if that is not set. Blocks.
+    ///
+    /// # Errors
+    /// When the file cannot be read.
+    pub fn ldap_password(&self) -> Result<Secret<String>, ConfigError> {
+        let file = &self.ldap.bind_password_file;
+        if file.as_os_str().is_empty() {
+            return Ok(Secret::new(String::new()));
         }
-        let section = self.clone();
-        Ok(Some(LdapConfig {
-            url: section.url,
-            insecure: section.insecure,
-            ca_file: section.ca_file,
-            bind_dn: section.bind_dn,
-            user_base: section.user_base,
-            user_filter: section.user_filter,
-            username_attribute: section.username_attribute,
-            group_base: section.group_base,
-            group_filter: section.group_filter,
-            roles: section.roles,
-
-            bind_password: Secret::new(self.read_password()?),
-            recheck_interval: section.recheck_interval.get(),
-        }))
-    }
-
-    fn read_password(&self) -> Result<String, ConfigError> {
-        if self.bind_password_file.as_os_str().is_empty() {
-            return Ok(String::new());
-        }
-        match text::read_file(&self.bind_password_file, PASSWORD_LEN_MAX) {
-            Ok(content) => Ok(content.trim_end_matches('\n').to_owned()),
-            Err(error) => Err(ConfigError::value(
+        let content = text::read_file(file, PASSWORD_LEN_MAX).map_err(|error| {
+            self.invalid(
                 "ldap.bind_password_file",
                 format!("cannot be read: {error}"),
-            )),
-        }
+            )
+        })?;
+        Ok(Secret::new(content.trim_end_matches('\n').to_owned()))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use cairn_runtime::SystemClock;
-
-    use super::*;
     use crate::tests::load;
 
     const FILE: &str = "[oidc.in-house]\nissuer = 'https://login.invalid/a'\naudiences = ['a', 'api://b']\n\
@@ -204,37 +169,5 @@ mod tests {
         assert_eq!(providers["in-house"].issuer, "https://login.invalid/b");
         assert_eq!(providers["in-house"].audiences, ["a", "api://b"]);
         assert_eq!(providers["pods"].audiences, ["c", "d"]);
-    }
-
-    #[tokio::test]
-    async fn mistakes_are_located_and_show_no_secret() {
-        let start = |variables: &[(&str, &str)]| {
-            load(FILE, variables)?.federation(SystemClock::shared(), Tasks::new())
-        };
-        start(&[]).unwrap();
-        for (name, value, expected) in [
-            (
-                "CAIRN_OIDC_IN_HOUSE_ISSUER",
-                "login.invalid",
-                "HOUSE_ISSUER",
-            ),
-            (
-                "CAIRN_OIDC_B_ISSUER",
-                "https://b.invalid",
-                "oidc.b.audiences",
-            ),
-            ("CAIRN_OIDC_B_CLIENT_SECRET", "hush", "AUDIENCES"),
-            ("CAIRN_LDAP_URL", "ldaps://a:hush@ldap.invalid", "LDAP_URL"),
-            ("CAIRN_LDAP_URL", "", "LDAP_URL"),
-            ("CAIRN_LDAP_BIND_PASSWORD", "hush", "BIND_PASSWORD_FILE"),
-            ("CAIRN_LDAP_BIND_PASSWORD_FILE", "missing", "cannot be read"),
-            ("CAIRN_OUTBOUND_ALLOWED_NETWORKS", "office", "10.0.0.0/8"),
-        ] {
-            let error = start(&[(name, value)]).unwrap_err().to_string();
-            assert!(
-                error.contains(expected) && !error.contains("hush"),
-                "{error}"
-            );
-        }
     }
 }

@@ -1,47 +1,52 @@
 //! Limits of IAM: the section `[iam]`.
 
-use cairn_identity::Limits;
 use serde::{Deserialize, Serialize};
 
-/// Defines the section from the names of its settings, each with its field of `Limits`.
-macro_rules! iam_section {
-    ($($setting:ident => $limit:ident,)*) => {
-        #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-        #[serde(deny_unknown_fields, default)]
-        pub struct IamSection {
-            $($setting: usize,)*
-        }
-
-        impl Default for IamSection {
-            fn default() -> Self {
-                let limits = Limits::default();
-                Self { $($setting: limits.$limit,)* }
-            }
-        }
-
-        impl IamSection {
-            pub fn limits(&self) -> Limits {
-                Limits { $($limit: self.$setting,)* }
-            }
-        }
-    };
+/// One setting for each field of `cairn_identity::Limits`, which describes them.
+#[expect(
+    clippy::struct_field_names,
+    reason = "the fields are the names of the settings"
+)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct IamSection {
+    pub max_users: usize,
+    pub max_groups: usize,
+    pub max_roles: usize,
+    pub max_policies: usize,
+    pub max_providers: usize,
+    pub max_keys_per_user: usize,
+    pub max_groups_per_user: usize,
+    pub max_attached_policies: usize,
+    pub max_user_inline_bytes: usize,
+    pub max_group_inline_bytes: usize,
+    pub max_role_inline_bytes: usize,
+    pub max_managed_policy_bytes: usize,
+    pub max_trust_policy_bytes: usize,
+    pub max_account_bytes: usize,
+    pub max_buckets: usize,
+    pub max_bucket_settings_bytes: usize,
 }
 
-iam_section! {
-    max_users => users,
-    max_groups => groups,
-    max_roles => roles,
-    max_policies => policies,
-    max_providers => providers,
-    max_keys_per_user => keys_per_user,
-    max_groups_per_user => groups_per_user,
-    max_attached_policies => attached_policies,
-    max_user_inline_bytes => user_inline_len,
-    max_group_inline_bytes => group_inline_len,
-    max_role_inline_bytes => role_inline_len,
-    max_managed_policy_bytes => managed_policy_len,
-    max_trust_policy_bytes => trust_policy_len,
-    max_account_bytes => account_bytes,
-    max_buckets => buckets,
-    max_bucket_settings_bytes => bucket_settings_bytes,
+impl Default for IamSection {
+    fn default() -> Self {
+        Self {
+            max_users: 5_000,
+            max_groups: 300,
+            max_roles: 1_000,
+            max_policies: 1_500,
+            max_providers: 100,
+            max_keys_per_user: 2,
+            max_groups_per_user: 10,
+            max_attached_policies: 10,
+            max_user_inline_bytes: 2_048,
+            max_group_inline_bytes: 5_120,
+            max_role_inline_bytes: 10_240,
+            max_managed_policy_bytes: 6_144,
+            max_trust_policy_bytes: 2_048,
+            max_account_bytes: 64 * 1024 * 1024,
+            max_buckets: 10_000,
+            max_bucket_settings_bytes: 32 * 1024 * 1024,
+        }
+    }
 }

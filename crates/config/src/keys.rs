@@ -4,8 +4,7 @@ use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-use cairn_admin::peer::Signer;
-use cairn_policy::{AccessKey, SecretKey};
+use cairn_policy::AccessKey;
 use cairn_runtime::{Secret, atomic_file, random, text};
 
 use crate::aliases::{KeyNames, variables_file};
@@ -89,15 +88,6 @@ impl RootCredentials {
     /// Returns the name of the alias that set the secret key, or `None` if no alias set it.
     pub fn alias(&self) -> Option<&'static str> {
         self.source.filter(|name| *name != OWN_NAMES.secret_key)
-    }
-
-    /// Returns the signer of admin requests with these keys.
-    pub fn signer(&self, config: &Config) -> Signer {
-        Signer {
-            access_key: self.access_key.clone(),
-            secret_key: SecretKey::new(self.secret_key.expose()),
-            region: config.s3.region.clone(),
-        }
     }
 
     fn well_known(key: &str) -> Self {

@@ -4,6 +4,9 @@
 //! `CAIRN_<SECTION>_<KEY>` overrides `key` of `[section]`: `CAIRN_STORAGE_READ_GRACE_MS=500`. Unknown
 //! settings are errors, in the file and in the environment: a failed start is better than a setting that is
 //! silently ignored. The module `settings` describes how to add a setting.
+//!
+//! The settings are plain values, so this crate needs only low crates. `cairn_process::settings` converts them to
+//! the types of the crates that they configure.
 
 mod active_storage;
 mod aliases;
@@ -34,6 +37,7 @@ mod request_logs;
 mod serve;
 mod settings;
 mod store;
+pub mod target;
 mod tiers;
 mod tls;
 pub mod toml_file;
@@ -42,8 +46,6 @@ mod website;
 
 use std::collections::BTreeMap;
 
-use cairn_federation::OidcConfig;
-use cairn_targets::TargetSettings;
 use cairn_types::mode::Mode;
 use serde::{Deserialize, Serialize};
 
@@ -53,11 +55,13 @@ pub use backup::{BackupLocation, BackupSection};
 use cluster::{ClusterSection, NodeSection, PoolSection};
 pub use cluster::{Member, Role};
 use console::ConsoleSection;
+pub use console::{BaseUrl, UrlError};
 use dev::DevSection;
 pub use disk_classes::DiskClasses;
 use encryption::{EncryptionSection, VaultSection};
 pub use environment::Environment;
-use federation::{LdapSection, OutboundSection};
+use federation::OutboundSection;
+pub use federation::{LdapSection, OidcSection};
 pub use frontend::S3Section;
 use iam::IamSection;
 pub use keys::{RootCredentials, RootKeys};
@@ -72,6 +76,7 @@ use replication::RemoteSection;
 use request_logs::{AccessLogSection, AuditSection};
 use serve::ServeSection;
 use store::{EngineSection, MetaSection, StorageSection, WorkersSection};
+use target::TargetSettings;
 pub use tls::TlsSection;
 pub use website::WebsiteSection;
 
@@ -123,9 +128,9 @@ pub struct Config {
     /// Limits of IAM.
     pub iam: IamSection,
     /// Directory for logins with a password.
-    ldap: LdapSection,
+    pub ldap: LdapSection,
     /// Requests to URLs that users have given.
-    outbound: OutboundSection,
+    pub outbound: OutboundSection,
     /// Server access logs of buckets.
     pub access_log: AccessLogSection,
     /// Audit log.
@@ -138,7 +143,7 @@ pub struct Config {
     pub remotes: BTreeMap<String, RemoteSection>,
     /// OIDC providers by name, which the module `federation` reads.
     #[serde(skip)]
-    oidc: BTreeMap<String, OidcConfig>,
+    pub oidc: BTreeMap<String, OidcSection>,
     /// Cold tiers by name, which the module `tiers` reads.
     #[serde(skip)]
     pub tiers: BTreeMap<String, RemoteBucket>,

@@ -183,12 +183,17 @@ impl Config {
     }
 
     /// Starts logging. Then logs the parsed value of each setting from the file and the environment, and
-    /// warns about values that are valid but probably not intended.
+    /// warns about values that are valid but probably not intended. The crates in `silenced`, at least one, log
+    /// nothing, whatever `log.filter` selects.
     ///
     /// # Errors
     /// When `log.filter` is invalid.
-    pub fn start_logging(&self, environment: &Environment) -> Result<(), TraceError> {
-        let silenced = cairn_targets::LIBRARIES.join("=off,");
+    pub fn start_logging(
+        &self,
+        environment: &Environment,
+        silenced: &[&str],
+    ) -> Result<(), TraceError> {
+        let silenced = silenced.join("=off,");
         trace::start(
             self.log.format.into(),
             self.log.output.into(),
@@ -236,7 +241,13 @@ impl Config {
         let reason = format!(
             "must be a name such as us-east-1 (letters, digits, -, _ and .), not {region:?}"
         );
-        Err(self.locate(ConfigError::value("s3.region", reason)))
+        Err(self.invalid("s3.region", reason))
+    }
+
+    /// Returns the error for an invalid setting, with the origin of the value. `reason`
+    /// continues a sentence that begins with `setting`, which is given as `section.key`.
+    pub fn invalid(&self, setting: &str, reason: impl Into<String>) -> ConfigError {
+        self.locate(ConfigError::value(setting, reason))
     }
 
     /// Adds the origin of an invalid value to its error: the file and line, or the environment variable.

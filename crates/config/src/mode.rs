@@ -42,7 +42,7 @@ impl Config {
         ] {
             if is_on {
                 let reason = "is for tests: remove it, or use `cairn dev`";
-                return Err(self.locate(ConfigError::value(setting, reason)));
+                return Err(self.invalid(setting, reason));
             }
         }
         Ok(())

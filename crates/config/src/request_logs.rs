@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 
-use cairn_request_log::AccessLogConfig;
 use serde::{Deserialize, Serialize};
 
 use crate::{Config, Period};
@@ -11,9 +10,9 @@ use crate::{Config, Period};
 #[serde(deny_unknown_fields, default)]
 pub struct AccessLogSection {
     /// Age of its oldest line at which a log object is written, unless the bucket has a time of its own.
-    roll_time: Period,
+    pub roll_time: Period,
     /// Size at which a log object is written.
-    roll_bytes: u64,
+    pub roll_bytes: u64,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -29,19 +28,9 @@ pub struct AuditSection {
 
 impl Default for AccessLogSection {
     fn default() -> Self {
-        let config = AccessLogConfig::default();
         Self {
-            roll_time: Period::from_secs(config.roll_time.as_secs()),
-            roll_bytes: config.roll_bytes,
-        }
-    }
-}
-
-impl AccessLogSection {
-    pub fn for_gateway(&self) -> AccessLogConfig {
-        AccessLogConfig {
-            roll_time: self.roll_time.get(),
-            roll_bytes: self.roll_bytes,
+            roll_time: Period::from_secs(300),
+            roll_bytes: 32 << 20,
         }
     }
 }

@@ -112,7 +112,7 @@ impl Config {
         });
         set.map(|(setting, right)| {
             let reason = format!("is for the processes of a cluster: use {right}");
-            let mistake = self.locate(ConfigError::value(setting, reason));
+            let mistake = self.invalid(setting, reason);
             if self.mode.rejects_cluster_settings() || setting.starts_with("tls.") {
                 Err(mistake)
             } else {

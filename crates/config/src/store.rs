@@ -126,9 +126,9 @@ impl Default for EngineSection {
     fn default() -> Self {
         Self {
             inline_limit_bytes: 16 * 1024,
-            small_limit_bytes: cairn_engine::Config::default().narrow_len_max,
+            small_limit_bytes: 1024 * 1024,
             budget_bytes: 0,
-            spool_directory: cairn_engine::Config::default().spool_directory,
+            spool_directory: PathBuf::from("/var/tmp"),
         }
     }
 }

@@ -1,19 +1,19 @@
-//! Settings of a target, and their validation.
+//! Settings of one receiver of events, and their validation. `cairn-targets` makes a client from them.
 
-#[cfg(test)]
-mod tests;
+mod address;
+mod kind;
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use cairn_runtime::Secret;
 
-use crate::Kind;
-use crate::address::{Address, split_login};
+pub use address::{Address, split_login};
+pub use kind::Kind;
 
 /// All keys of `[events.targets.NAME]`. A key precedes the keys that are its suffix. Those that end in `_file`
 /// are paths.
-pub const KEYS: &[&str] = &[
+pub(crate) const KEYS: &[&str] = &[
     "type",
     "url",
     "accounts",
@@ -37,13 +37,13 @@ pub const KEYS: &[&str] = &[
 ];
 
 /// Keys whose value is a list with commas between its items.
-pub const LIST_KEYS: &[&str] = &["url", "accounts"];
+pub(crate) const LIST_KEYS: &[&str] = &["url", "accounts"];
 
 const COMMON_KEYS: &[&str] = &["type", "url", "accounts"];
 const TLS_KEYS: &[&str] = &["ca_file", "cert_file", "key_file"];
 
 /// Maximum number of messages in one exchange with a server.
-pub(crate) const BATCH_SIZE_MAX: usize = 1000;
+pub const BATCH_SIZE_MAX: usize = 1000;
 
 /// Maximum number of servers of one target.
 const ADDRESSES_MAX: usize = 8;
@@ -53,7 +53,7 @@ const ADDRESSES_MAX: usize = 8;
 pub struct TargetSettings {
     values: BTreeMap<&'static str, String>,
     /// Password or token that is not in a file.
-    pub(crate) secret: Option<Secret<String>>,
+    secret: Option<Secret<String>>,
 }
 
 /// Invalid or missing value. The text never repeats a URL or a secret.
@@ -67,31 +67,31 @@ pub struct SettingError {
 }
 
 impl TargetSettings {
-    /// Stores a value.
+    /// Stores a value unchecked, in place of an earlier one.
     ///
     /// # Panics
-    /// When `key` is not in [`KEYS`].
+    /// When `key` is not a key of `[events.targets.NAME]`.
     pub fn set(&mut self, key: &str, value: String) {
         let known = KEYS.iter().find(|known| **known == key);
         self.values
             .insert(known.expect("the caller takes the key from KEYS"), value);
     }
 
-    /// Stores the token of a webhook, which applies if no file with a secret is set.
-    pub fn set_token(&mut self, token: Secret<String>) {
-        self.secret = Some(token);
+    /// Stores a password or token, which applies if no file with a secret is set.
+    pub fn set_secret(&mut self, secret: Secret<String>) {
+        self.secret = Some(secret);
     }
 
-    /// Checks the values and their combination. Reads no file.
+    /// Returns the password or token that is not in a file.
+    pub const fn secret(&self) -> Option<&Secret<String>> {
+        self.secret.as_ref()
+    }
+
+    /// Checks the values and their combination, and returns the type and at least one address. Reads no file.
     ///
     /// # Errors
     /// The first mistake.
-    pub fn check(&self) -> Result<(), SettingError> {
-        self.parse().map(drop)
-    }
-
-    /// Checks all values, and returns the type and at least one address.
-    pub(crate) fn parse(&self) -> Result<(Kind, Vec<Address>), SettingError> {
+    pub fn parse(&self) -> Result<(Kind, Vec<Address>), SettingError> {
         let Some(kind) = Kind::ALL
             .into_iter()
             .find(|kind| kind.name() == self.text("type"))
@@ -125,16 +125,17 @@ impl TargetSettings {
     }
 
     /// Returns a value. An empty one counts as not set.
-    pub(crate) fn get(&self, key: &str) -> Option<&str> {
+    pub fn get(&self, key: &str) -> Option<&str> {
         Some(self.text(key)).filter(|value| !value.is_empty())
     }
 
     /// Returns a value, or an empty text.
-    pub(crate) fn text(&self, key: &str) -> &str {
+    pub fn text(&self, key: &str) -> &str {
         self.values.get(key).map_or("", String::as_str)
     }
 
-    pub(crate) fn has(&self, key: &str) -> bool {
+    /// Whether a key has a value that is not empty.
+    pub fn has(&self, key: &str) -> bool {
         self.get(key).is_some()
     }
 
@@ -206,12 +207,13 @@ impl fmt::Debug for TargetSettings {
     }
 }
 
-/// Splits the value of one of [`LIST_KEYS`].
-pub(crate) fn items(list: &str) -> impl Iterator<Item = &str> {
+/// Splits the value of `url` or `accounts` at its commas.
+pub fn items(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim)
 }
 
-pub(crate) fn invalid(key: &'static str, reason: impl Into<String>) -> SettingError {
+/// Creates the error for a key. `reason` continues a sentence that begins with the key.
+pub fn invalid(key: &'static str, reason: impl Into<String>) -> SettingError {
     let reason = reason.into();
     SettingError { key, reason }
 }
@@ -271,4 +273,18 @@ fn is_account(text: &str) -> bool {
 fn is_name(text: &str, punctuation: &str, len_max: usize) -> bool {
     let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || punctuation.contains(letter);
     (1..=len_max).contains(&text.len()) && text.chars().all(is_allowed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn debug_output_has_neither_url_nor_token() {
+        let mut settings = TargetSettings::default();
+        settings.set("type", "webhook".to_owned());
+        settings.set("url", "http://h.invalid/hush".to_owned());
+        settings.set_secret(Secret::new("hush".to_owned()));
+        assert!(!format!("{settings:?}").contains("hush"));
+    }
 }

@@ -1,6 +1,6 @@
 //! Settings of the console, and the addresses at which a browser reaches it and the S3 API.
 
-use cairn_admin::listener::BaseUrl;
+use cairn_config::BaseUrl;
 use cairn_gateway::Browser;
 
 /// Settings of the pages.

@@ -47,7 +47,7 @@ mod text {
     include!(concat!(env!("OUT_DIR"), "/texts.rs"));
 }
 
-use cairn_admin::listener::BaseUrl;
+use cairn_config::BaseUrl;
 use command::Command;
 pub use config::Config;
 use context::Context;

@@ -21,6 +21,7 @@ use cairn_process::nodes::disks::RegisteredStorage;
 use cairn_process::nodes::registration::wait_for_class_support;
 use cairn_process::nodes::settings::apply_storage_settings;
 use cairn_process::services::Services;
+use cairn_process::settings;
 use cairn_process::system::paths::canonical;
 use cairn_process::system::shutdown;
 use cairn_rpc::identity::{COMPUTE_CALLERS, CallerCheck, CallerIdentity, Role, STORAGE_CALLERS};
@@ -94,7 +95,7 @@ impl Roles {
         let clients = Clients::new(meta, topology, peers, context, &client_tasks);
         let engine = clients.engine(config, &client_tasks)?;
         let pool = engine.reduction_pool().clone();
-        let memory_bytes = config.reduce_limits().memory_bytes;
+        let memory_bytes = settings::reduce_limits(config).memory_bytes;
         let compute = Compute::new(pool, memory_bytes, None, &context.metrics);
         let topology = clients.topology.clone();
         let share = move || topology.current().controls().repair_share_percent;

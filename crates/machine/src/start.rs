@@ -34,6 +34,7 @@ use cairn_process::gateway::trusted_proxies;
 use cairn_process::gateway::websites;
 use cairn_process::keys::cluster_keys::{check_key_owners, create_missing_key};
 use cairn_process::services::Services;
+use cairn_process::settings;
 use cairn_process::system::open_files::{self, ReservedFiles};
 use cairn_process::system::shutdown::{self, DRAIN_TIMEOUT};
 use cairn_process::system::signals::Signals;
@@ -101,9 +102,11 @@ async fn serve_until_stopped(
 ) -> Result<()> {
     let mut signals = Signals::handle(&context.tasks).context("install the signal handlers")?;
     let hangups = handle_hangups(&plan.setup).context("install the handler of SIGHUP")?;
-    let federation = plan
-        .config
-        .federation(Arc::clone(&context.clock), context.tasks.clone())?;
+    let federation = settings::federation(
+        &plan.config,
+        Arc::clone(&context.clock),
+        context.tasks.clone(),
+    )?;
     // The ports are bound before any file is created, so that no files are left behind if a port is in use.
     let main_port = ReservedPort::main(&plan.config)?;
     let extra_ports = ReservedPort::extra(&plan.config)?;

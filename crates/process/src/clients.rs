@@ -15,6 +15,7 @@ use cairn_engine::{Dependencies, Engine};
 use cairn_runtime::{CpuPool, Tasks, process};
 
 use crate::context::ProcessContext;
+use crate::settings;
 
 /// Clients of the other roles.
 #[derive(Clone)]
@@ -97,7 +98,7 @@ fn engine_config(config: &Config) -> cairn_engine::Config {
         // stays readable. If the storage nodes report a shorter read grace, the engine uses a third of theirs.
         pin_after: Duration::from_millis(config.storage.read_grace_ms / 3)
             .min(cairn_engine::Config::default().pin_after),
-        reduce: config.reduce_limits(),
+        reduce: settings::reduce_limits(config),
         ..cairn_engine::Config::default()
     }
 }

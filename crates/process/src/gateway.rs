@@ -39,6 +39,7 @@ use self::web_pages::WebPages;
 use crate::clients::remotes::Remotes;
 use crate::context::ProcessContext;
 use crate::services::Services;
+use crate::settings;
 
 /// Parts of a process on which its gateway builds.
 pub struct GatewayParts<'a> {
@@ -71,7 +72,7 @@ impl GatewayParts<'_> {
         let config = self.config;
         let metrics = &self.context.metrics;
         let identities = &self.services.identities;
-        let notifier_config = config.notifier(self.remotes.targets.clone());
+        let notifier_config = settings::notifier(config, self.remotes.targets.clone());
         let meta = self.services.clients.meta.clone();
         let notifier = Notifier::new(notifier_config, meta, identities.clone(), metrics.clone());
         let with_api = || {
@@ -96,7 +97,7 @@ impl GatewayParts<'_> {
             .with_imports(importer.clone())
             .with_minio(minio::api(self));
         let gateway =
-            Arc::new(gateway.with_logs(self.audit.clone(), config.access_log.for_gateway()));
+            Arc::new(gateway.with_logs(self.audit.clone(), settings::access_logs(config)));
         gateway.watch_limits(tasks);
         let imports = Control {
             importer,

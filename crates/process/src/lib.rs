@@ -7,6 +7,7 @@
 //! | module | subject |
 //! |---|---|
 //! | [`system`] | signals, sockets, open files, the umask, and the time limits of a stop |
+//! | [`settings`] | conversion of the settings to the types of the lower crates |
 //! | [`context`] | the clock, the metrics and the tasks of the process |
 //! | [`keys`] | the master keys and their files, and the cluster keys at the start |
 //! | [`certificate`] | TLS certificates, and their reload |
@@ -28,5 +29,6 @@ pub mod monitoring;
 pub mod nodes;
 pub mod provisioning;
 pub mod services;
+pub mod settings;
 pub mod system;
 pub mod workers;

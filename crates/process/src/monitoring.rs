@@ -22,6 +22,7 @@ use crate::clients::remotes::Remotes;
 use crate::context::ProcessContext;
 use crate::keys::master_key::Secrets;
 use crate::services::Services;
+use crate::settings;
 
 /// Name and role of a process in metrics and in the status.
 #[derive(Debug, Clone, Copy)]
@@ -114,7 +115,7 @@ impl<'a> MonitoredProcess<'a> {
             master_key: secrets.ring().cloned(),
             identities: IdentityCache::new(clients.meta.clone()),
             cluster_keys: clients.cluster_keys.clone(),
-            root: secrets.root.primary.signer(config),
+            root: settings::signer(config, &secrets.root.primary),
             unused_keys: UnusedKeys::default(),
             vault_token: Arc::default(),
         };

@@ -27,6 +27,7 @@ use self::root_user::{root_check, root_credential, root_id};
 use crate::clients::Clients;
 use crate::clients::remotes::Remotes;
 use crate::keys::master_key::Secrets;
+use crate::settings;
 
 /// Clients of the other roles, and the identities and keys of the cluster.
 pub struct Services {
@@ -74,7 +75,7 @@ impl Services {
             root: Credential { secret, identity },
             further_root_keys: secrets.root.further.iter().map(key_pair).collect(),
             is_ceph: Dialect::from(config.s3.dialect) == Dialect::Ceph,
-            limits: config.iam.limits(),
+            limits: settings::iam_limits(config),
             configured_providers: federation
                 .map(Federation::provider_names)
                 .unwrap_or_default(),

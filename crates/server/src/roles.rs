@@ -37,6 +37,7 @@ use cairn_process::keys::master_key::Secrets;
 use cairn_process::monitoring::MonitoredProcess;
 use cairn_process::nodes::registration::load_topology;
 use cairn_process::services::Services;
+use cairn_process::settings;
 use cairn_process::system::shutdown::{self, EXIT_TIMEOUT};
 use cairn_process::system::signals::{Signals, StopSignals};
 use cairn_process::system::sockets;
@@ -97,7 +98,7 @@ pub(crate) fn run(role: Role, file: Option<&Path>) -> Result<()> {
     let environment = Environment::of_process()?;
     let config = Config::load(file, &environment)?;
     let setup = RoleSetup::new(role, config, &environment)?;
-    setup.config.start_logging(&environment)?;
+    settings::start_logging(&setup.config, &environment)?;
     cairn_process::system::polling::configure(&environment)?;
     let runtime = setup.config.node.runtime().context("start the runtime")?;
     let served = runtime.block_on(async {
@@ -155,7 +156,7 @@ async fn serve(setup: RoleSetup, signals: StopSignals) -> Result<()> {
     let readiness = SharedProbe::starting();
     let stop = Stop::new(Arc::clone(&context.clock));
     let console = AdminListener::new(context.metrics.clone(), readiness.probe(stop.clone()));
-    console.protect_metrics(config.console.metrics_access()?);
+    console.protect_metrics(settings::metrics_access(&config)?);
     let clock = Arc::clone(&context.clock);
     let authenticate = stopping::stop_check(&secrets.root.primary, &config.s3.region, clock);
     console.open_stop(authenticate, Arc::new(stop.clone()));

@@ -5,6 +5,7 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
+use cairn_config::target::{SettingError, TargetSettings, invalid};
 use cairn_remote::tls_config;
 use cairn_runtime::{Secret, text};
 use tokio_rustls::rustls::ClientConfig;
@@ -12,9 +13,6 @@ use tokio_rustls::rustls::client::Resumption;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
-
-use crate::settings::invalid;
-use crate::{SettingError, TargetSettings};
 
 /// Maximum length of a file with a secret, a key or a certificate chain in bytes.
 const FILE_LEN_MAX: u64 = 32 * 1024;
@@ -33,7 +31,7 @@ impl Credentials {
         let keys = ["password_file", "token_file", "secret_key_file"];
         let secret = match keys.into_iter().find(|key| settings.has(key)) {
             Some(key) => Some(read_secret(settings, key)?),
-            None => settings.secret.clone(),
+            None => settings.secret().cloned(),
         };
         let tls = has_tls.then(|| read_tls(settings)).transpose()?;
         Ok(Self { secret, tls })

@@ -1,22 +1,17 @@
 //! Clients of the receivers of events: webhooks, message brokers and databases.
 //!
-//! The operator's [`TargetSettings`] become the registry [`Targets`]. A [`Target`] sends a list of messages and
+//! The operator's settings (`cairn_config::target`) become the registry [`Targets`]. A [`Target`] sends a list of messages and
 //! reports the prefix that the receiver has acknowledged. Queues, retries and backoff belong to the caller.
 
-mod address;
 mod credentials;
-mod kind;
 mod pool;
 mod protocol;
 mod registry;
-mod settings;
 mod target;
 #[cfg(test)]
 mod tests;
 
-pub use kind::Kind;
 pub use registry::{OpenError, Targets};
-pub use settings::{KEYS, LIST_KEYS, SettingError, TargetSettings};
 pub use target::{Delivery, Message, Target};
 
 /// Crates whose logs must be off: they log each retry, and their traces can contain credentials. A [`Delivery`]

@@ -7,12 +7,12 @@
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use cairn_config::target::Address;
 use cairn_runtime::{Mutex, Secret, error_chain, threads, timer_now};
 use futures::FutureExt;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::address::Address;
 use crate::credentials::Credentials;
 use crate::protocol::{Connection, Failure, Limits, Pause, Receiver, STEP_TIMEOUT, in_time};
 use crate::{Delivery, Message};

@@ -12,15 +12,14 @@ mod webhook;
 
 use std::time::Duration;
 
+use cairn_config::target::{Address, BATCH_SIZE_MAX, Kind, SettingError, TargetSettings};
 use cairn_remote::AddressGuard;
 use cairn_runtime::SharedClock;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 
-use crate::address::Address;
+use crate::Message;
 use crate::credentials::Credentials;
-use crate::settings::BATCH_SIZE_MAX;
-use crate::{Kind, Message, SettingError, TargetSettings};
 
 /// Timeout for a new connection including the login, and for the acknowledgement of a batch.
 pub(crate) const STEP_TIMEOUT: Duration = Duration::from_secs(10);

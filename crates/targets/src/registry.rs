@@ -1,11 +1,15 @@
 //! The operator's targets by name.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use cairn_config::target::{SettingError, TargetSettings};
 use cairn_runtime::SharedClock;
 
-use crate::{SettingError, Target, TargetSettings};
+use crate::Target;
 
 /// All targets in the configuration of a process. Clones share their connections.
 #[derive(Debug, Clone, Default)]

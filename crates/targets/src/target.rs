@@ -10,16 +10,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::{fmt, io};
 
 use bytes::Bytes;
+use cairn_config::target::{Kind, SettingError, TargetSettings, items, split_login};
 use cairn_remote::AddressGuard;
 use cairn_runtime::{Secret, SharedClock, SystemClock};
 use futures::future::{BoxFuture, join_all};
 
-use crate::address::split_login;
 use crate::credentials::Credentials;
 use crate::pool::Pool;
 use crate::protocol::{Limits, Receiver};
-use crate::settings::items;
-use crate::{Kind, SettingError, TargetSettings};
 
 /// One event or audit record.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -80,7 +78,7 @@ impl Target {
         }
         if let Some((_, user, password)) = login {
             receiver.settings.set("username", user);
-            receiver.settings.secret = Some(Secret::new(password));
+            receiver.settings.set_secret(Secret::new(password));
         }
         Ok(Self::new("push-endpoint", receiver))
     }

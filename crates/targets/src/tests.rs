@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use cairn_config::target::{Kind, TargetSettings};
 use cairn_remote::AddressGuard;
 use cairn_runtime::{SystemClock, Tasks, random};
 use http::{Request, Response};
@@ -16,10 +17,10 @@ use tokio::net::TcpListener;
 
 use crate::protocol::Limits;
 use crate::target::first_batch;
-use crate::{Kind, Message, OpenError, Target, TargetSettings, Targets};
+use crate::{Message, OpenError, Target, Targets};
 
 /// Parses `key=value key=value`.
-pub(crate) fn settings(typed: &str) -> TargetSettings {
+fn settings(typed: &str) -> TargetSettings {
     let mut settings = TargetSettings::default();
     for pair in typed.split_whitespace() {
         let (key, value) = pair.split_once('=').unwrap();

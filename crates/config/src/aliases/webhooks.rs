@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use cairn_runtime::{Secret, SystemClock, text};
-use cairn_targets::{TargetSettings, Targets};
+use cairn_runtime::{Secret, text};
 
 use super::Aliases;
+use crate::target::TargetSettings;
 use crate::{Config, values};
 
 const PREFIX: &str = "MINIO_NOTIFY_WEBHOOK_";
@@ -22,8 +22,13 @@ const UNNAMED: &str = "_";
 
 impl Aliases {
     /// Adds the enabled webhooks in drop-in mode, unless a target of the same name is configured. An unusable one
-    /// causes only a warning, because earlier releases started with it. Blocks.
-    pub fn add_webhooks(&self, config: &mut Config) {
+    /// causes only a warning, because earlier releases started with it. `check` gets one target by its name, and
+    /// returns the reason why it is unusable.
+    pub fn add_webhooks(
+        &self,
+        config: &mut Config,
+        check: impl Fn(&BTreeMap<String, TargetSettings>) -> Result<(), String>,
+    ) {
         for variable in self.values.keys() {
             let suffix = variable
                 .strip_prefix(PREFIX)
@@ -42,11 +47,11 @@ impl Aliases {
                 format!("events.targets.{name} is configured")
             } else {
                 let target = BTreeMap::from([(name, self.webhook(suffix))]);
-                let Err(error) = Targets::new(&target, &SystemClock::shared()) else {
+                let Err(reason) = check(&target) else {
                     config.targets.extend(target);
                     continue;
                 };
-                error.to_string()
+                reason
             };
             tracing::warn!(variable, reason, "ignored a webhook of another S3 server");
         }
@@ -76,7 +81,7 @@ impl Aliases {
             target.set(key, get(foreign).unwrap_or_default());
         }
         if let Some(token) = get("AUTH_TOKEN") {
-            target.set_token(Secret::new(token));
+            target.set_secret(Secret::new(token));
         }
         target
     }

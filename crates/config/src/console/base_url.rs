@@ -1,4 +1,4 @@
-//! Addresses at which a browser reaches the listener and the S3 API.
+//! Addresses at which a browser reaches the console and the S3 API.
 
 use std::fmt;
 use std::net::Ipv6Addr;

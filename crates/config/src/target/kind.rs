@@ -24,10 +24,10 @@ pub enum Kind {
 }
 
 /// Scheme of a URL, its default port, and whether connections use TLS.
-type Scheme = (&'static str, u16, bool);
+pub(super) type Scheme = (&'static str, u16, bool);
 
 impl Kind {
-    pub(crate) const ALL: [Self; 8] = [
+    pub(super) const ALL: [Self; 8] = [
         Self::Webhook,
         Self::Kafka,
         Self::Nats,
@@ -52,11 +52,12 @@ impl Kind {
         }
     }
 
-    pub(crate) fn is_http(self) -> bool {
+    /// Whether each delivery is an HTTP request.
+    pub fn is_http(self) -> bool {
         matches!(self, Self::Webhook | Self::Sqs)
     }
 
-    pub(crate) fn schemes(self) -> [Scheme; 2] {
+    pub(super) fn schemes(self) -> [Scheme; 2] {
         match self {
             Self::Webhook | Self::Sqs => [("http", 80, false), ("https", 443, true)],
             Self::Kafka => [("kafka", 9092, false), ("kafka+tls", 9093, true)],
@@ -69,7 +70,7 @@ impl Kind {
     }
 
     /// Returns the form of valid URLs, for error messages.
-    pub(crate) fn url_syntax(self) -> &'static str {
+    pub(super) fn url_syntax(self) -> &'static str {
         match self {
             Self::Webhook => "http[s]://HOST[:PORT][/PATH]",
             Self::Kafka => "kafka[+tls]://HOST[:PORT]",
@@ -83,7 +84,7 @@ impl Kind {
     }
 
     /// Returns the settings that must be given besides `type` and `url`.
-    pub(crate) fn required_keys(self) -> &'static [&'static str] {
+    pub(super) fn required_keys(self) -> &'static [&'static str] {
         match self {
             Self::Webhook => &[],
             Self::Kafka | Self::Mqtt => &["topic"],
@@ -96,7 +97,7 @@ impl Kind {
     }
 
     /// Returns the optional settings besides those that all types have.
-    pub(crate) fn optional_keys(self) -> &'static [&'static str] {
+    pub(super) fn optional_keys(self) -> &'static [&'static str] {
         match self {
             Self::Webhook => &["username", "password_file", "token_file", "batch_size"],
             Self::Kafka => &["username", "password_file", "sasl_mechanism"],

@@ -18,6 +18,7 @@ use cairn_process::gateway::GatewayParts;
 use cairn_process::gateway::web_pages::WebPages;
 use cairn_process::services::Services;
 use cairn_process::services::root_user;
+use cairn_process::settings;
 use cairn_process::system::sockets;
 use cairn_request_log::AuditLog;
 use cairn_runtime::Tasks;
@@ -70,7 +71,7 @@ impl Frontend {
             config.mode(),
             s3_address.port(),
         );
-        console.protect_metrics(config.console.metrics_access()?);
+        console.protect_metrics(settings::metrics_access(config)?);
         if config.mode().warns_about_public_metrics() && config.has_unintended_public_metrics() {
             tracing::warn!(
                 address = %console_address,

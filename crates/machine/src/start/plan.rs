@@ -9,6 +9,7 @@ use cairn_config::{Aliases, Config, Environment, RootKeys};
 use cairn_process::clients;
 use cairn_process::clients::remotes::Remotes;
 use cairn_process::keys::master_key::Secrets;
+use cairn_process::settings;
 use cairn_process::system::paths::canonical;
 use cairn_process::system::{polling, processor};
 use cairn_storage::memory::{Memory, MemoryDirectory};
@@ -66,7 +67,7 @@ impl Plan {
         };
         let secrets = Secrets::configured(root, &config, environment)?;
         let setup = Setup::read(&config)?;
-        config.start_logging(environment)?;
+        settings::start_logging(&config, environment)?;
         polling::configure(environment)?;
         for mistake in unused {
             tracing::warn!(%mistake, "ignored a setting");
@@ -76,7 +77,7 @@ impl Plan {
         } else {
             Aliases::log_unread();
         }
-        aliases.add_webhooks(&mut config);
+        settings::add_webhooks(&mut config, aliases);
         let kms_key = aliases.add_kms_key(&mut config);
         secrets.root.log_warnings();
         let remotes = Remotes::all(&config)?;

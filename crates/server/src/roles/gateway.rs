@@ -17,6 +17,7 @@ use cairn_process::gateway::{GatewayParts, trusted_proxies};
 use cairn_process::keys::cluster_keys::check_key_owners;
 use cairn_process::keys::master_key::Secrets;
 use cairn_process::provisioning::WatchedFile;
+use cairn_process::settings;
 use cairn_process::system::open_files::{self, ReservedFiles, TooFewFiles};
 use cairn_process::system::signals::Signals;
 use cairn_process::system::{shutdown, sockets};
@@ -121,9 +122,8 @@ async fn open(
     tasks: &Tasks,
 ) -> Result<(Arc<Gateway>, impl Fn() -> Readiness + use<>)> {
     let context = &process.context;
-    let federation = process
-        .config
-        .federation(Arc::clone(&context.clock), tasks.clone())?;
+    let federation =
+        settings::federation(&process.config, Arc::clone(&context.clock), tasks.clone())?;
     let dialer = process.transport.dialer();
     process.readiness.set(|| Readiness::NotReady("no-cluster"));
     let files = MemberFiles::in_directory(process.config.node.state_directory());

@@ -15,6 +15,7 @@ use cairn_config::Member;
 use cairn_process::nodes::disks::RegisteredStorage;
 use cairn_process::nodes::registration::{load_topology, wait_for_class_support};
 use cairn_process::nodes::settings::apply_storage_settings;
+use cairn_process::settings;
 use cairn_process::system::open_files::{self, ReservedFiles};
 use cairn_process::system::signals::Signals;
 use cairn_process::system::{shutdown, sockets};
@@ -301,7 +302,7 @@ fn own_row(process: &Process, node: NodeId) -> StorageNode {
 /// use.
 fn peer_work(process: &Process, peers: Peers, topology: &TopologyCache) -> (Compute, Repair) {
     let context = &process.context;
-    let limits = process.config.reduce_limits();
+    let limits = settings::reduce_limits(&process.config);
     let peers = ShardClient::new(peers, topology.clone(), Arc::clone(&context.clock));
     let pool = LowPriorityPool::new("reduce", limits.threads);
     let topology = topology.clone();

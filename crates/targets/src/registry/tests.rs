@@ -1,7 +1,6 @@
-//! Validation of settings. No test here connects to a server.
+//! Opening targets with valid and invalid settings. No test here connects to a server.
 
-use super::*;
-use crate::tests::{open, settings};
+use crate::tests::open;
 
 /// Settings, and the start of their error.
 const MISTAKES: &str = "\
@@ -49,26 +48,6 @@ fn mistakes_name_their_setting_and_show_no_secret() {
 }
 
 #[test]
-fn url_gives_the_server_and_the_use_of_tls() {
-    for (kind, url, expected) in [
-        (Kind::Kafka, "kafka+tls://h", ("h", 9093, true, "")),
-        (Kind::Amqp, "amqp://[::1]:1/%2Fa", ("::1", 1, false, "/a")),
-        (Kind::Postgresql, "postgres://h/d", ("h", 5432, true, "d")),
-        (
-            Kind::Postgresql,
-            "postgres://h/d?sslmode=disable",
-            ("h", 5432, false, "d"),
-        ),
-    ] {
-        let found = Address::parse(kind, url).unwrap();
-        assert_eq!(
-            (&*found.host, found.port, found.has_tls, &*found.resource),
-            expected
-        );
-    }
-}
-
-#[test]
 fn only_listed_accounts_may_use_a_target() {
     for (accounts, expected) in [
         ("", [true, false, false]),
@@ -83,11 +62,4 @@ fn only_listed_accounts_may_use_a_target() {
         let callers = [None, Some("111111111111"), Some("222222222222")];
         assert_eq!(callers.map(|account| target.is_open_to(account)), expected);
     }
-}
-
-#[test]
-fn debug_output_has_neither_url_nor_token() {
-    let mut settings = settings("type=webhook url=http://h.invalid/hush");
-    settings.set_token(Secret::new("hush".to_owned()));
-    assert!(!format!("{settings:?}").contains("hush"));
 }
