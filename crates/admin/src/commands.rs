@@ -48,6 +48,7 @@ use crate::users::Users;
 
 use explain::Explainer;
 use iam::IamHandler;
+use provision::ProvisionHandler;
 
 /// Function that verifies the signature of an admin request. The error text is the response body.
 pub type Authenticate =
@@ -68,6 +69,8 @@ pub struct Admin {
     pub grants: Grants,
     /// Decides requests as a gateway does.
     pub explainer: Explainer,
+    /// Checks and applies the declarations of provisioning files.
+    pub provision_handler: ProvisionHandler,
     /// Manages buckets and their quotas.
     pub buckets: BucketAdmin,
     /// Manages the cluster keys, and reseals data keys.

@@ -35,6 +35,7 @@ use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
 use crate::model::error::ChangeError;
 
 pub use cairn_policy::grants::Level;
+pub use edit::StoredChange;
 pub use error::{Field, GrantError};
 pub use holder::Holder;
 pub use model::{
@@ -54,7 +55,7 @@ pub trait Caller: Send + Sync {
 }
 
 /// Caller with the root key.
-pub(crate) struct Operator;
+pub struct Operator;
 
 /// Inputs of decisions that only the gateway's code can supply.
 pub trait RuleSource: Send + Sync {
@@ -103,7 +104,7 @@ impl Grants {
     }
 
     /// Records whether a provisioning file has a grant, so that its revocation can warn of the file.
-    pub(crate) fn set_provisioned(&self, who: &Person, place: &Place, is_provisioned: bool) {
+    pub fn set_provisioned(&self, who: &Person, place: &Place, is_provisioned: bool) {
         let entry = (who.arn.clone(), place.to_string());
         let mut provisioned = self.provisioned.lock();
         if is_provisioned {
@@ -126,7 +127,10 @@ impl Grants {
     }
 
     /// Returns the current entry of a bucket; `None` if the bucket does not exist.
-    pub(crate) async fn find_bucket(
+    ///
+    /// # Errors
+    /// When the root group is unreachable.
+    pub async fn find_bucket(
         &self,
         name: &BucketName,
     ) -> Result<Option<Arc<BucketEntry>>, QueryError> {

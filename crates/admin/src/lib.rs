@@ -25,7 +25,6 @@ pub mod master_key;
 mod model;
 mod monitor;
 pub mod peer;
-mod principals;
 pub mod steps;
 pub mod users;
 
@@ -36,7 +35,7 @@ pub use commands::{
     rewind, scrub, storage_classes, usage,
 };
 pub use inspect::SelfChecks;
-pub use model::error::{ChangeError, Conflict, NEEDS_GATEWAY};
+pub use model::error::{ChangeError, NEEDS_GATEWAY};
 pub use model::medium::Medium;
 pub use model::status::{self, ClusterStatus};
 pub use model::{ChangeResult, printable, units};

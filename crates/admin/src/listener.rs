@@ -31,7 +31,7 @@ use api::Route;
 pub use controls::{ControlHandler, FAULTS_PATH, RESET_PATH};
 pub use local::LocalCall;
 use messages::{ErrorResponse, admit, compressed_response, json_of, response, with_type};
-pub use messages::{status_of, text};
+pub use messages::{ErrorResponse, json_of, read, status_of, text};
 pub use metrics_access::MetricsAccess;
 use pages::MountedPages;
 pub use pages::{PageBody, Pages, Peer, Transport, page_body};

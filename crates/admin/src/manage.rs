@@ -76,7 +76,10 @@ impl ClusterManager {
     }
 
     /// Fails unless this metadata format or a newer one is active.
-    pub(crate) async fn require_format(&self, format: u32) -> Result<(), ChangeError> {
+    ///
+    /// # Errors
+    /// `Refused` during an upgrade, or `Unavailable`.
+    pub async fn require_format(&self, format: u32) -> Result<(), ChangeError> {
         match timeout(ROOT_TIMEOUT, self.meta.apply_version()).await {
             Ok(Ok(active)) if active >= format => Ok(()),
             Ok(Ok(_)) => Err(ChangeError::Refused(format!(

@@ -11,8 +11,6 @@ use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use cairn_admin::buckets::BucketSpec;
-use cairn_admin::provision::{Declaration, Rejection};
 use cairn_admin::users::Subject;
 use cairn_config::toml_file::Mistake;
 use cairn_config::values::DefaultBucket;
@@ -20,6 +18,9 @@ use cairn_policy::CannedPolicy;
 use cairn_runtime::text::Position;
 use cairn_s3::dialect::Dialect;
 
+use crate::conflict::Rejection;
+use crate::declaration::Declaration;
+use crate::declaration::bucket::BucketSpec;
 use crate::document::{self, Document, Fields, FileError, Node, Section};
 
 const SECTIONS: [Section; 5] = [

@@ -2,6 +2,7 @@
 //! the module `users` makes most changes.
 
 use cairn_types::account::AccountEntry;
+use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
@@ -37,26 +38,33 @@ pub(crate) async fn list(admin: &Admin) -> Result<Vec<Account>, ChangeError> {
 }
 
 /// Deletes an account that owns no bucket, with all its IAM entities. An interrupted call can be repeated.
-pub(crate) async fn remove(admin: &Admin, name: &str) -> Result<UserChangeResult, ChangeError> {
-    let roots = admin.users.of(Subject::Account);
-    let directory = roots.directory().await?;
-    let id = &Subject::Account.find(&directory, name)?.id;
-    check_owns_none(
-        Subject::Account,
-        id.as_str(),
-        &admin.buckets.entries().await?,
-    )
-    .map_err(|conflict| ChangeError::Refused(conflict.reason))?;
-    // The entities go in batches. Meanwhile, nobody may add new ones, or act with a part of their policies.
-    let suspension = UserEdit {
-        id: id.to_string(),
-        suspended: Some(true),
-        ..UserEdit::default()
-    };
-    roots.edit(&suspension).await?;
-    roots.barrier().await;
-    roots.service().delete_records(id).await?;
-    roots.remove_stored(&directory, id.as_str()).await
+///
+/// # Errors
+/// All kinds of `ChangeError`.
+pub fn remove<'a>(
+    admin: &'a Admin,
+    name: &'a str,
+) -> BoxFuture<'a, Result<UserChangeResult, ChangeError>> {
+    Box::pin(async move {
+        let roots = admin.users.of(Subject::Account);
+        let directory = roots.directory().await?;
+        let id = &Subject::Account.find(&directory, name)?.id;
+        check_owns_none(
+            Subject::Account,
+            id.as_str(),
+            &admin.buckets.entries().await?,
+        )?;
+        // The entities go in batches. Meanwhile, nobody may add new ones, or act with a part of their policies.
+        let suspension = UserEdit {
+            id: id.to_string(),
+            suspended: Some(true),
+            ..UserEdit::default()
+        };
+        roots.edit(&suspension).await?;
+        roots.barrier().await;
+        roots.service().delete_records(id).await?;
+        roots.remove_stored(&directory, id.as_str()).await
+    })
 }
 
 impl From<&AccountEntry> for Account {

@@ -1,9 +1,8 @@
-//! Quotas of accounts and standalone users, for operators and for provisioning files.
+//! Quotas of accounts and standalone users. The quotas of buckets are in `buckets`.
 
 use std::collections::BTreeMap;
 
 use cairn_client::{Buckets, QueryError, Quotas};
-use cairn_identity::DEFAULT_ACCOUNT;
 use cairn_types::account::CanonicalId;
 use cairn_types::id::Epoch;
 use cairn_types::namespace::IDENTITY_VERSION;
@@ -14,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::Admin;
 use crate::buckets::{LimitsEdit, QuotaLimits};
 use crate::model::error::ChangeError;
-use crate::users::{Subject, UserChangeResult, UserSpec};
+use crate::users::Subject;
 
 /// Path of the endpoint that takes an [`OwnerQuotaEdit`] and returns an [`OwnerQuota`].
 pub const EDIT_PATH: &str = "/admin/v1/edit-owner-quota";
@@ -58,41 +57,11 @@ impl Admin {
         })
     }
 
-    /// Provisions an account or a user, and then its quota if `spec` has one.
-    pub(crate) async fn provision_owner(
-        &self,
-        subject: Subject,
-        spec: &UserSpec,
-    ) -> Result<UserChangeResult, ChangeError> {
-        let users = self.users.of(subject);
-        let result = users.provision(spec).await?;
-        let Some(limits) = spec.quota else {
-            return Ok(result);
-        };
-        let owner = self.find_owner(subject, &result.id).await?;
-        let (_, is_changed) = self.change_quota(&owner, |_| limits.into()).await?;
-        Ok(if result.changed {
-            result
-        } else {
-            users.updated(&owner, is_changed)
-        })
-    }
-
-    async fn find_owner(&self, subject: Subject, name: &str) -> Result<CanonicalId, ChangeError> {
-        if subject == Subject::Account && name == DEFAULT_ACCOUNT {
-            return Ok(self.users.service().config().root.identity.id.clone());
-        }
-        let directory = self.users.directory().await?;
-        match subject.find(&directory, name) {
-            Ok(account) => Ok(account.id.clone()),
-            Err(ChangeError::NoSuch(text)) if subject == Subject::User => Err(ChangeError::NoSuch(
-                format!("standalone {text}; an IAM user has the quota of its account"),
-            )),
-            Err(error) => Err(error),
-        }
-    }
-
-    async fn change_quota(
+    /// Replaces the quota of an owner by what `edit` makes of it. Returns the new quota, and whether it differs.
+    ///
+    /// # Errors
+    /// All kinds of `ChangeError`.
+    pub async fn change_quota(
         &self,
         owner: &CanonicalId,
         edit: impl Fn(Quota) -> Quota,
@@ -119,7 +88,11 @@ pub(crate) async fn edit(
     admin: &Admin,
     request: OwnerQuotaEdit,
 ) -> Result<OwnerQuota, ChangeError> {
-    let owner = admin.find_owner(request.subject, &request.name).await?;
+    let owner = admin
+        .users
+        .of(request.subject)
+        .find_owner(&request.name)
+        .await?;
     let edit = |quota| request.limits.apply(quota);
     let (quota, _) = admin.change_quota(&owner, edit).await?;
     let usage = admin.quotas().usage(&owner).await.map_err(|error| {

@@ -36,9 +36,11 @@ struct Gift<'a> {
 }
 
 /// Effect of storing a grant.
-pub(crate) struct StoredChange {
-    pub(crate) who: Person,
-    pub(crate) is_changed: bool,
+pub struct StoredChange {
+    /// User or role that has the grant.
+    pub who: Person,
+    /// Whether the person had no grant for the place, or another one.
+    pub is_changed: bool,
     replaced: Vec<Entry>,
     key: Option<KeyPair>,
 }
@@ -109,103 +111,114 @@ impl Grants {
     }
 
     /// Stores a grant, without a barrier.
-    pub(crate) async fn store(
-        &self,
-        caller: &dyn Caller,
-        who: &str,
-        place: &Place,
+    ///
+    /// # Errors
+    /// See [`GrantError`].
+    pub fn store<'a>(
+        &'a self,
+        caller: &'a dyn Caller,
+        who: &'a str,
+        place: &'a Place,
         level: Level,
         creation: Creation,
-    ) -> Result<StoredChange, GrantError> {
-        let bucket = self.find_bucket(&place.bucket).await?;
-        let bucket = bucket.ok_or_else(|| GrantError::no_bucket(&place.bucket))?;
-        let has_format = match self.buckets.require_format(StoredGrant::FORMAT).await {
-            Err(MutateError::Refused(Refusal::UpgradeIncomplete)) => false,
-            checked => checked.map(|()| true)?,
-        };
-        let gift = Gift {
-            caller,
-            entry: Entry {
-                bucket_id: has_format.then_some(bucket.bucket),
-                ..Entry::by_name(place.bucket.as_str(), &place.folder, level)
-            },
-            bucket,
-            scope: Scope::Exactly(place.clone()),
-        };
-        let mut directory = self.identities.latest().await?;
-        let is_missing = Holder::find(&directory, account_of(caller), who).is_none();
-        if creation == Creation::Always || (creation == Creation::IfMissing && is_missing) {
-            if let Some(change) = self.add_person(&gift, &directory, who).await? {
-                return Ok(change);
+    ) -> BoxFuture<'a, Result<StoredChange, GrantError>> {
+        Box::pin(async move {
+            let bucket = self.find_bucket(&place.bucket).await?;
+            let bucket = bucket.ok_or_else(|| GrantError::no_bucket(&place.bucket))?;
+            let has_format = match self.buckets.require_format(StoredGrant::FORMAT).await {
+                Err(MutateError::Refused(Refusal::UpgradeIncomplete)) => false,
+                checked => checked.map(|()| true)?,
+            };
+            let gift = Gift {
+                caller,
+                entry: Entry {
+                    bucket_id: has_format.then_some(bucket.bucket),
+                    ..Entry::by_name(place.bucket.as_str(), &place.folder, level)
+                },
+                bucket,
+                scope: Scope::Exactly(place.clone()),
+            };
+            let mut directory = self.identities.latest().await?;
+            let is_missing = Holder::find(&directory, account_of(caller), who).is_none();
+            if creation == Creation::Always || (creation == Creation::IfMissing && is_missing) {
+                if let Some(change) = self.add_person(&gift, &directory, who).await? {
+                    return Ok(change);
+                }
+                if creation == Creation::Always {
+                    let reason = format!(
+                        "the name {who} is taken: choose another one, or give the grant to that user"
+                    );
+                    return Err(GrantError::invalid(Field::Person, reason));
+                }
+                directory = self.identities.latest().await?;
             }
-            if creation == Creation::Always {
-                let reason = format!(
-                    "the name {who} is taken: choose another one, or give the grant to that user"
-                );
-                return Err(GrantError::invalid(Field::Person, reason));
+            let holder = Holder::find(&directory, account_of(caller), who);
+            let holder = holder.ok_or_else(|| GrantError::no_person(who))?;
+            let is_same_account =
+                holder.entity().account == bucket_account(&directory, &gift.bucket);
+            if is_same_account && holder.admits(caller, &directory, PolicyUse::Put).await {
+                let wants_key = creation == Creation::IfMissing && caller.identity().is_none();
+                self.store_with_holder(&gift, &directory, holder, wants_key)
+                    .await
+            } else {
+                self.store_with_bucket(&gift, &directory, holder).await
             }
-            directory = self.identities.latest().await?;
-        }
-        let holder = Holder::find(&directory, account_of(caller), who);
-        let holder = holder.ok_or_else(|| GrantError::no_person(who))?;
-        let is_same_account = holder.entity().account == bucket_account(&directory, &gift.bucket);
-        if is_same_account && holder.admits(caller, &directory, PolicyUse::Put).await {
-            let wants_key = creation == Creation::IfMissing && caller.identity().is_none();
-            self.store_with_holder(&gift, &directory, holder, wants_key)
-                .await
-        } else {
-            self.store_with_bucket(&gift, &directory, holder).await
-        }
+        })
     }
 
     /// Removes grants in all their forms. On success, they have ended on every gateway.
-    pub(crate) async fn remove(
-        &self,
-        caller: &dyn Caller,
-        who: &str,
-        scope: &Scope,
-    ) -> Result<(Person, Vec<Grant>), GrantError> {
-        let directory = self.identities.latest().await?;
-        let holder = Holder::find(&directory, account_of(caller), who);
-        let holder = holder.ok_or_else(|| GrantError::no_person(who))?;
-        let may_remove_held = holder.admits(caller, &directory, PolicyUse::Delete).await;
-        let may_remove_shared = match scope.place() {
-            Some(place) => shared::may_edit(caller, &place.bucket).await,
-            None => false,
-        };
-        if !may_remove_held && !may_remove_shared {
-            return Err(GrantError::Denied(format!(
-                "revoking needs the permission {} for this person, or s3:GetBucketPolicy and s3:PutBucketPolicy for the bucket",
-                holder.permission(PolicyUse::Delete)
-            )));
-        }
-        let mut removed = Vec::new();
-        if may_remove_held {
-            let ended = self.ended_buckets(holder.permissions()).await?;
-            let removing = self.identities.change(|transaction| {
-                edit_holder(transaction, holder, &ended, None, |permissions| {
-                    Ok(held::take(permissions, scope))
+    ///
+    /// # Errors
+    /// See [`GrantError`]. After `Incomplete`, some grants may be left.
+    pub fn remove<'a>(
+        &'a self,
+        caller: &'a dyn Caller,
+        who: &'a str,
+        scope: &'a Scope,
+    ) -> BoxFuture<'a, Result<(Person, Vec<Grant>), GrantError>> {
+        Box::pin(async move {
+            let directory = self.identities.latest().await?;
+            let holder = Holder::find(&directory, account_of(caller), who);
+            let holder = holder.ok_or_else(|| GrantError::no_person(who))?;
+            let may_remove_held = holder.admits(caller, &directory, PolicyUse::Delete).await;
+            let may_remove_shared = match scope.place() {
+                Some(place) => shared::may_edit(caller, &place.bucket).await,
+                None => false,
+            };
+            if !may_remove_held && !may_remove_shared {
+                return Err(GrantError::Denied(format!(
+                    "revoking needs the permission {} for this person, or s3:GetBucketPolicy and s3:PutBucketPolicy for the bucket",
+                    holder.permission(PolicyUse::Delete)
+                )));
+            }
+            let mut removed = Vec::new();
+            if may_remove_held {
+                let ended = self.ended_buckets(holder.permissions()).await?;
+                let removing = self.identities.change(|transaction| {
+                    edit_holder(transaction, holder, &ended, None, |permissions| {
+                        Ok(held::take(permissions, scope))
+                    })
+                });
+                removed = removing.await?.0;
+            }
+            let of_buckets = self.remove_shared(caller, &directory, holder, scope).await;
+            removed.extend(of_buckets.map_err(|error| {
+                ChangeError::Incomplete(format!(
+                    "grants in bucket policies may be left, so revoke again: {error}"
+                ))
+            })?);
+            let who = holder.person(&directory);
+            let rows = Entry::merge(removed)
+                .into_iter()
+                .map(|entry| entry.row(&who));
+            let rows = rows
+                .map(|row| Grant {
+                    can: Vec::new(),
+                    ..row
                 })
-            });
-            removed = removing.await?.0;
-        }
-        let of_buckets = self.remove_shared(caller, &directory, holder, scope).await;
-        removed.extend(of_buckets.map_err(|error| {
-            ChangeError::Incomplete(format!(
-                "grants in bucket policies may be left, so revoke again: {error}"
-            ))
-        })?);
-        let who = holder.person(&directory);
-        let rows = Entry::merge(removed)
-            .into_iter()
-            .map(|entry| entry.row(&who));
-        let rows = rows
-            .map(|row| Grant {
-                can: Vec::new(),
-                ..row
-            })
-            .collect();
-        Ok((who, rows))
+                .collect();
+            Ok((who, rows))
+        })
     }
 
     /// Creates a user with the grant and a key. Returns `None` if the name is taken.

@@ -15,10 +15,11 @@ use super::users::{self, Change};
 use crate::commands::census::{self, outlook, strays};
 use crate::commands::feeds::{self, cursor, limits};
 use crate::commands::keys::{self, reseal};
+use crate::commands::provision::{self, ProvisionCall};
 use crate::commands::{
     Admin, access, accounts, activity, add_groups, backup, clock, convert, disks, drain, events,
-    explain, history, iam, import, move_group, orphan_collector, placement, provision, quotas,
-    rebalance, removal, repair, replication, rewind, scrub, storage_classes, usage,
+    explain, history, iam, import, move_group, orphan_collector, placement, quotas, rebalance,
+    removal, repair, replication, rewind, scrub, storage_classes, usage,
 };
 use crate::model::ChangeResult;
 use crate::model::error::ChangeError;
@@ -42,13 +43,6 @@ pub const UPGRADE_WITHOUT: &str = "/admin/v1/upgrade-without";
 pub const BUCKETS: &str = "/admin/v1/buckets";
 /// Path that changes a bucket's quota.
 pub const EDIT_QUOTA: &str = "/admin/v1/edit-quota";
-
-/// Path of the endpoint that checks all entries of a provisioning file. It changes nothing, but requires POST
-/// because the entries are in the body.
-pub const CHECK_PROVISIONING: &str = "/admin/v1/check-provisioning";
-
-/// Path of the endpoint that applies one entry of a provisioning file.
-pub const PROVISION: &str = "/admin/v1/provision";
 
 /// Maximum length of a request body for the upkeep of a cluster, in bytes. It has room for long lists of
 /// disks.
@@ -104,6 +98,26 @@ impl Route {
     }
 }
 
+/// Output of an endpoint.
+trait Output {
+    fn into_json(self) -> String;
+}
+
+/// Output that is JSON already, because its type belongs to a higher crate.
+struct JsonText(String);
+
+impl<T: Serialize> Output for T {
+    fn into_json(self) -> String {
+        json_of(&self)
+    }
+}
+
+impl Output for JsonText {
+    fn into_json(self) -> String {
+        self.0
+    }
+}
+
 /// Defines `Endpoint` from groups of rows `Variant = path => future`, so that no path can lack its handler. The
 /// rows of a group share the method and the limit of the body. The output of the future is returned as JSON.
 macro_rules! endpoints {
@@ -147,7 +161,7 @@ macro_rules! endpoints {
             ) -> BoxFuture<'a, Result<String, ErrorResponse>> {
                 Box::pin(async move {
                     Ok(match self {
-                        $($(Self::$name => json_of(&Box::pin($future).await?),)*)*
+                        $($(Self::$name => Box::pin($future).await?.into_json(),)*)*
                     })
                 })
             }
@@ -188,7 +202,7 @@ endpoints! {
         AddUser = users::ADD_USER => change_user(admin, Change::Add(User), path, body),
         EditUser = users::EDIT_USER => change_user(admin, Change::Edit(User), path, body),
         RemoveUser = users::REMOVE_USER => change_user(admin, Change::RemoveUser, path, body),
-        ProvisionUser = users::PROVISION_USER => change_user(admin, Change::Provision, path, body),
+        ProvisionUser = provision::APPLY_USER_PATH => call_provisioning(admin, ProvisionCall::ApplyUser, body),
         AddKey = users::ADD_KEY => change_user(admin, Change::AddKey(User), path, body),
         RemoveKey = users::REMOVE_KEY => change_user(admin, Change::RemoveKey, path, body),
         AddAccount = users::ADD_ACCOUNT => change_user(admin, Change::Add(Account), path, body),
@@ -248,9 +262,9 @@ endpoints! {
         Rewind = rewind::STEP_PATH => rewind::step_as_root(admin, read(body)?),
     }
     POST, PROVISIONING_BODY_LIMIT {
-        CheckProvisioning = CHECK_PROVISIONING => admin.check(&read::<Vec<_>>(body)?),
+        CheckProvisioning = provision::CHECK_PATH => call_provisioning(admin, ProvisionCall::Check, body),
         ImportIdentity = import::IDENTITY_PATH => import::identity(admin, read(body)?),
-        Provision = PROVISION => admin.provision(&read(body)?),
+        Provision = provision::APPLY_PATH => call_provisioning(admin, ProvisionCall::Apply, body),
     }
 }
 
@@ -278,6 +292,15 @@ fn node(body: &[u8]) -> Result<String, ErrorResponse> {
 
 async fn call_iam(admin: &Admin, call: iam::IamCall) -> Result<iam::IamOutput, ChangeError> {
     admin.outbound()?.iam.call(call).await
+}
+
+async fn call_provisioning(
+    admin: &Admin,
+    call: ProvisionCall,
+    body: &[u8],
+) -> Result<JsonText, ErrorResponse> {
+    let json = (admin.provision_handler)(admin, call, body).await?;
+    Ok(JsonText(json))
 }
 
 async fn transfer_leader(admin: &Admin, to: LeaderTransfer) -> Result<ChangeResult, ChangeError> {

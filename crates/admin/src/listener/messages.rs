@@ -23,7 +23,7 @@ pub(super) const BODY_LIMIT: usize = 4096;
 const PLAIN_LEN_MAX: usize = 256 * 1024;
 
 /// Status and body of an error response.
-pub(super) type ErrorResponse = (StatusCode, String);
+pub type ErrorResponse = (StatusCode, String);
 
 /// Checks the method and the signature of a request. HEAD counts as GET.
 pub(super) fn admit(
@@ -107,7 +107,11 @@ pub(super) fn too_long(limit: usize) -> ErrorResponse {
     (StatusCode::PAYLOAD_TOO_LARGE, reason)
 }
 
-pub(super) fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, ErrorResponse> {
+/// Parses the JSON body of a request.
+///
+/// # Errors
+/// A response with the status 400.
+pub fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, ErrorResponse> {
     serde_json::from_slice(body).map_err(|error| {
         let reason = format!("invalid body: {error}");
         (StatusCode::BAD_REQUEST, reason)
@@ -124,7 +128,8 @@ pub fn status_of(error: &ChangeError) -> StatusCode {
     }
 }
 
-pub(super) fn json_of(done: &impl Serialize) -> String {
+/// Returns the indented JSON with which the admin API reports a result.
+pub fn json_of(done: &impl Serialize) -> String {
     serde_json::to_string_pretty(done).expect("a report has only strings for keys")
 }
 

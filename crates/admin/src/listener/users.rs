@@ -14,8 +14,6 @@ pub const USERS: &str = "/admin/v1/users";
 pub const ADD_USER: &str = "/admin/v1/add-user";
 /// Path that changes, suspends or resumes a user.
 pub const EDIT_USER: &str = "/admin/v1/edit-user";
-/// Path that applies a user of a provisioning file.
-pub const PROVISION_USER: &str = "/admin/v1/provision-user";
 /// Path that removes a user with all access keys.
 pub const REMOVE_USER: &str = "/admin/v1/remove-user";
 /// Path that gives a user another access key.
@@ -49,11 +47,10 @@ pub struct KeyReference {
 }
 
 /// Change of users, accounts or access keys.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 pub(super) enum Change {
     Add(Subject),
     Edit(Subject),
-    Provision,
     RemoveUser,
     RemoveAccount,
     AddKey(Subject),
@@ -61,7 +58,7 @@ pub(super) enum Change {
 }
 
 impl Change {
-    /// Applies the change, and waits until it holds on all gateways. A provisioning run waits only once, at its end.
+    /// Applies the change, and waits until it holds on all gateways.
     pub(super) async fn apply(
         self,
         admin: &Admin,
@@ -76,7 +73,6 @@ impl Change {
                 users.of(subject).add(&read(body)?).await
             }
             Self::Edit(subject) => users.of(subject).edit(&read(body)?).await,
-            Self::Provision => admin.provision_owner(Subject::User, &read(body)?).await,
             Self::RemoveUser => users.remove(&read::<UserReference>(body)?.id).await,
             Self::RemoveAccount => accounts::remove(admin, &read::<UserReference>(body)?.id).await,
             Self::AddKey(subject) => users.of(subject).add_key(&read(body)?).await,
@@ -85,9 +81,7 @@ impl Change {
                 users.remove_key(&access_key).await
             }
         }?;
-        if self != Self::Provision {
-            users.barrier().await;
-        }
+        users.barrier().await;
         Ok(done)
     }
 }

@@ -1,11 +1,10 @@
-//! Errors of changes, and of provisioning files.
+//! Errors of changes.
 
 use std::fmt::Display;
 
 use cairn_client::{MutateError, QueryError};
 use cairn_identity::IdentityError;
 use cairn_keys::KeyError;
-use serde::{Deserialize, Serialize};
 
 /// Error of a cluster change. Each message is one line.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -76,43 +75,6 @@ impl From<IdentityError> for ChangeError {
             IdentityError::Metadata(error) => error.into(),
             IdentityError::Contended => Self::Unavailable(error.to_string()),
             _ => Self::Refused(error.to_string()),
-        }
-    }
-}
-
-/// Reason why an entry cannot be applied.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[error("{reason}")]
-pub struct Conflict {
-    /// Key of the entry that causes the conflict, such as `owner`; `None` if no single key does.
-    pub key: Option<String>,
-    /// One line that describes the conflict for humans.
-    pub reason: String,
-}
-
-impl Conflict {
-    pub(crate) fn of(key: &str, reason: impl Display) -> Self {
-        Self {
-            key: Some(key.to_owned()),
-            reason: reason.to_string(),
-        }
-    }
-}
-
-/// Error of checking or applying one entry.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum ProvisionError {
-    #[error(transparent)]
-    Conflict(#[from] Conflict),
-    #[error(transparent)]
-    Change(#[from] ChangeError),
-}
-
-impl From<ProvisionError> for ChangeError {
-    fn from(error: ProvisionError) -> Self {
-        match error {
-            ProvisionError::Conflict(conflict) => Self::Refused(conflict.reason),
-            ProvisionError::Change(error) => error,
         }
     }
 }

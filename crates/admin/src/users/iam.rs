@@ -45,7 +45,7 @@ impl Users {
 
     /// Finds an IAM user by its ARN, or by its name in the default account. A standalone user with this id takes
     /// precedence.
-    pub(super) fn find_iam<'a>(&self, directory: &'a Directory, name: &str) -> Option<&'a User> {
+    pub fn find_iam<'a>(&self, directory: &'a Directory, name: &str) -> Option<&'a User> {
         let stored = CanonicalId::parse(name)
             .ok()
             .and_then(|id| directory.stored_user(&id));
@@ -77,7 +77,10 @@ impl Users {
     }
 
     /// Applies `change` to the latest state of any user. Returns the ARN of an IAM user, or else the id.
-    pub(super) async fn change_user(
+    ///
+    /// # Errors
+    /// All kinds of `ChangeError`.
+    pub async fn change_user(
         &self,
         user: &User,
         change: impl Fn(&mut Transaction<'_>, User) -> Result<(), IdentityError> + Send + Sync,

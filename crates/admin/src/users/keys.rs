@@ -1,14 +1,14 @@
 //! Further access keys of users, with their names, expiries and policies.
 
-use cairn_identity::{Directory, KeyPair, KeyTerms, User, UserKind};
-use cairn_policy::{SecretKey, policy};
-use cairn_runtime::Secret;
+use cairn_identity::{Directory, KeyTerms, User, UserKind};
+use cairn_policy::policy;
 use cairn_s3::date::{format_iso8601_seconds, parse_iso8601};
 use cairn_types::time::Timestamp;
+use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 use super::spec::parse_key;
-use super::{Subject, UserChangeResult, Users, done, with_secret};
+use super::{Subject, UserChangeResult, Users};
 use crate::model::error::ChangeError;
 
 /// Access key to add or to provision. Parts that are `None` are generated. `Debug` omits the secret.
@@ -63,7 +63,8 @@ impl Terms {
         }
     }
 
-    pub(super) fn to_stored(&self) -> KeyTerms {
+    /// Returns the stored form, in which the policy has no white space.
+    pub fn to_stored(&self) -> KeyTerms {
         KeyTerms {
             name: self.name.clone(),
             expires_ms: self.expires_ms,
@@ -100,9 +101,9 @@ pub fn parse_expiry(typed: &str) -> Result<u64, &'static str> {
 impl Users {
     /// Adds an access key to a user. Nothing is changed if the key is in use.
     pub(crate) async fn add_key(&self, new: &NewKey) -> Result<UserChangeResult, ChangeError> {
-        let pair = self.key_pair(new)?;
+        let pair = self.key_pair(new.access_key.as_deref(), new.secret_key.as_deref())?;
         let directory = self.directory().await?;
-        self.checked_master_key(directory.accounts())?;
+        self.check_master_key(&directory)?;
         let user = self.find_holder(&directory, &new.id)?;
         let adding = self.change_user(user, |transaction, user| {
             transaction
@@ -114,76 +115,45 @@ impl Users {
         if !new.terms.is_empty() {
             text = format!("{text} ({})", new.terms);
         }
-        Ok(with_secret(
-            &id,
-            (pair.id, Secret::new(pair.secret.expose().to_owned())),
-            &text,
-        ))
-    }
-
-    /// Creates an access key, or replaces its secret and its terms. A deactivation is kept.
-    pub(crate) async fn provision_key(
-        &self,
-        new: &NewKey,
-    ) -> Result<UserChangeResult, ChangeError> {
-        let pair = self.key_pair(new)?;
-        let terms = new.terms.to_stored();
-        let directory = self.directory().await?;
-        self.checked_master_key(directory.accounts())?;
-        let user = self.find_holder(&directory, &new.id)?;
-        let key = pair.id.as_str();
-        let has_secret = self.service.has_secret(user, &pair).await?;
-        if has_secret && user.key_terms.get(key) == Some(&terms) {
-            return Ok(done(&key, false, format!("access key {key} is up to date")));
-        }
-        let changing = self.change_user(user, |transaction, mut latest| {
-            if !has_secret || latest.key(key) != user.key(key) {
-                transaction.set_key(&mut latest, &pair)?;
-            }
-            latest.key_terms.insert(key.to_owned(), terms.clone());
-            transaction.put(latest)
-        });
-        let id = changing.await?;
-        let verb = user.key(key).map_or("created", |_| "updated");
-        let text = format!("{verb} access key {key} of user {id} ({})", new.terms);
-        let is_expired = self.service.is_expired(Some(&terms));
-        let warning = is_expired.then(|| "the key has expired".to_owned());
-        Ok(done(&key, true, text).with_warning(warning))
+        Ok(UserChangeResult::with_new_key(&id, &pair, &text))
     }
 
     /// Deletes an access key, whatever the kind of its holder.
-    pub(crate) async fn remove_key(
-        &self,
-        access_key: &str,
-    ) -> Result<UserChangeResult, ChangeError> {
-        let key = parse_key(access_key)?;
-        let removing = self.service.change_without_barrier(|transaction| {
-            let directory = transaction.directory();
-            let no_key = || ChangeError::NoSuch(format!("no user has the access key {key}"));
-            let mut user = directory.key(access_key).ok_or_else(no_key)?.0.clone();
-            let (subject, id) = match user.kind() {
-                UserKind::Iam => (Subject::User, directory.arn(&user)),
-                UserKind::Standalone => (Subject::User, user.entity.name.clone()),
-                UserKind::AccountRoot => (Subject::Account, user.entity.name.clone()),
-            };
-            user.keys.retain(|held| held.id != access_key);
-            transaction.put(user)?;
-            Ok(done(
-                &id,
-                true,
-                format!("deleted access key {key} of {subject} {id}"),
-            ))
-        });
-        removing.await
+    ///
+    /// # Errors
+    /// All kinds of `ChangeError`.
+    pub fn remove_key<'a>(
+        &'a self,
+        access_key: &'a str,
+    ) -> BoxFuture<'a, Result<UserChangeResult, ChangeError>> {
+        Box::pin(async move {
+            let key = parse_key(access_key)?;
+            let removing = self.service.change_without_barrier(|transaction| {
+                let directory = transaction.directory();
+                let no_key = || ChangeError::NoSuch(format!("no user has the access key {key}"));
+                let mut user = directory.key(access_key).ok_or_else(no_key)?.0.clone();
+                let (subject, id) = match user.kind() {
+                    UserKind::Iam => (Subject::User, directory.arn(&user)),
+                    UserKind::Standalone => (Subject::User, user.entity.name.clone()),
+                    UserKind::AccountRoot => (Subject::Account, user.entity.name.clone()),
+                };
+                user.keys.retain(|held| held.id != access_key);
+                transaction.put(user)?;
+                Ok(UserChangeResult::new(
+                    &id,
+                    true,
+                    format!("deleted access key {key} of {subject} {id}"),
+                ))
+            });
+            removing.await
+        })
     }
 
-    pub(super) fn key_pair(&self, new: &NewKey) -> Result<KeyPair, ChangeError> {
-        let (id, secret) = self.key(new.access_key.as_deref(), new.secret_key.as_deref())?;
-        let secret = SecretKey::new(secret.expose());
-        Ok(KeyPair { id, secret })
-    }
-
-    pub(super) fn find_holder<'a>(
+    /// Finds the IAM user, standalone user or root of an account that a request for an access key names.
+    ///
+    /// # Errors
+    /// `NoSuch`, or `Refused` for a malformed id.
+    pub fn find_holder<'a>(
         &self,
         directory: &'a Directory,
         name: &str,

@@ -11,6 +11,7 @@ use cairn_types::account::CanonicalId;
 use cairn_types::namespace::{RETIRED_ID_VERSION, Refusal};
 use cairn_types::settings::DocumentKind;
 use futures::TryStreamExt;
+use futures::future::BoxFuture;
 
 use super::Users;
 
@@ -18,20 +19,22 @@ const IN_OBJECTS: &str = "objects in buckets with ACLs may still have this id as
 
 impl Users {
     /// Describes what a new holder of an id would inherit from a deleted one; `None` if there is nothing.
-    pub(super) async fn inheritance(
-        &self,
-        directory: &Directory,
-        id: &CanonicalId,
-    ) -> Option<String> {
-        if !directory.is_retired(id) {
-            return None;
-        }
-        // ACLs that are disabled now count again once they are enabled.
-        let places = self.references(id).await.unwrap_or(IN_OBJECTS);
-        let subject = self.subject;
-        Some(format!(
-            "{id} is the id of a deleted {subject}, and {places}"
-        ))
+    pub fn inheritance<'a>(
+        &'a self,
+        directory: &'a Directory,
+        id: &'a CanonicalId,
+    ) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            if !directory.is_retired(id) {
+                return None;
+            }
+            // ACLs that are disabled now count again once they are enabled.
+            let places = self.references(id).await.unwrap_or(IN_OBJECTS);
+            let subject = self.subject;
+            Some(format!(
+                "{id} is the id of a deleted {subject}, and {places}"
+            ))
+        })
     }
 
     /// Describes where an id may be named after its holder is deleted; `None` if there is no such place.

@@ -61,7 +61,10 @@ impl UserSpec {
     }
 
     /// Returns the stored form. A missing id is generated.
-    pub(super) fn account(&self, subject: Subject) -> Result<Account, ChangeError> {
+    ///
+    /// # Errors
+    /// `ChangeError::Refused` for an invalid value.
+    pub fn account(&self, subject: Subject) -> Result<Account, ChangeError> {
         let id = match (&self.id, subject) {
             (Some(text), _) => parse_id(text)?,
             (None, Subject::User) => random_id(),
@@ -83,7 +86,11 @@ impl UserSpec {
         Ok(account)
     }
 
-    pub(super) fn check_complete(&self) -> Result<(), ChangeError> {
+    /// Checks that no value is left to be generated.
+    ///
+    /// # Errors
+    /// `ChangeError::Refused` if the id, the access key or the secret is missing.
+    pub fn check_complete(&self) -> Result<(), ChangeError> {
         for (name, value) in [
             ("id", &self.id),
             ("access_key", &self.access_key),
@@ -126,4 +133,81 @@ pub(super) fn check_secret(text: &str) -> Result<String, ChangeError> {
 fn random_id() -> CanonicalId {
     let id = hex::encode(random::bytes::<32>());
     CanonicalId::parse(&id).expect("64 hexadecimal digits")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn spec() -> UserSpec {
+        UserSpec {
+            id: Some("testx$98765".to_owned()),
+            tenant: Some("testx".to_owned()),
+            display_name: None,
+            email: Some("tenant@example.com".to_owned()),
+            access_key: Some("HIJKLMNOPQRSTUVWXYZA".to_owned()),
+            secret_key: Some("opqrstuvwxyzabcdefgh".to_owned()),
+            ..UserSpec::default()
+        }
+    }
+
+    #[test]
+    fn provisioned_user_requires_id_and_key_with_valid_values() {
+        spec().check(Subject::User).unwrap();
+        let text = |text: &str| Some(text.to_owned());
+        for (expected, broken) in [
+            ("id is missing", UserSpec { id: None, ..spec() }),
+            (
+                "access_key is missing",
+                UserSpec {
+                    access_key: None,
+                    ..spec()
+                },
+            ),
+            (
+                "secret_key is missing",
+                UserSpec {
+                    secret_key: None,
+                    ..spec()
+                },
+            ),
+            (
+                "id: ",
+                UserSpec {
+                    id: text("a b"),
+                    ..spec()
+                },
+            ),
+            (
+                "email: ",
+                UserSpec {
+                    email: text("nobody"),
+                    ..spec()
+                },
+            ),
+            (
+                "tenant must",
+                UserSpec {
+                    tenant: text("a/b"),
+                    ..spec()
+                },
+            ),
+            (
+                "secret_key: ",
+                UserSpec {
+                    secret_key: text("short"),
+                    ..spec()
+                },
+            ),
+        ] {
+            let error = broken.check(Subject::User).unwrap_err().to_string();
+            assert!(error.starts_with(expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn secret_is_never_printed() {
+        let printed = format!("{:?}", spec());
+        assert!(!printed.contains("opqrstuv"), "{printed}");
+    }
 }

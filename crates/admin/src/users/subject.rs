@@ -21,7 +21,8 @@ pub enum Subject {
 }
 
 impl Subject {
-    pub(super) const fn of(account: &Account) -> Self {
+    /// Returns the kind of a stored identity.
+    pub const fn of(account: &Account) -> Self {
         if account.is_account_root {
             Self::Account
         } else {
@@ -91,7 +92,10 @@ pub(super) fn check_attributes(account: &Account) -> Result<(), ChangeError> {
 }
 
 /// Checks that neither commands nor policies could take `account` for one of `all`, which `get` looks up by id.
-pub(super) fn check_distinct<'a>(
+///
+/// # Errors
+/// `ChangeError::Refused`, which names the other user or account.
+pub fn check_distinct<'a>(
     account: &Account,
     all: impl Iterator<Item = &'a Account>,
     get: impl Fn(&CanonicalId) -> Option<&'a Account>,
@@ -146,7 +150,11 @@ fn tenants(account: &Account) -> [&str; 2] {
     [&account.tenant, split_tenant(account.id.as_str()).0]
 }
 
-pub(super) fn parse_id(text: &str) -> Result<CanonicalId, ChangeError> {
+/// Parses the canonical id of a user or an account.
+///
+/// # Errors
+/// `ChangeError::Refused`, whose text begins with `id:`.
+pub fn parse_id(text: &str) -> Result<CanonicalId, ChangeError> {
     CanonicalId::parse(text).map_err(|error| ChangeError::refused(format!("id: {error}")))
 }
 

@@ -4,13 +4,16 @@ use std::convert::Infallible;
 use std::fmt;
 
 use anyhow::{Result, ensure};
-use cairn_admin::buckets::{Bucket, BucketSpec, LockSpec, QuotaEdit, ROOT_NAME, VersioningSpec};
+use cairn_admin::buckets::{Bucket, QuotaEdit, ROOT_NAME};
 use cairn_admin::feeds::limits::{EDIT_PATH, FeedEdit, FeedStatus};
 use cairn_admin::listener::api;
-use cairn_admin::provision::{Declaration, Provisioned};
+use cairn_admin::provision::APPLY_PATH;
 use cairn_admin::units::{Seconds, Size, counted};
 use cairn_admin::usage::{BUCKET_PATH, BucketUsage, UsageRequest};
 use cairn_config::{Period, values};
+use cairn_provisioning::Provisioned;
+use cairn_provisioning::declaration::Declaration;
+use cairn_provisioning::declaration::bucket::{BucketSpec, LockSpec, VersioningSpec};
 use cairn_runtime::text;
 use clap::Subcommand;
 
@@ -85,7 +88,7 @@ fn create(cli: &Cli, name: &str, has_versions: bool, has_lock: bool) -> Result<(
         lock: has_lock.then_some(LockSpec::On(None)),
         ..BucketSpec::default()
     }));
-    let done: Provisioned = request(cli.api.post(api::PROVISION, &bucket))?;
+    let done: Provisioned = request(cli.api.post(APPLY_PATH, &bucket))?;
     cli.print(&done, || done.done().to_owned())
 }
 

@@ -3,11 +3,10 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, bail};
-use cairn_admin::listener::api;
-use cairn_admin::listener::users::PROVISION_USER;
 use cairn_admin::peer::CommandError;
-use cairn_admin::provision::{BARRIER_PATH, Declaration, Provisioned};
-use cairn_provisioning::Plan;
+use cairn_admin::provision::{APPLY_PATH, APPLY_USER_PATH, BARRIER_PATH, CHECK_PATH};
+use cairn_provisioning::declaration::Declaration;
+use cairn_provisioning::{Plan, Provisioned};
 use cairn_s3::dialect::Dialect;
 use http::StatusCode;
 
@@ -33,7 +32,7 @@ async fn apply(cli: &Cli, plan: &Plan) -> Result<Vec<Provisioned>> {
     if entries.is_empty() {
         return Ok(Vec::new());
     }
-    match cli.api.change(api::CHECK_PROVISIONING, entries).await {
+    match cli.api.change(CHECK_PATH, entries).await {
         Ok(None) => {}
         Ok(Some(rejection)) => bail!(plan.describe(&rejection)),
         // A server of an earlier release does not have the check, but it can provision users.
@@ -59,8 +58,8 @@ async fn apply(cli: &Cli, plan: &Plan) -> Result<Vec<Provisioned>> {
     for entry in entries {
         let done = match entry {
             // Servers of earlier releases have only this endpoint.
-            Declaration::User(spec) => cli.api.change(PROVISION_USER, spec).await,
-            _ => cli.api.change(api::PROVISION, entry).await,
+            Declaration::User(spec) => cli.api.change(APPLY_USER_PATH, spec).await,
+            _ => cli.api.change(APPLY_PATH, entry).await,
         };
         results.push(done.with_context(|| format!("cannot provision {}", entry.subject()))?);
     }

@@ -3,17 +3,19 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use cairn_identity::{DEFAULT_ACCOUNT, Directory};
+use cairn_admin::ChangeError;
+use cairn_admin::users::{
+    NewKey, Subject, UserSpec, Users, check_distinct, check_owns_none, key_in_use, parse_id,
+};
+use cairn_identity::{DEFAULT_ACCOUNT, Directory, UserKind};
 use cairn_types::account::{AccessKeyId, CanonicalId, EmailAddress};
 use cairn_types::namespace::root::BucketEntry;
 
-use super::subject::{check_distinct, is_iam, parse_id};
-use super::{NewKey, Subject, UserSpec, Users, check_owns_none, key_in_use};
-use crate::model::error::{ChangeError, Conflict, ProvisionError};
-use crate::principals::Principals;
+use super::principals::Principals;
+use crate::conflict::{Conflict, ProvisionError};
 
 /// Users and accounts as they will be after the entries that have been checked so far.
-pub(crate) struct UserForecast<'a> {
+pub(super) struct UserForecast<'a> {
     users: &'a Users,
     /// Identities as they are now.
     directory: &'a Directory,
@@ -24,7 +26,7 @@ pub(crate) struct UserForecast<'a> {
 }
 
 impl<'a> UserForecast<'a> {
-    pub(crate) fn new(users: &'a Users, directory: &'a Arc<Directory>) -> Self {
+    pub(super) fn new(users: &'a Users, directory: &'a Arc<Directory>) -> Self {
         let mut key_owners = HashMap::new();
         let mut email_owners = HashMap::new();
         for entry in directory.accounts().entries() {
@@ -44,18 +46,18 @@ impl<'a> UserForecast<'a> {
     }
 
     /// Returns the users that will exist.
-    pub(crate) fn principals(&self) -> &Principals {
+    pub(super) fn principals(&self) -> &Principals {
         &self.principals
     }
 
-    /// Checks that `Users::provision` would succeed, and records its effect.
-    pub(crate) fn provision(
+    /// Checks that `user::apply` would succeed, and records its effect.
+    pub(super) fn provision(
         &mut self,
         subject: Subject,
         spec: &UserSpec,
     ) -> Result<(), ProvisionError> {
         spec.check(subject)?;
-        self.users.checked_master_key(self.directory.accounts())?;
+        self.users.check_master_key(self.directory)?;
         let account = spec.account(subject)?;
         let id = account.id.clone();
         let stored = &self.principals.stored;
@@ -64,8 +66,10 @@ impl<'a> UserForecast<'a> {
         named.map_err(|error| Conflict::of("id", format!("IAM {error}")))?;
         let key_pair = self
             .users
-            .key(spec.access_key.as_deref(), spec.secret_key.as_deref());
-        let (key, _) = key_pair.map_err(|error| Conflict::of("access_key", error))?;
+            .key_pair(spec.access_key.as_deref(), spec.secret_key.as_deref());
+        let key = key_pair
+            .map_err(|error| Conflict::of("access_key", error))?
+            .id;
         if self.key_owners.get(&key).is_some_and(|owner| *owner != id) || self.is_of_iam_user(&key)
         {
             return Err(Conflict::of("access_key", key_in_use(&key)).into());
@@ -83,10 +87,13 @@ impl<'a> UserForecast<'a> {
     }
 
     /// Checks the values and the user of a further access key, and that nobody else will have the key.
-    pub(crate) fn provision_key(&self, new: &NewKey) -> Result<(), ProvisionError> {
-        let key = self.users.key_pair(new)?.id;
+    pub(super) fn provision_key(&self, new: &NewKey) -> Result<(), ProvisionError> {
+        let key_pair = self
+            .users
+            .key_pair(new.access_key.as_deref(), new.secret_key.as_deref());
+        let key = key_pair?.id;
         new.terms.to_stored().check().map_err(ChangeError::from)?;
-        self.users.checked_master_key(self.directory.accounts())?;
+        self.users.check_master_key(self.directory)?;
         let owner = self.key_owners.get(&key);
         let is_taken = if let Some(user) = self.users.find_iam(self.directory, &new.id) {
             owner.is_some() || (self.is_of_iam_user(&key) && user.key(key.as_str()).is_none())
@@ -102,7 +109,7 @@ impl<'a> UserForecast<'a> {
     }
 
     /// Checks that an access key belongs to the user that its entry names.
-    pub(crate) fn remove_key(&self, key: &str, user: Option<&str>) -> Result<(), ProvisionError> {
+    pub(super) fn remove_key(&self, key: &str, user: Option<&str>) -> Result<(), ProvisionError> {
         if let Some(((holder, _), name)) = self.directory.key(key).zip(user)
             && self.users.find_holder(self.directory, name).ok() != Some(holder)
         {
@@ -113,7 +120,7 @@ impl<'a> UserForecast<'a> {
     }
 
     /// Checks that a user or an account owns none of `buckets`, and records its deletion with its access keys.
-    pub(crate) fn remove(
+    pub(super) fn remove(
         &mut self,
         subject: Subject,
         id: &str,
@@ -123,7 +130,8 @@ impl<'a> UserForecast<'a> {
         if self.principals.stored.get(&id).map(Subject::of) != Some(subject) {
             return Ok(());
         }
-        check_owns_none(subject, id.as_str(), buckets)?;
+        check_owns_none(subject, id.as_str(), buckets)
+            .map_err(|error| Conflict::of("absent", error))?;
         self.principals.stored.remove(&id);
         self.key_owners.retain(|_, owner| *owner != id);
         self.release_email(&id);
@@ -134,7 +142,8 @@ impl<'a> UserForecast<'a> {
     fn is_of_iam_user(&self, key: &AccessKeyId) -> bool {
         self.directory.key(key.as_str()).is_some_and(|(user, _)| {
             let account = &user.entity.account;
-            is_iam(user) && (account == DEFAULT_ACCOUNT || self.principals.get(account).is_some())
+            user.kind() == UserKind::Iam
+                && (account == DEFAULT_ACCOUNT || self.principals.get(account).is_some())
         })
     }
 

@@ -8,19 +8,19 @@ use cairn_policy::policy::Policy;
 use cairn_policy::{Arn, ArnKind};
 use cairn_types::account::{Account, CanonicalId};
 
-use crate::model::error::Conflict;
+use crate::conflict::Conflict;
 
 /// Identities of a cluster. `Default` has only the root user.
 #[derive(Default)]
-pub(crate) struct Principals {
+pub(super) struct Principals {
     /// Standalone users and the roots of accounts, which a file can change.
-    pub(crate) stored: BTreeMap<CanonicalId, Account>,
+    pub(super) stored: BTreeMap<CanonicalId, Account>,
     /// Source of the IAM users and roles.
     directory: Option<Arc<Directory>>,
 }
 
 impl Principals {
-    pub(crate) fn new(directory: &Arc<Directory>) -> Self {
+    pub(super) fn new(directory: &Arc<Directory>) -> Self {
         let accounts = directory
             .accounts()
             .entries()
@@ -35,12 +35,12 @@ impl Principals {
     }
 
     /// Returns the standalone user or the account with this id.
-    pub(crate) fn get(&self, id: &str) -> Option<&Account> {
+    pub(super) fn get(&self, id: &str) -> Option<&Account> {
         self.stored.get(&CanonicalId::parse(id).ok()?)
     }
 
     /// Checks that each principal of a bucket policy exists.
-    pub(crate) fn check(&self, policy: &Policy, root_id: &CanonicalId) -> Result<(), Conflict> {
+    pub(super) fn check(&self, policy: &Policy, root_id: &CanonicalId) -> Result<(), Conflict> {
         let stored = self
             .stored
             .iter()

@@ -1,11 +1,6 @@
 //! Reads a bucket of a provisioning file.
 
-use cairn_admin::Conflict;
-use cairn_admin::buckets::{
-    BucketSpec, CorsRule, LockSpec, PolicySpec, QuotaLimits, RetentionSpec, VersioningSpec,
-    WebsiteSpec,
-};
-use cairn_admin::provision::Declaration;
+use cairn_admin::buckets::QuotaLimits;
 use cairn_config::toml_file::Mistake;
 use cairn_config::values::{self, Parsed, is_none, quota_limit, rate_limit};
 use cairn_policy::CannedPolicy;
@@ -14,6 +9,11 @@ use cairn_runtime::text;
 use cairn_s3::dialect::Dialect;
 use cairn_types::name::BucketName;
 
+use crate::conflict::Conflict;
+use crate::declaration::Declaration;
+use crate::declaration::bucket::{
+    BucketSpec, CorsRule, LockSpec, PolicySpec, RetentionSpec, VersioningSpec, WebsiteSpec,
+};
 use crate::document::{Entry, Field, Fields, Node, Schema, Value};
 
 pub(super) const SCHEMA: Schema = Schema {

@@ -2,9 +2,9 @@
 
 use cairn_admin::access::GrantSpec;
 use cairn_admin::grants::{self, GrantError, Level};
-use cairn_admin::provision::Declaration;
 use cairn_config::toml_file::Mistake;
 
+use crate::declaration::Declaration;
 use crate::document::{Field, Fields, Schema};
 
 pub(super) const SCHEMA: Schema = Schema {

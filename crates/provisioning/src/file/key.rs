@@ -1,11 +1,11 @@
 //! Reads an access key of a provisioning file.
 
-use cairn_admin::provision::Declaration;
 use cairn_admin::users::{NewKey, Subject, Terms, parse_expiry};
 use cairn_config::toml_file::Mistake;
 use cairn_policy::policy::{Attachment, mistakes_in};
 
 use super::user::{ACCESS_KEY, SECRET_KEY, read_attribute};
+use crate::declaration::Declaration;
 use crate::document::{Field, Fields, Schema, Value};
 
 pub(super) const SCHEMA: Schema = Schema {

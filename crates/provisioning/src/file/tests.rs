@@ -1,11 +1,12 @@
 use std::path::Path;
 
-use cairn_admin::buckets::{BucketSpec, QuotaLimits, VersioningSpec};
-use cairn_admin::provision::Declaration;
+use cairn_admin::buckets::QuotaLimits;
 use cairn_config::toml_file::Mistake;
 use cairn_s3::dialect::Dialect;
 
 use super::PlanBuilder;
+use crate::declaration::Declaration;
+use crate::declaration::bucket::{BucketSpec, VersioningSpec};
 
 const TOML: &str = r#"[[user]]
 id = 1001

@@ -1,12 +1,12 @@
 //! Reads a user or an account of a provisioning file.
 
 use cairn_admin::ChangeError;
-use cairn_admin::provision::Declaration;
 use cairn_admin::users::{Subject, UserSpec};
 use cairn_config::toml_file::Mistake;
 use cairn_runtime::text;
 
 use super::bucket::quota;
+use crate::declaration::Declaration;
 use crate::document::{Field, Fields, Schema};
 
 pub(super) const SCHEMA: Schema = Schema {

@@ -2,59 +2,15 @@
 
 use cairn_policy::policy::Policy;
 use cairn_s3::xml::public_access_block::parse_public_access_block;
-use cairn_types::lock::BucketLock;
-use cairn_types::name::BucketName;
-use cairn_types::settings::{
-    BucketPolicy, BucketSettings, Document, DocumentKind, Quota, SettingChange,
-};
+use cairn_types::settings::{BucketSettings, DocumentKind, SettingChange};
 use cairn_types::version::Versioning;
-use serde::{Deserialize, Serialize};
 
-use crate::model::error::Conflict;
-
-/// Validated form of a `BucketSpec`. A setting that is `None` is left as it is.
-#[derive(Clone)]
-pub(super) struct DesiredBucket {
-    pub(super) name: BucketName,
-    pub(super) versioning: Option<VersioningSpec>,
-    pub(super) lock: Option<DesiredLock>,
-    pub(super) policy: Option<DesiredPolicy>,
-    pub(super) initial_policy: DesiredPolicy,
-    /// Documents to replace. A document that is `None` is removed.
-    pub(super) documents: Vec<(DocumentKind, Option<Document>)>,
-    pub(super) quota: Option<Quota>,
-}
-
-/// Required versioning state of a bucket.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum VersioningSpec {
-    /// The bucket keeps old versions.
-    Enabled,
-    /// Versioning is suspended, even if it was never enabled.
-    Suspended,
-    /// Versioning is suspended if it is enabled. S3 has no way back to the state of a new bucket.
-    Off,
-}
-
-#[derive(Clone, Copy)]
-pub(super) enum DesiredLock {
-    Off,
-    On(BucketLock),
-}
-
-#[derive(Clone)]
-pub(super) enum DesiredPolicy {
-    None,
-    Some {
-        stored: BucketPolicy,
-        parsed: Policy,
-    },
-}
+use crate::conflict::Conflict;
+use crate::declaration::bucket::VersioningSpec;
+use crate::declaration::bucket::validate::{DesiredBucket, DesiredLock, DesiredPolicy};
 
 impl DesiredBucket {
-    /// Makes the initial policy the required one, unless another policy is required. Call this only for a new
-    /// bucket.
+    /// Makes the initial policy the required one, unless another policy is required. Only for a new bucket.
     pub(super) fn adopt_initial_policy(&mut self) {
         self.policy
             .get_or_insert_with(|| self.initial_policy.clone());

@@ -1,11 +1,9 @@
-//! Description of a bucket in a provisioning file, and its validation.
+//! Validates the declared settings of a bucket, and converts them to the form in which they are stored.
 //!
 //! Each setting is validated by the same functions that the gateway calls for the corresponding S3 request.
 
 use std::fmt::Write;
-use std::num::NonZeroU32;
 
-use cairn_policy::CannedPolicy;
 use cairn_policy::policy::{Attachment, Policy, PolicyError};
 use cairn_runtime::text;
 use cairn_s3::code::Code;
@@ -22,117 +20,38 @@ use cairn_s3::xml::writer::XmlWriter;
 use cairn_types::lock::{BucketLock, DefaultRetention};
 use cairn_types::name::BucketName;
 use cairn_types::settings::{BucketPolicy, Document, DocumentKind, Quota};
-use serde::{Deserialize, Serialize};
 
-use super::desired::{DesiredBucket, DesiredLock, DesiredPolicy, VersioningSpec};
-use crate::model::error::Conflict;
+use super::{
+    BucketSpec, CorsRule, LockSpec, PolicySpec, RetentionSpec, VersioningSpec, WebsiteSpec,
+};
+use crate::conflict::Conflict;
 
-/// Bucket that must exist. A setting that is `None` is left as it is.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct BucketSpec {
-    /// Name, by the naming rules of S3.
-    pub name: String,
-    /// Canonical id of the owner, or `root`. By default, a new bucket belongs to the root user.
-    pub owner: Option<String>,
-    /// Whether the bucket keeps old versions of its objects.
-    pub versioning: Option<VersioningSpec>,
-    /// Object Lock configuration.
-    pub lock: Option<LockSpec>,
-    /// Policy that replaces the current one.
-    pub policy: Option<PolicySpec>,
-    /// Policy for a bucket that has to be created. It is ignored if the bucket exists or `policy` is set.
-    pub initial_policy: CannedPolicy,
-    /// CORS rules that replace the current ones. An empty list removes them.
-    pub cors: Option<Vec<CorsRule>>,
-    /// Keys and values of the tags that replace the current ones. An empty list removes them.
-    pub tags: Option<Vec<(String, String)>>,
-    /// Limits that replace the current ones.
-    pub quota: Option<QuotaLimits>,
-    /// Website configuration that replaces the current one. Servers of earlier releases reject this field.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub website: Option<WebsiteSpec>,
+/// Validated form of a `BucketSpec`. A setting that is `None` is left as it is.
+#[derive(Clone)]
+pub(crate) struct DesiredBucket {
+    pub(crate) name: BucketName,
+    pub(crate) versioning: Option<VersioningSpec>,
+    pub(crate) lock: Option<DesiredLock>,
+    pub(crate) policy: Option<DesiredPolicy>,
+    pub(crate) initial_policy: DesiredPolicy,
+    /// Documents to replace. A document that is `None` is removed.
+    pub(crate) documents: Vec<(DocumentKind, Option<Document>)>,
+    pub(crate) quota: Option<Quota>,
 }
 
-/// Required website of a bucket. It grants no access.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case", deny_unknown_fields)]
-pub enum WebsiteSpec {
-    /// The bucket has no website.
+#[derive(Clone, Copy)]
+pub(crate) enum DesiredLock {
     Off,
-    /// The bucket's public objects are served.
-    Pages {
-        /// Name of the page of each folder.
-        index: String,
-        /// Key of the page for client errors.
-        error: Option<String>,
-        /// Whether `index` is served for every missing page.
-        single_page: bool,
+    On(BucketLock),
+}
+
+#[derive(Clone)]
+pub(crate) enum DesiredPolicy {
+    None,
+    Some {
+        stored: BucketPolicy,
+        parsed: Policy,
     },
-    /// Every request is redirected to this host, which may follow `http://` or `https://`.
-    Redirect(String),
-}
-
-/// Required Object Lock configuration of a bucket.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum LockSpec {
-    /// The bucket must not have Object Lock.
-    Off,
-    /// Object Lock is enabled, with or without a default retention.
-    On(Option<RetentionSpec>),
-}
-
-/// Default retention of new versions. Exactly one of `days` and `years` must be set.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct RetentionSpec {
-    /// `governance` or `compliance`, in any case.
-    pub mode: String,
-    /// Retention period in days.
-    pub days: Option<i64>,
-    /// Retention period in years.
-    pub years: Option<i64>,
-}
-
-/// Required policy of a bucket.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum PolicySpec {
-    /// Policy that is selected by its name.
-    Canned(CannedPolicy),
-    /// Policy document, as in the body of `PutBucketPolicy`.
-    Json(String),
-}
-
-/// CORS rule that has not been validated yet.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct CorsRule {
-    /// Name of the rule. It has no effect on matching.
-    pub id: Option<String>,
-    /// Origins of the web pages that the rule applies to.
-    pub allowed_origins: Vec<String>,
-    /// Methods that web pages may use.
-    pub allowed_methods: Vec<String>,
-    /// Request headers that web pages may send.
-    pub allowed_headers: Vec<String>,
-    /// Response headers that web pages may read.
-    pub expose_headers: Vec<String>,
-    /// Time for which a browser may cache the preflight response.
-    pub max_age_seconds: Option<u32>,
-}
-
-/// Quota of a bucket or an owner. `None` means that there is no limit.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct QuotaLimits {
-    /// Maximum total size of all versions and of the parts of open uploads.
-    pub bytes: Option<u64>,
-    /// Maximum number of current objects.
-    pub objects: Option<u64>,
-    /// Maximum rate of requests through all gateways together.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub requests_per_second: Option<NonZeroU32>,
 }
 
 impl BucketSpec {
@@ -145,7 +64,7 @@ impl BucketSpec {
     }
 
     /// Converts the settings to the form in which they are stored.
-    pub(super) fn validate(&self, dialect: Dialect) -> Result<DesiredBucket, Conflict> {
+    pub(crate) fn validate(&self, dialect: Dialect) -> Result<DesiredBucket, Conflict> {
         let name = bucket_name(&self.name)?;
         let lock = match &self.lock {
             None => None,
@@ -260,11 +179,8 @@ impl WebsiteSpec {
 }
 
 impl CorsRule {
-    /// Checks this rule alone, so that an error can be reported at the rule's position in a file.
-    ///
-    /// # Errors
-    /// When `PutBucketCors` would reject the rule.
-    pub fn check(&self) -> Result<(), Conflict> {
+    /// Checks one rule as `PutBucketCors` would, so that an error can be reported at the rule's position in a file.
+    pub(crate) fn check(&self) -> Result<(), Conflict> {
         parse_rules(std::slice::from_ref(self)).map(drop)
     }
 
@@ -288,7 +204,7 @@ impl CorsRule {
     }
 }
 
-pub(super) fn bucket_name(name: &str) -> Result<BucketName, Conflict> {
+pub(crate) fn bucket_name(name: &str) -> Result<BucketName, Conflict> {
     BucketName::parse(name).map_err(|error| Conflict::of("name", error))
 }
 
@@ -303,7 +219,7 @@ fn explain(error: &PolicyError, json: &str) -> String {
     format!("{error} (counted from the start of the policy){hint}")
 }
 
-/// Validates CORS rules. It writes them as the body of a `PutBucketCors` request and parses that body.
+/// Validates CORS rules by writing them as the body of a `PutBucketCors` request, and parsing that body.
 fn parse_rules(rules: &[CorsRule]) -> Result<Rules, Conflict> {
     let mut xml = XmlWriter::document();
     xml.open_root("CORSConfiguration");
@@ -351,24 +267,4 @@ fn with_details(error: &S3Error) -> String {
         write!(text, "; {name} is {value:?}").expect("writing to a string cannot fail");
     }
     text
-}
-
-impl From<Quota> for QuotaLimits {
-    fn from(quota: Quota) -> Self {
-        Self {
-            bytes: quota.bytes,
-            objects: quota.objects,
-            requests_per_second: quota.requests_per_second,
-        }
-    }
-}
-
-impl From<QuotaLimits> for Quota {
-    fn from(limits: QuotaLimits) -> Self {
-        Self {
-            bytes: limits.bytes,
-            objects: limits.objects,
-            requests_per_second: limits.requests_per_second,
-        }
-    }
 }

@@ -1,0 +1,285 @@
+//! Checks and applies the declaration of a bucket.
+
+mod changes;
+
+use cairn_admin::ChangeError;
+use cairn_admin::buckets::{ATTEMPTS, BucketAdmin, BucketOptions, ROOT_NAME, keeps_changing};
+use cairn_client::MutateError;
+use cairn_client::settings::BucketWithSettings;
+use cairn_types::name::BucketName;
+use cairn_types::namespace::{IDENTITY_VERSION, Refusal};
+use cairn_types::settings::{BucketSettings, SettingChange};
+use serde::{Deserialize, Serialize};
+
+use super::principals::Principals;
+use crate::conflict::{Conflict, ProvisionError};
+use crate::declaration::bucket::BucketSpec;
+use crate::declaration::bucket::validate::{DesiredBucket, DesiredPolicy, bucket_name};
+
+/// Result of provisioning a bucket, in the format of `cairn admin provision --json`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BucketChangeResult {
+    /// Name of the bucket.
+    pub bucket: String,
+    /// Whether anything was changed.
+    pub changed: bool,
+    /// One line that describes the result for humans.
+    pub done: String,
+}
+
+/// Checks that `apply` would succeed if exactly these `users` existed. Changes nothing.
+pub(super) async fn check(
+    buckets: &BucketAdmin,
+    spec: &BucketSpec,
+    users: &Principals,
+) -> Result<(), ProvisionError> {
+    let (desired, owner) = resolve(buckets.options(), spec, users)?;
+    let current = buckets.find(&desired.name).await?;
+    needed_changes(buckets, &desired, owner, current.as_ref())?;
+    Ok(check_format(buckets, &desired).await?)
+}
+
+/// Creates a bucket, or changes the settings that differ from `spec`. Writes nothing if all match.
+pub(super) async fn apply(
+    buckets: &BucketAdmin,
+    spec: &BucketSpec,
+    users: &Principals,
+) -> Result<BucketChangeResult, ProvisionError> {
+    let (mut desired, owner) = resolve(buckets.options(), spec, users)?;
+    check_format(buckets, &desired).await?;
+    let name = desired.name.clone();
+    let mut is_created = false;
+    for _ in 0..ATTEMPTS {
+        let current = buckets.find(&name).await?;
+        let changes = needed_changes(buckets, &desired, owner, current.as_ref())?;
+        let Some(current) = current else {
+            if buckets.create(&name, owner).await? {
+                is_created = true;
+                desired.adopt_initial_policy();
+            }
+            continue;
+        };
+        if buckets.store(&current, &changes).await? {
+            return Ok(match (is_created, changes.is_empty()) {
+                (true, _) => done(&name, true, format!("created bucket {name}")),
+                (false, false) => done(&name, true, format!("updated bucket {name}")),
+                (false, true) => done(&name, false, format!("bucket {name} is up to date")),
+            });
+        }
+    }
+    Err(keeps_changing(&name).into())
+}
+
+/// Checks that `remove` would succeed. Changes nothing.
+pub(super) async fn check_removal(buckets: &BucketAdmin, name: &str) -> Result<(), ProvisionError> {
+    if let Some(current) = buckets.find(&bucket_name(name)?).await?
+        && !buckets.is_empty(&current.bucket).await?
+    {
+        return Err(not_empty().into());
+    }
+    Ok(())
+}
+
+/// Deletes a bucket if it is empty. Succeeds if the bucket does not exist.
+pub(super) async fn remove(
+    buckets: &BucketAdmin,
+    name: &str,
+) -> Result<BucketChangeResult, ProvisionError> {
+    let name = bucket_name(name)?;
+    match buckets.client().delete(&name).await {
+        Ok(()) => Ok(done(&name, true, format!("deleted bucket {name}"))),
+        Err(MutateError::Refused(Refusal::NoSuchBucket)) => {
+            Ok(done(&name, false, format!("bucket {name} does not exist")))
+        }
+        Err(MutateError::Refused(Refusal::BucketNotEmpty)) => Err(not_empty().into()),
+        Err(error) => Err(ChangeError::from(error).into()),
+    }
+}
+
+/// Validates `spec`, and checks that the users that it names exist. Also returns the id of the owner, if
+/// `spec` has one.
+fn resolve<'a>(
+    options: &'a BucketOptions,
+    spec: &'a BucketSpec,
+    users: &Principals,
+) -> Result<(DesiredBucket, Option<&'a str>), Conflict> {
+    let BucketOptions {
+        root_id, dialect, ..
+    } = options;
+    let desired = spec.validate(*dialect)?;
+    if let Some(DesiredPolicy::Some { parsed, .. }) = &desired.policy
+        && !dialect.accepts_lax_policies()
+    {
+        users.check(parsed, root_id)?;
+    }
+    let owner = match spec.owner.as_deref() {
+        None => None,
+        Some(id) if users.get(id).is_some() || id == root_id.as_str() => Some(id),
+        Some(ROOT_NAME) => Some(root_id.as_str()),
+        Some(id) => {
+            let reason = format!("user {id} does not exist: add the user to the file");
+            return Err(Conflict::of("owner", reason));
+        }
+    };
+    Ok((desired, owner))
+}
+
+/// Checks that the active metadata format can store the bucket's policy and rate.
+async fn check_format(buckets: &BucketAdmin, desired: &DesiredBucket) -> Result<(), ChangeError> {
+    let client = buckets.client();
+    if let Some(DesiredPolicy::Some { parsed, .. }) = &desired.policy {
+        client.require_format(parsed.min_format()).await?;
+    }
+    if desired
+        .quota
+        .is_some_and(|quota| quota.requests_per_second.is_some())
+    {
+        client.require_format(IDENTITY_VERSION).await?;
+    }
+    Ok(())
+}
+
+/// Returns the settings that must change. If the bucket does not exist (`current` is `None`), they are
+/// the changes that a new bucket would need.
+fn needed_changes(
+    buckets: &BucketAdmin,
+    desired: &DesiredBucket,
+    owner: Option<&str>,
+    current: Option<&BucketWithSettings>,
+) -> Result<Vec<SettingChange>, Conflict> {
+    let options = buckets.options();
+    let Some(BucketWithSettings { bucket, settings }) = current else {
+        check_new_name(options, &desired.name)?;
+        let mut desired = desired.clone();
+        desired.adopt_initial_policy();
+        return desired.changes(&BucketSettings::from(buckets.initial_settings()));
+    };
+    if owner.is_some_and(|owner| owner != bucket.owner) {
+        let is_root = bucket.owner == options.root_id.as_str();
+        let actual = if is_root { ROOT_NAME } else { &bucket.owner };
+        let reason = format!("the bucket belongs to {actual}, and its owner cannot be changed");
+        return Err(Conflict::of("owner", reason));
+    }
+    desired.changes(settings)
+}
+
+fn check_new_name(options: &BucketOptions, name: &BucketName) -> Result<(), Conflict> {
+    if (options.is_reserved_name)(name.as_str()) {
+        let reason = "the name is reserved for a health check: choose another name";
+        return Err(Conflict::of("name", reason));
+    }
+    name.check_unreserved()
+        .map_err(|error| Conflict::of("name", error))
+}
+
+fn not_empty() -> Conflict {
+    let reason = "the bucket is not empty: delete its objects and their versions first, or remove this entry";
+    Conflict::of("absent", reason)
+}
+
+fn done(name: &BucketName, changed: bool, text: String) -> BucketChangeResult {
+    BucketChangeResult {
+        bucket: name.to_string(),
+        changed,
+        done: text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use cairn_client::{Buckets, MetaClient};
+    use cairn_policy::CanonicalId;
+    use cairn_rpc::identity::{CallerIdentity, Role};
+    use cairn_rpc::in_process::{Services, in_process};
+    use cairn_rpc::proto::meta::meta_server::MetaServer;
+    use cairn_runtime::{Metrics, SystemClock, Tasks};
+    use cairn_s3::dialect::Dialect;
+    use cairn_testkit::metadata_service::{MetadataNode, MetadataService, NodeReply};
+    use cairn_types::id::{ClusterId, GroupId, NodeId};
+    use cairn_types::namespace::root::ClusterInfo;
+    use cairn_types::namespace::{MutationRequest, Query, Reply, RootQuery, RootView, View};
+    use cairn_types::time::Timestamp;
+    use tonic::Status;
+
+    use super::*;
+    use crate::declaration::bucket::PolicySpec;
+
+    const CLUSTER: ClusterId = ClusterId::new(1);
+
+    /// Metadata node of a cluster with this active format and no buckets. It refuses all changes, because its
+    /// disk is full.
+    struct FullNode(u32);
+
+    #[tonic::async_trait]
+    impl MetadataNode for FullNode {
+        async fn mutate(&self, _: GroupId, _: MutationRequest) -> Result<NodeReply<Reply>, Status> {
+            let result = Err(Refusal::MetadataDiskFull);
+            Ok(NodeReply { result, index: 1 })
+        }
+
+        async fn query(&self, _: GroupId, query: Query) -> Result<NodeReply<View>, Status> {
+            let info = ClusterInfo {
+                cluster: CLUSTER,
+                data_group_count: 1,
+                region: "us-east-1".to_owned(),
+                created: Timestamp::default(),
+                apply_version: self.0,
+            };
+            let result = match query {
+                Query::Root(RootQuery::Cluster) => Ok(View::Root(RootView::Cluster(Some(info)))),
+                _ => Err(Refusal::NoSuchBucket),
+            };
+            Ok(NodeReply { result, index: 1 })
+        }
+    }
+
+    fn bucket_admin(node: FullNode, tasks: &Tasks) -> BucketAdmin {
+        let (connection, incoming) = in_process();
+        let service = MetaServer::new(MetadataService(node));
+        let server = Services::new(&Metrics::new()).add_service(service);
+        tasks.spawn("serve", async move {
+            server.serve(incoming).await;
+        });
+        let caller = CallerIdentity::new(CLUSTER, NodeId::new(2), Role::Gateway);
+        let nodes = vec![(NodeId::new(1), connection.channel())];
+        let meta = MetaClient::new(caller, nodes, SystemClock::shared(), Duration::from_mins(1));
+        let options = BucketOptions {
+            root_id: CanonicalId::parse("owner").unwrap(),
+            dialect: Dialect::Aws,
+            blocks_public_access: false,
+            is_reserved_name: |_| false,
+        };
+        BucketAdmin::new(Buckets::new(meta), options)
+    }
+
+    #[tokio::test]
+    async fn policy_that_needs_a_newer_format_is_refused_before_any_change() {
+        let tasks = Tasks::new();
+        let new_action = "PutBucketDefaultStorageClass";
+        for (active_format, action, expected) in [
+            (1, new_action, Refusal::UpgradeIncomplete),
+            (2, new_action, Refusal::MetadataDiskFull),
+            (1, "DeleteBucket", Refusal::MetadataDiskFull),
+        ] {
+            let policy = serde_json::json!({"Version": "2012-10-17", "Statement": [{
+                "Effect": "Deny",
+                "Principal": "*",
+                "Action": format!("s3:{action}"),
+                "Resource": "arn:aws:s3:::photos",
+            }]});
+            let spec = BucketSpec {
+                name: "photos".to_owned(),
+                policy: Some(PolicySpec::Json(policy.to_string())),
+                ..BucketSpec::default()
+            };
+            let buckets = bucket_admin(FullNode(active_format), &tasks);
+            let error = apply(&buckets, &spec, &Principals::default())
+                .await
+                .unwrap_err();
+            let case = format!("{action} in format {active_format}");
+            assert_eq!(error.to_string(), expected.to_string(), "{case}");
+        }
+    }
+}
