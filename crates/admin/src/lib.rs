@@ -3,16 +3,27 @@
 //! The listener has its own address. `/-/live`, `/-/ready`, `/-/writable` and `/metrics` need no
 //! authentication; `/admin/v1/…` requires `SigV4` signatures with the root key for the service `cairn-admin`.
 //!
-//! Imports have no cycle, not even between a module and its children. No module imports one that is listed after it:
+//! A request goes from `listener` to the module of its subject in `commands`, which uses the modules before it.
+//! No module imports one that is listed after it:
 //!
-//! 1. `model`: errors, the status, the disks below a directory, and units.
-//! 2. `steps`, `peer`, `master_key`, `principals`: the driver of work in steps, signed requests, master keys, and
-//!    the identities of a provisioning file.
-//! 3. `inspect`: queries the state of all nodes, and derives the findings.
-//! 4. `buckets`, `users`, `grants`, `manage`, `monitor`: changes of buckets, users, grants and nodes, and the
-//!    periodic check.
-//! 5. `commands`: one module for each subject of the admin API.
-//! 6. `listener`, `gauges`: the HTTP server with its router, and the metrics of buckets, owners and feeds.
+//! | module | subject |
+//! |---|---|
+//! | `model` | errors, the types of the status, the disks below a directory, and units |
+//! | [`steps`] | the driver of work that a client continues in steps |
+//! | [`peer`] | signed requests to the admin API of another process |
+//! | [`master_key`] | the choice of the master key for a new secret, and the rotation of master keys |
+//! | [`inspect`] | queries of the state of all nodes, and the findings that follow from it |
+//! | `monitor` | the periodic run of `inspect`, with the history of traffic and usage |
+//! | [`manage`] | nodes and leaders: finding them by name, adding and removing them, and changes of the root group |
+//! | [`buckets`] | the buckets of all owners: listing, creation, changes of settings, and quotas |
+//! | [`users`] | users and the roots of accounts, with their access keys and secrets |
+//! | [`grants`] | giving and revoking access to a bucket or a folder, and the list of who has access |
+//! | `commands` | [`Admin`], and for each subject of `cairn admin` its paths, JSON types and handlers |
+//! | [`listener`] | the HTTP server, the table of routes, and the audit records |
+//! | [`gauges`] | the metrics of buckets, owners and feeds |
+//!
+//! The crate `provisioning` reads and applies provisioning files, with the operations of `buckets`, `users` and
+//! `grants`. Only its routes are here, in [`provision`].
 
 pub mod buckets;
 mod commands;

@@ -1,4 +1,5 @@
-//! Steps that all changes of a cluster share: reading the topology, changing the root group, and waiting for groups.
+//! Changes of nodes and leaders, and the steps that all changes of a cluster share: reading the topology, changing
+//! the root group, and waiting for groups.
 
 pub(crate) mod find;
 pub(crate) mod nodes;

@@ -172,7 +172,7 @@ async fn serve_until_stopped(
 /// has no file to reload. In that case, closing the terminal should end the server.
 fn handle_hangups(setup: &Setup) -> io::Result<Option<Signal>> {
     let has_terminal = io::stdin().is_terminal() || io::stderr().is_terminal();
-    let is_needed = setup.has_provisioning_files || !has_terminal;
+    let is_needed = setup.provisioner.has_files() || !has_terminal;
     is_needed.then(|| signal(SignalKind::hangup())).transpose()
 }
 

@@ -9,13 +9,13 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use cairn_admin::Admin;
 use cairn_admin::listener::{FAULTS_PATH, RESET_PATH, status_of};
 use cairn_admin::peer::signed_query;
-use cairn_admin::{Admin, ChangeError};
 use cairn_gateway::ControlHandler;
 use cairn_gateway::faults::{Faults, Rule};
 use cairn_policy::SecretKey;
-use cairn_process::provisioning::Provisioner;
+use cairn_provisioning::Provisioner;
 use cairn_runtime::{Tasks, text};
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
@@ -163,11 +163,8 @@ impl Controls {
                 Ok(json!({ "deleted_buckets": deleted_buckets }))
             }
             Err(error) => {
-                let cause = error.downcast_ref::<ChangeError>();
-                let status = cause.map_or(StatusCode::INTERNAL_SERVER_ERROR, status_of);
-                let error = format!("{error:#}");
                 tracing::warn!(%error, "failed to reset the store");
-                Err(Failure::new(status, error))
+                Err(Failure::new(status_of(&error.cause), error.to_string()))
             }
         }
     }

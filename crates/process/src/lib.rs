@@ -27,7 +27,6 @@ pub mod history;
 pub mod keys;
 pub mod monitoring;
 pub mod nodes;
-pub mod provisioning;
 pub mod services;
 pub mod settings;
 pub mod system;

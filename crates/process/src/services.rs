@@ -134,6 +134,7 @@ impl Services {
                 root_credential(&roots, key)
             }),
             explainer: explainer(clients.meta.clone(), identities.clone(), config.s3.clone()),
+            provision_handler: cairn_provisioning::api::handler(),
             grants: grants(clients.meta.clone(), identities.clone(), config.s3.clone()),
             manager: ClusterManager {
                 meta: clients.meta.clone(),

@@ -37,3 +37,43 @@ async fn serve(admin: &Admin, call: ProvisionCall, body: &[u8]) -> Result<String
         }
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use http::StatusCode;
+
+    use super::*;
+    use crate::test_cluster::TestCluster;
+
+    #[tokio::test(start_paused = true)]
+    async fn calls_have_the_released_wire_format() {
+        let cluster = TestCluster::start().await;
+        let user = r#"{"id": "bob", "access_key": "BOB123", "secret_key": "bobs-secret"}"#;
+        for (call, body, expected) in [
+            (ProvisionCall::Check, r#"[{"absent_user": "bob"}]"#, "null"),
+            (
+                ProvisionCall::Apply,
+                r#"{"bucket": {"name": "photos"}}"#,
+                "{\n  \"bucket\": \"photos\",\n  \"changed\": true,\n  \"done\": \"created bucket photos\"\n}",
+            ),
+            (
+                ProvisionCall::ApplyUser,
+                user,
+                "{\n  \"id\": \"bob\",\n  \"changed\": true,\n  \"done\": \"created user bob\"\n}",
+            ),
+        ] {
+            let json = serve(&cluster.admin, call, body.as_bytes()).await;
+            assert_eq!(json.unwrap(), expected);
+        }
+        for (body, expected) in [
+            (r#"{"bucket": {"nam": "photos"}}"#, StatusCode::BAD_REQUEST),
+            (
+                r#"{"bucket": {"name": "photos", "owner": "bob"}}"#,
+                StatusCode::CONFLICT,
+            ),
+        ] {
+            let served = serve(&cluster.admin, ProvisionCall::Apply, body.as_bytes()).await;
+            assert_eq!(served.unwrap_err().0, expected, "{body}");
+        }
+    }
+}

@@ -74,6 +74,12 @@ struct PlanBuilder {
     warnings: Vec<String>,
 }
 
+/// Whether the extension of a file in an init directory marks a provisioning file.
+pub fn is_provisioning_file(path: &Path) -> bool {
+    let extension = path.extension().and_then(|extension| extension.to_str());
+    matches!(extension, Some("toml" | "yaml" | "yml"))
+}
+
 impl Plan {
     /// Reads files and checks them as far as possible without a cluster. A file that is listed twice is read
     /// once. Blocks.

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use cairn_config::{Config, LogOutputName, RootCredentials};
+use cairn_provisioning::is_provisioning_file;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::Command;
@@ -60,10 +61,10 @@ impl InitDirectory {
             })?,
         };
         for path in paths {
-            match path.extension().and_then(|extension| extension.to_str()) {
-                Some("sh") => init.scripts.push(path),
-                Some("toml" | "yaml" | "yml") => init.provisioning_files.push(path),
-                _ => {}
+            if is_provisioning_file(&path) {
+                init.provisioning_files.push(path);
+            } else if path.extension().is_some_and(|end| end == "sh") {
+                init.scripts.push(path);
             }
         }
         Ok(init)

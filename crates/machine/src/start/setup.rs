@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use cairn_config::provisioning::DefaultBucket;
-use cairn_config::{Config, values};
+use cairn_config::Config;
+use cairn_config::values::{self, DefaultBucket};
 use cairn_gateway::faults::Rule;
 use cairn_gateway::is_reserved_bucket_name;
-use cairn_process::provisioning::Provisioner;
+use cairn_provisioning::Provisioner;
 
 use super::init_directory::{InitDirectory, localstack_scripts};
 use crate::directories::foreign_empty_directories;
@@ -16,8 +16,6 @@ use crate::test_controls;
 /// Users, buckets, scripts and fault rules that a server applies before it reports that it is ready.
 pub(super) struct Setup {
     pub(super) provisioner: Provisioner,
-    /// Whether there is a provisioning file that SIGHUP could reload.
-    pub(super) has_provisioning_files: bool,
     /// Init scripts, in the order in which they run.
     pub(super) scripts: Vec<PathBuf>,
     /// Scripts that run afterwards, and may fail.
@@ -33,7 +31,6 @@ impl Setup {
         let files: Vec<PathBuf> = named.into_iter().chain(init.provisioning_files).collect();
         let faults = configured(&config.dev.faults_file).map(test_controls::read_faults);
         Ok(Self {
-            has_provisioning_files: !files.is_empty(),
             provisioner: Provisioner::read(
                 files,
                 default_buckets(config),

@@ -3,13 +3,12 @@
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::Result;
-use cairn_config::document::{
-    self, Document, Field, Fields, Mistake, Schema, Section, is_same_name,
-};
-use cairn_config::toml_file;
+use cairn_config::toml_file::{self, Mistake};
 use cairn_config::values::{self, Parsed};
 use cairn_gateway::faults::{Action, RULES_MAX, Rule, Selectors};
+use cairn_provisioning::document::{
+    self, Document, Field, Fields, FileError, Schema, Section, is_same_name,
+};
 use cairn_s3::code::Code;
 use cairn_s3::operations::Operation;
 use serde_json::{Value, json};
@@ -46,7 +45,7 @@ const PARAMETERS: [&str; 3] = ["code", "duration", "after"];
 ///
 /// # Errors
 /// When the file cannot be read or is invalid.
-pub fn read_faults(path: &Path) -> Result<Vec<Rule>> {
+pub fn read_faults(path: &Path) -> Result<Vec<Rule>, FileError> {
     document::read_file("fault file", path, |text| parse(text, Some(path)))
 }
 

@@ -6,14 +6,13 @@ use std::time::Duration;
 use anyhow::Result;
 use cairn_admin::Admin;
 use cairn_config::Config;
-use cairn_config::provisioning::Plan;
 use cairn_config::toml_file::LEN_MAX;
 use cairn_runtime::metrics::Gauge;
-use cairn_runtime::{SharedClock, Tasks, polling, random, text, threads};
+use cairn_runtime::{Metrics, SharedClock, Tasks, polling, random, text, threads};
 use cairn_s3::dialect::Dialect;
 
-use super::{apply, check, log_warnings};
-use crate::context::ProcessContext;
+use super::{apply_plan, check_plan, log_warnings};
+use crate::file::Plan;
 
 /// Interval at which the file is checked. The check compares the content, because the modification time may
 /// stay the same when Kubernetes replaces the file by swapping symbolic links.
@@ -25,14 +24,14 @@ const FAILURE_INTERVAL: Duration = Duration::from_secs(30);
 /// Number of attempts for each step while the metadata nodes are unavailable.
 const STEP_ATTEMPTS: u32 = 10;
 
-/// Number of attempts for the whole file. Another gateway that applies it at the same time can cause a
+/// Number of attempts for the whole file. Another gateway that applies the file at the same time can cause a
 /// conflict, which the next attempt no longer finds.
 const FILE_ATTEMPTS: u32 = 4;
 
 /// Upper limit of the random pause between two attempts for the whole file, in milliseconds.
 const PAUSE_MS_MAX: usize = 1000;
 
-/// Provisioning file of a gateway.
+/// Provisioning file of a gateway, which is applied again within a second of each change.
 pub struct WatchedFile {
     path: PathBuf,
     dialect: Dialect,
@@ -45,14 +44,20 @@ pub struct WatchedFile {
 struct Application {
     /// Content of the file; `None` if it could not be read.
     content: Option<String>,
-    /// Monotonic time.
+    /// End of the application, on the monotonic clock.
     ended_at: Duration,
     error: Option<String>,
 }
 
 impl WatchedFile {
     /// Starts applying `cluster.provision_file`, if it is set.
-    pub fn start(config: &Config, admin: Admin, context: &ProcessContext, tasks: &Tasks) {
+    pub fn start(
+        config: &Config,
+        admin: Admin,
+        clock: SharedClock,
+        metrics: &Metrics,
+        tasks: &Tasks,
+    ) {
         if config.cluster.provision_file.as_os_str().is_empty() {
             return;
         }
@@ -60,8 +65,8 @@ impl WatchedFile {
             path: config.cluster.provision_file.clone(),
             dialect: config.s3.dialect.into(),
             admin,
-            clock: context.clock.clone(),
-            failed: context.metrics.gauge("cairn_provisioning_failed", &[]),
+            clock,
+            failed: metrics.gauge("cairn_provisioning_failed", &[]),
         };
         tasks.spawn_essential("provision", file.run());
     }
@@ -114,8 +119,8 @@ impl WatchedFile {
         let mut attempt = 1;
         loop {
             let applying = async {
-                check(&plan, &self.admin, STEP_ATTEMPTS).await?;
-                apply(&plan, &self.admin, STEP_ATTEMPTS).await
+                check_plan(&plan, &self.admin, STEP_ATTEMPTS).await?;
+                anyhow::Ok(apply_plan(&plan, &self.admin, STEP_ATTEMPTS).await?)
             };
             match applying.await {
                 Err(_) if attempt < FILE_ATTEMPTS => attempt += 1,

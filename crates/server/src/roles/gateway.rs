@@ -16,11 +16,11 @@ use cairn_process::gateway::websites;
 use cairn_process::gateway::{GatewayParts, trusted_proxies};
 use cairn_process::keys::cluster_keys::check_key_owners;
 use cairn_process::keys::master_key::Secrets;
-use cairn_process::provisioning::WatchedFile;
 use cairn_process::settings;
 use cairn_process::system::open_files::{self, ReservedFiles, TooFewFiles};
 use cairn_process::system::signals::Signals;
 use cairn_process::system::{shutdown, sockets};
+use cairn_provisioning::WatchedFile;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_runtime::{Tasks, random};
 use cairn_types::id::NodeId;
@@ -174,7 +174,8 @@ async fn open(
         pages,
     };
     let gateway = parts.start(vec![s3_address], federation, None, consumers);
-    WatchedFile::start(&process.config, admin, context, tasks);
+    let clock = context.clock.clone();
+    WatchedFile::start(&process.config, admin, clock, &context.metrics, tasks);
     Ok((gateway, readiness(process, clients, identities)))
 }
 

@@ -1,0 +1,41 @@
+use cairn_s3::dialect::Dialect;
+
+use super::Provisioner;
+use crate::test_cluster::TestCluster;
+
+fn provisioner(cluster: &TestCluster, text: &str) -> Provisioner {
+    Provisioner::read(vec![cluster.write(text)], Vec::new(), Dialect::Aws).unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn file_with_a_conflict_changes_nothing_and_names_its_line() {
+    let cluster = TestCluster::start().await;
+    let text = "buckets:\n- logs\n- name: photos\n  owner: bob\n";
+
+    let applied = provisioner(&cluster, text).apply(&cluster.admin).await;
+
+    let error = applied.unwrap_err().to_string();
+    assert!(
+        error.starts_with("cannot provision bucket photos: user bob"),
+        "{error}"
+    );
+    assert!(error.contains("line 4"), "{error}");
+    assert_eq!(cluster.bucket_names().await, [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn reset_applies_the_last_valid_content() {
+    let cluster = TestCluster::start().await;
+    let provisioner = provisioner(&cluster, "buckets: [first]");
+    provisioner.apply(&cluster.admin).await.unwrap();
+    for text in ["buckets: [second]", "buckets: [third, Invalid]"] {
+        cluster.write(text);
+        provisioner.reload(&cluster.admin).await;
+    }
+    assert_eq!(cluster.bucket_names().await, ["first", "second"]);
+
+    let guard = provisioner.lock().await;
+    assert_eq!(guard.reset(&cluster.admin).await.unwrap(), 2);
+
+    assert_eq!(cluster.bucket_names().await, ["second"]);
+}
