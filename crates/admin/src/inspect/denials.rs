@@ -63,9 +63,9 @@ struct BucketSearch {
     warnings: BTreeMap<BucketName, (Arc<BucketEntry>, Finding)>,
 }
 
-/// Record with policies.
+/// IAM record that has the text of policies. Unlike a `grants::Holder`, it may be a group or a managed policy.
 #[derive(Clone, Copy)]
-enum Holder<'a> {
+enum PolicyRecord<'a> {
     Managed(&'a ManagedPolicy),
     User(&'a User),
     Group(&'a Group),
@@ -156,10 +156,10 @@ impl DenialSearch {
 
 impl IdentitySearch {
     fn advance(&mut self, directory: &Arc<Directory>, is_changed: bool) {
-        let holders: Vec<_> = (directory.all().map(Holder::Managed))
-            .chain(directory.all().map(Holder::Group))
-            .chain(directory.all().map(Holder::Role))
-            .chain(directory.all().map(Holder::User))
+        let holders: Vec<_> = (directory.all().map(PolicyRecord::Managed))
+            .chain(directory.all().map(PolicyRecord::Group))
+            .chain(directory.all().map(PolicyRecord::Role))
+            .chain(directory.all().map(PolicyRecord::User))
             .collect();
         if is_changed {
             self.directory = Arc::downgrade(directory);
@@ -184,7 +184,7 @@ impl IdentitySearch {
     }
 
     /// Records the warnings of one holder, and returns the work that this took.
-    fn check(&mut self, directory: &Directory, holder: Holder<'_>) -> usize {
+    fn check(&mut self, directory: &Directory, holder: PolicyRecord<'_>) -> usize {
         let mut work = IDENTITY_WORK;
         let mut findings = Vec::new();
         for policy in holder.policies(directory) {
@@ -208,7 +208,7 @@ impl IdentitySearch {
     }
 }
 
-impl<'a> Holder<'a> {
+impl<'a> PolicyRecord<'a> {
     const fn entity(self) -> &'a Entity {
         match self {
             Self::Managed(policy) => &policy.entity,
