@@ -2,6 +2,11 @@
 //!
 //! A data directory `D` holds a disk in `D/disk`. Replicas of the metadata are in `D/meta`: in the directories of
 //! `serve.meta_directories`, or else in as many data directories as `replica_count` returns.
+//!
+//! Each directory has a copy of the `roster`, which lists all of them. At a start, `discovery` reads the directories,
+//! `histories` chooses among their rosters, `origin` recognizes copied files, and `merging` matches the directories with
+//! the roster's entries. `doubt` judges whether the replicas have all changes. While the server runs, `records` stores
+//! the roster, and `presence` notices directories that come and go.
 
 mod discovery;
 mod doubt;
@@ -11,6 +16,7 @@ mod lineage;
 mod master_key;
 mod merging;
 mod origin;
+mod presence;
 mod records;
 mod roster;
 #[cfg(test)]
@@ -61,6 +67,7 @@ pub(crate) struct Directories {
     /// All directories, the configured ones first.
     pub(crate) roster: Roster,
     copies: Copies,
+    turns: presence::Turns,
 }
 
 /// Returns the number of replicas for a number of directories. Half of the replicas may be lost, which is at least
@@ -85,7 +92,7 @@ impl Directories {
                 tracing::warn!(%path, "the disk in this directory was removed: take it out of the server's directories, or use `cairn admin add-disk`");
             }
             if matches!(directory.presence, Presence::Diverged(_)) && !directory.is_removed {
-                records::warn_of_other_history(&directory);
+                presence::warn_of_other_history(&directory);
             }
             if directory.is_present() {
                 fs::create_dir_all(&directory.path)
@@ -125,7 +132,7 @@ impl Directories {
         Ok(self)
     }
 
-    /// Like `discover_keeping`, without a choice among histories.
+    /// Reads the directories like `discover_keeping`, for an operator who has chosen no history.
     pub(crate) fn discover(config: &Config) -> Result<Self> {
         Self::discover_keeping(config, None)
     }
@@ -163,7 +170,7 @@ impl Directories {
         Ok(directories)
     }
 
-    /// Prepares these data directories with the default settings and without a witness.
+    /// Prepares the data directories at `paths` with the default settings and without a witness.
     #[cfg(test)]
     pub(crate) fn at(paths: &[PathBuf]) -> Result<Self> {
         let mut config = Config::default();
@@ -187,7 +194,7 @@ impl Directories {
             .filter(|one| one.is_expected())
     }
 
-    /// Returns the expected directories, except for those that the start must not access.
+    /// Returns the expected directories, except for those that may hang or hold another history.
     pub(crate) fn responsive(&self) -> impl Iterator<Item = &Directory> {
         self.expected().filter(|one| one.responds())
     }
@@ -242,7 +249,8 @@ impl Directories {
         reserves.collect()
     }
 
-    /// Fails before the roster could be written beside such a disk, or could list it in place of a missing one. Blocks.
+    /// Fails if a directory holds a disk of another store. Otherwise the roster would be written beside that disk, or
+    /// could list it in place of a missing one. Blocks.
     fn refuse_disks_of_other_stores(&self) -> Result<()> {
         for directory in self.data().filter(|one| one.is_present()) {
             let label = cairn_storage::identify(&directory.disk_path());
@@ -258,6 +266,7 @@ impl Directories {
         Ok(())
     }
 
+    /// Enters the replica at `dir` as existing, damaged or vacant. Fails if it contradicts the other replicas. Blocks.
     fn add_replica(&mut self, dir: &Path) -> Result<()> {
         let (cluster, node) = match identify(dir) {
             Ok(Some(identity)) => identity,

@@ -21,7 +21,7 @@ use cairn_process::backup::{configured_store, new_target};
 use cairn_process::clients::Clients;
 use cairn_process::context::ProcessContext;
 use cairn_process::keys::master_key::Secrets;
-use cairn_process::monitoring::DEV;
+use cairn_process::monitoring::SINGLE_SERVER;
 use cairn_process::system::shutdown;
 use cairn_runtime::{SystemClock, Tasks};
 use cairn_types::cluster::Topology;
@@ -136,7 +136,7 @@ async fn restore(
 
     let context = ProcessContext {
         clock: SystemClock::shared(),
-        metrics: DEV.metrics(),
+        metrics: SINGLE_SERVER.metrics(),
         tasks: Tasks::new(),
     };
     let mut prepared = Directories::discover(config)?.prepare()?;

@@ -52,6 +52,9 @@ use crate::directories::{Directories, replica_count};
 use crate::restore;
 
 /// Runs `cairn serve` until SIGTERM or SIGINT.
+///
+/// # Errors
+/// When a setting or a directory is unusable, or the running server has a failure that it cannot overcome.
 pub fn serve(arguments: &ServerArguments) -> Result<()> {
     let environment = Environment::of_process()?;
     let config = configure::load_for_serve(arguments, &environment)?;
@@ -59,6 +62,9 @@ pub fn serve(arguments: &ServerArguments) -> Result<()> {
 }
 
 /// Runs `cairn dev` until SIGTERM or SIGINT.
+///
+/// # Errors
+/// As [`serve`].
 pub fn dev(arguments: &DevArguments) -> Result<()> {
     let environment = Environment::of_process()?;
     let aliases = Aliases::of_process(arguments.foreign.as_ref())?;
@@ -66,6 +72,7 @@ pub fn dev(arguments: &DevArguments) -> Result<()> {
     run(config, &arguments.server, &environment, &aliases)
 }
 
+/// Reads the inputs, and runs the server on a new runtime.
 fn run(
     config: Config,
     arguments: &ServerArguments,
@@ -84,17 +91,18 @@ fn run(
 async fn run_and_stop(plan: Plan) -> Result<()> {
     let context = ProcessContext {
         clock: SystemClock::shared(),
-        metrics: monitoring::DEV.metrics(),
+        metrics: monitoring::SINGLE_SERVER.metrics(),
         tasks: Tasks::new(),
     };
     let (audit, audit_tasks) =
-        monitoring::DEV.start_audit(&plan.config, &plan.remotes, &context)?;
+        monitoring::SINGLE_SERVER.start_audit(&plan.config, &plan.remotes, &context)?;
     let served = Box::pin(serve_until_stopped(plan, audit, &context)).await;
     shutdown::stop(&audit_tasks).await;
     shutdown::stop(&context.tasks).await;
     served
 }
 
+/// Starts the server, runs it until a signal or a failure, and stops it.
 async fn serve_until_stopped(
     mut plan: Plan,
     audit: AuditLog,
@@ -233,7 +241,7 @@ fn connection_limit(
     Ok(ConnectionSlots::new(count + extra_listeners))
 }
 
-/// Calls `start`. Returns `None` if the process receives a stop signal first.
+/// Starts the roles and provisions the store. Returns `None` if the process receives a stop signal first.
 async fn start_unless_stopped(
     plan: &mut Plan,
     directories: Directories,
@@ -324,7 +332,7 @@ mod tests {
     async fn start_and_stop(config: &Config, directories: Directories) {
         let context = ProcessContext {
             clock: SystemClock::shared(),
-            metrics: monitoring::DEV.metrics(),
+            metrics: monitoring::SINGLE_SERVER.metrics(),
             tasks: Tasks::new(),
         };
         let environment = Environment::default();

@@ -32,7 +32,7 @@ const NO_KEYS: &str = "the test controls require the root access key and its sec
                        password of HTTP Basic authentication, as in curl -u ACCESS_KEY:SECRET_KEY";
 
 /// Settings of the test controls, and the parts of the server that they act on.
-pub(crate) struct Controls {
+pub(crate) struct TestControls {
     /// Whether the controls may be used. If not, each call gets a 403 response that names the setting.
     pub(crate) is_enabled: bool,
     /// Access keys and secrets that HTTP Basic authentication accepts. The server's main key comes first.
@@ -56,22 +56,22 @@ struct Failure {
     allowed: Option<&'static str>,
 }
 
-/// Activates the initial fault rules, and returns the function that serves the test controls.
-pub(crate) fn controls(controls: Controls) -> ControlHandler {
-    controls.faults.replace(controls.initial_faults.clone());
-    let controls = Arc::new(controls);
-    Arc::new(move |request| {
-        let controls = Arc::clone(&controls);
-        Box::pin(async move {
-            match controls.serve(request).await {
-                Ok(body) => response(StatusCode::OK, "application/json", format!("{body:#}")),
-                Err(failure) => failure.into_response(),
-            }
+impl TestControls {
+    /// Activates the initial fault rules, and returns the function that serves the test controls.
+    pub(crate) fn into_handler(self) -> ControlHandler {
+        self.faults.replace(self.initial_faults.clone());
+        let controls = Arc::new(self);
+        Arc::new(move |request| {
+            let controls = Arc::clone(&controls);
+            Box::pin(async move {
+                match controls.serve(request).await {
+                    Ok(body) => response(StatusCode::OK, "application/json", format!("{body:#}")),
+                    Err(failure) => failure.into_response(),
+                }
+            })
         })
-    })
-}
+    }
 
-impl Controls {
     async fn serve(self: Arc<Self>, request: Request<Bytes>) -> Result<Value, Failure> {
         if !self.is_enabled {
             return Err(Failure::new(StatusCode::FORBIDDEN, DISABLED));

@@ -17,14 +17,17 @@ use cairn_runtime::{CpuPool, Tasks, process};
 use crate::context::ProcessContext;
 use crate::settings;
 
-/// Clients of the other roles.
+/// Clients of the metadata and storage roles. Clones share their connections and caches.
 #[derive(Clone)]
 pub struct Clients {
+    /// Clock, metrics and tasks that the clients and everything built on them use.
     pub context: ProcessContext,
+    /// Client of all metadata groups, which finds their leaders.
     pub meta: MetaClient,
+    /// Last known nodes, disks and pools, which a background task refreshes.
     pub topology: TopologyCache,
+    /// Client of the disks of all storage nodes.
     pub shards: ShardClient,
-
     /// Sealed cluster keys, for the checks of the master key. The monitor refreshes them.
     pub cluster_keys: ClusterKeyList,
 }
@@ -56,13 +59,22 @@ impl Clients {
         self.shards.connection_count() + self.meta.nodes().len()
     }
 
-    /// Creates the engine for object I/O.
+    /// Whether the roles run in separate processes, and not in a single server.
+    pub(crate) fn is_cluster(&self) -> bool {
+        // Metadata nodes are registered unless one process runs all roles.
+        !self.topology.current().topology().meta_nodes.is_empty()
+    }
+
+    /// Creates the engine for object I/O, with one thread for encoding and hashing per core.
+    ///
+    /// # Errors
+    /// When the threads cannot be started.
     pub fn engine(&self, config: &Config, tasks: &Tasks) -> Result<Engine> {
         let parts = self.engine_parts(process::cores(), tasks)?;
         Ok(Engine::new(parts, engine_config(config)))
     }
 
-    /// Returns the parts of an engine that encodes and hashes on this number of threads.
+    /// Returns the parts of an engine that encodes and hashes on `threads` threads.
     pub(crate) fn engine_parts(&self, threads: usize, tasks: &Tasks) -> Result<Dependencies> {
         Ok(Dependencies {
             buckets: Buckets::new(self.meta.clone()),

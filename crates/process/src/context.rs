@@ -2,10 +2,13 @@
 
 use cairn_runtime::{Metrics, SharedClock, Tasks};
 
-/// Resources that the whole process shares: the clock, the metrics and the root of the task tree.
+/// Resources that the whole process shares. Clones refer to the same ones.
 #[derive(Clone)]
 pub struct ProcessContext {
+    /// Source of time, which a simulation replaces.
     pub clock: SharedClock,
+    /// Registry that `/metrics` exports.
     pub metrics: Metrics,
+    /// Root of the tree of tasks. Stopping it stops all background work.
     pub tasks: Tasks,
 }

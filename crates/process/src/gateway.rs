@@ -1,4 +1,5 @@
-//! Start of the S3 gateway, of the web pages and of the consumers of feeds, for `cairn gateway` and `cairn dev`.
+//! Start of the S3 gateway, of the web pages and of the consumers of feeds, for `cairn gateway` and for a single
+//! server.
 
 mod minio;
 mod root_iam;
@@ -43,14 +44,21 @@ use crate::settings;
 
 /// Parts of a process on which its gateway builds.
 pub struct GatewayParts<'a> {
+    /// Checked settings. In a single server, `s3.region` is already that of the store.
     pub config: &'a Config,
+    /// Clock and metrics for the gateway and its consumers.
     pub context: &'a ProcessContext,
+    /// Identities and keys, which the gateway shares with the admin API.
     pub services: &'a Services,
+    /// Engine that S3 requests, imports and replication share.
     pub engine: &'a Engine,
     /// Admin API, which the gateway completes and then opens on `listener`.
     pub admin: &'a Admin,
+    /// Listener on the console's port, which already serves health checks and metrics.
     pub listener: &'a AdminListener,
+    /// Targets of events, and servers to replicate to.
     pub remotes: &'a Remotes,
+    /// Log that receives the records of S3 requests and of the web pages.
     pub audit: &'a AuditLog,
     /// `None` if the pages are off.
     pub pages: Option<&'a WebPages>,

@@ -27,13 +27,14 @@ use crate::settings;
 /// Name and role of a process in metrics and in the status.
 #[derive(Debug, Clone, Copy)]
 pub struct MonitoredProcess<'a> {
+    /// Value of the label `node`, and name of the process in the status and the audit log.
     pub name: &'a str,
     role: &'static str,
     serves_s3: bool,
 }
 
-/// The process of a single server.
-pub const DEV: MonitoredProcess<'static> = MonitoredProcess {
+/// The process of `cairn serve` or `cairn dev`. Both have the name and the role `dev` in metrics and in the status.
+pub const SINGLE_SERVER: MonitoredProcess<'static> = MonitoredProcess {
     name: "dev",
     role: "dev",
     serves_s3: true,
@@ -55,7 +56,7 @@ impl<'a> MonitoredProcess<'a> {
         }
     }
 
-    /// Creates the metrics of the process.
+    /// Creates the registry of metrics, which contains only `cairn_build_info` so far.
     pub fn metrics(self) -> Metrics {
         let metrics = Metrics::new();
         let labels = [
@@ -68,6 +69,9 @@ impl<'a> MonitoredProcess<'a> {
     }
 
     /// Starts the audit log. Its tasks must stop after all listeners, and then write the last records. Blocks.
+    ///
+    /// # Errors
+    /// When `audit.file` cannot be opened.
     pub fn start_audit(
         self,
         config: &Config,

@@ -31,8 +31,11 @@ use crate::settings;
 
 /// Clients of the other roles, and the identities and keys of the cluster.
 pub struct Services {
+    /// Clients on which the services are built.
     pub clients: Clients,
+    /// Users, roles and access keys, including those of the root user.
     pub identities: IdentityService,
+    /// Keys that encrypt objects, from the cluster or from Vault.
     pub keys: Keys,
     /// `None` if the process has no master key.
     pub master_keys: Option<MasterKeys>,

@@ -132,7 +132,10 @@ impl Clients {
         Recoder::new(engine, self.topology.clone(), self.context.metrics.clone())
     }
 
-    /// Creates a small engine for these workers in a process that has no gateway.
+    /// Creates a small engine for re-encoding and transfers, in a process that has no gateway.
+    ///
+    /// # Errors
+    /// When its thread cannot be started.
     pub fn conversion_engine(&self, config: &Config, tasks: &Tasks) -> Result<Engine> {
         let parts = Dependencies {
             // The published metrics of an engine describe the requests of clients.

@@ -14,7 +14,7 @@ use rustix::io::Errno;
 use super::has_entries;
 use super::histories::{Fork, Histories};
 use super::origin::{self, Inode};
-use super::records::FILE_TIMEOUT;
+use super::presence::FILE_TIMEOUT;
 use super::roster::{Directory, Presence, Roster};
 
 /// Contents of a directory before the server opens it.
@@ -35,7 +35,8 @@ impl Contents {
             .iter()
             .map(|path| (path, true));
         let configured: Vec<_> = data.chain(meta).collect();
-        // Fewer could not start the server. The others may be disks that are still spinning up.
+        // Less than half of the directories could not start the server, so the start then keeps waiting: the other
+        // disks may still be spinning up.
         let has_half = |all: &[Self]| {
             [false, true].into_iter().all(|is_for_metadata| {
                 let kind = all.iter().map(|one| &one.directory);
@@ -150,7 +151,7 @@ impl Contents {
 }
 
 /// Adds the directories that were added to the running server. A copy of a store in another place must not take
-/// those of its original. Blocks.
+/// the added directories of its original. Blocks.
 pub(super) fn add_unconfigured(found: &mut Vec<Contents>, state: Option<&Path>) {
     let configured = found.len();
     // An added directory may have a newer roster, which names further ones.
@@ -184,10 +185,10 @@ pub(super) fn keep_out_other_histories(found: &mut Vec<Contents>, roster: &Roste
     }
 }
 
-/// Adds the directories that a witness lists beside the configured ones, if all of those are missing. Blocks.
+/// Adds the directories that a witness lists as added, if all configured directories are missing. Blocks.
 ///
 /// # Errors
-/// When the witness shows that they held a store, and nothing of it is found.
+/// When the witness shows that the configured directories held a store, and nothing of it is found.
 pub(super) fn add_from_witness(found: &mut Vec<Contents>, state: &Path) -> Result<()> {
     if found.iter().any(|one| one.directory.is_present()) {
         return Ok(());

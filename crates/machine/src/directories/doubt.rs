@@ -7,9 +7,9 @@ use super::roster::Roster;
 /// Reason why a server does not go on with its replicas unless an operator accepts that.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Doubt {
-    /// The server has gone on without them.
+    /// The server has gone on without these replicas.
     Outdated,
-    /// They are only half, and no witness shows that the other half has not gone on alone.
+    /// The replicas are only half of the voters, and no witness shows that the other half has not gone on alone.
     Unwitnessed,
 }
 

@@ -77,7 +77,7 @@ impl Relation {
         }
     }
 
-    /// Like `of`, for the roster of a directory whose files may show that it is a copy. Blocks.
+    /// Relates the roster `found` in `directory` to `own`, and also considers whether the files there are a copy. Blocks.
     fn at(directory: &Path, found: &Roster, own: &Roster) -> Self {
         match Self::of(found, own) {
             Self::Diverged if is_late_copy(directory, found, own) => Self::GivenUp,
@@ -193,6 +193,7 @@ impl<'a> Histories<'a> {
         Ok(first.roster.clone())
     }
 
+    /// Returns the roster of the history in the directory `kept`, with all other histories given up.
     fn keep(&self, kept: &Path) -> Result<Roster> {
         let named = self.found.iter().find(|one| one.directory.path == kept);
         let named = named.and_then(|one| one.roster.as_ref());
@@ -244,7 +245,7 @@ impl Side<'_> {
         Relation::at(other.path, other.roster, self.roster) != Relation::Diverged
     }
 
-    /// Describes both histories. Blocks.
+    /// Describes this history and `other`, for an operator who has to choose. Blocks.
     fn contrast(&self, other: &Self) -> String {
         format!(
             "{} (last used {}) and {} (last used {}) hold two histories of this store{}",
@@ -273,7 +274,10 @@ impl Admission for SharedRoster {
     }
 }
 
-/// Fails if the directories of a stopped server hold several histories. Blocks.
+/// Checks the directories of a stopped server. Blocks.
+///
+/// # Errors
+/// When they hold several histories of the store.
 pub fn check_one_history(paths: &[PathBuf]) -> Result<()> {
     let found: Vec<_> = paths.iter().map(|path| Contents::at(path, false)).collect();
     let histories = Histories::among(&found, None);

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 /// as another history.
 const STEPS_MAX: usize = 200;
 
-/// Number of the low bits of a step that are random. The others are the seconds since 1970.
+/// Number of the low bits of a step that are random. The higher bits are the seconds since 1970.
 const RANDOM_BITS: u32 = 30;
 
 /// Id of a step. Its time is only for messages, because clocks may be wrong.
@@ -31,7 +31,7 @@ pub(crate) struct Lineage {
     steps: Vec<Step>,
     /// Newest settled step.
     settled: Option<Step>,
-    /// First step of a copied store. The original may have gone on without a step, so none before this one counts.
+    /// First step of a copied store. The original may have gone on without a step, so no earlier step counts.
     copied: Option<Step>,
     /// Steps that the original had taken when the store was copied.
     inherited: Vec<Step>,

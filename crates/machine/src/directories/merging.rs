@@ -15,7 +15,7 @@ pub(super) const SEARCHED_ENTRIES_MAX: usize = 1000;
 /// Rule by which a directory stands for an entry of the roster.
 type Match<'a> = &'a dyn Fn(&Directory, &Directory) -> bool;
 
-/// Returns all directories with their states. An empty one is `Present`, and so becomes a new disk, only if it
+/// Returns all directories with their states. An empty directory is `Present`, and so becomes a new disk, only if it
 /// cannot stand for a known disk, or if `replaces_lost` is set.
 ///
 /// # Errors

@@ -1,6 +1,7 @@
 //! Distinguishes the directories of a store from copies of their files.
 //!
-//! A clone of a whole disk or machine looks like the original here. Marks in shared places find those.
+//! A clone of a whole disk or machine looks like the original here. Such a clone is found by the marks
+//! in the places that it shares with the original, such as `backup.url`.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -30,9 +31,9 @@ const STABLE_FILE_SYSTEMS: [i128; 7] = [
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Inode {
     number: u64,
-    /// Time of its creation in seconds since 1970 and nanoseconds, if the file system records that.
+    /// Time of the file's creation in seconds since 1970 and nanoseconds, if the file system records that.
     birth: Option<(i64, u32)>,
-    /// Id of its file system. On some, it changes with the number of the device, so it never shows a copy.
+    /// Id of the file system. On some file systems the id changes with the device number, so it is no sign of a copy.
     file_system: Option<u64>,
 }
 

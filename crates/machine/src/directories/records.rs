@@ -1,9 +1,8 @@
 //! Keeps the copies of the roster up to date, and decides by them whether half of the replicas may go on alone.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use cairn_config::Config;
@@ -12,18 +11,14 @@ use cairn_storage::config::Admission;
 use cairn_types::id::NodeId;
 use cairn_types::mode::Mode;
 use cairn_types::time::Timestamp;
-use futures::future::join_all;
-use tokio::sync::Mutex;
 
 use super::Directories;
 use super::discovery::Contents;
 use super::doubt::{Doubt, is_old_copy, partial_copy};
-use super::histories::{Fork, SharedRoster, set_given_up_aside};
+use super::histories::{Fork, SharedRoster};
 use super::origin;
-use super::roster::{Directory, NewHistory, Presence, Roster};
-
-/// Time for which the server waits for a directory to store or return a small file.
-pub(super) const FILE_TIMEOUT: Duration = Duration::from_secs(10);
+use super::presence::FILE_TIMEOUT;
+use super::roster::{Directory, NewHistory, Roster};
 
 /// Copies of the roster that exist.
 #[derive(Debug, Default)]
@@ -42,14 +37,12 @@ pub(super) struct Copies {
     has_moved: bool,
     /// Whether the next step is the first of a copied store.
     is_new_copy: bool,
-    /// Participants at the last step; `None` if a step is due anyway.
+    /// Participants at the last step; `None` if a step is due even without a change of participants.
     last_step: Option<Participants>,
     /// Generation of the last attempt to write the witness.
     attempted: u64,
     /// Generation of the copy in each directory, if it is known.
     generations: BTreeMap<PathBuf, u64>,
-    /// Held during an access to a directory, so that one that hangs blocks only one thread.
-    turns: BTreeMap<PathBuf, Arc<Mutex<()>>>,
 }
 
 /// Parts of a store that receive its changes.
@@ -90,6 +83,11 @@ impl Copies {
         roster.generation = roster.generation.max(witnessed);
         copies
     }
+
+    /// Forgets the copy in a directory that is away, so that it is stored again when the directory returns.
+    pub(super) fn forget(&mut self, directory: &Path) {
+        self.generations.remove(directory);
+    }
 }
 
 impl Directories {
@@ -124,7 +122,7 @@ impl Directories {
     /// Checks that the `running` replicas have all changes. `is_half` is set if they are only half of the voters.
     ///
     /// # Errors
-    /// When they are or may be outdated, unless the operator accepts that.
+    /// When the replicas are or may be outdated, unless the operator accepts that.
     pub(crate) fn check_up_to_date(
         &mut self,
         running: &BTreeSet<NodeId>,
@@ -285,40 +283,6 @@ impl Directories {
         Ok(())
     }
 
-    /// Updates the presence of the directories by their labels and rosters. Returns those that have come back.
-    pub(crate) async fn look_again(&mut self) -> Vec<Directory> {
-        let roster = Arc::new(self.roster.clone());
-        let is_known = |one: &Directory| one.is_watched() && one.has_label();
-        let found = self
-            .in_each(is_known, move |one| look_at(one, &roster))
-            .await;
-        let mut returned = Vec::new();
-        let listed = self.roster.directories.iter_mut();
-        for directory in listed.filter(|one| is_known(one)) {
-            let Some(found) = found.get(&directory.path) else {
-                continue;
-            };
-            let before = std::mem::replace(directory, found.clone()).presence;
-            if !directory.is_present() {
-                self.copies.generations.remove(&directory.path);
-            }
-            let path = directory.path.display();
-            match (before, directory.presence) {
-                _ if directory.is_removed => {}
-                (Presence::Present, Presence::Present)
-                | (Presence::Diverged(_), Presence::Diverged(_)) => {}
-                (_, Presence::Present) => {
-                    tracing::info!(%path, "a directory is back");
-                    returned.push(directory.clone());
-                }
-                (_, Presence::Diverged(_)) => warn_of_other_history(directory),
-                (Presence::Present, _) => tracing::warn!(%path, "a directory has disappeared"),
-                _ => {}
-            }
-        }
-        returned
-    }
-
     /// Writes the copy of the roster in each directory with a replica again, so that a medium that hangs is noticed.
     /// A copy or a witness that has been lost or put back becomes due for `store_roster`.
     pub(crate) async fn probe(&mut self) {
@@ -343,70 +307,4 @@ impl Directories {
             self.copies.attempted = 0;
         }
     }
-
-    /// Whether an access to a directory has timed out, and has still not ended.
-    pub(crate) fn hangs(&self, directory: &Directory) -> bool {
-        let turn = self.copies.turns.get(&directory.path);
-        turn.is_some_and(|turn| turn.try_lock().is_err())
-    }
-
-    /// Runs blocking `work` for the selected directories at the same time. Returns the results that arrive in time.
-    pub(crate) async fn in_each<T: Send + 'static>(
-        &mut self,
-        is_selected: impl Fn(&Directory) -> bool,
-        work: impl Fn(&Directory) -> Option<T> + Clone + Send + 'static,
-    ) -> BTreeMap<PathBuf, T> {
-        let mut jobs = Vec::new();
-        for directory in self
-            .roster
-            .directories
-            .iter()
-            .filter(|one| is_selected(one))
-        {
-            let turn = Arc::clone(self.copies.turns.entry(directory.path.clone()).or_default());
-            let directory = directory.clone();
-            let work = work.clone();
-            let job = threads::spawn_blocking(move || {
-                let _turn = turn.try_lock().ok()?;
-                work(&directory).map(|result| (directory.path, result))
-            });
-            jobs.push(tokio::time::timeout(FILE_TIMEOUT, job));
-        }
-        join_all(jobs)
-            .await
-            .into_iter()
-            .flatten()
-            .flatten()
-            .flatten()
-            .collect()
-    }
-}
-
-pub(super) fn warn_of_other_history(directory: &Directory) {
-    tracing::warn!(path = %directory.path.display(), "a directory holds another history of this store, and is left untouched: see `cairn admin status`");
-}
-
-/// Returns a directory's entry as it is now; `None` if the directory cannot be read. Blocks.
-fn look_at(listed: &Directory, roster: &Roster) -> Option<Directory> {
-    let with = |presence, directory| Directory {
-        presence,
-        ..directory
-    };
-    let found = listed.read_again()?;
-    if !found.is_same_as(listed) {
-        return Some(with(Presence::Missing, listed.clone()));
-    }
-    let is_unchanged = listed.is_present() && found.inode.is_some() && found.inode == listed.inode;
-    if !is_unchanged && let Some(fork) = Fork::find(&listed.path, roster) {
-        return Some(with(Presence::Diverged(fork), listed.clone()));
-    }
-    let mut found = with(Presence::Present, found);
-    if !listed.is_present() {
-        listed.wait_for_medium();
-        set_given_up_aside(&listed.path, roster).ok()?;
-        found = found.read_again()?;
-    }
-    // A directory whose label is lost is still known by its replica.
-    found.disk.clone_from(&listed.disk);
-    Some(found)
 }

@@ -24,14 +24,14 @@ pub(super) const FILE: &str = "cairn-directories.json";
 /// Subdirectory of the state directory with one witness for each store.
 const WITNESSES: &str = "stores";
 
-/// Content of the file, in JSON. Earlier releases stored only the list of directories.
+/// Content of `cairn-directories.json`. Earlier releases stored only the list of directories.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Roster {
     pub(crate) cluster: String,
-    /// Raised when an operator accepts outdated copies. Replicas of an earlier era have another history.
+    /// Number that is raised when an operator accepts outdated replicas. Replicas of an earlier era have another history.
     pub(crate) era: u64,
-    /// Raised by each change.
+    /// Number that each change of the roster raises.
     pub(crate) generation: u64,
     /// Random id of the witness that receives all changes; 0 if there is none.
     pub(crate) witness: u64,
@@ -55,6 +55,7 @@ pub(crate) enum NewHistory {
     Copied,
 }
 
+/// Entry of the roster for one directory.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Directory {
@@ -68,7 +69,7 @@ pub(crate) struct Directory {
     pub(crate) is_for_metadata: bool,
     /// Whether the directory was added to the running server, and is used although no setting names it.
     pub(crate) is_added: bool,
-    /// Whether its disk was removed, and is not used although a setting names it.
+    /// Whether the directory's disk was removed, and is not used although a setting names it.
     pub(crate) is_removed: bool,
     /// Inode by which the directory differs from its copies.
     pub(crate) inode: Option<Inode>,
@@ -78,6 +79,7 @@ pub(crate) struct Directory {
     pub(crate) presence: Presence,
 }
 
+/// State of a directory in the running server, which is not stored.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Presence {
     /// The server was started without the directory, and does not wait for it.
@@ -87,10 +89,11 @@ pub(crate) enum Presence {
     Omitted,
     /// The path does not lead to the directory's contents. Nothing may be written there.
     Missing,
-    /// Like `Missing`, but the medium did not respond at the start, so any access to the path may block.
+    /// The medium did not respond at the start. Nothing may be written there, and any access to the path may block.
     Unresponsive,
     /// The directory holds another history of the store. Only its roster and its labels may be read.
     Diverged(Fork),
+    /// The server can use the directory.
     Present,
 }
 
@@ -119,6 +122,7 @@ impl Roster {
         }
     }
 
+    /// Whether an operator has given up the changes that only `other` has.
     pub(super) fn has_given_up(&self, other: &Self) -> bool {
         self.lineage.has_given_up(&other.lineage)
             || (!other.lineage.is_settled() && self.given_up_eras.contains(&other.era))
@@ -217,6 +221,7 @@ impl Directory {
         self.disk.is_some() && matches!(label.try_exists(), Ok(false))
     }
 
+    /// Whether the directory is known to hold a disk or a replica.
     pub(super) fn has_label(&self) -> bool {
         self.disk.is_some() || self.replica.is_some()
     }
@@ -230,7 +235,7 @@ impl Directory {
         }
     }
 
-    /// Whether both describe the same medium, wherever it is mounted.
+    /// Whether `other` describes the same medium as this entry, wherever it is mounted.
     pub(crate) fn is_same_as(&self, other: &Self) -> bool {
         (self.disk.is_some() && self.disk == other.disk)
             || (self.replica.is_some() && self.replica == other.replica)

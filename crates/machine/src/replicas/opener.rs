@@ -11,8 +11,7 @@ use cairn_meta::{BackupConfig, Dial, Frontiers, Meta, MetaConfig, OpenError, Res
 use cairn_process::context::ProcessContext;
 use cairn_process::nodes::settings::meta_resources;
 use cairn_rpc::in_process::{InProcess, Services, in_process};
-use cairn_runtime::process;
-use cairn_runtime::{RwLock, Tasks};
+use cairn_runtime::{RwLock, Tasks, process};
 use cairn_types::id::NodeId;
 
 use super::{DATA_GROUPS, Replica, new_node};
@@ -152,7 +151,11 @@ fn dial(connectors: &Connectors) -> Dial {
     })
 }
 
-/// Renames a directory, so that a new one can be created at its path. Returns the new path.
+/// Renames a directory, so that a new one can be created at its path. Returns the new path,
+/// `meta.damaged-N`. Blocks.
+///
+/// # Errors
+/// When the directory cannot be renamed durably.
 #[expect(
     clippy::disallowed_methods,
     reason = "followed by a sync of the directory"

@@ -1,3 +1,4 @@
+use cairn_process::context::ProcessContext;
 use cairn_runtime::{Metrics, SystemClock};
 
 use super::*;

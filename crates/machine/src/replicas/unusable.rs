@@ -199,7 +199,7 @@ impl Replicas {
     /// Gives up the replicas that have failed, and returns their directories.
     ///
     /// # Errors
-    /// When the others are too few.
+    /// When less than half of the voters are left.
     pub(crate) fn remove_failed(&mut self) -> Result<Vec<PathBuf>> {
         let mut failed = Vec::new();
         for replica in self.running.clone() {
@@ -222,7 +222,7 @@ impl Replicas {
 }
 
 /// Builds the error to report when too many replicas are unusable for the rest to form a majority. It has one cause
-/// for each remedy, because the replicas usually share it.
+/// for each remedy, because replicas with the same remedy usually have the same cause.
 fn no_majority(unusable: &[Unusable]) -> anyhow::Error {
     let describe = |remedy| {
         let mut alike = unusable.iter().filter(|replica| replica.remedy == remedy);

@@ -58,7 +58,8 @@ impl Replicas {
         ties
     }
 
-    /// Lets the running replicas go on if they are exactly half of the voters. They must be up to date.
+    /// Lets the running replicas go on if they are exactly half of the voters. The caller must have checked
+    /// that they are up to date.
     pub(crate) async fn break_ties(&self, directories: &mut Directories) -> Result<()> {
         let ties = self.ties();
         if ties.is_empty() {
@@ -140,7 +141,8 @@ impl Replicas {
         false
     }
 
-    /// Whether all running voters have applied what the leaders had at the first call since their last change.
+    /// Whether all running voters have applied the entries that the leaders had when this was first called after
+    /// the last change of voters.
     pub(crate) fn are_voters_up_to_date(&self, change: &mut VoterChange) -> bool {
         let voters = self.voters();
         let running = self
@@ -177,7 +179,7 @@ impl Replicas {
         }
     }
 
-    /// Returns the newest members of each group that any replica has. The others may have been away.
+    /// Returns the newest members of each group that any replica has. A replica that was away may have older ones.
     fn newest_members(&self) -> Vec<GroupMembers> {
         let mut all: Vec<_> = self
             .running

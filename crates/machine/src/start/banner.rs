@@ -22,7 +22,7 @@ const NOTED_KINDS: [FindingKind; 3] = [
     FindingKind::EmptyStore,
 ];
 
-/// Prints the banner for a server that listens on `s3` and `console`. Blocks.
+/// Prints the banner of `cairn dev`, for a server that listens on `s3` and `console`. Blocks.
 pub(super) fn print(config: &Config, s3: SocketAddr, console: SocketAddr, expects_rustfs: bool) {
     let banner = text(config, s3, console, expects_rustfs);
     // Programs that parse a JSON log on stderr would fail on the banner.

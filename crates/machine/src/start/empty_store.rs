@@ -1,4 +1,4 @@
-//! Warning about a new store that may have been created by mistake, because another one is known.
+//! Warning about a new store that may have been created by mistake, because another store is known.
 //!
 //! A second store is legitimate, so the start goes on. The warning lasts until the store has an object.
 
@@ -55,7 +55,7 @@ pub(super) async fn warn(plan: &Plan, roles: &Roles, is_new: bool) -> Result<()>
     Ok(())
 }
 
-/// Deletes the record if the store has an object. Returns whether that has happened.
+/// Deletes the record if the store has an object. Returns whether the record was deleted.
 async fn end_if_used(meta: &MetaClient) -> bool {
     let records = WorkRecords::new(meta.clone());
     count_objects(meta).await.is_ok_and(|count| count > 0) && records.delete(RECORD).await.is_ok()

@@ -30,7 +30,7 @@ use super::setup::Setup;
 use super::{banner, reaper};
 use crate::composition::Roles;
 use crate::replicas::Replicas;
-use crate::test_controls;
+use crate::test_controls::TestControls;
 
 /// Timeout for the console's connections to end.
 const CONSOLE_STOP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -111,7 +111,7 @@ impl Frontend {
             setup,
             ..
         } = plan;
-        let controls = test_controls::controls(test_controls::Controls {
+        let controls = TestControls {
             is_enabled: config.dev.has_test_controls(&secrets.root),
             root_keys: secrets.root.all().map(root_user::key_pair).collect(),
             admin: admin.clone(),
@@ -119,7 +119,8 @@ impl Frontend {
             faults: self.faults.clone(),
             initial_faults: setup.faults.clone(),
             tasks: self.console_tasks.clone(),
-        });
+        }
+        .into_handler();
 
         roles.supervisor.status.send_modify(|status| {
             status.endpoint = banner::endpoint(config, self.s3_address);

@@ -20,7 +20,7 @@ const FIRST_LINE_LEN_MAX: u64 = 256;
 /// Directory of the scripts that `LocalStack` runs when it is ready.
 const LOCALSTACK_DIRECTORY: &str = "/etc/localstack/init/ready.d";
 
-/// Time for such a script, which may wait for a service or a program that the image lacks.
+/// Timeout for a script of `LocalStack`, which may wait for a service or a program that the image lacks.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Files in the init directory, sorted by name.
@@ -137,7 +137,7 @@ impl Drop for RunningScript {
     }
 }
 
-/// Lists the scripts in `LocalStack`'s directory, if the server replaces another one in a container. Blocks.
+/// Lists the scripts in `LocalStack`'s directory, if the server runs in drop-in mode in a container. Blocks.
 pub(super) fn localstack_scripts(config: &Config) -> Vec<PathBuf> {
     if !(config.mode().runs_localstack_scripts() && config.dev.container) {
         return Vec::new();

@@ -18,7 +18,7 @@ pub(super) struct Setup {
     pub(super) provisioner: Provisioner,
     /// Init scripts, in the order in which they run.
     pub(super) scripts: Vec<PathBuf>,
-    /// Scripts that run afterwards, and may fail.
+    /// Scripts of `LocalStack`, which run after the init scripts and may fail.
     pub(super) localstack_scripts: Vec<PathBuf>,
     pub(super) faults: Vec<Rule>,
 }

@@ -1,7 +1,7 @@
 //! Defaults for a server with little memory.
 //!
 //! Code, threads and the fixed buffers of disks and replicas do not shrink with the machine. So the usual shares
-//! of caches and transfers do not fit beside them. `tests/scale/small_machine.py` measures the sum.
+//! of caches and transfers do not fit beside these fixed costs. `tests/scale/small_machine.py` measures the sum.
 
 use std::io;
 

@@ -1,4 +1,4 @@
-//! Keeps the disks of a single server registered, and its write pool in line with their number.
+//! Keeps the disks of a single server registered, and its write pool in line with the number of disks.
 
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ impl PoolKeeper {
             .with_context(|| format!("create a pool with profile {profile}"))
     }
 
-    /// Follows the disks, forever.
+    /// Registers changes of the disks, and adapts the write pool to them. Runs forever.
     pub(crate) async fn run(mut self) {
         let mut known = self.staying_disks();
         loop {

@@ -38,7 +38,7 @@ const SCHEMA: Schema = Schema {
     aliases: &[("operations", "operation")],
 };
 
-/// Keys that belong to one action or another.
+/// Keys that only some actions accept.
 const PARAMETERS: [&str; 3] = ["code", "duration", "after"];
 
 /// Reads a file of fault rules in TOML, YAML or JSON. Blocks.

@@ -1,4 +1,4 @@
-//! Certificates of websites: one in each folder of a directory. A bad one affects no other.
+//! Certificates of websites: one in each folder of a directory. An unusable certificate affects no other.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,11 +31,12 @@ const SCAN_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum length of a folder's name in the status, in bytes. The report of a process must stay short.
 const REPORTED_NAME_LEN_MAX: usize = 48;
 
+/// State of one folder after the last scan.
 #[derive(Default)]
 struct Folder {
     /// Last usable certificate.
     certificate: Option<LoadedCertificate>,
-    /// Files of that certificate.
+    /// Contents of the files from which `certificate` was loaded.
     contents: Option<[Vec<u8>; 2]>,
     /// Last logged problem.
     problem: Option<String>,
@@ -49,7 +50,7 @@ struct LoadedCertificate {
 }
 
 /// Loads the certificates. A task in `tasks` follows the changes of the directory, and passes them to `checks`.
-pub async fn load(directory: &Path, checks: &SelfChecks, tasks: &Tasks) -> Result<Arc<Tls>> {
+pub(crate) async fn load(directory: &Path, checks: &SelfChecks, tasks: &Tasks) -> Result<Arc<Tls>> {
     let directory = directory.to_owned();
     let mut folders = BTreeMap::new();
     let tls = Arc::new(Tls::by_host_name(Vec::new()));
@@ -84,6 +85,7 @@ pub async fn load(directory: &Path, checks: &SelfChecks, tasks: &Tasks) -> Resul
     Ok(tls)
 }
 
+/// Reloads all folders, and passes their certificates to `tls` if any has changed.
 async fn scan(directory: &Path, folders: &mut BTreeMap<PathBuf, Folder>, tls: &Tls) -> Result<()> {
     let mut entries = tokio::fs::read_dir(directory).await?;
     let mut paths = Vec::new();
@@ -117,7 +119,7 @@ async fn scan(directory: &Path, folders: &mut BTreeMap<PathBuf, Folder>, tls: &T
     Ok(())
 }
 
-/// Returns the certificates, the one that expires last first. So a forgotten one does not hide its successor.
+/// Returns the certificates, latest expiry first, so that a forgotten certificate does not hide its successor.
 fn by_precedence(folders: &BTreeMap<PathBuf, Folder>) -> Vec<&LoadedCertificate> {
     let all = folders.values().filter_map(|one| one.certificate.as_ref());
     let mut all: Vec<_> = all.collect();
@@ -144,7 +146,7 @@ fn in_use(folders: &BTreeMap<PathBuf, Folder>) -> Vec<ReportedCertificate> {
 }
 
 impl Folder {
-    /// Returns whether the certificate has changed. After an error, the previous one stays.
+    /// Returns whether the certificate has changed. After an error, the previous certificate stays.
     async fn reload(&mut self, path: &Path) -> Result<bool> {
         let contents = read_files(path).await?;
         if self.contents.as_ref() == Some(&contents) {
@@ -187,6 +189,7 @@ async fn read_files(folder: &Path) -> Result<[Vec<u8>; 2]> {
     bail!("the folder has no certificate.pem, fullchain.pem, tls.crt or public.crt")
 }
 
+/// Logs the error in `result`, unless it equals the `logged` one.
 fn warn_once(path: &Path, result: Result<()>, logged: &mut Option<String>) {
     let problem = result.err().map(|error| format!("{error:#}"));
     if problem.is_some() && problem != *logged {

@@ -24,7 +24,10 @@ pub struct PemFiles<const N: usize> {
 }
 
 impl<const N: usize> PemFiles<N> {
-    /// Reads the files.
+    /// Reads the files on a blocking thread.
+    ///
+    /// # Errors
+    /// When a file cannot be read. The error names its path.
     pub async fn read(paths: [PathBuf; N]) -> Result<Self> {
         let loaded = read_bytes(&paths).await?;
         let contents = loaded.clone().map(decode);
@@ -96,6 +99,7 @@ impl<const N: usize> PemFiles<N> {
     }
 }
 
+/// Returns the contents of the files in UTF-8.
 pub(super) async fn read_all<const N: usize>(paths: &[PathBuf; N]) -> Result<[Vec<u8>; N]> {
     Ok(read_bytes(paths).await?.map(decode))
 }
@@ -113,7 +117,7 @@ async fn read_bytes<const N: usize>(paths: &[PathBuf; N]) -> Result<[Vec<u8>; N]
     reading.await?
 }
 
-/// Converts a file to UTF-8. PEM allows comments in any encoding, so one that cannot be decoded stays as it is.
+/// Converts a file to UTF-8. PEM allows comments in any encoding, so a file that cannot be decoded stays as it is.
 fn decode(bytes: Vec<u8>) -> Vec<u8> {
     let decoded = text::read(bytes.as_slice(), bytes.len() as u64);
     decoded.map_or(bytes, String::into_bytes)

@@ -2,7 +2,7 @@
 //! receivers of events and replicas.
 //!
 //! Creating a client reads the files of its keys and certificates, which blocks. It does not contact the server,
-//! so a process also starts while that is away.
+//! so a process also starts while the server is unavailable.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -26,15 +26,18 @@ const SECRET_FILE_LEN_MAX: u64 = 4096;
 #[derive(Default)]
 pub struct Remotes {
     pub(crate) vault: Option<VaultConfig>,
-    pub tiers: BTreeMap<String, Bucket>,
+    pub(crate) tiers: BTreeMap<String, Bucket>,
     /// `backup.url` and the tiers, with their marks.
     pub places: Places,
     pub(crate) targets: Targets,
-    pub replication: cairn_replication::Remotes,
+    pub(crate) replication: cairn_replication::Remotes,
 }
 
 impl Remotes {
     /// Creates the clients of all configured servers.
+    ///
+    /// # Errors
+    /// When a setting is invalid, or a file with a key or a certificate cannot be read.
     pub fn all(config: &Config) -> Result<Self> {
         Ok(Self {
             tiers: tiers(config)?,
@@ -44,6 +47,9 @@ impl Remotes {
     }
 
     /// Creates the clients that a role uses, so that roles can share their settings without sharing secrets.
+    ///
+    /// # Errors
+    /// When a setting is invalid, or a file with a key or a certificate cannot be read.
     pub fn of_role(role: Role, config: &Config) -> Result<Self> {
         let mut targets = config.targets.clone();
         targets.retain(|name, _| role == Role::Gateway || *name == config.audit.target);
@@ -72,7 +78,7 @@ impl Remotes {
 }
 
 /// Creates the client of a bucket.
-pub fn bucket(settings: &RemoteBucket) -> Result<Bucket> {
+pub(crate) fn bucket(settings: &RemoteBucket) -> Result<Bucket> {
     let address = settings.address()?;
     let (client, credentials) = s3_client(settings, address.endpoint)?;
     let config = BucketConfig {
@@ -131,7 +137,7 @@ fn s3_client(settings: &RemoteBucket, endpoint: Uri) -> Result<(HttpClient, Cred
             login: login.transpose()?.map(Secret::new),
         }))
     };
-    // Another program renews the first two files, and may not have written them yet.
+    // Another program renews the credentials file and the token file, and may not have written them yet.
     let credentials = if let Some(file) = given(&settings.credentials_file) {
         Credentials::file(file, SystemClock::shared())
     } else if let Some(token_file) = given(&settings.web_identity_token_file) {

@@ -71,7 +71,7 @@ fn members(element: &Element) -> IamOutput {
         .collect()
 }
 
-/// XML has no types, but the names that IAM uses imply them.
+/// Converts an element to JSON. XML has no types, but the names that IAM uses imply them.
 fn value(element: &Element) -> Value {
     let name = element.name();
     let text = element.text();

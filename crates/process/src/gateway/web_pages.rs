@@ -15,7 +15,7 @@ use hyper::body::Incoming;
 use crate::gateway::trusted_proxies;
 use crate::system::open_files;
 
-/// Web pages of a gateway or of `cairn dev`. They respond with 503 until `open`.
+/// Web pages of a gateway or of a single server. They respond with 503 until the gateway has started.
 pub struct WebPages {
     proxies: TrustedProxies,
     has_public_url: bool,
@@ -45,12 +45,12 @@ impl WebPages {
     }
 
     /// Begins to serve `pages`.
-    pub fn open(&self, pages: Arc<Pages>) {
+    pub(crate) fn open(&self, pages: Arc<Pages>) {
         self.pages.get_or_init(|| pages);
     }
 
     /// Returns the HTTPS form of a plain request's URL if the server has a certificate, so that nobody types a
-    /// secret into a plain page. Behind a proxy, that is left to the proxy.
+    /// secret into a plain page. Behind a proxy, the proxy has to redirect.
     fn secure_location(&self, browser: &Browser, uri: &Uri) -> Option<HeaderValue> {
         self.tls.get()?;
         if browser.is_secure() || browser.is_behind_proxy() || self.has_public_url {

@@ -10,12 +10,13 @@ use cairn_runtime::Tasks;
 use cairn_types::account::CanonicalId;
 use cairn_types::key_names::IDENTITY_KEY;
 use cairn_types::namespace::IDENTITY_VERSION;
+use futures::future::BoxFuture;
 
 use crate::clients::Clients;
 use crate::keys::master_key::Secrets;
 use crate::services::Services;
 
-/// Longest wait for the metadata format. A process of an earlier release may hold it back for any time.
+/// Longest wait for the metadata format. A process of an earlier release may hold the format back for any time.
 const FORMAT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Pause between two queries of the metadata format.
@@ -26,57 +27,61 @@ const NEW_CLUSTER_AGE_MS: u64 = 60_000;
 
 impl Clients {
     /// Waits briefly for the metadata format with encryption and IAM, so that both work from the first request on.
-    /// A new cluster and `cairn dev` activate it right after their start. Does not delay a rolling upgrade.
-    pub async fn wait_for_format(&self) {
-        let buckets = Buckets::new(self.meta.clone());
-        let waiting = async {
-            while let Ok(Some(info)) = buckets.cluster().await
-                && info.apply_version < IDENTITY_VERSION
-            {
-                let age_ms = self.meta.clock().now().millis_since(info.created);
-                if self.is_cluster() && age_ms >= NEW_CLUSTER_AGE_MS {
-                    break;
+    /// A new cluster and a single server activate the format right after their start. Does not delay a rolling upgrade.
+    pub fn wait_for_format(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let buckets = Buckets::new(self.meta.clone());
+            let waiting = async {
+                while let Ok(Some(info)) = buckets.cluster().await
+                    && info.apply_version < IDENTITY_VERSION
+                {
+                    let age_ms = self.meta.clock().now().millis_since(info.created);
+                    if self.is_cluster() && age_ms >= NEW_CLUSTER_AGE_MS {
+                        break;
+                    }
+                    tokio::time::sleep(FORMAT_INTERVAL).await;
                 }
-                tokio::time::sleep(FORMAT_INTERVAL).await;
+            };
+            if tokio::time::timeout(FORMAT_TIMEOUT, waiting).await.is_err() {
+                tracing::info!(
+                    format = IDENTITY_VERSION,
+                    "IAM, and encryption before format 6, are unavailable until a newer metadata format is active"
+                );
             }
-        };
-        if tokio::time::timeout(FORMAT_TIMEOUT, waiting).await.is_err() {
-            tracing::info!(
-                format = IDENTITY_VERSION,
-                "IAM, and encryption before format 6, are unavailable until a newer metadata format is active"
-            );
-        }
-    }
-
-    pub(crate) fn is_cluster(&self) -> bool {
-        // Metadata nodes are registered unless one process runs all roles.
-        !self.topology.current().topology().meta_nodes.is_empty()
+        })
     }
 
     /// Gives a new version to each enabled cluster key whose master key is lost. A write would do the same, but
-    /// the operator may remove `cluster.replace_lost_master_key` before each key has had one.
-    pub async fn renew_lost_keys(&self, keys: &Keys, secrets: &Secrets) {
-        let Some(ring) = secrets.ring() else {
-            return;
-        };
-        for key in self.cluster_keys.last_known().iter() {
-            if !key.is_enabled || is_opened_by(key, ring) {
-                continue;
-            }
-            let key = key.name.as_str();
-            let renewed = match key {
-                IDENTITY_KEY => keys.cluster_keys().identity_key().await.map(drop),
-                _ => keys.check(key).await,
+    /// the operator may remove `cluster.replace_lost_master_key` before each key has been used
+    /// for a write.
+    pub fn renew_lost_keys<'a>(
+        &'a self,
+        keys: &'a Keys,
+        secrets: &'a Secrets,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let Some(ring) = secrets.ring() else {
+                return;
             };
-            match renewed {
-                Ok(()) => tracing::info!(key, "renewed a cluster key whose master key is lost"),
-                Err(error) => tracing::warn!(key, %error, "failed to renew a cluster key"),
+            for key in self.cluster_keys.last_known().iter() {
+                if !key.is_enabled || is_opened_by(key, ring) {
+                    continue;
+                }
+                let key = key.name.as_str();
+                let renewed = match key {
+                    IDENTITY_KEY => keys.cluster_keys().identity_key().await.map(drop),
+                    _ => keys.check(key).await,
+                };
+                match renewed {
+                    Ok(()) => tracing::info!(key, "renewed a cluster key whose master key is lost"),
+                    Err(error) => tracing::warn!(key, %error, "failed to renew a cluster key"),
+                }
             }
-        }
+        })
     }
 }
 
-/// Creates a cluster key unless a provider has one of this name. A failure does not stop the start.
+/// Creates a cluster key called `name`, unless a provider has such a key already. A failure does not stop the start.
 pub async fn create_missing_key(keys: &Keys, name: &str) {
     if keys.check(name).await.is_ok() {
         return;

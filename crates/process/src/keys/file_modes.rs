@@ -13,13 +13,14 @@ use tokio::sync::watch;
 
 use crate::keys::master_key;
 
-/// Pause between two looks at the modes of the key files.
+/// Pause between two checks of the modes of the key files.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Permission of all users to read a file.
 const READABLE_BY_OTHERS: u32 = 0o004;
 
-/// Files with the master keys, the root keys and the private keys for TLS, apart from those in the directories.
+/// Files with the master keys, the root keys and the private keys for TLS, except for the copies of the master
+/// key in the directories of a single server.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct KeyFiles {
     paths: Vec<PathBuf>,

@@ -37,11 +37,12 @@ pub const FILE: &str = "master.key";
 /// Environment variable with the key, without the prefix `CAIRN_`.
 const VARIABLE: &str = "MASTER_KEY";
 
-/// Secret keys of a process.
+/// Root keys and master keys of a process. Clones share the master keys.
 #[derive(Debug, Clone)]
 pub struct Secrets {
+    /// Access keys of the root user, with their secret keys.
     pub root: RootKeys,
-    /// Keys that encrypt users' secret keys and the cluster keys. Without them, users with access keys can be
+    /// Keys that encrypt users' secret keys and the cluster keys. Without a master key, users with access keys can be
     /// neither stored nor authenticated, and objects are not encrypted by default.
     pub master_key: Option<LoadedKeys>,
     /// Files whose modes the status checks.
@@ -50,15 +51,16 @@ pub struct Secrets {
     missing_key_files: Vec<PathBuf>,
     /// Configured file or variable that has the master key, or is to get it.
     source: Option<PathBuf>,
-    /// Copies that the start has found in the directories.
+    /// Copies of the key file that the start has found in the directories.
     stored: StoredCopies,
-    /// Whether the loaded keys were configured, and not taken from those copies or generated.
+    /// Whether the loaded keys were configured, and neither found in the directories nor generated.
     is_configured: bool,
 }
 
 /// Master keys of a process, with their source.
 #[derive(Debug, Clone)]
 pub struct LoadedKeys {
+    /// Keys in use, the one for new secrets first. A reload replaces them in all clones.
     pub ring: KeyRing,
     place: Place,
     /// Reason why a restart would not find these keys.
@@ -195,6 +197,9 @@ pub fn remedy_for_key_file(options: &str) -> String {
 }
 
 /// Returns the configured keys together with all those beside `disks`; `None` if there are none. Blocks.
+///
+/// # Errors
+/// When the configured keys are invalid, or if there are none and all copies beside the disks are unusable.
 pub fn existing_keys(
     config: &Config,
     environment: &Environment,

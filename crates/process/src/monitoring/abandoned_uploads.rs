@@ -18,13 +18,13 @@ use cairn_types::time::Timestamp;
 /// Time without a new part after which an upload counts as abandoned.
 const IDLE_GRACE: Duration = Duration::from_hours(7 * 24);
 
-/// Pause before the first search, which keeps it away from the start.
+/// Pause before the first search, so that it does not slow down the start.
 const START_GRACE: Duration = Duration::from_secs(5);
 
 /// Pause after a search that has found nothing.
 const SEARCH_INTERVAL: Duration = Duration::from_hours(1);
 
-/// Pause after any other search, so that the warning ends soon after a cleanup.
+/// Pause after a search that has found uploads or has failed, so that the warning ends soon after a cleanup.
 const RECHECK_INTERVAL: Duration = Duration::from_mins(5);
 
 /// Pause before each page, which limits the load on the metadata.
@@ -55,7 +55,7 @@ pub(crate) async fn keep_searching(meta: MetaClient, topology: TopologyCache, ch
     }
 }
 
-/// Visits the buckets that have open uploads. Without any, this takes one query per group.
+/// Visits the buckets that have open uploads. Without open uploads, this takes one query per group.
 async fn search(meta: &MetaClient, groups: &[GroupId]) -> Result<AbandonedUploads, QueryError> {
     let schedule = Schedule::new(meta.clone());
     let mut found = AbandonedUploads::new();

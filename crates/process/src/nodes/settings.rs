@@ -34,7 +34,7 @@ pub fn meta_resources(config: &Config, default_bytes: u64, replicas: usize) -> R
     Resources::new(memory_bytes, threads, tables)
 }
 
-/// Copies the settings that a single server and a storage node have in common.
+/// Copies those settings into `storage` that a single server and a storage node have in common.
 pub fn apply_storage_settings(config: &Config, storage: &mut StorageConfig) {
     let section = &config.storage;
     storage.read_grace = Duration::from_millis(section.read_grace_ms);

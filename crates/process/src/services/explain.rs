@@ -50,7 +50,7 @@ pub(crate) fn explainer(meta: MetaClient, identities: IdentityService, s3: S3Sec
     })
 }
 
-/// Returns the list of grants, which decides with the same rules and assumptions.
+/// Returns the list of grants, which decides with the same rules and assumptions as `explainer`.
 pub(crate) fn grants(meta: MetaClient, identities: IdentityService, s3: S3Section) -> Grants {
     let decider = Decider {
         meta,

@@ -24,9 +24,11 @@ const CONNECTIONS_MIN: u64 = 64;
 /// connections get the remaining descriptors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ReservedFiles {
+    /// Disks of this process, each with 192 descriptors.
     pub disks: usize,
+    /// Metadata replicas of this process, each with 288 descriptors.
     pub replicas: usize,
-    /// Connections to other roles.
+    /// Connections to other roles, each with one descriptor.
     pub role_connections: usize,
 }
 
@@ -52,11 +54,17 @@ pub fn raise() -> u64 {
 
 /// Raises the limit on open files, and checks that it covers `reserved` plus the minimum number of
 /// connections. Used by roles that serve no S3 clients.
+///
+/// # Errors
+/// When the limit is too low even then.
 pub fn raise_for(reserved: ReservedFiles) -> Result<(), TooFewFiles> {
     check(raise(), reserved, CONNECTIONS_MIN)
 }
 
 /// Returns the number of client connections that `limit` allows, at most `wanted`.
+///
+/// # Errors
+/// When `limit` does not cover `reserved` and a minimum of connections.
 pub fn connections(
     limit: u64,
     reserved: ReservedFiles,

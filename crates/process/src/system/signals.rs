@@ -23,6 +23,7 @@ impl Signals {
         Ok(Self::new(Self::of_process()?, tasks))
     }
 
+    /// Receives the signals from `names` instead of the operating system. `tasks` is the root of all tasks.
     pub fn new(names: StopSignals, tasks: &Tasks) -> Self {
         Self {
             names,
@@ -31,6 +32,9 @@ impl Signals {
     }
 
     /// Installs the signal handlers, and returns the signals.
+    ///
+    /// # Errors
+    /// When the operating system refuses the handlers.
     pub fn of_process() -> std::io::Result<StopSignals> {
         let named = |kind, name| {
             signal(kind).map(move |mut signal| {

@@ -8,7 +8,10 @@ use anyhow::Result;
 use cairn_runtime::Tasks;
 use cairn_runtime::net::TcpListener;
 
-/// Binds a listener. The error names the address and its setting.
+/// Binds a TCP listener.
+///
+/// # Errors
+/// When the address cannot be bound. The error names the address and `setting`.
 pub async fn bind(address: SocketAddr, setting: &str) -> Result<TcpListener> {
     let listening = TcpListener::bind(address).await;
     listening.map_err(|error| cannot_listen(error, &address.to_string(), setting))
@@ -24,7 +27,7 @@ pub fn cannot_listen(error: io::Error, address: &str, setting: &str) -> anyhow::
     anyhow::Error::new(error).context(format!("cannot listen on {address}: {remedy} ({setting})"))
 }
 
-/// Runs a gRPC server in the background.
+/// Runs a gRPC server as an essential task in `tasks`, and logs its failure.
 pub fn spawn_service<F>(name: &'static str, tasks: &Tasks, server: F)
 where
     F: Future<Output = Result<(), tonic::transport::Error>> + Send + 'static,

@@ -11,6 +11,7 @@ use cairn_gateway::listen::{self, ConnectionSlots, Listener, ListenerKind};
 use cairn_identity::IdentityService;
 use cairn_process::certificate;
 use cairn_process::clients::Clients;
+use cairn_process::clients::attempts::Attempts;
 use cairn_process::gateway::web_pages::WebPages;
 use cairn_process::gateway::websites;
 use cairn_process::gateway::{GatewayParts, trusted_proxies};
@@ -185,7 +186,7 @@ async fn load_keys(clients: &Clients, identities: &IdentityService) {
         identities.latest().await?;
         anyhow::Ok(clients.cluster_keys.refresh().await?)
     };
-    let mut attempts = discovery::Attempts::default();
+    let mut attempts = Attempts::default();
     while let Err(error) = load().await {
         tracing::warn!(%error, "waiting for the metadata nodes to respond");
         attempts.wait().await;

@@ -27,12 +27,12 @@ pub(super) struct Copies(Mutex<BTreeMap<PathBuf, KeyCopy>>);
 #[derive(Debug, Clone)]
 struct KeyCopy {
     content: Content,
-    /// Number of consecutive reads with that content.
+    /// Number of consecutive reads that have returned `content`.
     reads: u32,
     standing: Standing,
     /// Reason why the last attempt to write the file has failed.
     failure: Option<String>,
-    /// File with the last edit that was undone, and the reason for that.
+    /// File with the last edit that was undone, and the reason why the edit was not loaded.
     undone: Option<(PathBuf, String)>,
 }
 

@@ -92,7 +92,10 @@ impl Secrets {
         Ok(())
     }
 
-    /// Stores the master key in a directory that gets a replica, unless the key is kept apart. Blocks.
+    /// Stores the master key in a directory that gets a replica, unless a setting names another place. Blocks.
+    ///
+    /// # Errors
+    /// When the file cannot be written.
     pub fn copy_master_key_to(&self, directory: &Path) -> Result<()> {
         match (self.copies(), self.ring()) {
             (Some(copies), Some(ring)) => copies.provide(directory, ring),
@@ -100,8 +103,9 @@ impl Secrets {
         }
     }
 
-    /// Reads the key file in a present directory, and returns whether it has the keys in use. Unless the key is
-    /// kept apart, also writes the file as `access` allows, if `is_mounted` confirms the directory right before. Blocks.
+    /// Reads the key file in a present directory, and returns whether it has the keys in use. Unless a setting
+    /// names another place for the key, also writes the file as `access` allows. `is_mounted` is called right before a
+    /// write, and can prevent it. Blocks.
     pub fn tend_master_key_in(
         &self,
         path: &Path,

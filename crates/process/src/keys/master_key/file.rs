@@ -123,7 +123,7 @@ pub(super) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     name.into()
 }
 
-/// Writes a new file, and then gives it the name of the present one. Returns the new path of that.
+/// Writes a new file, and then gives it the name of the present one. Returns the new path of the present file.
 #[expect(clippy::disallowed_methods, reason = "the directory is synced below")]
 fn write_beside(path: &Path, keys: &[MasterKey]) -> io::Result<PathBuf> {
     let mut names = (1..u32::MAX).map(|number| with_suffix(path, &format!(".former-{number}")));

@@ -1,6 +1,6 @@
 //! `cairn admin key save-master`: writes the master keys from memory to a file.
 //!
-//! The process never does that by itself for a configured file, whose medium may just be unmounted.
+//! The process never writes a configured file by itself, whose medium may just be unmounted.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -22,7 +22,7 @@ impl LoadedKeys {
         })
     }
 
-    /// Blocks.
+    /// Writes the keys to the configured file, or to a spare file in `own_directory`. Blocks.
     fn save(&self, is_spare: bool, own_directory: Option<&Path>) -> Result<SavedMasterKeys> {
         let path = match (&self.place, is_spare) {
             (Place::Fixed, _) => bail!(

@@ -14,7 +14,7 @@ use super::file::Content;
 #[derive(Debug, Clone, Default)]
 pub(super) struct StoredCopies {
     copies: Vec<StoredCopy>,
-    /// Reason why the first of the other existing copies is unusable.
+    /// Error of the first copy that exists but is unusable.
     failure: Option<String>,
 }
 
@@ -28,7 +28,7 @@ struct StoredCopy {
 }
 
 impl StoredCopies {
-    /// Reads these files, each of which is given with whether the server uses its directory. Blocks.
+    /// Reads key files. The flag beside each path is set if the server uses the file's directory. Blocks.
     pub(super) fn read(files: impl IntoIterator<Item = (PathBuf, bool)>) -> Self {
         let mut found = Self::default();
         for (path, is_in_use) in files {

@@ -19,8 +19,8 @@ impl Caller {
         rejection: None,
     };
 
-    /// Takes `typed` for the first of these that exists: `anonymous` or `root`, an ARN, the name of a user, an
-    /// access key, an account.
+    /// Interprets `typed` as the first of the following that exists: `anonymous` or `root`, an ARN, the name of a
+    /// user, an access key, an account.
     pub(super) fn find(
         service: &IdentityService,
         directory: &Directory,

@@ -5,13 +5,13 @@ use cairn_policy::policy::{Attachment, Mistake, matches_wildcards, mistakes_in};
 use cairn_policy::{Action, Identity};
 use cairn_types::name::BucketName;
 
-/// Most policies of a caller that are searched.
+/// Maximum number of a caller's policies that are searched.
 const POLICIES_MAX: usize = 50;
 
-/// Most mistakes in one explanation.
+/// Maximum number of mistakes in one explanation.
 const MISTAKES_MAX: usize = 20;
 
-/// Describes the mistakes in the policies of a caller, and in that of the bucket in the ARN `resource`.
+/// Describes the mistakes in the policies of a caller, and in the policy of the bucket in the ARN `resource`.
 pub(super) async fn find(
     buckets: &Buckets,
     identity: Option<&Identity>,
@@ -44,7 +44,7 @@ pub(super) async fn find(
         .collect()
 }
 
-/// Returns `None` if there is no such bucket, or if it has no policy.
+/// Returns the mistakes in the policy of the bucket in the ARN `resource`; `None` without a bucket or a policy.
 async fn of_bucket(buckets: &Buckets, resource: &str) -> Option<Vec<Mistake>> {
     let name = resource.strip_prefix("arn:aws:s3:::")?.split('/').next()?;
     let name = &BucketName::parse(name).ok()?;

@@ -1,0 +1,122 @@
+//! Notices directories that disappear, return or hang while the server runs.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_runtime::threads;
+use futures::future::join_all;
+use tokio::sync::Mutex;
+
+use super::Directories;
+use super::histories::{Fork, set_given_up_aside};
+use super::roster::{Directory, Presence, Roster};
+
+/// Time for which the server waits for a directory to store or return a small file.
+pub(super) const FILE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Lock for each directory that is held during an access, so that a directory that hangs blocks only one thread.
+pub(super) type Turns = BTreeMap<PathBuf, Arc<Mutex<()>>>;
+
+impl Directories {
+    /// Updates the presence of the directories by their labels and rosters. Returns those that have come back.
+    pub(crate) async fn look_again(&mut self) -> Vec<Directory> {
+        let roster = Arc::new(self.roster.clone());
+        let is_known = |one: &Directory| one.is_watched() && one.has_label();
+        let found = self
+            .in_each(is_known, move |one| look_at(one, &roster))
+            .await;
+        let mut returned = Vec::new();
+        let listed = self.roster.directories.iter_mut();
+        for directory in listed.filter(|one| is_known(one)) {
+            let Some(found) = found.get(&directory.path) else {
+                continue;
+            };
+            let before = std::mem::replace(directory, found.clone()).presence;
+            if !directory.is_present() {
+                self.copies.forget(&directory.path);
+            }
+            let path = directory.path.display();
+            match (before, directory.presence) {
+                _ if directory.is_removed => {}
+                (Presence::Present, Presence::Present)
+                | (Presence::Diverged(_), Presence::Diverged(_)) => {}
+                (_, Presence::Present) => {
+                    tracing::info!(%path, "a directory is back");
+                    returned.push(directory.clone());
+                }
+                (_, Presence::Diverged(_)) => warn_of_other_history(directory),
+                (Presence::Present, _) => tracing::warn!(%path, "a directory has disappeared"),
+                _ => {}
+            }
+        }
+        returned
+    }
+
+    /// Whether an access to a directory has timed out, and has still not ended.
+    pub(crate) fn hangs(&self, directory: &Directory) -> bool {
+        let turn = self.turns.get(&directory.path);
+        turn.is_some_and(|turn| turn.try_lock().is_err())
+    }
+
+    /// Runs blocking `work` for the selected directories at the same time. Returns the results that arrive in time.
+    pub(crate) async fn in_each<T: Send + 'static>(
+        &mut self,
+        is_selected: impl Fn(&Directory) -> bool,
+        work: impl Fn(&Directory) -> Option<T> + Clone + Send + 'static,
+    ) -> BTreeMap<PathBuf, T> {
+        let mut jobs = Vec::new();
+        for directory in self
+            .roster
+            .directories
+            .iter()
+            .filter(|one| is_selected(one))
+        {
+            let turn = Arc::clone(self.turns.entry(directory.path.clone()).or_default());
+            let directory = directory.clone();
+            let work = work.clone();
+            let job = threads::spawn_blocking(move || {
+                let _turn = turn.try_lock().ok()?;
+                work(&directory).map(|result| (directory.path, result))
+            });
+            jobs.push(tokio::time::timeout(FILE_TIMEOUT, job));
+        }
+        join_all(jobs)
+            .await
+            .into_iter()
+            .flatten()
+            .flatten()
+            .flatten()
+            .collect()
+    }
+}
+
+pub(super) fn warn_of_other_history(directory: &Directory) {
+    tracing::warn!(path = %directory.path.display(), "a directory holds another history of this store, and is left untouched: see `cairn admin status`");
+}
+
+/// Returns a directory's entry as it is now; `None` if the directory cannot be read. Blocks.
+fn look_at(listed: &Directory, roster: &Roster) -> Option<Directory> {
+    let with = |presence, directory| Directory {
+        presence,
+        ..directory
+    };
+    let found = listed.read_again()?;
+    if !found.is_same_as(listed) {
+        return Some(with(Presence::Missing, listed.clone()));
+    }
+    let is_unchanged = listed.is_present() && found.inode.is_some() && found.inode == listed.inode;
+    if !is_unchanged && let Some(fork) = Fork::find(&listed.path, roster) {
+        return Some(with(Presence::Diverged(fork), listed.clone()));
+    }
+    let mut found = with(Presence::Present, found);
+    if !listed.is_present() {
+        listed.wait_for_medium();
+        set_given_up_aside(&listed.path, roster).ok()?;
+        found = found.read_again()?;
+    }
+    // A directory whose label is lost is still known by its replica.
+    found.disk.clone_from(&listed.disk);
+    Some(found)
+}

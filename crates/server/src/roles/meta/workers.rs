@@ -1,0 +1,54 @@
+//! Background work of a metadata node, for the groups that it leads.
+
+use std::sync::Arc;
+
+use anyhow::Result;
+use cairn_meta::Meta;
+use cairn_process::clients::Clients;
+use cairn_runtime::Tasks;
+use cairn_workers::{CallRecoder, IsResponsible, Planner};
+
+use crate::roles::Process;
+
+/// Starts all background work that follows the leaderships of this node.
+pub(super) fn start_workers(
+    process: &Process,
+    clients: &Clients,
+    meta: &Arc<Meta>,
+    tasks: &Tasks,
+) -> Result<()> {
+    let config = &process.config;
+    let responsible = Arc::downgrade(meta);
+    let is_responsible: IsResponsible = Arc::new(move |group| {
+        let meta = responsible.upgrade();
+        meta.is_some_and(|meta| meta.leads(group))
+    });
+    let planner = Planner {
+        is_responsible: Arc::clone(&is_responsible),
+        meta: clients.meta.clone(),
+        topology: clients.topology.clone(),
+        shards: clients.shards.clone(),
+        profile: config.pool_profile()?,
+        cell_len: config.pool.cell_len_bytes,
+    };
+    tasks.spawn_essential("planner", planner.run());
+    let recoder = clients.recoder(clients.conversion_engine(config, tasks)?);
+    let serving = recoder.clone();
+    meta.serve_recoding(
+        Box::new(move |extent, class, only, epoch| {
+            serving.clone().serve(extent, class, only, epoch)
+        }),
+        tasks,
+    );
+    let caller = Arc::downgrade(meta);
+    let call: CallRecoder =
+        Arc::new(
+            move |peer, extent, class, only, epoch| match caller.upgrade() {
+                Some(meta) => meta.recode_on(peer, extent, class, only, epoch),
+                None => Box::pin(async { Err("the node is closed".to_owned()) }),
+            },
+        );
+    let recoder = recoder.with_peers(meta.node(), call);
+    clients.start_workers(config, recoder, &process.remotes, is_responsible, tasks);
+    Ok(())
+}
