@@ -29,6 +29,7 @@ pub mod replication;
 pub mod rewind;
 pub mod scrub;
 pub mod storage_classes;
+pub(crate) mod upgrade_without;
 pub mod usage;
 
 use std::sync::Arc;

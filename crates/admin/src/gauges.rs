@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_client::{Buckets, QueryError, Quotas};
+use cairn_identity::Topic;
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, Tasks, polling};
 use cairn_types::account::CanonicalId;
@@ -12,8 +13,9 @@ use cairn_types::namespace::feed::ConsumerPage;
 use cairn_types::settings::Quota;
 
 use crate::commands::{quotas, replication};
-use crate::inspect::feeds::{self, ConsumerStatus};
+use crate::inspect::feeds;
 use crate::model::error::ChangeError;
+use crate::model::status::ConsumerStatus;
 
 /// Maximum number of buckets that get metrics. If there are more, the first ones in name order are used.
 const BUCKETS_MAX: u32 = 1_000;
@@ -189,13 +191,13 @@ async fn measure_feeds(
     for (_, consumer) in &consumers {
         let status = ConsumerStatus::new(consumer, now);
         // Topics belong to users, so an operator's alerts must be able to leave them out.
-        let is_topic = status.name.starts_with("arn:aws:sns:");
+        let is_topic = Topic::parse_arn(&status.name).is_some();
         let target = if is_topic {
             "sns".to_owned()
         } else {
             status.name
         };
-        let labels = [("kind", status.kind), ("target", target)];
+        let labels = [("kind", status.kind.to_string()), ("target", target)];
         *gauges.at("cairn_feed_pending_changes", &labels) += status.pending_changes;
         *gauges.at("cairn_feed_missed_changes", &labels) += status.missed;
         *gauges.at("cairn_feed_failing_consumers", &labels) += u64::from(status.error.is_some());

@@ -1,87 +1,75 @@
-//! Collects the state of the cluster from its nodes.
+//! Collects the state of the cluster from its nodes, and derives the findings.
+//!
+//! [`Inspector`] makes the queries, and calls the checks in the order in which their findings are shown. The checks
+//! are grouped by subject: `backup`, `buckets`, `disks`, `feeds`, `keys`, `metadata`, `processes`, `redundancy` and
+//! `writes`. `unchecked` reports the parts that could not be collected.
+//!
+//! A new finding needs a check in the module of its subject, a row of `FindingKind`, a row in the console's guide,
+//! and one in `docs/operate/monitoring.md`.
 
 pub(crate) mod backup;
-mod blob_counts;
-pub(crate) mod clock;
-mod denials;
+mod buckets;
+pub(crate) mod disks;
 pub(crate) mod feeds;
-pub(crate) mod full_backup;
-pub(crate) mod history;
-mod inventory;
-mod keys;
+pub(crate) mod keys;
 mod memo;
-pub(crate) mod meta_scrub;
 pub(crate) mod metadata;
-mod physical_disks;
-mod processes;
-mod redundancy;
-mod reported;
-mod self_checks;
-pub(crate) mod server;
-pub(crate) mod settings;
-mod space;
-mod storage;
-pub(crate) mod survival;
+pub(crate) mod processes;
+pub(crate) mod redundancy;
 mod unchecked;
-mod upgrade_without;
-mod uploads;
-mod write_probes;
 pub(crate) mod writes;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_census::conversion::Conversions;
+use cairn_census::Surveyor;
 use cairn_census::history::History;
-use cairn_census::reports::{CENSUS_RECORD, REPAIR_RECORD};
-use cairn_census::{Census, RepairReport, Surveyor};
 use cairn_client::reports::{ProcessList, ProcessReport, Role, WriteHealth};
 use cairn_client::topology::Layout;
-use cairn_client::{
-    Blobs, Buckets, MetaClient, QueryError, Reports, ShardClient, TopologyCache, WorkRecords,
-};
+use cairn_client::{Blobs, Buckets, MetaClient, Reports, ShardClient, TopologyCache};
 use cairn_crypto::KeyId;
 use cairn_identity::IdentityService;
 use cairn_types::cluster::{ChosenVoters, StorageNode};
-use cairn_types::id::{DiskId, GroupId, NodeId};
+use cairn_types::id::GroupId;
 use cairn_types::namespace::data;
-use cairn_types::storage_class::StorageClass;
 use futures::future::{join_all, try_join_all};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::master_key::reports_of;
 use crate::model::status::{
-    ClusterStatus, Finding, FindingKind, GroupBacklog, GroupStatus, NodeRole, NodeState,
-    NodeStatus, Readiness, STATUS_TIMEOUT, ServerStatus, Writes,
+    ClusterStatus, Finding, MasterKeyStatus, NodeRole, NotReadyReason, Readiness, STATUS_TIMEOUT,
+    ServerStatus,
 };
 use crate::model::units::name_order;
 
-use blob_counts::BlobCounter;
-use inventory::{Inventory, NodeReport};
-pub use keys::KeyChecks;
-pub(crate) use keys::console_of;
-use metadata::{MetaNodeReport, MetadataReport};
-use redundancy::Records;
-pub use self_checks::{AbandonedUploads, SelfChecks};
-use storage::StorageReport;
+use backup::metadata::Backup;
+use buckets::denials::DenialSearch;
+use disks::blob_counts::BlobCounter;
+use disks::inventory::{Inventory, NodeReport, SummaryMemo};
+use disks::report::StorageReport;
+pub use keys::master::KeyChecks;
+use metadata::query::{all_groups, chosen_voters, query_meta_nodes};
+use metadata::report::MetadataReport;
+pub use processes::self_checks::{AbandonedUploads, SelfChecks};
+use redundancy::placement_groups::MarginMemo;
+use redundancy::{census, survival};
+use writes::prediction::{self, WritesMemo};
 
 /// Collects the state of the cluster.
 #[derive(Clone)]
 pub struct Inspector {
     pub(crate) meta: MetaClient,
-    topology: TopologyCache,
+    pub(crate) topology: TopologyCache,
     blobs: Blobs,
-    reports: Reports,
+    pub(crate) reports: Reports,
     shards: ShardClient,
     counter: BlobCounter,
-    summary: Arc<inventory::SummaryMemo>,
-    margins: Arc<survival::MarginMemo>,
-    /// Last prediction of writes, with the disks that were not writable.
-    writes: Arc<memo::Memo<BTreeSet<DiskId>, Writes>>,
+    summary: Arc<SummaryMemo>,
+    margins: Arc<MarginMemo>,
+    writes: Arc<WritesMemo>,
     feeds: feeds::ReportCache,
-    denials: denials::DenialSearch,
+    denials: DenialSearch,
     /// Source of the policies that are searched for mistakes. Without it, none are.
     pub identities: Option<IdentityService>,
     pub(crate) surveyor: Surveyor,
@@ -98,6 +86,23 @@ pub struct Inspector {
     pub is_in_memory: bool,
     /// Directories of this process, if it is a single server.
     pub server: Option<watch::Sender<ServerStatus>>,
+}
+
+/// Responses of all groups and nodes to the first queries of a status.
+struct Responses {
+    metadata: MetadataReport,
+    /// `None` if the root group did not respond.
+    chosen_voters: Option<ChosenVoters>,
+    /// Response of each data group, in the order of the topology.
+    pending_work: Vec<Option<data::GroupStatus>>,
+    /// Response of each storage node, in the order of the topology.
+    storage_nodes: Vec<NodeReport>,
+    /// `None` if this process runs all roles.
+    processes: Option<ProcessList>,
+    /// `None` if the root group did not respond.
+    active_format: Option<u32>,
+    /// Present report of this process, whose entry in `processes` may be older.
+    own: ProcessReport,
 }
 
 impl Inspector {
@@ -119,7 +124,7 @@ impl Inspector {
             margins: Arc::default(),
             writes: Arc::default(),
             feeds: feeds::ReportCache::default(),
-            denials: denials::DenialSearch::default(),
+            denials: DenialSearch::default(),
             identities: None,
             surveyor: Surveyor::new(Blobs::new(meta.clone()), shards.clone()),
             meta,
@@ -145,8 +150,11 @@ impl Inspector {
         let buckets = Buckets::new(self.meta.clone());
         let identities = self.identities.as_ref().filter(|_| is_root_led);
         let (mut status, records, consumers, _) = futures::join!(
-            Box::pin(self.query_nodes(&layout, is_root_led)),
-            timeout(2 * STATUS_TIMEOUT, self.read_records(is_root_led)),
+            Box::pin(self.status_of_nodes(&layout, is_root_led)),
+            timeout(
+                2 * STATUS_TIMEOUT,
+                census::read_records(&self.meta, is_root_led)
+            ),
             timeout(STATUS_TIMEOUT, Box::pin(self.feeds.read(&buckets))),
             timeout(
                 STATUS_TIMEOUT,
@@ -160,114 +168,110 @@ impl Inspector {
             Ok(Ok(None)) => {}
             Ok(Ok(Some((records, recorded_history)))) => {
                 history = recorded_history;
-                let census = records.census.clone();
-                redundancy::add(&mut status, &layout, records, now);
+                let counted = records.census.clone();
+                census::add(&mut status, &layout, records, now);
                 status.survives = Box::pin(survival::count(
                     &status,
                     &layout,
-                    census.as_ref(),
+                    counted.as_ref(),
                     &self.blobs,
                     &self.margins,
                 ))
                 .await;
-                status.findings.extend(physical_disks::check_nodes(&status));
+                status
+                    .findings
+                    .extend(disks::physical::check_nodes(&status));
             }
-            Ok(Err(_)) | Err(_) => redundancy::add_unknown(&mut status),
+            Ok(Err(_)) | Err(_) => census::add_unknown(&mut status),
         }
         if let Ok(Ok((summary, findings))) = consumers {
             status.feeds = Some(summary);
             status.findings.extend(findings);
         }
-        let of_backup = full_backup::check(&status, now.as_millis());
+        let of_backup = backup::everything::check(&status, now.as_millis());
         status.findings.extend(of_backup);
-        history::add(&mut status.findings, &history, layout.controls().is_quiet);
+        backup::history::add(&mut status.findings, &history, layout.controls().is_quiet);
         status.findings.extend(unchecked::check_feeds(&status));
         status
             .findings
-            .extend(redundancy::check_age(&status, self.uptime()));
+            .extend(census::check_age(&status, self.uptime()));
         let problems = status.findings.iter().filter(|finding| !finding.warning);
         status.problems = problems.map(|problem| problem.message.clone()).collect();
         status
     }
 
-    /// Returns the coordinator's records and the history; `None` if the root group has no leader or a format without them.
-    async fn read_records(
-        &self,
-        is_root_led: bool,
-    ) -> Result<Option<(Records, History)>, QueryError> {
-        if !is_root_led || !self.meta.has_maintenance().await? {
-            return Ok(None);
-        }
-        let records = WorkRecords::new(self.meta.clone());
-        let (census, repair, conversions, history) = futures::try_join!(
-            records.get(CENSUS_RECORD),
-            records.get(REPAIR_RECORD),
-            Conversions::load(&records),
-            History::load(&records)
-        )?;
-        let records = Records {
-            census: census.and_then(|record| Census::from_record(&record)),
-            repair: repair.and_then(|record| RepairReport::from_record(&record)),
-            conversions: conversions.unfinished(),
-        };
-        Ok(Some((records, history)))
-    }
-
-    /// Returns the status as far as the groups and nodes report it, without the list of problems.
-    async fn query_nodes(&self, layout: &Layout, is_root_led: bool) -> ClusterStatus {
+    /// Queries all groups and nodes at the same time. Takes two seconds at most.
+    async fn query(&self, layout: &Layout) -> Responses {
         let topology = layout.topology();
-        let data_groups = &topology.data_groups;
-        let (metadata, chosen, pending, described, list, active_format, own) = futures::join!(
+        let data_groups = topology.data_groups.iter();
+        let (metadata, chosen_voters, pending_work, storage_nodes, processes, active_format, own) = futures::join!(
             query_meta_nodes(&self.meta, layout),
             chosen_voters(&self.meta),
-            join_all(data_groups.iter().map(|group| self.pending_work(*group))),
+            join_all(data_groups.map(|group| self.pending_work(*group))),
             join_all(topology.nodes.iter().map(|node| self.describe(node))),
             self.list_processes(layout),
             timeout(STATUS_TIMEOUT, self.meta.apply_version()),
             self.probed_report(),
         );
-        let inventory = Inventory::new(layout, described);
+        Responses {
+            metadata,
+            chosen_voters,
+            pending_work,
+            storage_nodes,
+            processes,
+            active_format: active_format.ok().and_then(Result::ok),
+            own,
+        }
+    }
+
+    /// Returns the status as far as the groups and nodes report it, without the list of problems.
+    async fn status_of_nodes(&self, layout: &Layout, is_root_led: bool) -> ClusterStatus {
+        let topology = layout.topology();
+        let responses = self.query(layout).await;
+        let report = &responses.metadata;
+        let list = responses.processes.as_ref();
+        let inventory = Inventory::new(layout, responses.storage_nodes);
         let summary = inventory.summarize(&self.summary);
-        let (counts, root_keys, (master_keys, master_key)) = futures::join!(
+        let (counts, of_root_keys, (master_keys, of_other_keys)) = futures::join!(
             self.counter
-                .count(data_groups, &summary.affected, STATUS_TIMEOUT),
-            self.keys
-                .check_root_keys(&metadata, self.meta.clock().now()),
-            self.check_keys(list.as_ref(), &metadata),
+                .count(&topology.data_groups, &summary.affected, STATUS_TIMEOUT),
+            keys::root::check(&self.keys, report, self.meta.clock().now()),
+            self.check_keys(list, report),
         );
-        let server = self.server.as_ref().map(|server| server.borrow().clone());
+        let server = self.server_status();
         let mut storage = StorageReport::new(&inventory, &summary, &counts, server.as_ref());
 
-        let (groups, mut findings) = self.groups(layout, &metadata, is_root_led, pending);
-        findings.extend(self.check_metadata(layout, &metadata, chosen.as_ref()));
-        findings.extend(server::check(server.as_ref(), &storage.disks));
+        let pending = responses.pending_work;
+        let (groups, mut findings) =
+            metadata::groups::check(&self.meta, layout, report, is_root_led, pending);
+        findings.extend(self.check_metadata(layout, report, responses.chosen_voters.as_ref()));
+        findings.extend(disks::directories::check(server.as_ref(), &storage.disks));
         findings.append(&mut storage.findings);
-        findings.extend(self.check_write_quorum(layout));
-        findings.extend(write_probes::check(&own, list.as_ref(), &findings));
-        findings.extend(master_key.into_iter().chain(root_keys));
+        if !self.accepts_shards(layout) {
+            findings.push(prediction::no_quorum(layout, server.is_some()));
+        }
+        findings.extend(writes::probes::check(&responses.own, list, &findings));
+        findings.extend(of_other_keys.into_iter().chain(of_root_keys));
         unchecked::remove_explained(&mut findings);
-        let active_format = active_format.ok().and_then(Result::ok);
-        let format = active_format.map(|active| processes::format(active, list.as_ref()));
-        findings.extend(format.as_ref().and_then(processes::check_format));
 
-        let nodes = all_nodes(&metadata, std::mem::take(&mut storage.nodes), list.as_ref());
-        findings.extend(processes::check_contact(&nodes, list.as_ref()));
-        let mut disks = std::mem::take(&mut storage.disks);
-        disks.sort_by_key(|disk| (name_order(&disk.node), disk.path.clone()));
+        let active_format = responses.active_format;
+        storage
+            .disks
+            .sort_by_key(|disk| (name_order(&disk.node), disk.path.clone()));
         let mut status = ClusterStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            cluster: topology.cluster.to_string(),
+            cluster: topology.cluster,
             topology_epoch: topology.epoch.get(),
             groups,
-            nodes,
-            gateways: processes::gateways(list.as_ref()),
-            format,
-            master_keys,
-            encryption: None,
             blobs_on_unavailable_disks: counts.values().copied().sum(),
             unreadable_blobs: storage.unreadable_blobs(),
-            disks,
-            meta_disks: metadata.disks(),
+            nodes: processes::list::nodes(report, storage.nodes, list),
+            gateways: processes::list::gateways(list),
+            format: active_format.map(|active| processes::format::status(active, list)),
+            master_keys,
+            encryption: None,
+            disks: storage.disks,
+            meta_disks: report.disks(),
             pools: storage.pools,
             problems: Vec::new(),
             findings,
@@ -276,13 +280,42 @@ impl Inspector {
             conversions: Vec::new(),
             hints: Vec::new(),
             feeds: None,
-            backup: backup::Backup::of(&metadata).summary(),
+            backup: Backup::of(report).summary(),
             survives: None,
             server,
         };
-        self.add_settings(&mut status, layout, list.as_ref());
-        self.add_processes(&mut status, &own, list.as_ref());
+        self.add_agreement(&mut status, layout, list);
+        self.add_processes(&mut status, &responses.own, list);
         status
+    }
+
+    /// Returns the state of the master keys, and the findings about them and about Vault's token. `list` is `None`
+    /// if this process runs all roles.
+    async fn check_keys(
+        &self,
+        list: Option<&ProcessList>,
+        report: &MetadataReport,
+    ) -> (Vec<MasterKeyStatus>, Vec<Finding>) {
+        let (mut statuses, mut findings) = self.keys.check_master_keys(list).await;
+        let server = self.server_status();
+        findings.extend(keys::copies::check_backups(
+            &mut statuses,
+            &self.keys.unused_keys,
+            report,
+            server.as_ref(),
+            self.meta.clock().now().as_millis(),
+        ));
+        findings.extend(server.iter().flat_map(keys::copies::check_files));
+        findings.extend(keys::vault::check(&self.keys, server.is_some()));
+        (statuses, findings)
+    }
+
+    fn server_status(&self) -> Option<ServerStatus> {
+        self.server.as_ref().map(|server| server.borrow().clone())
+    }
+
+    fn accepts_shards(&self, layout: &Layout) -> bool {
+        prediction::accepts_shards(layout, &self.shards, &self.writes)
     }
 
     /// Adds the findings about gateways, and those of the processes' own checks.
@@ -297,10 +330,16 @@ impl Inspector {
         let role = if self.keys.serves_s3 {
             Role::Gateway
         } else {
-            findings.extend(list.and_then(|list| processes::check_gateways(list, self.uptime())));
+            findings
+                .extend(list.and_then(|list| processes::list::check_gateways(list, self.uptime())));
             Role::Meta
         };
-        findings.extend(reported::check(own, role, list, self.meta.clock().now()));
+        findings.extend(processes::reported::check(
+            own,
+            role,
+            list,
+            self.meta.clock().now(),
+        ));
         let capacity_bytes = status.disks.iter().map(|disk| disk.capacity_bytes).sum();
         findings.extend(
             self.self_checks
@@ -308,7 +347,11 @@ impl Inspector {
         );
         let abandoned = self.self_checks.abandoned_uploads();
         let meta_nodes = self.reports_of(list, Role::Meta);
-        findings.extend(uploads::check(&abandoned, &meta_nodes, capacity_bytes));
+        findings.extend(buckets::uploads::check(
+            &abandoned,
+            &meta_nodes,
+            capacity_bytes,
+        ));
     }
 
     fn uptime(&self) -> Duration {
@@ -319,19 +362,25 @@ impl Inspector {
     fn check_metadata(
         &self,
         layout: &Layout,
-        metadata: &MetadataReport,
+        report: &MetadataReport,
         chosen: Option<&ChosenVoters>,
     ) -> Vec<Finding> {
-        let mut findings = metadata.problems(&all_groups(layout).collect::<Vec<_>>(), chosen);
-        findings.extend(metadata.disks().iter().filter_map(space::check_meta_disk));
-        findings.extend(meta_scrub::findings(metadata));
-        let mut of_metadata = backup::Backup::of(metadata);
+        let groups: Vec<_> = all_groups(layout).collect();
+        let mut findings = metadata::replicas::check(report, &groups, chosen);
+        findings.extend(
+            report
+                .disks()
+                .iter()
+                .filter_map(disks::space::check_meta_disk),
+        );
+        findings.extend(metadata::scrub::findings(report));
+        let mut of_metadata = Backup::of(report);
         let mut server = self.server.iter();
         if server.any(|server| server.borrow().backup.is_some()) {
             of_metadata.ignore_weak_files();
         }
         findings.extend(of_metadata.into_status_findings());
-        findings.extend(backup::check_exists(metadata).filter(|_| !self.is_in_memory));
+        findings.extend(backup::metadata::check_exists(report).filter(|_| !self.is_in_memory));
         findings
     }
 
@@ -346,16 +395,22 @@ impl Inspector {
         }
     }
 
-    /// Adds the state of encryption, and the findings about settings that processes must have in common.
-    fn add_settings(
+    /// Adds the state of encryption, and the findings about what all processes must have in common: the metadata
+    /// format, the contact to the leader, and some settings.
+    fn add_agreement(
         &self,
         status: &mut ClusterStatus,
         layout: &Layout,
         list: Option<&ProcessList>,
     ) {
+        let of_format = status.format.as_ref().and_then(processes::format::check);
+        status.findings.extend(of_format);
+        status
+            .findings
+            .extend(processes::list::check_contact(&status.nodes, list));
         let gateways = self.reports_of(list, Role::Gateway);
         if let Some(format) = &status.format
-            && let Some((encryption, finding)) = settings::encryption(format.active, &gateways)
+            && let Some((encryption, finding)) = keys::encryption::check(format.active, &gateways)
         {
             status.encryption = Some(encryption);
             status.findings.extend(finding);
@@ -363,7 +418,7 @@ impl Inspector {
         let meta_nodes = self.reports_of(list, Role::Meta);
         status
             .findings
-            .extend(settings::check_tiers(layout, &meta_nodes));
+            .extend(processes::tiers::check(layout, &meta_nodes));
     }
 
     /// Returns whether this process leads the root group according to `status`, or runs all roles.
@@ -399,59 +454,12 @@ impl Inspector {
         Some(self.reports.list().await.unwrap_or_default())
     }
 
-    /// Returns the state and the problems of all Raft groups. `pending` holds each data group's response, or
-    /// `None` for a group that did not respond.
-    fn groups(
-        &self,
-        layout: &Layout,
-        metadata: &MetadataReport,
-        is_root_led: bool,
-        pending: Vec<Option<data::GroupStatus>>,
-    ) -> (Vec<GroupStatus>, Vec<Finding>) {
-        let mut groups = Vec::new();
-        let mut findings = Vec::new();
-        findings.extend(clock::ClockReport::of(pending.iter().flatten()).into_finding());
-        let root = (GroupId::ROOT, is_root_led, None);
-        let data = layout.topology().data_groups.iter().zip(pending);
-        let data = data.map(|(group, pending)| (*group, pending.is_some(), pending));
-        for (group, is_led, pending) in std::iter::once(root).chain(data) {
-            let mut status = metadata.status(group, self.leader(metadata, group, is_led));
-            if !is_led {
-                findings.push(FindingKind::NoLeader.about(group, no_leader(group, layout)));
-            }
-            if let Some(blobs @ 1..) = pending.map(|pending| pending.degraded_blobs) {
-                let message = format!(
-                    "group {group}: {blobs} blobs have missing shards: repair rebuilds them when their disks are back or \
-                     replaced"
-                );
-                findings.push(FindingKind::DegradedBlobs.about(group, message));
-            }
-            status.backlog = pending.as_ref().map(group_backlog);
-            groups.push(status);
-        }
-        (groups, findings)
-    }
-
-    fn check_write_quorum(&self, layout: &Layout) -> Option<Finding> {
-        if self.accepts_shards(layout) {
-            return None;
-        }
-        let message = if layout.pool(layout.topology().write_pool).is_none()
-            && self.server.is_none()
-        {
-            "no pool accepts writes yet: start more storage nodes"
-        } else {
-            "too few disks accept writes, so only inline objects can be stored: bring back what is away, or make room on the disks"
-        };
-        Some(FindingKind::NoWriteQuorum.about("", message))
-    }
-
     /// Checks that every group has a reachable leader, and that metadata and shards can be written. Takes at
     /// most four seconds. Disks that count as unwritable are queried again; the state of the others is usually
     /// at most two seconds old.
     pub(crate) async fn writable(&self) -> Readiness {
         let Ok(Ok(layout)) = timeout(STATUS_TIMEOUT, self.topology.refresh()).await else {
-            return Readiness::NotReady("no-metadata-leader");
+            return Readiness::NotReady(NotReadyReason::NoMetadataLeader);
         };
         let groups = layout.topology().data_groups.iter();
         let statuses = try_join_all(groups.map(|group| self.blobs.status(*group)));
@@ -461,39 +469,17 @@ impl Inspector {
             self.shards.recheck_unwritable(),
         );
         if !matches!(statuses, Ok(Ok(_))) {
-            return Readiness::NotReady("no-metadata-leader");
+            return Readiness::NotReady(NotReadyReason::NoMetadataLeader);
         }
         if metadata.has_full_voter() {
-            Readiness::NotReady("metadata-disk-full")
+            Readiness::NotReady(NotReadyReason::MetadataDiskFull)
         } else if !self.accepts_shards(&layout) {
-            Readiness::NotReady("no-write-quorum")
+            Readiness::NotReady(NotReadyReason::NoWriteQuorum)
         } else if matches!(*self.write_health.borrow(), WriteHealth::Failing(_)) {
-            Readiness::NotReady("writes-refused")
+            Readiness::NotReady(NotReadyReason::WritesRefused)
         } else {
             Readiness::Ready
         }
-    }
-
-    fn accepts_shards(&self, layout: &Layout) -> bool {
-        let disks = layout.topology().disks.iter().map(|disk| disk.id);
-        let unwritable = disks.filter(|disk| !self.shards.is_writable(*disk));
-        let predicted = self.writes.get(layout, unwritable.collect(), |unwritable| {
-            writes::predict(layout, StorageClass::Standard, |disk| {
-                !unwritable.contains(&disk)
-            })
-        });
-        *predicted != Writes::Stopped
-    }
-
-    /// Returns the leader of a group: the node that claims to be the leader, or else the node that last
-    /// answered this process's requests to the group. Returns `None` if the group did not respond (`is_led`
-    /// is false).
-    fn leader(&self, metadata: &MetadataReport, group: GroupId, is_led: bool) -> Option<NodeId> {
-        if !is_led {
-            return None;
-        }
-        let claimed = metadata.group(group).and_then(|view| view.leader);
-        claimed.or_else(|| self.meta.leader(group))
     }
 
     /// Returns the status of a data group; `None` if the group is unreachable.
@@ -502,113 +488,10 @@ impl Inspector {
         status.ok()?.ok()
     }
 
-    async fn describe(&self, node: &StorageNode) -> NodeReport {
+    pub(crate) async fn describe(&self, node: &StorageNode) -> NodeReport {
         match timeout(STATUS_TIMEOUT, self.shards.query_description(node)).await {
             Ok(described) => described.map_err(|error| error.reason),
             Err(_) => Err("no response in time".to_owned()),
         }
-    }
-}
-
-/// Queries all registered metadata nodes for their replicas. If none is registered, queries the nodes in the
-/// client's list.
-pub(crate) async fn query_meta_nodes(meta: &MetaClient, layout: &Layout) -> MetadataReport {
-    let on_record = &layout.topology().meta_nodes;
-    let mut nodes: Vec<_> = on_record
-        .iter()
-        .map(|row| (row.id, Some(row.clone())))
-        .collect();
-    if nodes.is_empty() {
-        let mut known = meta.nodes();
-        known.sort_unstable();
-        nodes.extend(known.into_iter().map(|id| (id, None)));
-    }
-    let reports = nodes.into_iter().map(|(id, row)| async move {
-        let status = meta.node_status(id).await;
-        let reported = status.as_ref().ok();
-        MetaNodeReport {
-            id,
-            row,
-            disk: reported.and_then(|status| status.disk.clone()),
-            backup: reported.and_then(|status| status.backup.clone()),
-            scrub: reported.and_then(|status| status.scrub.clone()),
-            replicas: status.map(|status| status.replicas),
-        }
-    });
-    MetadataReport::new(join_all(reports).await)
-}
-
-/// Returns the operator's choice of voters; `None` if the root group does not respond in time.
-pub(crate) async fn chosen_voters(meta: &MetaClient) -> Option<ChosenVoters> {
-    let reading = async {
-        if !meta.has_maintenance().await? {
-            return Ok(ChosenVoters::default());
-        }
-        WorkRecords::new(meta.clone()).chosen_voters().await
-    };
-    timeout(STATUS_TIMEOUT, reading).await.ok()?.ok()
-}
-
-/// Returns the root group and all data groups.
-pub(crate) fn all_groups(layout: &Layout) -> impl Iterator<Item = GroupId> {
-    let data = layout.topology().data_groups.iter().copied();
-    std::iter::once(GroupId::ROOT).chain(data)
-}
-
-fn no_leader(group: GroupId, layout: &Layout) -> String {
-    if group == GroupId::ROOT {
-        let epoch = layout.topology().epoch;
-        format!(
-            "group 0 has no reachable leader: start the metadata nodes that are down (the nodes, disks and pools shown here \
-             are from epoch {epoch} and may be outdated)"
-        )
-    } else {
-        format!(
-            "group {group} has no reachable leader, so its buckets are unavailable: start the metadata nodes that are down"
-        )
-    }
-}
-
-fn group_backlog(pending: &data::GroupStatus) -> GroupBacklog {
-    GroupBacklog {
-        clock_ms: pending.clock.as_millis(),
-        freed_blobs: pending.freed_blobs,
-        condemned_blobs: pending.condemned_blobs,
-        degraded_blobs: pending.degraded_blobs,
-        state_hash: format!("{:032x}", pending.state_hash),
-    }
-}
-
-/// Returns the metadata nodes and then the storage nodes, with their releases.
-fn all_nodes(
-    metadata: &MetadataReport,
-    storage_nodes: Vec<NodeStatus>,
-    list: Option<&ProcessList>,
-) -> Vec<NodeStatus> {
-    let meta_nodes = metadata.nodes().iter().map(meta_node);
-    let mut nodes: Vec<NodeStatus> = meta_nodes.chain(storage_nodes).collect();
-    processes::add_releases(&mut nodes, list);
-    nodes.sort_by_key(|node| (node.role, name_order(&node.name)));
-    nodes
-}
-
-fn meta_node(report: &MetaNodeReport) -> NodeStatus {
-    let row = report.row.as_ref();
-    let text = |text: Option<&String>| text.cloned().unwrap_or_default();
-    NodeStatus {
-        name: report.name(),
-        role: NodeRole::Meta,
-        id: report.id.get(),
-        address: text(row.map(|row| &row.address)),
-        admin: text(row.map(|row| &row.admin_address)),
-        zone: String::new(),
-        replaced: false,
-        release: None,
-        format: None,
-        state: if report.replicas.is_ok() {
-            NodeState::Up
-        } else {
-            NodeState::Down
-        },
     }
 }

@@ -24,7 +24,7 @@ use hyper::body::Incoming;
 use tokio::sync::Semaphore;
 
 use crate::commands::{Admin, Authenticate, activity};
-use crate::model::status::Readiness;
+use crate::model::status::{NotReadyReason, Readiness};
 use crate::peer::gzip;
 
 use api::Route;
@@ -228,7 +228,7 @@ impl AdminListener {
         }
         match self.admin.get() {
             Some(admin) => admin.monitor.inspector.writable().await,
-            None => Readiness::NotReady("starting"),
+            None => Readiness::NotReady(NotReadyReason::Starting),
         }
     }
 }

@@ -18,8 +18,8 @@ use cairn_types::namespace::{
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use crate::inspect::metadata::GroupView;
-use crate::inspect::{all_groups, query_meta_nodes};
+use crate::inspect::metadata::query::{all_groups, query_meta_nodes};
+use crate::inspect::metadata::report::GroupView;
 use crate::model::error::ChangeError;
 use crate::model::status::ServerStatus;
 

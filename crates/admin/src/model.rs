@@ -1,6 +1,7 @@
-//! Errors, the status of a cluster, units, and printable text. Depends on no other module.
+//! Errors, the status of a cluster, JSON forms, units, and printable text. Depends on no other module.
 
 pub(crate) mod error;
+pub(crate) mod json;
 pub(crate) mod medium;
 pub mod printable;
 mod reported_mode;

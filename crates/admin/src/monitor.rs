@@ -10,14 +10,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_census::reports::Counts;
+use cairn_keys::Keys;
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, Mutex, SharedClock, millis, polling, random};
-use cairn_types::cluster::DiskHealth;
+use cairn_types::cluster::DiskState;
+use cairn_types::word::Extensible;
 use futures::future::BoxFuture;
 use tokio::sync::watch;
 
+use crate::inspect::keys::vault;
 use crate::inspect::{Inspector, SelfChecks};
-use crate::model::status::{ClusterStatus, Finding, FindingKind, NodeStatus, ServerStatus};
+use crate::model::status::{
+    ClusterStatus, Finding, FindingKind, NodeStatus, ServerStatus, Subject,
+};
 
 use traffic::TrafficRecorder;
 
@@ -33,15 +38,17 @@ const HISTORY_INTERVAL: Duration = Duration::from_mins(5);
 /// Findings that are logged when they appear, because they concern the configuration of this process.
 const LOGGED_KINDS: [FindingKind; 2] = [FindingKind::MasterKey, FindingKind::RootKeysDiffer];
 
+/// Identity of a finding across checks, in which its message may change.
+type FindingKey = (Extensible<FindingKind>, Subject);
+
 /// Source of the cluster's status. It records when each finding first appeared; clones share these times.
 #[derive(Clone)]
 pub struct Monitor {
     pub(crate) inspector: Inspector,
     clock: SharedClock,
     metrics: Metrics,
-    /// Time at which each current finding first appeared, in milliseconds since 1970, keyed by kind and
-    /// subject.
-    since: Arc<Mutex<HashMap<(String, String), u64>>>,
+    /// Time at which each current finding first appeared, in milliseconds since 1970.
+    since: Arc<Mutex<HashMap<FindingKey, u64>>>,
     latest: Arc<Mutex<Option<Check>>>,
     pub(crate) traffic: Arc<TrafficRecorder>,
     /// Random id of this process.
@@ -88,6 +95,12 @@ impl Monitor {
         Box::pin(async move {
             futures::join!(self.keep_checking(), self.keep_history());
         })
+    }
+
+    /// Returns a task that renews Vault's token forever, and enters its state in the status; `None` if Vault is not
+    /// configured.
+    pub fn keep_vault_token(&self, keys: &Keys) -> Option<BoxFuture<'static, ()>> {
+        vault::keep_token(&self.inspector.keys, keys)
     }
 
     /// Checks the cluster now.
@@ -172,7 +185,7 @@ impl Monitor {
         for finding in findings {
             let key = (finding.kind.clone(), finding.subject.clone());
             let known = earlier.get(&key).copied();
-            if known.is_none() && LOGGED_KINDS.iter().any(|kind| kind.name() == finding.kind) {
+            if known.is_none() && finding.is_among(&LOGGED_KINDS) {
                 tracing::warn!(
                     reason = finding.message,
                     "a key of this process does not match the cluster"
@@ -190,21 +203,16 @@ impl Monitor {
                 "cairn_cluster_problems"
             };
             let findings = status.findings.iter();
-            let count = findings
-                .filter(|finding| finding.kind == kind.name())
-                .count();
+            let count = findings.filter(|finding| finding.kind == *kind).count();
             self.metrics
                 .gauge(name, &[("kind", kind.name())])
                 .set(gauge_value(count));
         }
-        for state in DiskHealth::ALL
-            .map(DiskHealth::name)
-            .into_iter()
-            .chain(["draining"])
-        {
-            let disks = status.disks.iter().filter(|disk| disk.condition == state);
+        for state in DiskState::ALL {
+            let disks = status.disks.iter();
+            let disks = disks.filter(|disk| disk.known_condition() == Some(*state));
             self.metrics
-                .gauge("cairn_cluster_disks", &[("state", state)])
+                .gauge("cairn_cluster_disks", &[("state", state.name())])
                 .set(gauge_value(disks.count()));
         }
         self.update_counts(status);

@@ -216,6 +216,21 @@ pub fn signed_query(body: &[u8]) -> String {
     format!("sha256={}", hex::encode(Sha256::digest(body)))
 }
 
+/// Resolves the console address of a node. Returns `None` if the console listens on loopback and the node may
+/// be on another machine, because the address would then lead to a port of this machine.
+pub(crate) async fn console_of(console: &str, address: &str) -> Option<SocketAddr> {
+    // A founding member has no console address until it has registered.
+    if console.is_empty() {
+        return None;
+    }
+    let console = tokio::net::lookup_host(console).await.ok()?.next()?;
+    if console.ip().is_loopback() || console.ip().is_unspecified() {
+        let address = tokio::net::lookup_host(address).await.ok()?.next()?;
+        return address.ip().is_loopback().then_some(console);
+    }
+    Some(console)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

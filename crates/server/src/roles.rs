@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use cairn_admin::listener::{AdminListener, Probe};
-use cairn_admin::status::Readiness;
+use cairn_admin::status::{NotReadyReason, Readiness};
 use cairn_admin::{Admin, SelfChecks};
 use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
 use cairn_client::reports::WriteHealth;
@@ -324,7 +324,7 @@ async fn unless_stopped<T>(
 impl SharedProbe {
     fn starting() -> Self {
         Self(Arc::new(Mutex::new(Arc::new(|| {
-            Readiness::NotReady("starting")
+            Readiness::NotReady(NotReadyReason::Starting)
         }))))
     }
 
@@ -338,7 +338,7 @@ impl SharedProbe {
         let shared = self.clone();
         Arc::new(move || {
             if stop.is_stopping() {
-                return Readiness::NotReady("stopping");
+                return Readiness::NotReady(NotReadyReason::Stopping);
             }
             let probe = Arc::clone(&shared.0.lock());
             probe()

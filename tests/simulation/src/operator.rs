@@ -192,7 +192,7 @@ async fn remove_disk(cluster: &Cluster, node: &Node, drive: &Drive) -> Result<()
     .await?;
     let removal = json!({"disks": [disk], "is_dry_run": false, "drains_first": false});
     command_until(cluster, "remove-disk", removal, |status| {
-        status.disks.iter().all(|one| one.disk != disk)
+        status.disks.iter().all(|one| one.disk.to_string() != disk)
     })
     .await?;
     node.drives
@@ -230,7 +230,11 @@ async fn restart_stranded(cluster: &Cluster) -> Result<()> {
         if listed.any(|one| one.name == node.name && one.release.is_some()) {
             continue;
         }
-        if node.role == Role::Gateway || status.findings.iter().any(|one| one.subject == node.name)
+        if node.role == Role::Gateway
+            || status
+                .findings
+                .iter()
+                .any(|one| one.subject.to_string() == node.name)
         {
             let _control = node.control.lock().await;
             node.kill();
@@ -255,5 +259,6 @@ async fn id_of(cluster: &Cluster, drive: &Drive) -> Result<String> {
         .find(|disk| drive.dir == disk.path);
     Ok(disk
         .ok_or_else(|| anyhow::anyhow!("the status lacks {}", drive.dir.display()))?
-        .disk)
+        .disk
+        .to_string())
 }

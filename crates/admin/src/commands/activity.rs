@@ -15,11 +15,11 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use super::Admin;
-use crate::inspect::console_of;
+
 use crate::model::error::ChangeError;
 use crate::model::status::{NodeState, NodeStatus};
 pub use crate::monitor::traffic::{INTERVAL_MS, Traffic, WINDOW_MS};
-use crate::peer::{self, RESPONSE_TIMEOUT};
+use crate::peer::{self, RESPONSE_TIMEOUT, console_of};
 
 /// Path of the endpoint that returns the [`Activity`] of the cluster.
 pub const PATH: &str = "/admin/v1/activity";

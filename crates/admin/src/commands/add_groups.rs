@@ -7,8 +7,8 @@ use cairn_types::namespace::{DATA_GROUPS_VERSION, MAX_DATA_GROUPS, MaintenanceMu
 use serde::{Deserialize, Serialize};
 
 use super::{Admin, backup, clock};
-use crate::inspect::history::NO_BACKUP_WHILE_QUIET;
-use crate::inspect::query_meta_nodes;
+use crate::inspect::backup::history::NO_BACKUP_WHILE_QUIET;
+use crate::inspect::metadata::query::query_meta_nodes;
 use crate::model::error::ChangeError;
 
 /// Path of the endpoint that takes an [`AddGroups`].

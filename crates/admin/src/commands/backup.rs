@@ -6,10 +6,11 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
-use crate::inspect::backup::writer;
-pub use crate::inspect::backup::{Backup, NO_BACKUP};
-use crate::inspect::history::{NO_BACKUP_WHILE_QUIET, follows_from_quiet};
-use crate::inspect::{full_backup, query_meta_nodes};
+use crate::inspect::backup::everything;
+use crate::inspect::backup::history::{NO_BACKUP_WHILE_QUIET, follows_from_quiet};
+use crate::inspect::backup::metadata::writer;
+pub use crate::inspect::backup::metadata::{Backup, NO_BACKUP};
+use crate::inspect::metadata::query::query_meta_nodes;
 use crate::manage::ClusterManager;
 use crate::model::error::ChangeError;
 use crate::model::status::{FindingKind, FullBackup, ServerStatus};
@@ -54,7 +55,7 @@ pub(crate) async fn show(admin: &Admin) -> Result<Backup, ChangeError> {
             .retain(|finding| !follows_from_quiet(finding));
         backup
             .findings
-            .push(FindingKind::Quiet.about("", NO_BACKUP_WHILE_QUIET));
+            .push(FindingKind::Quiet.about_store(NO_BACKUP_WHILE_QUIET));
     }
     Ok(backup)
 }
@@ -128,7 +129,7 @@ fn with_scope(manager: &ClusterManager, mut backup: Backup) -> Backup {
 /// Describes the backup of everything, with the findings of the metadata's backup, on which it builds.
 fn of_everything(full: FullBackup, mut of_metadata: Backup, now_ms: u64) -> Backup {
     let is_requested = full.requested_ms > full.served_ms;
-    let mut findings = full_backup::check_state(&full, now_ms);
+    let mut findings = everything::check_state(&full, now_ms);
     of_metadata.ignore_weak_files();
     findings.append(&mut of_metadata.findings);
     let scope = match (full.restorable_ms, full.lack()) {

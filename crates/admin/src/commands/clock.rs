@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::Admin;
 use crate::model::error::ChangeError;
 
-pub use crate::inspect::clock::ClockReport;
+pub use crate::inspect::metadata::clock::ClockReport;
 
 /// Path of the endpoint that returns the [`ClockReport`].
 pub const PATH: &str = "/admin/v1/clock";

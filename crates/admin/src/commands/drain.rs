@@ -10,7 +10,7 @@ use cairn_types::id::DiskId;
 use serde::{Deserialize, Serialize};
 
 use super::{Admin, backup};
-use crate::inspect::history::NO_BACKUP_WHILE_QUIET;
+use crate::inspect::backup::history::NO_BACKUP_WHILE_QUIET;
 pub use crate::manage::outlook::Move;
 use crate::manage::outlook::{Outlook, groups_on, node_name};
 use crate::model::error::ChangeError;

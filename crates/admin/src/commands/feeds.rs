@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use super::Admin;
 use crate::buckets::bucket_name;
-pub use crate::inspect::feeds::ConsumerStatus;
 use crate::inspect::feeds::all;
 use crate::model::error::ChangeError;
+use crate::model::status::ConsumerStatus;
 
 /// Path of the endpoint that takes a [`Selection`] and returns a list of [`ConsumerStatus`].
 pub const CONSUMERS_PATH: &str = "/admin/v1/consumers";

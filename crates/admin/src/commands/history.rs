@@ -12,8 +12,9 @@ use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 use super::{Admin, backup};
-use crate::inspect::feeds::{self, ConsumerStatus};
+use crate::inspect::feeds;
 use crate::model::error::ChangeError;
+use crate::model::status::ConsumerStatus;
 
 /// Path of the endpoint that takes a [`PromoteRequest`] and returns a [`Promotion`].
 pub const PROMOTE_PATH: &str = "/admin/v1/promote";

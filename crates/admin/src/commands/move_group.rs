@@ -10,8 +10,8 @@ use cairn_types::namespace::{MaintenanceMutation, WorkRecord};
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
-use crate::inspect::metadata::{GroupView, MetadataReport};
-use crate::inspect::query_meta_nodes;
+use crate::inspect::metadata::query::query_meta_nodes;
+use crate::inspect::metadata::report::{GroupView, MetadataReport};
 use crate::manage::find::{find_group, find_meta};
 use crate::manage::timed_out;
 use crate::model::error::ChangeError;

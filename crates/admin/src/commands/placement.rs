@@ -4,11 +4,13 @@ use std::collections::HashMap;
 
 use cairn_client::topology::Layout;
 use cairn_types::cluster::PlacementGroup;
+use cairn_types::id::DiskId;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
 use crate::manage::outlook::node_name;
 use crate::model::error::ChangeError;
+use crate::model::json;
 use crate::model::status::ClusterStatus;
 
 /// Path of the endpoint that returns a [`Placement`] for each placement group, in the order of their ids.
@@ -50,13 +52,15 @@ pub struct Placement {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     /// Id of the disk.
-    pub disk: String,
+    #[serde(with = "json")]
+    pub disk: DiskId,
     /// Name of the disk's node.
     pub node: String,
     /// Whether the disk was in service at the last check of the cluster.
     pub is_in_service: bool,
     /// Ids of the disks from which the member is still being filled.
-    pub sources: Vec<String>,
+    #[serde(with = "json")]
+    pub sources: Vec<DiskId>,
 }
 
 impl Placement {
@@ -116,16 +120,15 @@ fn describe<'a>(
     status: &ClusterStatus,
     groups: impl Iterator<Item = &'a PlacementGroup>,
 ) -> Vec<Placement> {
-    let disks: HashMap<_, _> = status.disks.iter().map(|one| (&one.disk, one)).collect();
+    let disks: HashMap<_, _> = status.disks.iter().map(|one| (one.disk, one)).collect();
     let groups = groups.map(|group| {
         let members = group.members.iter().zip(0..).map(|(id, shard)| {
-            let disk = id.to_string();
             let sources = layout.sources(group.id, shard);
             Member {
                 node: node_name(layout, *id),
-                is_in_service: disks.get(&disk).is_some_and(|disk| disk.is_in_service()),
-                sources: sources.iter().map(ToString::to_string).collect(),
-                disk,
+                is_in_service: disks.get(id).is_some_and(|disk| disk.is_in_service()),
+                sources: sources.to_vec(),
+                disk: *id,
             }
         });
         Placement {

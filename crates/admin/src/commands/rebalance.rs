@@ -5,13 +5,15 @@ use std::sync::Arc;
 use cairn_census::placement::{balance, is_working};
 use cairn_census::reports::Obstacle;
 use cairn_client::topology::Layout;
-use cairn_types::cluster::DiskCondition;
+use cairn_types::cluster::{DiskCondition, DiskState};
 use cairn_types::namespace::{Control, MaintenanceMutation};
+use cairn_types::word::Extensible;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
 use crate::manage::outlook::{Move, Outlook, node_name};
 use crate::model::error::ChangeError;
+use crate::model::json;
 use crate::model::units::{Size, counted};
 
 /// Path of the endpoint that takes a [`RebalanceRequest`] and returns a [`Balance`].
@@ -75,7 +77,8 @@ pub struct DiskShare {
     /// Name of the disk's node.
     pub node: String,
     /// State such as `in` or `draining`.
-    pub state: String,
+    #[serde(with = "json")]
+    pub state: Extensible<DiskState>,
     /// Share of the capacity that placement assumes.
     pub weight_percent: u16,
     /// Size of the file system.
@@ -174,7 +177,7 @@ fn forecast(outlook: &Outlook) -> Balance {
             DiskShare {
                 disk: disk.id.to_string(),
                 node: node_name(layout, disk.id),
-                state: condition.state().name().to_owned(),
+                state: condition.state().into(),
                 weight_percent: condition.weight_percent,
                 capacity_bytes: disk.capacity_bytes,
                 live_bytes: usage.disks.get(&disk.id).map(|usage| usage.live_bytes),

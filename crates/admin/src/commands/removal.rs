@@ -7,7 +7,7 @@ use cairn_types::namespace::MaintenanceMutation;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
-use crate::inspect::query_meta_nodes;
+use crate::inspect::metadata::query::query_meta_nodes;
 use crate::manage::find::disks_of;
 use crate::manage::nodes::check_majority_without;
 pub use crate::manage::removal::Removal;

@@ -9,9 +9,11 @@ use futures::future::{join, join_all};
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
-pub use crate::inspect::meta_scrub::MetaScrub;
-use crate::inspect::{meta_scrub, query_meta_nodes};
+use crate::inspect::metadata::query::query_meta_nodes;
+use crate::inspect::metadata::scrub;
+pub use crate::inspect::metadata::scrub::MetaScrub;
 use crate::model::error::ChangeError;
+use crate::model::json;
 
 /// Path of the endpoint that returns the [`ScrubStatus`].
 pub const STATUS_PATH: &str = "/admin/v1/scrub";
@@ -66,7 +68,8 @@ pub enum ScrubActivity {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct DiskScrub {
     /// Id of the disk.
-    pub disk: String,
+    #[serde(with = "json")]
+    pub disk: DiskId,
     /// Name of its node.
     pub node: String,
     /// Directory of the disk; empty if it is unknown.
@@ -159,7 +162,7 @@ pub(crate) async fn show(admin: &Admin) -> Result<ScrubStatus, ChangeError> {
         period_ms: controls.scrub_period_ms,
         requested_ms: controls.scrub_requested.map(Timestamp::as_millis),
         disks,
-        metadata: meta_scrub::all(&metadata),
+        metadata: scrub::all(&metadata),
     })
 }
 
@@ -187,7 +190,7 @@ fn disk_scrub(node: &StorageNode, disk: DiskId, summary: Option<&DiskSummary>) -
         Some(_) => ScrubActivity::Idle,
     };
     DiskScrub {
-        disk: disk.to_string(),
+        disk,
         node: node.name.clone(),
         path: summary.map_or_else(String::new, |summary| summary.path.clone()),
         state,

@@ -10,7 +10,7 @@ use cairn_types::storage_class::{StorageClass, disk_class_name, parse_disk_class
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
-use crate::inspect::settings::missing_tier;
+use crate::inspect::processes::tiers::missing_tier;
 use crate::manage::ClusterManager;
 use crate::model::error::ChangeError;
 

@@ -13,10 +13,9 @@ use cairn_types::namespace::FEED_VERSION;
 use cairn_types::namespace::feed::{Consumer, ConsumerKind, ConsumerPage};
 use cairn_types::time::Timestamp;
 use futures::future::try_join_all;
-use serde::{Deserialize, Serialize};
 
 use crate::model::printable;
-use crate::model::status::{FeedsSummary, Finding, FindingKind};
+use crate::model::status::{ConsumerStatus, FeedsSummary, Finding, FindingKind, Subject};
 use crate::model::units::{Seconds, counted};
 
 /// Lag from which a consumer without an error is reported. AWS promises this time for replication.
@@ -84,14 +83,13 @@ pub(crate) fn check<'a>(
             .into_iter()
             .flatten()
         {
-            if findings
-                .iter()
-                .filter(|one| one.kind == kind.name())
-                .count()
-                < FINDINGS_MAX
-            {
-                let subject = status.subject();
-                findings.push(kind.about(&subject, format!("{subject} {text}")));
+            if findings.iter().filter(|one| one.kind == kind).count() < FINDINGS_MAX {
+                let subject = Subject::Consumer {
+                    kind: consumer.id.kind,
+                    description: status.subject(),
+                };
+                let message = format!("{subject} {text}");
+                findings.push(kind.about(subject, message));
             }
         }
     }
@@ -143,86 +141,6 @@ fn loss(consumer: &Consumer, status: &ConsumerStatus) -> Option<(FindingKind, St
         counted(status.missed, "change")
     );
     (status.missed > 0).then_some((FindingKind::ConsumerMissed, text))
-}
-
-/// Consumer, in the format of `cairn admin events status --json`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ConsumerStatus {
-    /// Name that the bucket has or had.
-    pub bucket: String,
-    /// `notification`, `replication`, `journal`, `access-log` or `import`.
-    pub kind: String,
-    /// Target, topic or destination.
-    pub name: String,
-    /// Sequence number up to which all entries are handled.
-    pub cursor: u64,
-    /// Sequence number of the oldest entry that the feed has; above `newest` if it has none.
-    pub oldest: u64,
-    /// Sequence number of the newest entry.
-    pub newest: u64,
-    /// Number of stored entries after the cursor, including those that no rule selects.
-    pub pending_changes: u64,
-    /// Size of the objects that these entries have created, or of their log lines.
-    pub pending_bytes: u64,
-    /// Age of the oldest of these entries.
-    pub seconds_behind: u64,
-    /// Number of entries that the feed has removed before they were handled.
-    pub missed: u64,
-    /// Current obstacle.
-    pub error: Option<String>,
-    /// Time of the first of the consecutive failures, in milliseconds since 1970.
-    pub failing_since_ms: Option<u64>,
-    /// Whether there is work besides the entries, such as a resync.
-    pub is_busy: bool,
-    /// Whether the configuration or the bucket is gone, so that the consumer ends after its pending entries.
-    pub is_draining: bool,
-}
-
-impl ConsumerStatus {
-    pub(crate) fn new(consumer: &Consumer, now: Timestamp) -> Self {
-        let progress = &consumer.progress;
-        let head = consumer.head;
-        let start = consumer.tail.min(head).max(progress.cursor);
-        let age_ms = |time: Timestamp| now.as_millis().saturating_sub(time.as_millis());
-        let failure = progress.failure.as_ref();
-        let kind = match consumer.id.kind {
-            ConsumerKind::Notification => "notification",
-            ConsumerKind::Import => "import",
-            ConsumerKind::Replication => "replication",
-            ConsumerKind::Journal => "journal",
-            ConsumerKind::AccessLog => "access-log",
-        };
-        Self {
-            bucket: consumer.bucket_name.to_string(),
-            kind: kind.to_owned(),
-            name: consumer.id.name.clone(),
-            cursor: progress.cursor.sequence,
-            oldest: consumer.tail.sequence + 1,
-            newest: head.sequence,
-            pending_changes: head.sequence.saturating_sub(start.sequence),
-            pending_bytes: head.bytes.wrapping_sub(start.bytes),
-            seconds_behind: consumer.oldest_pending.map_or(0, age_ms) / 1000,
-            // The saved count lacks the entries that were removed since the consumer last ran.
-            missed: progress.missed + (start.sequence - progress.cursor.sequence),
-            error: failure.map(|failure| failure.message.clone()),
-            failing_since_ms: failure.map(|failure| failure.since.as_millis()),
-            is_busy: progress.is_busy,
-            is_draining: consumer.is_draining,
-        }
-    }
-
-    /// Returns a description for the start of a message.
-    pub fn subject(&self) -> String {
-        if self.kind == "import" {
-            return format!("import of bucket {}", self.bucket);
-        }
-        format!(
-            "{} of bucket {} to {}",
-            self.kind,
-            self.bucket,
-            printable::line(&self.name)
-        )
-    }
 }
 
 /// Returns all consumers with their groups, by bucket name. There are none before their format is active.
@@ -294,7 +212,10 @@ mod tests {
             assert_eq!((status.missed, status.pending_changes), (3, 7));
             let (_, findings) = check(std::iter::once(&consumer), now);
             assert!(
-                findings.iter().map(|one| &one.kind).eq(expected),
+                findings
+                    .iter()
+                    .map(|one| one.kind.to_string())
+                    .eq(expected.iter().copied()),
                 "{findings:?}"
             );
             assert!(

@@ -7,7 +7,7 @@ use cairn_runtime::Mutex;
 use cairn_types::id::Epoch;
 
 /// Last result of a function of the topology and of the inputs `K`.
-pub(super) struct Memo<K, V>(Mutex<Option<(Epoch, K, Arc<V>)>>);
+pub(crate) struct Memo<K, V>(Mutex<Option<(Epoch, K, Arc<V>)>>);
 
 impl<K: PartialEq, V> Memo<K, V> {
     /// Returns the last result if the epoch and `inputs` are unchanged, and otherwise that of `compute`, which

@@ -9,7 +9,7 @@ pub(super) fn check_list(list: Option<&ProcessList>, known: &[Finding]) -> Optio
     let is_missing = list.is_some_and(|list| list.processes.is_empty());
     let message = "gateways, certificates and the ability to restart were not checked, because no metadata node listed the \
                    processes in time: repeat the command, and check the load of the metadata nodes";
-    (is_missing && !has_problem(known)).then(|| FindingKind::NotChecked.about("", message))
+    (is_missing && !has_problem(known)).then(|| FindingKind::NotChecked.about_store(message))
 }
 
 /// Reports that the feeds were not read. This is only a warning, like all findings about feeds.
@@ -29,7 +29,7 @@ pub(super) fn master_keys() -> Finding {
 /// Removes the findings about pending checks if a problem explains them.
 pub(super) fn remove_explained(findings: &mut Vec<Finding>) {
     if has_problem(findings) {
-        findings.retain(|finding| FindingKind::of(finding) != Some(FindingKind::CheckPending));
+        findings.retain(|finding| finding.kind != FindingKind::CheckPending);
     }
 }
 
@@ -46,7 +46,7 @@ mod tests {
     fn missing_list_is_a_problem_unless_another_one_explains_it() {
         let missing = ProcessList::default();
         assert!(check_list(Some(&missing), &[]).is_some_and(|finding| !finding.warning));
-        let outage = [FindingKind::NoLeader.about(0, "")];
+        let outage = [FindingKind::NoLeader.about("0", "")];
         assert_eq!(check_list(Some(&missing), &outage), None);
         assert_eq!(check_list(None, &[]), None);
     }

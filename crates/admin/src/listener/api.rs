@@ -19,7 +19,7 @@ use crate::commands::provision::{self, ProvisionCall};
 use crate::commands::{
     Admin, access, accounts, activity, add_groups, backup, clock, convert, disks, drain, events,
     explain, history, iam, import, move_group, orphan_collector, placement, quotas, rebalance,
-    removal, repair, replication, rewind, scrub, storage_classes, usage,
+    removal, repair, replication, rewind, scrub, storage_classes, upgrade_without, usage,
 };
 use crate::model::ChangeResult;
 use crate::model::error::ChangeError;
@@ -194,7 +194,7 @@ endpoints! {
     POST, BODY_LIMIT {
         AddNode = ADD_NODE => change_cluster(admin.manager.add_node(&node(body)?)),
         RemoveNode = REMOVE_NODE => change_cluster(admin.manager.remove_node(&node(body)?)),
-        UpgradeWithout = UPGRADE_WITHOUT => change_cluster(admin.monitor.inspector.upgrade_without(&node(body)?)),
+        UpgradeWithout = UPGRADE_WITHOUT => change_cluster(upgrade_without::run(admin, &node(body)?)),
         TransferLeader = TRANSFER_LEADER => change_cluster(transfer_leader(admin, read(body)?)),
         EditQuota = EDIT_QUOTA => admin.buckets.edit_quota(&read(body)?),
         PlacementPage = placement::PAGE_PATH => placement::page(admin, read(body)?),

@@ -166,6 +166,7 @@ impl From<ChangeError> for ErrorResponse {
 
 #[cfg(test)]
 mod tests {
+    use cairn_types::id::DiskId;
     use hyper::server::conn::http1;
     use hyper::service::service_fn;
     use hyper_util::rt::TokioIo;
@@ -208,7 +209,7 @@ mod tests {
             let hash = Sha256::digest(number.to_le_bytes());
             let bytes = |at: usize| u64::from_le_bytes(hash[at..at + 8].try_into().unwrap()) >> 20;
             let disk = DiskStatus {
-                disk: hex::encode(&hash[..16]),
+                disk: DiskId::new(u128::from_be_bytes(hash[..16].try_into().unwrap())),
                 node: format!("storage-{}", number / 24),
                 path: format!("/var/lib/cairn/disk-{}", number % 24),
                 available_bytes: bytes(16),
@@ -223,7 +224,7 @@ mod tests {
             status.problems.push(message.clone());
             status
                 .findings
-                .push(FindingKind::DiskFull.about(&disk.disk, message));
+                .push(FindingKind::DiskFull.about(disk.disk, message));
             status.disks.push(disk);
         }
         let json = json_of(&status);

@@ -8,10 +8,9 @@ use cairn_types::id::{DiskId, GroupId, NodeId};
 use tokio::time::timeout;
 
 use super::{ClusterManager, NODE_TIMEOUT};
-use crate::inspect::all_groups;
-use crate::inspect::metadata::{MetaNodeReport, MetadataReport};
+use crate::inspect::metadata::query::all_groups;
+use crate::inspect::metadata::report::{MetaNodeReport, MetadataReport};
 use crate::model::error::ChangeError;
-use crate::model::status::DirectoryStatus;
 
 /// Fewest digits that stand for the id of a disk.
 const PREFIX_LEN_MIN: usize = 4;
@@ -153,7 +152,7 @@ impl ClusterManager {
         text: &str,
     ) -> Result<DiskId, ChangeError> {
         if let Some(server) = self.server() {
-            if let Some(disk) = server.find(text).and_then(DirectoryStatus::disk_id) {
+            if let Some(disk) = server.find(text).and_then(|directory| directory.disk) {
                 return Ok(disk);
             }
             if text.contains('/') && !text.starts_with("dev:") {
@@ -243,7 +242,7 @@ mod tests {
     use cairn_types::id::{ClusterId, Epoch, PoolId};
 
     use super::*;
-    use crate::inspect::metadata::tests::report;
+    use crate::inspect::metadata::report::tests::report;
 
     fn topology() -> Topology {
         let meta = |id, name: &str| MetaNode {

@@ -17,8 +17,8 @@ use tokio::time::sleep;
 use super::find::{NodeRecord, find, find_group, find_meta};
 use super::removal::NodesToRemove;
 use super::{ClusterManager, POLL_INTERVAL, timed_out};
-use crate::inspect::metadata::{GroupView, MetadataReport};
-use crate::inspect::{all_groups, chosen_voters, query_meta_nodes};
+use crate::inspect::metadata::query::{all_groups, chosen_voters, query_meta_nodes};
+use crate::inspect::metadata::report::{GroupView, MetadataReport};
 use crate::model::ChangeResult;
 use crate::model::error::ChangeError;
 
@@ -258,7 +258,7 @@ fn check_successor(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::inspect::metadata::tests::{GROUP, replica, report};
+    use crate::inspect::metadata::report::tests::{GROUP, replica, report};
 
     fn three(states: [Option<&str>; 3]) -> MetadataReport {
         let nodes = (1..).zip(states).map(|(id, state)| {

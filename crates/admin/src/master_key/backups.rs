@@ -11,7 +11,7 @@ use crate::model::status::{Finding, FindingKind, FullBackup, MasterKeyState, Mas
 
 /// Times since which keys have sealed no secret, as far as this process has seen. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct UnusedKeys(Arc<Mutex<BTreeMap<String, u64>>>);
+pub struct UnusedKeys(Arc<Mutex<BTreeMap<KeyId, u64>>>);
 
 /// State of the backups of a store.
 #[derive(Debug, Clone, Copy, Default)]
@@ -33,12 +33,12 @@ impl Backups<'_> {
             let since_ms = earlier
                 .get(&key.id)
                 .map_or(now_ms, |time| now_ms.min(*time));
-            since.insert(key.id.clone(), since_ms);
-            if let Some(reason) = self.need_for(&key.id, since_ms) {
+            since.insert(key.id, since_ms);
+            if let Some(reason) = self.need_for(key.id, since_ms) {
                 key.state = MasterKeyState::Needed;
                 key.note = format!("keep it: {reason}");
             } else if let Some(full) = self.full
-                && full.older_master_keys.contains(&key.id)
+                && full.older_master_keys.contains(&key.id.to_string())
             {
                 key.note = format!(
                     "move it to your safe place: older backups at {} still need it",
@@ -54,7 +54,7 @@ impl Backups<'_> {
         let Some(full) = self.full else {
             return Vec::new();
         };
-        let is_lacking = |id: &&String| keys.iter().all(|key| key.id != **id);
+        let is_lacking = |id: &&String| keys.iter().all(|key| key.id.to_string() != **id);
         let findings = full.master_keys.iter().filter(is_lacking).map(|id| {
             let message = format!(
                 "the newest backup at {} needs master key {id}, which the key file lacks: add that key as the last line, \
@@ -67,9 +67,9 @@ impl Backups<'_> {
     }
 
     /// Returns the reason why a backup needs a key that has sealed no secret since `since_ms`.
-    fn need_for(&self, id: &str, since_ms: u64) -> Option<String> {
+    fn need_for(&self, id: KeyId, since_ms: u64) -> Option<String> {
         if let Some(full) = self.full
-            && (full.master_keys.is_empty() || full.master_keys.iter().any(|needed| needed == id))
+            && (full.master_keys.is_empty() || full.master_keys.contains(&id.to_string()))
         {
             return Some(format!(
                 "no backup at {} works without it yet",
@@ -79,8 +79,8 @@ impl Backups<'_> {
         let metadata = self.metadata?;
         let mut of_files = metadata.master_keys.iter().copied().map(KeyId::from_u64);
         // The keys of the files are unknown until the writer has measured them.
-        let encrypts_files = metadata.is_on_disks
-            && (metadata.stored_bytes == 0 || of_files.any(|key| key.to_string() == id));
+        let encrypts_files =
+            metadata.is_on_disks && (metadata.stored_bytes == 0 || of_files.any(|key| key == id));
         // Until then, a restore would bring back secrets that the key seals.
         let is_behind = metadata.restorable_ms < since_ms;
         (encrypts_files || is_behind)
@@ -98,7 +98,7 @@ mod tests {
 
     fn status(id: KeyId, state: MasterKeyState) -> MasterKeyStatus {
         MasterKeyStatus {
-            id: id.to_string(),
+            id,
             secrets: 0,
             state,
             note: String::new(),

@@ -124,7 +124,7 @@ impl KeyHolders {
             let secrets = counts.get(&id).copied().unwrap_or(0);
             let (state, note) = self.state(id, secrets, is_current);
             MasterKeyStatus {
-                id: id.to_string(),
+                id,
                 secrets,
                 state,
                 note,

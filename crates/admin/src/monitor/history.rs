@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_client::{Buckets, MetaClient, QueryError, WorkRecords};
+use cairn_types::cluster::DiskState;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
@@ -148,7 +149,15 @@ pub(crate) fn classes_of(disks: &[DiskStatus]) -> Vec<Capacity> {
         let sum = classes.entry(&disk.class).or_default();
         sum.class.clone_from(&disk.class);
         sum.used_bytes = sum.used_bytes.saturating_add(disk.live_bytes);
-        if matches!(disk.condition.as_str(), "in" | "slow" | "full") {
+        let stays_in_use = disk
+            .known_condition()
+            .is_some_and(|condition| match condition {
+                DiskState::In | DiskState::Slow | DiskState::Full => true,
+                DiskState::ReadOnly | DiskState::Failed | DiskState::Gone | DiskState::Draining => {
+                    false
+                }
+            });
+        if stays_in_use {
             sum.available_bytes = sum.available_bytes.saturating_add(disk.available_bytes);
         }
         sum.is_incomplete |= disk.affected_blobs != Some(0);

@@ -152,12 +152,8 @@ fn remainder(status: ClusterStatus) -> Option<String> {
     status
         .server
         .filter(|server| server.mode.awaits_findings_after_repair())?;
-    let passing = status.findings.into_iter().find(|finding| {
-        matches!(
-            FindingKind::of(finding),
-            Some(DegradedBlobs | DiskReplaced | NotVoter | UnderReplicated)
-        )
-    });
+    let kinds = [DegradedBlobs, DiskReplaced, NotVoter, UnderReplicated];
+    let passing = status.findings.into_iter().find(|one| one.is_among(&kinds));
     Some(passing?.message)
 }
 

@@ -77,7 +77,7 @@ pub(crate) fn describe_bytes(trend: Option<&Trend>) -> String {
 
 /// Returns a table with a header line and one line per placement group.
 pub(crate) fn placement_table(groups: &[Placement]) -> String {
-    let member = |one: &Member| format!("{}:{:.8}", one.node, one.disk);
+    let member = |one: &Member| format!("{}:{:.8}", one.node, one.disk.to_string());
     Table::of(groups)
         .column("GROUP", |group| group.group)
         .column("POOL", |group| &group.pool)

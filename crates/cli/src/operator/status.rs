@@ -8,11 +8,13 @@ use std::fmt;
 
 use cairn_admin::status::{
     ClusterStatus, DiskStatus, FeedsSummary, Finding, GroupStatus, MasterKeyState, NodeRole,
-    NodeState, NodeStatus, PoolStatus, RepairStatus,
+    NodeState, NodeStatus, PoolStatus, RepairStatus, ServiceState,
 };
 use cairn_admin::units::{Seconds, Size, Time, counted};
 use cairn_census::conversion::ConversionState;
+use cairn_types::cluster::DiskState;
 use cairn_types::storage_class::disk_class_name;
+use cairn_types::word::Extensible;
 
 use super::census::text::summary;
 use crate::text::Text;
@@ -73,10 +75,10 @@ fn write_some<T: Clone>(
 
 /// Returns the first `limit` findings of each kind, and a line for the rest of each kind.
 fn lines_of(findings: &[&Finding], limit: usize) -> Vec<String> {
-    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
     let mut lines = Vec::new();
     for finding in findings {
-        let count = counts.entry(&finding.kind).or_default();
+        let count = counts.entry(finding.kind.to_string()).or_default();
         *count += 1;
         if *count <= limit {
             lines.push(match finding.since_ms {
@@ -131,11 +133,16 @@ impl Text for ClusterStatus {
 impl Text for PoolStatus {
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "pool {}", self.name)?;
-        if !self.name.contains(&self.profile) {
+        if !self.name.contains(&self.profile.to_string()) {
             write!(f, " {}", self.profile)?;
         }
         if !self.storage_classes.is_empty() {
-            write!(f, " ({})", self.storage_classes.join(", "))?;
+            let classes: Vec<_> = self
+                .storage_classes
+                .iter()
+                .map(ToString::to_string)
+                .collect();
+            write!(f, " ({})", classes.join(", "))?;
         }
         write!(
             f,
@@ -194,7 +201,7 @@ fn write_summary(status: &ClusterStatus, f: &mut fmt::Formatter<'_>) -> fmt::Res
     if let Some(format) = &status.format {
         writeln!(f, "metadata format {}", format.active)?;
     }
-    writeln!(f, "{}", nodes_line(status,))?;
+    writeln!(f, "{}", nodes_line(status))?;
     write_space(status, f)?;
     for pool in status.pools.iter().filter(|pool| pool.placement_groups > 0) {
         writeln!(f, "{}", pool.text())?;
@@ -219,6 +226,11 @@ fn write_summary(status: &ClusterStatus, f: &mut fmt::Formatter<'_>) -> fmt::Res
         let age = age.as_deref().unwrap_or("not restorable yet");
         writeln!(f, "backup of the metadata: on {}, {age}", backup.location)?;
     }
+    write_background_work(status, f)
+}
+
+/// Writes the state of the census, repair, conversions and feeds, and the hints.
+fn write_background_work(status: &ClusterStatus, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     match &status.census {
         Some(census) => {
             let counts = summary(&census.counts);
@@ -350,15 +362,19 @@ fn nodes_line(status: &ClusterStatus) -> String {
 }
 
 fn disks_line(status: &ClusterStatus) -> String {
-    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
     for disk in &status.disks {
-        // Servers of earlier releases send no condition.
-        let state = match (disk.condition.as_str(), &status.server) {
-            ("", _) => disk.state.as_str(),
+        let state = match (&disk.condition, &status.server) {
+            // Servers of earlier releases send no condition.
+            (None, _) => disk.state.to_string(),
             // These are the words in the table of directories, and in the problems.
-            ("gone", Some(_)) => "missing",
-            ("failed", Some(_)) => "out of service",
-            (condition, _) => condition,
+            (Some(Extensible::Known(DiskState::Gone)), Some(_)) => {
+                ServiceState::Missing.to_string()
+            }
+            (Some(Extensible::Known(DiskState::Failed)), Some(_)) => {
+                ServiceState::OutOfService.to_string()
+            }
+            (Some(condition), _) => condition.to_string(),
         };
         *counts.entry(state).or_default() += 1;
     }
@@ -437,7 +453,7 @@ mod tests {
             (FindingKind::CheckPending, false),
             (FindingKind::CensusMissing, false),
         ] {
-            status.findings = vec![kind.about("", "")];
+            status.findings = vec![kind.about_store("")];
             assert_eq!(status.text().contains("healthy"), is_healthy, "{kind:?}");
             let (_, verdict) = headlines(&status).pop().unwrap();
             assert_eq!(verdict == "healthy", is_healthy, "{kind:?}");
@@ -448,7 +464,7 @@ mod tests {
     fn status_of_a_large_broken_cluster_is_short_and_the_full_one_is_complete() {
         let mut status = example();
         status.disks = vec![status.disks[0].clone(); 500];
-        status.findings = vec![FindingKind::DiskOutOfService.about("", "broken"); 500];
+        status.findings = vec![FindingKind::DiskOutOfService.about_store("broken"); 500];
         let text = status.text();
         assert!(text.lines().count() < 30, "{text}");
         assert!(text.ends_with("496 more of the kind disk-out-of-service (see --all)"));

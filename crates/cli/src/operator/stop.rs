@@ -9,6 +9,7 @@ use cairn_admin::listener::stop::{
     CANCEL_STOP, PREPARE_STOP, PrepareStop, STOP, StopState, StopStatus,
 };
 use cairn_admin::peer::CommandError;
+use cairn_admin::status::NotReadyReason;
 use cairn_config::values;
 use cairn_runtime::text;
 use clap::Args;
@@ -92,7 +93,7 @@ async fn send(request: impl AsyncFn() -> Result<StopStatus, CommandError>) -> Re
             Err(CommandError::Refused {
                 status: StatusCode::SERVICE_UNAVAILABLE,
                 text,
-            }) if text == "starting" => {
+            }) if text == NotReadyReason::Starting.name() => {
                 return Ok(StopStatus {
                     state: StopState::Prepared,
                     message: "the server is still starting, and has no work to finish".to_owned(),

@@ -4,7 +4,9 @@
 use std::time::Duration;
 
 use cairn_rpc::proto::meta::{self, StatusRequest, TransferLeaderRequest};
+use cairn_types::cluster::ReplicaState;
 use cairn_types::id::{GroupId, NodeId};
+use cairn_types::word::Extensible;
 use futures::future::BoxFuture;
 use tonic::{Request, Response, Status};
 
@@ -43,8 +45,8 @@ pub type MetaDisk = meta::DiskStatus;
 pub struct ReplicaStatus {
     /// Group of the replica.
     pub group: GroupId,
-    /// `leader`, `follower`, `candidate`, `learner` or `stopped`, in the node's own view.
-    pub state: String,
+    /// Role in the node's own view.
+    pub state: Extensible<ReplicaState>,
     /// Leader of the group, if one is known to the node.
     pub leader: Option<NodeId>,
     /// Raft term.
@@ -189,7 +191,7 @@ fn replica_status(status: meta::GroupStatus) -> Result<ReplicaStatus, NodeError>
     let ids = |ids: Vec<u64>| ids.into_iter().map(NodeId::new).collect();
     Ok(ReplicaStatus {
         group: GroupId::new(group),
-        state: status.state,
+        state: Extensible::from_word(&status.state),
         leader: (status.leader != 0).then(|| NodeId::new(status.leader)),
         term: status.term,
         last_log_index: status.last_log_index,

@@ -65,8 +65,7 @@ impl HealthPage<'_> {
     /// Returns the state of reads or of writes, which these kinds of findings obstruct.
     fn service(&self, obstacles: [FindingKind; 2], is_known: bool) -> &'static str {
         let obstacles = [obstacles, [FindingKind::NoLeader, FindingKind::MasterKey]].concat();
-        let mut kinds = self.status.findings.iter().filter_map(FindingKind::of);
-        if kinds.any(|kind| obstacles.contains(&kind)) {
+        if self.status.has_finding(&obstacles) {
             text::health::failing()
         } else if is_known {
             text::health::working()
@@ -102,7 +101,7 @@ impl HealthPage<'_> {
             .pools
             .iter()
             .filter(|pool| pool.placement_groups > 0);
-        let profiles: BTreeSet<_> = used.map(|pool| pool.profile.as_str()).collect();
+        let profiles: BTreeSet<_> = used.map(|pool| pool.profile.to_string()).collect();
         Vec::from_iter(profiles).join(", ")
     }
 

@@ -1,9 +1,12 @@
 //! Names, links and colors of nodes and disks.
 
 use std::borrow::Borrow;
+use std::fmt::Display;
 
 use cairn_admin::ClusterStatus;
 use cairn_admin::status::{DiskStatus, NodeRole, NodeState, NodeStatus};
+use cairn_types::cluster::DiskState;
+use cairn_types::id::DiskId;
 use cairn_types::time::Timestamp;
 
 use crate::{Link, text};
@@ -13,7 +16,8 @@ pub(crate) fn time(millis: impl Borrow<u64>) -> Timestamp {
 }
 
 /// Returns the beginning of a disk's id, which `cairn admin` accepts too.
-pub(super) fn short_id(disk: &str) -> String {
+pub(super) fn short_id(disk: impl Display) -> String {
+    let disk = disk.to_string();
     format!("{disk:.8}")
 }
 
@@ -21,24 +25,24 @@ pub(super) fn disk_name(disk: &DiskStatus) -> String {
     if !disk.directory.is_empty() {
         return disk.directory.clone();
     }
-    text::nodes::disk_name(short_id(&disk.disk), &disk.node)
+    text::nodes::disk_name(short_id(disk.disk), &disk.node)
 }
 
-pub(super) fn disk_link(disk: &str) -> Link {
-    Link::to("disk").with("id", disk)
+pub(super) fn disk_link(disk: impl Borrow<DiskId>) -> Link {
+    Link::to("disk").with("id", disk.borrow())
 }
 
 /// Returns the state of a disk and its color.
 pub(super) fn disk_state(disk: &DiskStatus) -> (&'static str, &'static str) {
-    match disk.condition.as_str() {
-        "in" if disk.damaged_cells > 0 => (text::nodes::damaged(), "warn"),
-        "in" => (text::nodes::in_service(), "ok"),
-        "draining" => (text::nodes::draining(), "info"),
-        "slow" => (text::nodes::slow(), "warn"),
-        "full" => (text::nodes::full(), "warn"),
-        "readonly" => (text::nodes::read_only(), "warn"),
-        "failed" => (text::nodes::failed(), "bad"),
-        _ => (text::nodes::gone(), "bad"),
+    match disk.known_condition() {
+        Some(DiskState::In) if disk.damaged_cells > 0 => (text::nodes::damaged(), "warn"),
+        Some(DiskState::In) => (text::nodes::in_service(), "ok"),
+        Some(DiskState::Draining) => (text::nodes::draining(), "info"),
+        Some(DiskState::Slow) => (text::nodes::slow(), "warn"),
+        Some(DiskState::Full) => (text::nodes::full(), "warn"),
+        Some(DiskState::ReadOnly) => (text::nodes::read_only(), "warn"),
+        Some(DiskState::Failed) => (text::nodes::failed(), "bad"),
+        Some(DiskState::Gone) | None => (text::nodes::gone(), "bad"),
     }
 }
 

@@ -5,10 +5,12 @@ use cairn_admin::ClusterStatus;
 use cairn_admin::scrub::{self, DiskScrub, ScrubActivity, ScrubStatus};
 use cairn_admin::status::{DiskStatus, MetaDiskStatus, NodeRole, NodeState, NodeStatus};
 use cairn_admin::usage::{CAPACITY_PATH, Capacity};
+use cairn_types::cluster::DiskState;
+use cairn_types::id::DiskId;
 
 use super::action::Action;
 use super::labels;
-use super::problems::{self, Problem, Subject};
+use super::problems::{self, Part, Problem};
 use crate::chart::{Growth, Unit};
 use crate::layout::{Layout, Place};
 use crate::{Command, Context, Link, PageError, Response, format, text};
@@ -112,7 +114,7 @@ pub(super) async fn node(context: &Context) -> Result<Response, PageError> {
     let mut meta_disks = status.meta_disks.iter();
     let page = NodePage {
         node,
-        problems: problems::list(status, Some(Subject::Node(node))),
+        problems: problems::list(status, Some(Part::Node(node))),
         meta_disk: meta_disks.find(|disk| node.role == NodeRole::Meta && disk.node == node.name),
         actions: node_actions(context, status, node, &disks),
         target: labels::node_target(status, node),
@@ -127,8 +129,8 @@ pub(super) async fn disk(context: &Context) -> Result<Response, PageError> {
     let scrubs = context.admin_get::<ScrubStatus>(scrub::STATUS_PATH);
     let (status, scrubs) = futures::join!(super::status(context), scrubs);
     let status = &status?;
-    let id = context.query("id");
-    let disk = status.disks.iter().find(|disk| disk.disk == id);
+    let id = DiskId::parse(context.query("id")).ok();
+    let disk = id.and_then(|id| status.disk(id));
     let disk = disk.ok_or_else(|| PageError::not_found(text::nodes::no_such_disk()))?;
     // The state of the scrub needs a leader of the root group. The rest of the page does not.
     let scrubs = scrubs.map(|scrubs| scrubs.disks).unwrap_or_default();
@@ -137,12 +139,12 @@ pub(super) async fn disk(context: &Context) -> Result<Response, PageError> {
     let mut nodes = status.nodes.iter();
     let node = nodes.find(|node| node.role == NodeRole::Storage && node.name == disk.node);
     let is_node_up = node.is_some_and(|node| node.state == NodeState::Up);
-    let is_broken = !disk.is_in_service() || disk.condition == "readonly";
+    let is_broken = !disk.is_in_service() || disk.known_condition() == Some(DiskState::ReadOnly);
     let page = DiskPage {
         disk,
         node,
-        problems: problems::list(status, Some(Subject::Disk(disk))),
-        scrub: scrubs.into_iter().find(|scrub| scrub.disk == id),
+        problems: problems::list(status, Some(Part::Disk(disk))),
+        scrub: scrubs.into_iter().find(|scrub| scrub.disk == disk.disk),
         actions: offered(
             context,
             &[
@@ -193,7 +195,7 @@ fn node_actions(
 }
 
 fn is_draining(disk: &DiskStatus) -> bool {
-    disk.condition == "draining"
+    disk.known_condition() == Some(DiskState::Draining)
 }
 
 fn offered(context: &Context, actions: &[(Action, bool)]) -> Vec<Action> {

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use askama::Template;
 use cairn_admin::placement::{self, Member, Placement};
+use cairn_types::id::DiskId;
 
 use super::labels;
 use crate::layout::{Layout, Place};
@@ -25,8 +26,10 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
     let disk = context.query("disk");
     let pool = context.query("pool");
     let title = if !disk.is_empty() {
-        let uses_disk =
-            |member: &Member| member.disk == disk || member.sources.iter().any(|one| one == disk);
+        let id = DiskId::parse(disk).ok();
+        let uses_disk = |member: &Member| {
+            id.is_some_and(|id| member.disk == id || member.sources.contains(&id))
+        };
         groups.retain(|group| group.members.iter().any(uses_disk));
         text::placement::of_disk(format::name(labels::short_id(disk)))
     } else if !pool.is_empty() {

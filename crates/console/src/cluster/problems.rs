@@ -1,7 +1,8 @@
 //! Findings of a status, grouped by kind and explained. Does no I/O.
 
 use cairn_admin::ClusterStatus;
-use cairn_admin::status::{DiskStatus, Finding, FindingKind, NodeRole, NodeStatus};
+use cairn_admin::status::{DiskStatus, Finding, FindingKind, NodeRole, NodeStatus, Subject};
+use cairn_types::cluster::DiskState;
 use cairn_types::time::Timestamp;
 
 use super::guide::{Guide, Rank, Remedy, guide};
@@ -24,7 +25,7 @@ pub(super) struct Problem<'a> {
 
 /// Part of the cluster that a finding is about.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Subject<'a> {
+pub(super) enum Part<'a> {
     Node(&'a NodeStatus),
     Disk(&'a DiskStatus),
 }
@@ -47,10 +48,10 @@ impl Problem<'_> {
 
     /// Returns the names and pages of the nodes and disks that the findings are about.
     pub(super) fn links(&self) -> Vec<(String, Link)> {
-        let subjects = self.subjects().take(LINKS_MAX);
-        let links = subjects.map(|subject| match subject {
-            Subject::Node(node) => (node.name.clone(), labels::node_link(node)),
-            Subject::Disk(disk) => (labels::disk_name(disk), labels::disk_link(&disk.disk)),
+        let parts = self.parts().take(LINKS_MAX);
+        let links = parts.map(|part| match part {
+            Part::Node(node) => (node.name.clone(), labels::node_link(node)),
+            Part::Disk(disk) => (labels::disk_name(disk), labels::disk_link(disk.disk)),
         });
         links.collect()
     }
@@ -76,34 +77,34 @@ impl Problem<'_> {
             .repair
             .as_ref()
             .filter(|_| self.kind != FindingKind::DiskReplaced)?;
-        let ends = self.subjects().filter_map(|subject| match subject {
-            Subject::Disk(disk) if disk.condition == "gone" => {
-                repair.report.grace_ends_ms.get(&disk.disk)
+        let ends = self.parts().filter_map(|part| match part {
+            Part::Disk(disk) if disk.known_condition() == Some(DiskState::Gone) => {
+                repair.grace_end_ms(disk.disk)
             }
             _ => None,
         });
-        ends.min().copied().map(Timestamp::from_millis)
+        ends.min().map(Timestamp::from_millis)
     }
 
     pub(super) fn command(&self) -> Command {
         Command::admin(self.guide.command)
     }
 
-    fn subjects(&self) -> impl Iterator<Item = Subject<'_>> {
+    fn parts(&self) -> impl Iterator<Item = Part<'_>> {
         self.findings
             .iter()
-            .flat_map(|finding| subjects(self.status, finding))
+            .flat_map(|finding| parts(self.status, finding))
     }
 }
 
 /// Returns the problems and warnings, the most important first; with `about`, only those of that node or disk.
-pub(super) fn list<'a>(status: &'a ClusterStatus, about: Option<Subject<'a>>) -> Vec<Problem<'a>> {
+pub(super) fn list<'a>(status: &'a ClusterStatus, about: Option<Part<'a>>) -> Vec<Problem<'a>> {
     let mut problems: Vec<Problem<'a>> = Vec::new();
     let is_selected =
-        |finding: &&Finding| about.is_none_or(|about| subjects(status, finding).contains(&about));
+        |finding: &&Finding| about.is_none_or(|about| parts(status, finding).contains(&about));
     let findings = status.findings.iter().filter(is_selected);
     // The status comes from this process, so all kinds are known.
-    for (kind, finding) in findings.filter_map(|one| Some((FindingKind::of(one)?, one))) {
+    for (kind, finding) in findings.filter_map(|one| Some((one.kind.known()?, one))) {
         match problems.iter_mut().find(|problem| problem.kind == kind) {
             Some(problem) => problem.findings.push(finding),
             None => problems.push(Problem {
@@ -134,13 +135,9 @@ pub(super) fn headline(status: &ClusterStatus) -> Headline {
         };
     };
     let title = first.guide.title;
-    let problem = match first
-        .subjects()
-        .next()
-        .filter(|_| first.findings.len() == 1)
-    {
-        Some(Subject::Node(node)) => text::health::about(title, &node.name),
-        Some(Subject::Disk(disk)) => text::health::about(title, &disk.node),
+    let problem = match first.parts().next().filter(|_| first.findings.len() == 1) {
+        Some(Part::Node(node)) => text::health::about(title, &node.name),
+        Some(Part::Disk(disk)) => text::health::about(title, &disk.node),
         None => title.to_owned(),
     };
     Headline {
@@ -180,35 +177,33 @@ pub(super) fn repair_work(status: &ClusterStatus) -> Option<String> {
 }
 
 /// Returns the disk or node of a finding. An unreachable storage node is followed by its disks.
-fn subjects<'a>(status: &'a ClusterStatus, finding: &Finding) -> Vec<Subject<'a>> {
-    if let Some(disk) = status
-        .disks
-        .iter()
-        .find(|disk| disk.disk == finding.subject)
-    {
-        return vec![Subject::Disk(disk)];
-    }
+fn parts<'a>(status: &'a ClusterStatus, finding: &Finding) -> Vec<Part<'a>> {
+    let name = match &finding.subject {
+        Subject::Disk(id) => match status.disk(*id) {
+            Some(disk) => return vec![Part::Disk(disk)],
+            // In JSON, a node whose name has 32 hexadecimal digits looks like a disk.
+            None => id.to_string(),
+        },
+        Subject::Named(node) | Subject::Directory { node, .. } | Subject::Replica { node, .. } => {
+            node.clone()
+        }
+        Subject::Store | Subject::Consumer { .. } => return Vec::new(),
+    };
     // Nodes with different roles often have the name of their common machine.
-    let (role, has_lost_disks) = match FindingKind::of(finding) {
+    let (role, has_lost_disks) = match finding.kind.known() {
         Some(FindingKind::StorageNodeUnreachable) => (NodeRole::Storage, true),
         Some(FindingKind::DiskOutOfService) => (NodeRole::Storage, false),
         Some(FindingKind::MasterKey | FindingKind::RootKeysDiffer) => (NodeRole::Gateway, false),
         _ => (NodeRole::Meta, false),
     };
-    // A directory or a group may follow the name.
-    let name = finding.subject.split(':').next().unwrap_or_default();
     let mut nodes = status.nodes.iter().chain(&status.gateways);
     let Some(node) = nodes.find(|node| node.role == role && node.name == name && !node.replaced)
     else {
         return Vec::new();
     };
-    let mut subjects = vec![Subject::Node(node)];
+    let mut parts = vec![Part::Node(node)];
     if has_lost_disks {
-        subjects.extend(
-            labels::disks_of(status, node)
-                .into_iter()
-                .map(Subject::Disk),
-        );
+        parts.extend(labels::disks_of(status, node).into_iter().map(Part::Disk));
     }
-    subjects
+    parts
 }

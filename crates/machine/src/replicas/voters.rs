@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use cairn_meta::GroupMembers;
+use cairn_types::cluster::ReplicaState;
 use cairn_types::id::{GroupId, NodeId};
 
 use super::{Replicas, with_addresses};
@@ -158,7 +159,7 @@ impl Replicas {
         for leader in groups
             .iter()
             .flatten()
-            .filter(|group| group.state == "leader")
+            .filter(|group| group.state == ReplicaState::Leader.name())
         {
             // A new leader may have a shorter log.
             let goal = change.goals.entry(leader.group).or_insert(u64::MAX);

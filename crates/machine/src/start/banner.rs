@@ -75,7 +75,7 @@ pub(super) fn print_summary(plan: &Plan, console: SocketAddr, status: &ClusterSt
     let noted = status
         .findings
         .iter()
-        .filter(|one| FindingKind::of(one).is_some_and(|kind| NOTED_KINDS.contains(&kind)));
+        .filter(|one| one.is_among(&NOTED_KINDS));
     lines.extend(noted.map(|finding| format!("Note: {}", finding.message)));
     // The server runs even if its output is closed.
     let summary = cairn_admin::printable::text(&lines.join("\n"));

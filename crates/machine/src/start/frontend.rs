@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use cairn_admin::Admin;
 use cairn_admin::listener::{AdminListener, Probe};
-use cairn_admin::status::Readiness;
+use cairn_admin::status::{NotReadyReason, Readiness};
 use cairn_cli::local_server::local_address;
 use cairn_config::Config;
 use cairn_federation::Federation;
@@ -213,12 +213,12 @@ impl Frontend {
 fn readiness_probe(replicas: Arc<OnceLock<watch::Receiver<Replicas>>>, s3_tasks: Tasks) -> Probe {
     Arc::new(move || {
         if s3_tasks.is_stopping() {
-            return Readiness::NotReady("stopping");
+            return Readiness::NotReady(NotReadyReason::Stopping);
         }
         match replicas.get() {
-            None => Readiness::NotReady("starting"),
+            None => Readiness::NotReady(NotReadyReason::Starting),
             Some(replicas) if replicas.borrow().is_ready() => Readiness::Ready,
-            Some(_) => Readiness::NotReady("no-metadata-leader"),
+            Some(_) => Readiness::NotReady(NotReadyReason::NoMetadataLeader),
         }
     })
 }

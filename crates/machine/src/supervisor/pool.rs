@@ -108,7 +108,7 @@ impl PoolKeeper {
         let data = status.directories.iter().filter(|one| !one.is_for_metadata);
         // A replacement counts before it is registered, so that the profile stays.
         let counted = data.filter(|one| {
-            one.disk_id()
+            one.disk
                 .is_none_or(|id| stays(id) || layout.disk(id).is_none())
         });
         (present.map(|info| info.id).collect(), counted.count())

@@ -33,7 +33,7 @@ impl Supervisor {
         };
         let directories = self.directories.expected().map(|one| DirectoryStatus {
             path: one.path.to_string_lossy().into_owned(),
-            disk: one.disk.clone(),
+            disk: one.disk_id(),
             is_for_metadata: one.is_for_metadata,
             is_present: one.is_present(),
             is_omitted: one.presence == Presence::Omitted,

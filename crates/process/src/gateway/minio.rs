@@ -7,6 +7,8 @@ use cairn_admin::ClusterStatus;
 use cairn_admin::status::{DiskStatus, NodeState};
 use cairn_config::Switch;
 use cairn_minio::admin::{AdminApi, DescribeServers};
+use cairn_types::cluster::Profile;
+use cairn_types::storage_class::StorageClass;
 use serde_json::{Map, Value, json};
 
 use crate::gateway::GatewayParts;
@@ -33,7 +35,7 @@ pub(crate) fn api(parts: &GatewayParts<'_>) -> Option<AdminApi> {
 
 /// Describes one server, or the metadata and storage nodes of a cluster, whose uptimes are unknown.
 fn describe(status: &ClusterStatus, uptime_seconds: u64) -> Map<String, Value> {
-    let disks = || status.disks.iter().filter(|disk| disk.reason != "replaced");
+    let disks = || status.disks.iter().filter(|disk| !disk.is_replaced());
     let servers = if let Some(server) = &status.server {
         let endpoint = server.endpoint.rsplit('/').next().unwrap_or_default();
         json!([{
@@ -47,12 +49,9 @@ fn describe(status: &ClusterStatus, uptime_seconds: u64) -> Map<String, Value> {
         }])
     } else {
         let nodes = || status.nodes.iter().filter(|node| !node.replaced);
-        let state = |state| {
-            if state == NodeState::Up {
-                "online"
-            } else {
-                "offline"
-            }
+        let state = |state| match state {
+            NodeState::Up => "online",
+            NodeState::Down => "offline",
         };
         let network: BTreeMap<_, _> = nodes()
             .map(|node| (&node.address, state(node.state)))
@@ -71,9 +70,14 @@ fn describe(status: &ClusterStatus, uptime_seconds: u64) -> Map<String, Value> {
     };
     let online = disks().filter(|disk| disk.is_in_service()).count();
     let mut pools = status.pools.iter();
-    let standard = pools.find(|pool| pool.storage_classes.iter().any(|class| class == "STANDARD"));
+    let standard = pools.find(|pool| {
+        pool.storage_classes
+            .contains(&StorageClass::Standard.into())
+    });
     let standard = standard.or(status.pools.first());
-    let parity = standard.and_then(|pool| pool.profile.split_once('+')?.1.parse::<u8>().ok());
+    let parity = standard
+        .and_then(|pool| pool.profile.known())
+        .map(Profile::m);
     let backend = json!({
         "backendType": "Erasure",
         "onlineDisks": online,
@@ -83,7 +87,7 @@ fn describe(status: &ClusterStatus, uptime_seconds: u64) -> Map<String, Value> {
         "totalDrivesPerSet": [disks().count()],
     });
     let fields = [
-        ("deploymentID", json!(status.cluster)),
+        ("deploymentID", json!(status.cluster.to_string())),
         ("backend", backend),
         ("servers", servers),
     ];
@@ -95,7 +99,7 @@ fn describe(status: &ClusterStatus, uptime_seconds: u64) -> Map<String, Value> {
 
 fn drive(disk: &DiskStatus) -> Value {
     json!({
-        "uuid": disk.disk,
+        "uuid": disk.disk.to_string(),
         "endpoint": disk.path,
         "path": disk.path,
         "state": if disk.is_in_service() { "ok" } else { "offline" },

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use anyhow::Result;
-use cairn_admin::status::Readiness;
+use cairn_admin::status::{NotReadyReason, Readiness};
 use cairn_engine::WriteProbe;
 use cairn_gateway::Gateway;
 use cairn_gateway::listen::{self, ConnectionSlots, Listener, ListenerKind};
@@ -106,7 +106,9 @@ pub(super) async fn serve(
         let signal = signals.stop_requested().await?;
         tracing::info!(signal, "stopping");
     }
-    process.readiness.set(|| Readiness::NotReady("stopping"));
+    process
+        .readiness
+        .set(|| Readiness::NotReady(NotReadyReason::Stopping));
     shutdown::drain(&frontend, config).await;
     shutdown::stop(&consumers).await;
     shutdown::stop(&clients).await;
@@ -126,7 +128,9 @@ async fn open(
     let federation =
         settings::federation(&process.config, Arc::clone(&context.clock), tasks.clone())?;
     let dialer = process.transport.dialer();
-    process.readiness.set(|| Readiness::NotReady("no-cluster"));
+    process
+        .readiness
+        .set(|| Readiness::NotReady(NotReadyReason::NoCluster));
     let files = MemberFiles::in_directory(process.config.node.state_directory());
     process.members.recall(&files, None).await;
     let discovered = discovery::find_cluster(&process.members, &dialer).await?;
@@ -138,7 +142,7 @@ async fn open(
     reporting::start(process, super::Role::Gateway, &client, tasks).await?;
     process
         .readiness
-        .set(|| Readiness::NotReady("no-metadata-leader"));
+        .set(|| Readiness::NotReady(NotReadyReason::NoMetadataLeader));
     let clients = process.clients(client, caller, &dialer, tasks).await;
     process.remember_members(files, &clients.topology, tasks);
     limit.client_connections(clients.connection_count())?;
@@ -216,7 +220,7 @@ fn readiness(
     let replaces_lost = process.config.cluster.replace_lost_master_key;
     move || match check_master_key(&secrets, &clients, &identities, replaces_lost) {
         Ok(()) => Readiness::Ready,
-        Err(_) => Readiness::NotReady("wrong-master-key"),
+        Err(_) => Readiness::NotReady(NotReadyReason::WrongMasterKey),
     }
 }
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use cairn_admin::status::Readiness;
+use cairn_admin::status::{NotReadyReason, Readiness};
 use cairn_client::MutateError;
 use cairn_config::Config;
 use cairn_meta::{Dial, Meta, MetaConfig};
@@ -75,7 +75,9 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
         served = serving => served,
         failure = meta.failed() => Err(opening::describe_failure(&process, &failure)),
     };
-    process.readiness.set(|| Readiness::NotReady("stopping"));
+    process
+        .readiness
+        .set(|| Readiness::NotReady(NotReadyReason::Stopping));
     shutdown::stop(&clients).await;
     match ended {
         // During the shutdown, other nodes take over as leaders and pending requests still get their
@@ -96,7 +98,9 @@ async fn join(
     (turns, served_cluster): (TurnsService, ClusterCell),
     tasks: &Tasks,
 ) -> Result<Clients> {
-    process.readiness.set(|| Readiness::NotReady("no-cluster"));
+    process
+        .readiness
+        .set(|| Readiness::NotReady(NotReadyReason::NoCluster));
     let files = MemberFiles::in_database(&process.config.meta.directory);
     if let Some(joined) = meta.cluster_identity() {
         process.members.recall(&files, Some(joined.id)).await;
@@ -106,7 +110,7 @@ async fn join(
     let cluster = *served_cluster.get_or_init(|| discovered.identity.id);
     process
         .readiness
-        .set(|| Readiness::NotReady("not-registered-yet"));
+        .set(|| Readiness::NotReady(NotReadyReason::NotRegisteredYet));
     let caller = CallerIdentity::new(cluster, meta.node(), Role::Meta);
     let client = process.meta_client(caller.clone(), dialer, &discovered)?;
     let rediscovered = addresses.clone();
@@ -161,8 +165,8 @@ fn readiness(meta: &Arc<Meta>) -> impl Fn() -> Readiness + use<> {
     let meta = Arc::downgrade(meta);
     move || match meta.upgrade() {
         Some(meta) if meta.is_ready() => Readiness::Ready,
-        Some(_) => Readiness::NotReady("no-metadata-leader"),
-        None => Readiness::NotReady("stopping"),
+        Some(_) => Readiness::NotReady(NotReadyReason::NoMetadataLeader),
+        None => Readiness::NotReady(NotReadyReason::Stopping),
     }
 }
 

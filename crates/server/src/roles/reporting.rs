@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Result;
 use cairn_admin::SelfChecks;
 use cairn_admin::master_key::MasterKeys;
-use cairn_admin::status::Readiness;
+use cairn_admin::status::{NotReadyReason, Readiness};
 use cairn_client::reports::{ProcessReport, WriteHealth};
 use cairn_client::{MetaClient, Reports};
 use cairn_config::Role;
@@ -97,7 +97,7 @@ impl Reporter {
             loop {
                 tokio::time::sleep(REPORT_INTERVAL).await;
                 if let Err(error) = self.send().await {
-                    readiness.set(|| Readiness::NotReady("release-too-old"));
+                    readiness.set(|| Readiness::NotReady(NotReadyReason::ReleaseTooOld));
                     if !std::mem::replace(&mut is_logged, true) {
                         tracing::error!(%error, "this process must be upgraded");
                     }
@@ -233,6 +233,6 @@ mod tests {
 
         active.store(APPLY_VERSION + 1, Ordering::SeqCst);
         tokio::time::sleep(2 * REPORT_INTERVAL).await;
-        assert_eq!(probe(), Readiness::NotReady("release-too-old"));
+        assert_eq!(probe(), Readiness::NotReady(NotReadyReason::ReleaseTooOld));
     }
 }

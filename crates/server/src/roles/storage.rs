@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use self::directories::{DirectoryContents, RegisteredDisks};
 use anyhow::{Context, Result, bail};
-use cairn_admin::status::Readiness;
+use cairn_admin::status::{NotReadyReason, Readiness};
 use cairn_client::{Peers, ShardClient, TopologyCache};
 use cairn_config::Member;
 use cairn_process::nodes::disks::RegisteredStorage;
@@ -75,9 +75,9 @@ pub(super) async fn serve(process: Process, mount: Mount, signals: &mut Signals)
         let grace_end = clock.monotonic() + OPENING_GRACE;
         move || {
             if storage.disks().is_empty() {
-                Readiness::NotReady("no-disk-in-service")
+                Readiness::NotReady(NotReadyReason::NoDiskInService)
             } else if clock.monotonic() < grace_end && storage.is_opening() {
-                Readiness::NotReady("starting")
+                Readiness::NotReady(NotReadyReason::Starting)
             } else {
                 Readiness::Ready
             }
@@ -93,7 +93,9 @@ pub(super) async fn serve(process: Process, mount: Mount, signals: &mut Signals)
     if let Ok(signal) = &stop {
         tracing::info!(signal, "stopping");
     }
-    process.readiness.set(|| Readiness::NotReady("stopping"));
+    process
+        .readiness
+        .set(|| Readiness::NotReady(NotReadyReason::Stopping));
     shutdown::stop(&clients).await;
     shutdown::stop(&services).await;
     storage.close().await;
@@ -111,7 +113,9 @@ async fn start(
     let dialer = process.transport.dialer();
     let paths = process.config.storage.directories.clone();
     let labelled = blocking(move || identify_all(&paths, LABEL_TIMEOUT)).await??;
-    process.readiness.set(|| Readiness::NotReady("no-cluster"));
+    process
+        .readiness
+        .set(|| Readiness::NotReady(NotReadyReason::NoCluster));
     let files = MemberFiles::on_disks(process.config.storage.directories.clone());
     let own_cluster = labelled.map(|(cluster, _)| cluster);
     let discovered = find_own_cluster(process, &files, own_cluster, &dialer).await?;

@@ -12,7 +12,8 @@ use cairn_types::storage_class::StorageClass;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::Admin;
-use crate::inspect::{survival, writes};
+use crate::inspect::redundancy::survival;
+use crate::inspect::writes::prediction;
 use crate::manage::ClusterManager;
 use crate::model::error::ChangeError;
 use crate::model::status::{ClusterStatus, GroupStatus, NodeRole, NodeState, Survival, Writes};
@@ -117,12 +118,12 @@ pub(crate) async fn outlook(admin: &Admin, names: Vec<String>) -> Result<Outlook
             Some(server) => server.spare_directories(&lost_directories).is_none(),
             None => !keeps_majority(&status, group, &lost_meta_nodes),
         })
-        .map(|group| group.group)
+        .map(|group| group.group.get())
         .collect();
     let is_live = |disk| {
         groups_without_majority.is_empty() && remains(disk) && manager.shards.is_writable(disk)
     };
-    let predict = |class| writes::predict(layout, class, is_live);
+    let predict = |class| prediction::predict(layout, class, is_live);
     let classes = StorageClass::ALL.into_iter();
     let class_writes = classes
         .filter(|class| layout.mapped_pool(*class).is_some())
@@ -181,9 +182,7 @@ fn status_without(
     lost: &Losses,
     directories: &BTreeSet<&str>,
 ) -> ClusterStatus {
-    status
-        .disks
-        .retain(|one| DiskId::parse(&one.disk).is_ok_and(|id| !lost.disks.contains(&id)));
+    status.disks.retain(|one| !lost.disks.contains(&one.disk));
     status
         .nodes
         .retain(|node| lost.meta_nodes.iter().all(|one| one.name != node.name));

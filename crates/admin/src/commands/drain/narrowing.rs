@@ -4,7 +4,7 @@ use cairn_census::planning::default_profile;
 use cairn_types::id::DiskId;
 
 use crate::commands::Admin;
-use crate::inspect::survival::{free_bytes, storable_bytes};
+use crate::inspect::disks::capacity::{free_bytes, storable_bytes};
 use crate::manage::outlook::Outlook;
 use crate::model::error::ChangeError;
 use crate::model::units::{Size, counted};

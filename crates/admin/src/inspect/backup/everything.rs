@@ -7,7 +7,7 @@ use crate::model::units::{listed, span};
 const GRACE_MS: u64 = 60 * 60 * 1000;
 
 /// Returns the findings of the status: those of the backup itself, and whether one disk holds all copies.
-pub(super) fn check(status: &ClusterStatus, now_ms: u64) -> Vec<Finding> {
+pub(crate) fn check(status: &ClusterStatus, now_ms: u64) -> Vec<Finding> {
     let Some(server) = &status.server else {
         return Vec::new();
     };
@@ -89,7 +89,7 @@ fn check_exposure(server: &ServerStatus, spare_disks: usize) -> Option<Finding> 
     let Some(backup) = &server.backup else {
         let message = "one failing disk would lose objects, and they have no backup: set backup.url to a directory on \
                        another disk or to a bucket, and restart the server";
-        return (spare_disks == 0).then(|| FindingKind::NoBackup.about("", message));
+        return (spare_disks == 0).then(|| FindingKind::NoBackup.about_store(message));
     };
     let place = &backup.location;
     let medium = backup.medium.as_ref()?;
@@ -128,7 +128,7 @@ mod tests {
                 }),
                 ..ServerStatus::default()
             };
-            FindingKind::of(&check_exposure(&server, spare_disks)?)
+            check_exposure(&server, spare_disks)?.kind.known()
         };
         assert_eq!(kind(&[1], 0, None), Some(FindingKind::NoBackup));
         assert_eq!(kind(&[1], 0, Some(1)), Some(FindingKind::DisksShared));

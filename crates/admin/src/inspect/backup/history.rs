@@ -1,15 +1,16 @@
 //! Findings about a quiet store, and about the places that it shares with copies of itself. Does no I/O.
 
 use cairn_census::history::{Cause, History, PlaceObstacle};
+use cairn_types::namespace::feed::ConsumerKind;
 
-use crate::model::status::{Finding, FindingKind};
+use crate::model::status::{Finding, FindingKind, Subject};
 use crate::model::units::Time;
 
 /// Explanation for the backup of a quiet store.
 pub(crate) const NO_BACKUP_WHILE_QUIET: &str = "a quiet store writes nothing to backup.url: if this is the real one, run `cairn admin promote`";
 
 /// Adds the findings of `history` to all others, and removes those that only follow from them.
-pub(super) fn add(findings: &mut Vec<Finding>, history: &History, is_quiet: bool) {
+pub(crate) fn add(findings: &mut Vec<Finding>, history: &History, is_quiet: bool) {
     for (name, place) in &history.places {
         let Some(obstacle) = place.obstacle else {
             continue;
@@ -22,6 +23,7 @@ pub(super) fn add(findings: &mut Vec<Finding>, history: &History, is_quiet: bool
             _ => continue,
         };
         let message = obstacle.message(name, place);
+        // A backup that fails because of the obstacle reports only the text of its error, which quotes this message.
         findings.retain(|finding| !finding.message.contains(&message));
         if kind == FindingKind::PlaceMissing && name == "backup" {
             findings.retain(|finding| !follows_from_missing_backup(finding));
@@ -35,25 +37,26 @@ pub(super) fn add(findings: &mut Vec<Finding>, history: &History, is_quiet: bool
              tiers and backup.url. If it is the real one, run `cairn admin promote`",
             reason(history)
         );
-        findings.push(FindingKind::Quiet.about("", message));
+        findings.push(FindingKind::Quiet.about_store(message));
     }
 }
 
 /// Whether a finding is about work that a quiet store holds back.
 pub(crate) fn follows_from_quiet(finding: &Finding) -> bool {
-    let is_log = ["journal ", "access-log "]
-        .iter()
-        .any(|kind| finding.subject.starts_with(kind));
-    match FindingKind::of(finding) {
-        Some(FindingKind::BackupStale | FindingKind::ConsumerLagging) => true,
-        Some(FindingKind::ConsumerFailing) => !is_log,
-        _ => false,
-    }
+    let is_log = matches!(
+        finding.subject,
+        Subject::Consumer {
+            kind: ConsumerKind::Journal | ConsumerKind::AccessLog,
+            ..
+        }
+    );
+    finding.is_among(&[FindingKind::BackupStale, FindingKind::ConsumerLagging])
+        || (finding.kind == FindingKind::ConsumerFailing && !is_log)
 }
 
 /// Whether a finding is about a cluster's backup that is behind. Other findings of its kind have a subject.
 fn follows_from_missing_backup(finding: &Finding) -> bool {
-    FindingKind::of(finding) == Some(FindingKind::BackupStale) && finding.subject.is_empty()
+    finding.kind == FindingKind::BackupStale && finding.subject == Subject::Store
 }
 
 fn reason(history: &History) -> String {
@@ -103,9 +106,9 @@ mod tests {
                 places: [("backup".to_owned(), place)].into(),
                 ..History::default()
             };
-            let mut findings = vec![FindingKind::ConsumerLagging.about("", "")];
+            let mut findings = vec![FindingKind::ConsumerLagging.about_store("")];
             add(&mut findings, &history, is_quiet);
-            let kinds: Vec<_> = findings.iter().map(|one| one.kind.as_str()).collect();
+            let kinds: Vec<_> = findings.iter().map(|one| one.kind.to_string()).collect();
             assert_eq!(kinds, expected, "{obstacle:?}");
         }
     }

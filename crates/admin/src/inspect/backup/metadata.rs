@@ -3,7 +3,7 @@
 use cairn_client::meta::MetaBackup;
 use serde::{Deserialize, Serialize};
 
-use super::metadata::{MetaNodeReport, MetadataReport};
+use crate::inspect::metadata::report::{MetaNodeReport, MetadataReport};
 use crate::model::status::{BackupSummary, Finding, FindingKind};
 use crate::model::units::{Size, span};
 
@@ -15,10 +15,6 @@ const DISKS_GRACE_MS: u64 = 30_000;
 
 /// Time in milliseconds after which all nodes must find a new marker. Their clocks may differ by 5 s.
 const MARKER_GRACE_MS: u64 = 6_000;
-
-/// Warning about a backup on the disks that is current, but has fewer pieces than it should.
-const WEAK_FILES: &str =
-    "the backup of the metadata lacks redundancy until all disks of a placement group take writes";
 
 /// Explanation for a cluster without a backup.
 pub const NO_BACKUP: &str = "the metadata has no backup: give its nodes the master key and leave backup.on_disks on, or set backup.url";
@@ -34,15 +30,15 @@ pub struct Backup {
     /// Whether the backup is on the cluster's own disks.
     #[serde(default)]
     pub is_on_disks: bool,
-    /// Space that it takes on these.
+    /// Bytes that the backup takes on the cluster's disks.
     #[serde(default)]
     pub stored_bytes: u64,
-    /// Number of its files that are not on all members of a placement group.
+    /// Number of the backup's files that are not on all members of a placement group.
     #[serde(default)]
     pub weak_files: u64,
     /// Metadata node that writes the backup.
     pub node: Option<String>,
-    /// Present time on that node.
+    /// Present time on the node that writes the backup.
     pub now_ms: u64,
     /// Time before which every acknowledged change can be restored; `None` if there is no such time, or the
     /// node has not been able to determine it.
@@ -51,13 +47,13 @@ pub struct Backup {
     pub snapshot_ms: Option<u64>,
     /// Stored size of the newest snapshot.
     pub snapshot_bytes: u64,
-    /// Time of the last successful trial restore of that snapshot.
+    /// Time of the last successful trial restore of the newest snapshot.
     pub verified_ms: Option<u64>,
     /// Work in progress: `snapshot` or `verify`.
     pub activity: Option<String>,
-    /// Bytes that this work has written or read.
+    /// Bytes that the work in progress has written or read.
     pub activity_bytes: u64,
-    /// Estimate of the bytes of all of this work; 0 if there is none.
+    /// Estimate of the bytes of all of the work in progress; 0 if there is none.
     #[serde(default)]
     pub activity_total_bytes: u64,
     /// Time of the last backup of everything that has replaced a damaged one, while earlier ones are kept.
@@ -65,9 +61,9 @@ pub struct Backup {
     pub mended_ms: Option<u64>,
     /// Time of the last request that the node has received.
     pub requested_ms: Option<u64>,
-    /// Whether the work for that request has not ended yet.
+    /// Whether the work for the last request has not ended yet.
     pub is_requested: bool,
-    /// Failure of the work for that request.
+    /// Failure of the work for the last request.
     pub request_error: Option<String>,
     /// Failure of the last attempt to ship the log.
     pub log_error: Option<String>,
@@ -130,7 +126,7 @@ impl Backup {
     }
 
     /// Returns the summary for the status of the cluster; `None` if there is no backup.
-    pub(super) fn summary(&self) -> Option<BackupSummary> {
+    pub(crate) fn summary(&self) -> Option<BackupSummary> {
         Some(BackupSummary {
             location: self.location.clone()?,
             age_ms: self
@@ -142,20 +138,20 @@ impl Backup {
     /// Drops the warning about missing redundancy, for a server whose backup of everything has the metadata too. The
     /// disk that causes it has a finding of its own.
     pub(crate) fn ignore_weak_files(&mut self) {
-        self.findings
-            .retain(|finding| finding.message != WEAK_FILES);
+        let ignored = weak_files_warning();
+        self.findings.retain(|finding| *finding != ignored);
     }
 
     /// Returns the findings for the status of the cluster.
-    pub(super) fn into_status_findings(mut self) -> Vec<Finding> {
-        let mut kinds = self.findings.iter().filter_map(FindingKind::of);
-        let is_stale = kinds.any(|kind| kind == FindingKind::BackupStale);
+    pub(crate) fn into_status_findings(mut self) -> Vec<Finding> {
+        let mut findings = self.findings.iter();
+        let is_stale = findings.any(|finding| finding.kind == FindingKind::BackupStale);
         if self.location.is_some() && !self.is_on_disks && self.restorable_ms.is_none() && !is_stale
         {
             let message =
                 "no backup of the metadata is known to be current: see `cairn admin backup`";
             self.findings
-                .push(FindingKind::BackupMissing.about("", message));
+                .push(FindingKind::BackupMissing.about_store(message));
         }
         self.findings
     }
@@ -195,12 +191,13 @@ fn findings(metadata: &MetadataReport, writer: &MetaBackup) -> Vec<Finding> {
             "the backup of the metadata lacks the changes of at least the last {}: see `cairn admin backup`",
             span(lag_ms)
         );
-        findings.push(FindingKind::BackupStale.about("", message));
+        findings.push(FindingKind::BackupStale.about_store(message));
     }
     for node in metadata.nodes() {
-        let (Some(view), name) = (&node.backup, node.name()) else {
+        let Some(view) = &node.backup else {
             continue;
         };
+        let name = node.name();
         if writer.is_on_disks && view.is_on_disks {
             continue;
         }
@@ -248,18 +245,24 @@ fn check_disks(writer: &MetaBackup, lag_ms: u64) -> Option<Finding> {
             FindingKind::BackupFailing,
             format!("the backup of the metadata fails: {error}"),
         ),
-        None if writer.weak_files > 0 => (FindingKind::BackupFailing, WEAK_FILES.to_owned()),
+        None if writer.weak_files > 0 => return Some(weak_files_warning()),
         None => return None,
     };
-    Some(kind.about("", message))
+    Some(kind.about_store(message))
+}
+
+/// Warns about a backup on the disks that is current, but has fewer pieces than it should.
+fn weak_files_warning() -> Finding {
+    let message = "the backup of the metadata lacks redundancy until all disks of a placement group take writes";
+    FindingKind::BackupFailing.about_store(message)
 }
 
 /// Returns a warning if metadata nodes respond, and none of them has a backup.
-pub(super) fn check_exists(metadata: &MetadataReport) -> Option<Finding> {
+pub(crate) fn check_exists(metadata: &MetadataReport) -> Option<Finding> {
     let nodes = metadata.nodes();
     let has_none = nodes.iter().any(|node| node.replicas.is_ok())
         && nodes.iter().all(|node| node.backup.is_none());
-    has_none.then(|| FindingKind::BackupMissing.about("", NO_BACKUP))
+    has_none.then(|| FindingKind::BackupMissing.about_store(NO_BACKUP))
 }
 
 fn holding(writer: &MetaBackup) -> Finding {
@@ -274,7 +277,7 @@ fn holding(writer: &MetaBackup) -> Finding {
         Size(writer.held_bytes),
         Size(writer.max_held_bytes)
     );
-    FindingKind::BackupHolding.about("", message)
+    FindingKind::BackupHolding.about_store(message)
 }
 
 /// Returns a finding for each running node that would not continue the backup as the leader.
@@ -306,7 +309,7 @@ mod tests {
                 interval_ms: 10_000,
                 ..MetaBackup::default()
             };
-            FindingKind::of(&check_disks(&writer, now_ms - restorable_ms)?)
+            check_disks(&writer, now_ms - restorable_ms)?.kind.known()
         };
         assert_eq!(kind(20_000, 0, 0), None);
         assert_eq!(kind(35_000, 0, 0), Some(FindingKind::BackupMissing));

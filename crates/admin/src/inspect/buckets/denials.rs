@@ -39,7 +39,7 @@ const SEARCH_WORK: usize = 20_000;
 
 /// Search through all policies. Clones share its progress.
 #[derive(Clone, Default)]
-pub(super) struct DenialSearch {
+pub(crate) struct DenialSearch {
     identities: Arc<Mutex<IdentitySearch>>,
     buckets: Arc<Mutex<BucketSearch>>,
 }
@@ -83,7 +83,7 @@ struct StoredPolicy {
 
 impl DenialSearch {
     /// Continues the search. What cannot be read keeps its warnings. Cancel safe.
-    pub(super) async fn advance(&self, identities: Option<&IdentityService>, buckets: &Buckets) {
+    pub(crate) async fn advance(&self, identities: Option<&IdentityService>, buckets: &Buckets) {
         if let Some(identities) = identities {
             futures::join!(
                 self.advance_identities(identities),
@@ -93,7 +93,7 @@ impl DenialSearch {
     }
 
     /// Returns the warnings so far.
-    pub(super) fn findings(&self) -> Vec<Finding> {
+    pub(crate) fn findings(&self) -> Vec<Finding> {
         let mut findings: Vec<_> = self
             .identities
             .lock()

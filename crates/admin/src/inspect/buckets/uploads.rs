@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use cairn_client::reports::ProcessReport;
 
-use super::self_checks::AbandonedUploads;
+use crate::inspect::processes::self_checks::AbandonedUploads;
 use crate::model::status::{Finding, FindingKind};
 use crate::model::units::Size;
 
@@ -18,7 +18,7 @@ const NAMED_BUCKETS_MAX: usize = 3;
 const REPORTING_FORMAT: u32 = 10;
 
 /// Warns if `uploads` take noticeable space on disks of `capacity_bytes`, and none of `meta_nodes` aborts them.
-pub(super) fn check(
+pub(crate) fn check(
     uploads: &AbandonedUploads,
     meta_nodes: &[ProcessReport],
     capacity_bytes: u64,
@@ -45,7 +45,7 @@ pub(super) fn check(
         Size(bytes),
         buckets.join(", ")
     );
-    Some(FindingKind::UploadsAbandoned.about("", message))
+    Some(FindingKind::UploadsAbandoned.about_store(message))
 }
 
 #[cfg(test)]

@@ -20,16 +20,16 @@ const RECOUNT_INTERVAL_PER_BLOB: Duration = Duration::from_millis(10);
 const MAX_RECOUNT_INTERVAL: Duration = Duration::from_mins(10);
 
 /// Number of referenced blobs by placement group; `None` if it is not known yet.
-pub(super) type BlobCounts = BTreeMap<PlacementGroupId, Option<u64>>;
+pub(crate) type BlobCounts = BTreeMap<PlacementGroupId, Option<u64>>;
 
 /// Placement groups whose blobs are counted. The value is `true` if one of the group's disks was replaced.
-pub(super) type AffectedGroups = BTreeMap<PlacementGroupId, bool>;
+pub(crate) type AffectedGroups = BTreeMap<PlacementGroupId, bool>;
 
 type Tallies = BTreeMap<(GroupId, PlacementGroupId), Tally>;
 
 /// Counts blobs and caches the results. Clones share the cache.
 #[derive(Clone)]
-pub(super) struct BlobCounter {
+pub(crate) struct BlobCounter {
     blobs: Blobs,
     clock: SharedClock,
     tallies: Arc<Mutex<Tallies>>,
@@ -47,7 +47,7 @@ struct Tally {
 }
 
 impl BlobCounter {
-    pub(super) fn new(meta: &MetaClient) -> Self {
+    pub(crate) fn new(meta: &MetaClient) -> Self {
         Self {
             blobs: Blobs::new(meta.clone()),
             clock: Arc::clone(meta.clock()),
@@ -56,7 +56,7 @@ impl BlobCounter {
     }
 
     /// Spends at most `limit` on counting blobs, and returns the newest complete counts.
-    pub(super) async fn count(
+    pub(crate) async fn count(
         &self,
         data_groups: &[GroupId],
         affected: &AffectedGroups,

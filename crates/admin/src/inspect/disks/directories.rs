@@ -3,7 +3,7 @@
 use crate::model::status::{DirectoryStatus, DiskStatus, Finding, FindingKind, ServerStatus};
 
 /// Returns the findings that do not concern the disks of the directories.
-pub(super) fn check(server: Option<&ServerStatus>, disks: &[DiskStatus]) -> Vec<Finding> {
+pub(crate) fn check(server: Option<&ServerStatus>, disks: &[DiskStatus]) -> Vec<Finding> {
     let Some(server) = server else {
         return Vec::new();
     };
@@ -23,17 +23,16 @@ pub(super) fn check(server: Option<&ServerStatus>, disks: &[DiskStatus]) -> Vec<
     let copies = server.metadata_copies();
     let required = server.metadata_copies_wanted;
     let has_failed = |one: &DirectoryStatus| {
-        // A directory without a readable label may hold any of them.
+        // A directory without a readable label may hold any of the failed disks.
         let mut failed = disks.iter().filter(|disk| !disk.is_in_service());
-        !one.is_for_metadata
-            && failed.any(|disk| one.disk.as_ref().is_none_or(|own| *own == disk.disk))
+        !one.is_for_metadata && failed.any(|disk| one.disk.is_none_or(|own| own == disk.disk))
     };
     if copies < required && directories().all(|one| one.is_present && !has_failed(one)) {
         let message = format!(
             "{copies} of {required} copies of the metadata are up to date: remove no disk while the others catch up; if this \
              lasts, check the disks that hold no metadata, and restart the server"
         );
-        findings.push(FindingKind::NotVoter.about("", message));
+        findings.push(FindingKind::NotVoter.about_store(message));
     }
     findings.extend(check_shared_disks(server));
     findings.extend(server.other_store.iter().map(|other| {
@@ -41,7 +40,7 @@ pub(super) fn check(server: Option<&ServerStatus>, disks: &[DiskStatus]) -> Vec<
             "this store is new and empty, but {other}: if you meant that store, stop the server, and correct its \
              directories or run `cairn restore`; otherwise this warning ends with the first object"
         );
-        FindingKind::EmptyStore.about("", message)
+        FindingKind::EmptyStore.about_store(message)
     }));
     findings
 }
@@ -58,11 +57,11 @@ fn check_shared_disks(server: &ServerStatus) -> Option<Finding> {
         "{} are not all on separate physical disks, so one failing disk counts as several: mount a disk for each",
         names.join(", ")
     );
-    (!names.is_empty()).then(|| FindingKind::DisksShared.about("", message))
+    (!names.is_empty()).then(|| FindingKind::DisksShared.about_store(message))
 }
 
 /// Returns the advice for a directory whose disk is not in service.
-pub(super) fn advice(directory: &DirectoryStatus) -> String {
+pub(crate) fn advice(directory: &DirectoryStatus) -> String {
     let path = &directory.path;
     if directory.other_history.is_some() {
         return "it holds another history; choose one, as the problem `histories-differ` describes"

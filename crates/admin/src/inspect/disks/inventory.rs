@@ -9,32 +9,32 @@ use cairn_types::cluster::{PlacementGroup, StorageNode};
 use cairn_types::id::{DiskId, NodeId, PoolId};
 
 use super::blob_counts::AffectedGroups;
-use super::memo::Memo;
+use crate::inspect::memo::Memo;
 
 /// Last summary, with the disks that were not in service and whether each was replaced.
-pub(super) type SummaryMemo = Memo<Vec<(DiskId, bool)>, GroupSummary>;
+pub(crate) type SummaryMemo = Memo<Vec<(DiskId, bool)>, GroupSummary>;
 
 /// Effects of the disks that are not in service on the placement groups.
 #[derive(Default)]
-pub(super) struct GroupSummary {
+pub(crate) struct GroupSummary {
     /// Groups with a member or a source that is not in service.
-    pub(super) affected: AffectedGroups,
+    pub(crate) affected: AffectedGroups,
     /// For each pool, the number of its groups, and of those with all members in service.
-    pub(super) pools: HashMap<PoolId, (usize, usize)>,
+    pub(crate) pools: HashMap<PoolId, (usize, usize)>,
 }
 
 /// Description of a storage node, or the reason why it did not respond.
-pub(super) type NodeReport = Result<NodeDescription, String>;
+pub(crate) type NodeReport = Result<NodeDescription, String>;
 
 /// Registered storage nodes with their reports.
-pub(super) struct Inventory<'a> {
-    pub(super) layout: &'a Layout,
+pub(crate) struct Inventory<'a> {
+    pub(crate) layout: &'a Layout,
     reports: HashMap<NodeId, NodeReport>,
 }
 
-/// State of a registered disk.
+/// Result of looking for a registered disk in the report of its node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum DiskState<'a> {
+pub(crate) enum Presence<'a> {
     /// The node reports the disk, which may be in or out of service.
     Reported(&'a DiskSummary),
     NodeUnreachable,
@@ -46,7 +46,7 @@ pub(super) enum DiskState<'a> {
 
 impl<'a> Inventory<'a> {
     /// Combines a topology with the reports of its storage nodes, given in the same order.
-    pub(super) fn new(layout: &'a Layout, reports: Vec<NodeReport>) -> Self {
+    pub(crate) fn new(layout: &'a Layout, reports: Vec<NodeReport>) -> Self {
         let ids = layout.topology().nodes.iter().map(|node| node.id);
         Self {
             layout,
@@ -54,7 +54,7 @@ impl<'a> Inventory<'a> {
         }
     }
 
-    pub(super) fn report(&self, node: &StorageNode) -> &NodeReport {
+    pub(crate) fn report(&self, node: &StorageNode) -> &NodeReport {
         self.reports
             .get(&node.id)
             .expect("every node of the topology has a report")
@@ -62,7 +62,7 @@ impl<'a> Inventory<'a> {
 
     /// Returns whether `node` has been replaced by another node. A node's id is stored on its disks, so a
     /// node that loses all of them registers again with its old name and a new id.
-    pub(super) fn is_replaced(&self, node: &StorageNode) -> bool {
+    pub(crate) fn is_replaced(&self, node: &StorageNode) -> bool {
         let is_successor = |other: &StorageNode| {
             other.name == node.name
                 && (self.report(other).is_ok() || other.incarnation > node.incarnation)
@@ -70,27 +70,27 @@ impl<'a> Inventory<'a> {
         self.report(node).is_err() && self.layout.topology().nodes.iter().any(is_successor)
     }
 
-    pub(super) fn state(&self, disk: DiskId) -> DiskState<'_> {
+    pub(crate) fn presence(&self, disk: DiskId) -> Presence<'_> {
         let Some(node) = self.layout.node_of(disk) else {
-            return DiskState::Missing;
+            return Presence::Missing;
         };
         match self.report(node) {
-            Err(_) if self.is_replaced(node) => DiskState::Replaced,
-            Err(_) => DiskState::NodeUnreachable,
+            Err(_) if self.is_replaced(node) => Presence::Replaced,
+            Err(_) => Presence::NodeUnreachable,
             Ok(description) => match description.disks.iter().find(|one| one.disk == disk) {
-                Some(summary) => DiskState::Reported(summary),
-                None if description.unlabelled.is_empty() => DiskState::Replaced,
-                None => DiskState::Missing,
+                Some(summary) => Presence::Reported(summary),
+                None if description.unlabelled.is_empty() => Presence::Replaced,
+                None => Presence::Missing,
             },
         }
     }
 
-    pub(super) fn is_in_service(&self, disk: DiskId) -> bool {
-        matches!(self.state(disk), DiskState::Reported(summary) if summary.out_of_service.is_none())
+    pub(crate) fn is_in_service(&self, disk: DiskId) -> bool {
+        matches!(self.presence(disk), Presence::Reported(summary) if summary.out_of_service.is_none())
     }
 
     /// Returns the number of shards of a placement group whose member and sources are all out of service.
-    pub(super) fn unavailable_shards(&self, group: &PlacementGroup) -> usize {
+    pub(crate) fn unavailable_shards(&self, group: &PlacementGroup) -> usize {
         let shards = group.members.iter().zip(0..=u8::MAX);
         let unavailable = shards.filter(|(member, shard)| {
             let sources = self.layout.sources(group.id, *shard).iter();
@@ -102,9 +102,9 @@ impl<'a> Inventory<'a> {
     }
 
     /// Summarizes the placement groups. Visits them only if the topology or the state of a disk has changed.
-    pub(super) fn summarize(&self, memo: &SummaryMemo) -> Arc<GroupSummary> {
+    pub(crate) fn summarize(&self, memo: &SummaryMemo) -> Arc<GroupSummary> {
         let topology = self.layout.topology();
-        let is_replaced = |disk: &DiskId| self.state(*disk) == DiskState::Replaced;
+        let is_replaced = |disk: &DiskId| self.presence(*disk) == Presence::Replaced;
         let is_in_service = |disk: &DiskId| self.is_in_service(*disk);
         let impaired = topology
             .disks

@@ -8,19 +8,18 @@ use crate::model::status::{ClusterStatus, Finding, FindingKind, ServerStatus};
 
 /// Physical disks, each named by its first disk. A disk without an entry has one of its own.
 #[derive(PartialEq, Eq)]
-pub(super) struct PhysicalDisks(BTreeMap<DiskId, DiskId>);
+pub(crate) struct PhysicalDisks(BTreeMap<DiskId, DiskId>);
 
 impl PhysicalDisks {
-    pub(super) fn of(status: &ClusterStatus) -> Self {
+    pub(crate) fn of(status: &ClusterStatus) -> Self {
         let directories = status
             .server
             .iter()
             .flat_map(ServerStatus::by_physical_disk);
-        let of_server =
-            directories.filter_map(|(number, one)| Some((("", number), one.disk_id()?)));
+        let of_server = directories.filter_map(|(number, one)| Some((("", number), one.disk?)));
         let of_nodes = status.disks.iter().filter_map(|disk| {
             let place = (disk.node.as_str(), disk.sharing?.physical_disk as usize);
-            Some((place, DiskId::parse(&disk.disk).ok()?))
+            Some((place, disk.disk))
         });
         let mut firsts = BTreeMap::new();
         let all = of_server.chain(of_nodes);
@@ -28,14 +27,14 @@ impl PhysicalDisks {
         Self(named.collect())
     }
 
-    pub(super) fn below(&self, disk: DiskId) -> DiskId {
+    pub(crate) fn below(&self, disk: DiskId) -> DiskId {
         self.0.get(&disk).copied().unwrap_or(disk)
     }
 }
 
 /// Returns for each physical disk of a server how many copies of the metadata or of the master key it holds,
 /// whichever are more.
-pub(super) fn copies(server: &ServerStatus) -> impl Iterator<Item = usize> {
+pub(crate) fn copies(server: &ServerStatus) -> impl Iterator<Item = usize> {
     let mut counts: BTreeMap<usize, (usize, usize)> = BTreeMap::new();
     for (number, directory) in server.by_physical_disk() {
         let (metadata, keys) = counts.entry(number).or_default();
@@ -48,7 +47,7 @@ pub(super) fn copies(server: &ServerStatus) -> impl Iterator<Item = usize> {
 
 /// Reports the storage nodes with shared disks, if the cluster therefore survives fewer losses. Usually it does not,
 /// because the shards of an object are on different nodes.
-pub(super) fn check_nodes(status: &ClusterStatus) -> Vec<Finding> {
+pub(crate) fn check_nodes(status: &ClusterStatus) -> Vec<Finding> {
     if status
         .survives
         .is_none_or(|survives| survives.physical_disks.is_none())

@@ -3,32 +3,31 @@
 use cairn_client::shards::DiskSummary;
 use cairn_types::cluster::{Disk, DiskCondition, DiskHealth, PlacementGroup, StorageNode};
 use cairn_types::id::DiskId;
-use cairn_types::time::Timestamp;
 
 use super::blob_counts::BlobCounts;
-use super::inventory::{DiskState, GroupSummary, Inventory};
-use super::{server, space};
+use super::inventory::{GroupSummary, Inventory, Presence};
+use super::{condition, directories, pools, space};
 use crate::model::status::{
     DirectoryStatus, DiskStatus, Finding, FindingKind, NodeRole, NodeState, NodeStatus, PoolStatus,
-    ServerStatus, Sharing,
+    ServerStatus, ServiceState, Sharing, Subject,
 };
 use crate::model::units::counted;
 
 /// State of storage nodes, disks and pools.
-pub(super) struct StorageReport<'a> {
+pub(crate) struct StorageReport<'a> {
     inventory: &'a Inventory<'a>,
     counts: &'a BlobCounts,
     server: Option<&'a ServerStatus>,
-    pub(super) nodes: Vec<NodeStatus>,
-    pub(super) disks: Vec<DiskStatus>,
-    pub(super) pools: Vec<PoolStatus>,
-    pub(super) findings: Vec<Finding>,
+    pub(crate) nodes: Vec<NodeStatus>,
+    pub(crate) disks: Vec<DiskStatus>,
+    pub(crate) pools: Vec<PoolStatus>,
+    pub(crate) findings: Vec<Finding>,
 }
 
 impl<'a> StorageReport<'a> {
     /// Creates the report. `counts` holds the number of blobs in each placement group that has an unavailable
     /// disk.
-    pub(super) fn new(
+    pub(crate) fn new(
         inventory: &'a Inventory<'a>,
         groups: &GroupSummary,
         counts: &'a BlobCounts,
@@ -40,13 +39,14 @@ impl<'a> StorageReport<'a> {
             server,
             nodes: Vec::new(),
             disks: Vec::new(),
-            pools: Vec::new(),
+            pools: pools::statuses(inventory.layout, groups),
             findings: Vec::new(),
         };
         for node in &inventory.layout.topology().nodes {
             storage.add_node(node);
         }
-        storage.add_pools(groups);
+        let of_pools = pools::check(inventory.layout, &storage.pools);
+        storage.findings.extend(of_pools);
         if let Some(blobs @ 1..) = storage.unreadable_blobs() {
             let message = format!(
                 "up to {} cannot be read, because too many disks are unavailable: bring back those listed above",
@@ -54,14 +54,14 @@ impl<'a> StorageReport<'a> {
             );
             storage
                 .findings
-                .push(FindingKind::UnreadableBlobs.about("", message));
+                .push(FindingKind::UnreadableBlobs.about_store(message));
         }
         storage
     }
 
     /// Returns the number of blobs in groups that have lost more members than parity can replace. Narrow blobs among
     /// them may still be readable, which only a census shows.
-    pub(super) fn unreadable_blobs(&self) -> Option<u64> {
+    pub(crate) fn unreadable_blobs(&self) -> Option<u64> {
         self.blobs_in(|group| {
             let pool = self.inventory.layout.pool(group.pool);
             pool.is_some_and(|pool| self.inventory.unavailable_shards(group) > pool.profile.m())
@@ -118,7 +118,7 @@ impl<'a> StorageReport<'a> {
         self.nodes.push(NodeStatus {
             name: name.clone(),
             role: NodeRole::Storage,
-            id: node.id.get(),
+            id: node.id,
             address: node.address.clone(),
             release: None,
             format: None,
@@ -149,8 +149,12 @@ impl<'a> StorageReport<'a> {
                 "{name} cannot use {path} ({reason}): mount the disk and restart {name}; for a new, empty disk run \
                  `cairn admin replace-disk`, or restart with storage.replace_lost"
             );
+            let subject = Subject::Directory {
+                node: name.to_owned(),
+                path: path.clone(),
+            };
             self.findings
-                .push(FindingKind::DiskOutOfService.about(format!("{name}:{path}"), message));
+                .push(FindingKind::DiskOutOfService.about(subject, message));
         }
     }
 
@@ -162,11 +166,11 @@ impl<'a> StorageReport<'a> {
             self.blobs_in(|group| self.inventory.layout.holders(group.id).contains(&id))
         };
         let loss = lost_shards(blobs);
-        let condition = self.condition(id);
+        let condition = condition::of(self.inventory, id);
         let directory = self.directory_of(id);
-        let (state, reason, summary) = match self.inventory.state(id) {
-            DiskState::Replaced if blobs == Some(0) => return,
-            DiskState::Replaced => {
+        let (state, reason, summary) = match self.inventory.presence(id) {
+            Presence::Replaced if blobs == Some(0) => return,
+            Presence::Replaced => {
                 let node = self.server.map_or(node, |_| "the server");
                 let return_advice = self.server.map_or("", |_| {
                     "; if the disk still works, do not wipe it: `cairn admin add-disk DIRECTORY` brings it back"
@@ -177,29 +181,29 @@ impl<'a> StorageReport<'a> {
                 );
                 self.findings
                     .push(FindingKind::DiskReplaced.about(id, message));
-                ("missing", "replaced", None)
+                (ServiceState::Missing, DiskCondition::REPLACED, None)
             }
-            DiskState::Missing => {
+            Presence::Missing => {
                 let message = self.describe_missing(node, disk, &loss);
                 self.findings
                     .push(FindingKind::DiskMissing.about(id, message));
-                ("missing", "", None)
+                (ServiceState::Missing, "", None)
             }
-            DiskState::NodeUnreachable => ("missing", "its node is unreachable", None),
-            DiskState::Reported(summary) => {
+            Presence::NodeUnreachable => (ServiceState::Missing, "its node is unreachable", None),
+            Presence::Reported(summary) => {
                 self.check_reported(node, summary, &condition, &loss);
                 match &summary.out_of_service {
-                    None => ("in service", "", Some(summary)),
-                    Some(reason) => ("out of service", reason.as_str(), Some(summary)),
+                    None => (ServiceState::InService, "", Some(summary)),
+                    Some(reason) => (ServiceState::OutOfService, reason.as_str(), Some(summary)),
                 }
             }
         };
         self.disks.push(DiskStatus {
-            disk: id.to_string(),
+            disk: id,
             node: node.to_owned(),
             path: summary.map_or_else(String::new, |summary| summary.path.clone()),
             directory: directory.map(|one| one.path.clone()).unwrap_or_default(),
-            state: state.to_owned(),
+            state: state.into(),
             reason: reason.to_owned(),
             capacity_bytes: summary.map_or(disk.capacity_bytes, |summary| summary.capacity_bytes),
             available_bytes: summary.map_or(0, |summary| summary.available_bytes),
@@ -207,8 +211,8 @@ impl<'a> StorageReport<'a> {
             removed_bytes: summary.map_or(0, |summary| summary.removed_bytes),
             damaged_cells: summary.map_or(0, |summary| summary.damaged_cells),
             affected_blobs: blobs,
-            condition: condition.state().name().to_owned(),
-            condition_since_ms: since_ms(&condition),
+            condition: Some(condition.state().into()),
+            condition_since_ms: condition::since_ms(&condition),
             weight_percent: Some(condition.weight_percent),
             condition_reason: condition.reason,
             class: disk.class.clone(),
@@ -244,7 +248,7 @@ impl<'a> StorageReport<'a> {
         }
         let advice = self.directory_of(id).map_or_else(
             || format!("check that it is mounted, then restart {node}"),
-            server::advice,
+            directories::advice,
         );
         format!("{} is missing; {loss}: {advice}", self.name_of(id, node))
     }
@@ -254,7 +258,7 @@ impl<'a> StorageReport<'a> {
     fn unlabelled_place(&self, disk: &Disk) -> Option<(&'a str, &'a str)> {
         let inventory = self.inventory;
         let server = self.server?;
-        if inventory.state(disk.id) != DiskState::Missing {
+        if inventory.presence(disk.id) != Presence::Missing {
             return None;
         }
         let description = inventory.report(inventory.layout.node(disk.node)?);
@@ -280,36 +284,6 @@ impl<'a> StorageReport<'a> {
             .map_or_else(|| format!("disk {disk} of {node}"), |one| one.path.clone())
     }
 
-    /// Returns the recorded condition of a disk. A loss that the root group has not recorded yet, or cannot
-    /// record, is taken from the node's report, without a time.
-    fn condition(&self, disk: DiskId) -> DiskCondition {
-        let recorded = self.inventory.layout.condition(disk);
-        let (health, reason) = match self.inventory.state(disk) {
-            DiskState::Reported(summary) => match &summary.out_of_service {
-                Some(reason) if summary.health == DiskHealth::In => {
-                    (DiskHealth::Failed, reason.as_str())
-                }
-                _ => (summary.health, summary.health_reason.as_str()),
-            },
-            DiskState::NodeUnreachable => (DiskHealth::Gone, "its node is unreachable"),
-            DiskState::Missing | DiskState::Replaced => {
-                (DiskHealth::Gone, "its node does not report it")
-            }
-        };
-        let is_dead = |health| matches!(health, DiskHealth::Failed | DiskHealth::Gone);
-        let is_news = health != recorded.health
-            && (recorded.health == DiskHealth::In || is_dead(health) != is_dead(recorded.health));
-        if !is_news {
-            return recorded;
-        }
-        DiskCondition {
-            health,
-            reason: reason.to_owned(),
-            since: Timestamp::from_millis(0),
-            ..recorded
-        }
-    }
-
     fn check_reported(
         &mut self,
         node: &str,
@@ -328,7 +302,7 @@ impl<'a> StorageReport<'a> {
             };
             let advice = self
                 .directory_of(id)
-                .map_or_else(in_cluster, server::advice);
+                .map_or_else(in_cluster, directories::advice);
             let is_missing = self.server.is_some() && summary.health == DiskHealth::Gone;
             let message = if is_missing {
                 format!("{name} is missing; {loss}: {advice}")
@@ -340,7 +314,7 @@ impl<'a> StorageReport<'a> {
             return;
         }
         self.findings.extend(space::check_disk(&name, summary));
-        self.findings.extend(check_health(&name, condition));
+        self.findings.extend(condition::check(&name, condition));
         if summary.damaged_cells > 0 {
             let message = format!(
                 "{name} has {}, so redundancy is not confirmed: repair rewrites them if parity is left; check the \
@@ -359,63 +333,6 @@ impl<'a> StorageReport<'a> {
                 .push(FindingKind::RedundancyUnconfirmed.about(id, message));
         }
     }
-
-    fn add_pools(&mut self, groups: &GroupSummary) {
-        let layout = self.inventory.layout;
-        let topology = layout.topology();
-        let written = layout.written_pools();
-        for pool in &topology.pools {
-            let (all, whole) = groups.pools.get(&pool.id).copied().unwrap_or_default();
-            // Other pools receive no new blobs. Problems of existing blobs are reported per disk.
-            if whole == 0 && written.contains(&pool.id) {
-                let message = format!(
-                    "pool {}: every placement group has a disk that is not in service: bring back what is away, or add new disks",
-                    pool.name
-                );
-                self.findings
-                    .push(FindingKind::PoolDegraded.about(&pool.name, message));
-            }
-            let classes = topology.storage_classes.keys();
-            let classes = classes.filter(|class| layout.mapped_pool(**class) == Some(pool.id));
-            self.pools.push(PoolStatus {
-                pool: pool.id.get(),
-                name: pool.name.clone(),
-                profile: pool.profile.to_string(),
-                placement_groups: all,
-                whole_placement_groups: whole,
-                disk_class: layout.disk_class_of(pool.id).to_owned(),
-                storage_classes: classes.map(|class| class.name().to_owned()).collect(),
-            });
-        }
-    }
-}
-
-/// Checks a disk that is in service for the conditions that no other finding covers.
-fn check_health(name: &str, condition: &DiskCondition) -> Option<Finding> {
-    let (kind, state, action) = match condition.health {
-        DiskHealth::Slow => (
-            FindingKind::DiskSlow,
-            "slow",
-            "requests avoid it; if this persists, check it and run `cairn admin drain`",
-        ),
-        DiskHealth::ReadOnly => (
-            FindingKind::DiskReadOnly,
-            "read-only",
-            "its shards move to other disks; check its file system, or replace it",
-        ),
-        DiskHealth::In | DiskHealth::Full | DiskHealth::Failed | DiskHealth::Gone => return None,
-    };
-    let id = condition.disk;
-    let reason = &condition.reason;
-    Some(kind.about(id, format!("{name} is {state} ({reason}): {action}")))
-}
-
-/// Returns the time at which a disk entered the state that operators see.
-fn since_ms(condition: &DiskCondition) -> Option<u64> {
-    let draining_since = condition
-        .draining_since
-        .filter(|_| condition.state().name() == "draining");
-    Some(draining_since.unwrap_or(condition.since).as_millis()).filter(|since| *since > 0)
 }
 
 /// Describes how many blobs are affected by an unavailable node or disk. `blobs` counts whole placement groups,

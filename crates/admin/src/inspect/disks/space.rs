@@ -15,7 +15,7 @@ const FULL_BYTES: u64 = 32 << 20;
 const NEARLY_FULL_PERCENT: u64 = 15;
 
 /// Checks a storage disk that is in service.
-pub(super) fn check_disk(name: &str, summary: &DiskSummary) -> Option<Finding> {
+pub(crate) fn check_disk(name: &str, summary: &DiskSummary) -> Option<Finding> {
     let id = summary.disk;
     let free = summary.available_bytes;
     let size = summary.capacity_bytes;
@@ -32,7 +32,7 @@ pub(super) fn check_disk(name: &str, summary: &DiskSummary) -> Option<Finding> {
 }
 
 /// Checks the disk of a metadata node.
-pub(super) fn check_meta_disk(disk: &MetaDiskStatus) -> Option<Finding> {
+pub(crate) fn check_meta_disk(disk: &MetaDiskStatus) -> Option<Finding> {
     let node = &disk.node;
     let left = space_left(&disk.path, disk.available_bytes, disk.capacity_bytes);
     let action = "delete objects, or make room on its file system";

@@ -1,20 +1,15 @@
-//! Conclusions from the settings that processes report: encryption at the gateways, and the tiers of the
-//! metadata nodes. Does no I/O.
-
-use std::collections::BTreeSet;
+//! Encryption of new objects, from the settings that the gateways report. Does no I/O.
 
 use cairn_client::reports::ProcessReport;
-use cairn_client::topology::Layout;
 use cairn_types::namespace::ENCRYPTION_VERSION;
-use cairn_types::storage_class::StorageClass;
 
+use crate::inspect::processes::list::names_of;
 use crate::master_key::share_one_of;
 use crate::model::status::{EncryptionStatus, Finding, FindingKind};
-use crate::model::units::name_order;
 
 /// Returns whether new objects are encrypted by default; `None` if no gateway runs. Warns if the gateways
 /// differ, which no operator intends.
-pub(super) fn encryption(
+pub(crate) fn check(
     format: u32,
     gateways: &[ProcessReport],
 ) -> Option<(EncryptionStatus, Option<Finding>)> {
@@ -39,38 +34,10 @@ pub(super) fn encryption(
         let message = format!(
             "new objects may be stored unencrypted, because {reason}: configure all gateways alike"
         );
-        FindingKind::EncryptionDiffers.about("", message)
+        FindingKind::EncryptionDiffers.about_store(message)
     });
     let is_on = reason.is_empty();
     Some((EncryptionStatus { is_on, reason }, finding))
-}
-
-/// Warns about each tier that a storage class is mapped to, but that a metadata node lacks.
-pub(super) fn check_tiers(layout: &Layout, meta_nodes: &[ProcessReport]) -> Vec<Finding> {
-    let classes = StorageClass::ALL.into_iter();
-    let tiers: BTreeSet<&str> = classes.filter_map(|class| layout.tier_of(class)).collect();
-    let check = |tier| Some(FindingKind::TierMissing.about(tier, missing_tier(tier, meta_nodes)?));
-    tiers.into_iter().filter_map(check).collect()
-}
-
-/// Describes which metadata nodes lack a tier; `None` if all have it.
-pub(crate) fn missing_tier(tier: &str, meta_nodes: &[ProcessReport]) -> Option<String> {
-    let names = names_of(meta_nodes, |one| one.tiers.iter().all(|name| name != tier))?;
-    let tier = tier.escape_debug();
-    Some(format!(
-        "tier {tier} is not configured on {names}: add the section [tiers.{tier}] there, and restart"
-    ))
-}
-
-/// Lists the names of the selected processes; `None` if there are none.
-fn names_of(
-    processes: &[ProcessReport],
-    is_selected: impl Fn(&ProcessReport) -> bool,
-) -> Option<String> {
-    let selected = processes.iter().filter(|one| is_selected(one));
-    let mut names: Vec<&str> = selected.map(|one| one.name.as_str()).collect();
-    names.sort_by_key(|name| name_order(name));
-    (!names.is_empty()).then(|| names.join(", "))
 }
 
 #[cfg(test)]
@@ -101,7 +68,7 @@ mod tests {
             (6, [gateway(true, &[1]), gateway(true, &[2])], false, true),
             (6, [gateway(true, &[1]), gateway(false, &[1])], false, true),
         ] {
-            let (status, finding) = encryption(format, &gateways).unwrap();
+            let (status, finding) = check(format, &gateways).unwrap();
             assert_eq!(
                 (status.is_on, finding.is_some()),
                 (is_on, warns),

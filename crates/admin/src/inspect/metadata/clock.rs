@@ -71,6 +71,6 @@ impl ClockReport {
             Some(wait_ms) if wait_ms > SHORT_WAIT_MS => FindingKind::ClockCatchingUp,
             None | Some(_) => return None,
         };
-        Some(kind.about("", self.message))
+        Some(kind.about_store(self.message))
     }
 }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::metadata::{MetaNodeReport, MetadataReport};
+use super::report::{MetaNodeReport, MetadataReport};
 use crate::model::status::{Finding, FindingKind};
 
 /// Scrub of one metadata node, as part of `cairn admin scrub --json`.
@@ -14,13 +14,13 @@ pub struct MetaScrub {
     pub is_reachable: bool,
     /// Whether a pass is in progress.
     pub is_running: bool,
-    /// Bytes of the files that this pass has verified.
+    /// Bytes of the files that the running pass has verified.
     pub done_bytes: u64,
-    /// Bytes of all files of this pass.
+    /// Bytes of all files of the running pass.
     pub total_bytes: u64,
     /// End of the last whole pass, in milliseconds since 1970.
     pub last_finished_ms: Option<u64>,
-    /// Time of the last request for a scrub before that pass began; 0 if there was none.
+    /// Time of the last request for a scrub before the last whole pass began; 0 if there was none.
     pub served_request_ms: u64,
     /// Number of damaged files that were ever found in the node's directory.
     pub found: u64,

@@ -1,18 +1,53 @@
-//! Gateways, releases and the metadata format, from the reports of the running processes. Does no I/O.
+//! Nodes and gateways with their releases, from the reports of the running processes. Does no I/O.
 
 use std::time::Duration;
 
-use cairn_client::reports::{ListedProcess, ProcessList, Role};
+use cairn_client::reports::{ListedProcess, ProcessList, ProcessReport, Role};
 use cairn_types::namespace::APPLY_VERSION;
 
-use crate::model::status::{Finding, FindingKind, FormatStatus, NodeRole, NodeState, NodeStatus};
+use crate::inspect::metadata::report::{MetaNodeReport, MetadataReport};
+use crate::model::status::{Finding, FindingKind, NodeRole, NodeState, NodeStatus};
 use crate::model::units::name_order;
 
 /// Time after the start of a metadata node within which waiting gateways find the cluster.
 const GATEWAY_GRACE: Duration = Duration::from_secs(5);
 
+/// Returns the metadata nodes and then the storage nodes, with their releases.
+pub(crate) fn nodes(
+    metadata: &MetadataReport,
+    storage_nodes: Vec<NodeStatus>,
+    list: Option<&ProcessList>,
+) -> Vec<NodeStatus> {
+    let meta_nodes = metadata.nodes().iter().map(meta_node);
+    let mut nodes: Vec<NodeStatus> = meta_nodes.chain(storage_nodes).collect();
+    add_releases(&mut nodes, list);
+    nodes.sort_by_key(|node| (node.role, name_order(&node.name)));
+    nodes
+}
+
+fn meta_node(report: &MetaNodeReport) -> NodeStatus {
+    let row = report.row.as_ref();
+    let text = |text: Option<&String>| text.cloned().unwrap_or_default();
+    NodeStatus {
+        name: report.name(),
+        role: NodeRole::Meta,
+        id: report.id,
+        address: text(row.map(|row| &row.address)),
+        admin: text(row.map(|row| &row.admin_address)),
+        zone: String::new(),
+        replaced: false,
+        release: None,
+        format: None,
+        state: if report.replicas.is_ok() {
+            NodeState::Up
+        } else {
+            NodeState::Down
+        },
+    }
+}
+
 /// Adds their releases to the nodes that are up. `list` is `None` if this process runs all roles.
-pub(super) fn add_releases(nodes: &mut [NodeStatus], list: Option<&ProcessList>) {
+fn add_releases(nodes: &mut [NodeStatus], list: Option<&ProcessList>) {
     for node in nodes.iter_mut().filter(|node| node.state == NodeState::Up) {
         let Some(list) = list else {
             node.release = Some(env!("CARGO_PKG_VERSION").to_owned());
@@ -20,7 +55,7 @@ pub(super) fn add_releases(nodes: &mut [NodeStatus], list: Option<&ProcessList>)
             continue;
         };
         let mut processes = list.processes.iter();
-        let process = processes.find(|process| process.node.get() == node.id);
+        let process = processes.find(|process| process.node == node.id);
         let report = process.and_then(|process| process.report.as_ref());
         node.release = report.map(|report| report.release.clone());
         node.format = report.map(|report| report.apply_version);
@@ -28,7 +63,7 @@ pub(super) fn add_releases(nodes: &mut [NodeStatus], list: Option<&ProcessList>)
 }
 
 /// Reports the storage nodes that respond, but have stopped calling the leader of the root group.
-pub(super) fn check_contact(nodes: &[NodeStatus], list: Option<&ProcessList>) -> Vec<Finding> {
+pub(crate) fn check_contact(nodes: &[NodeStatus], list: Option<&ProcessList>) -> Vec<Finding> {
     // During an upgrade, nodes may run a release that does not call regularly.
     let Some(list) = list.filter(|list| list.is_complete && list.apply_version >= APPLY_VERSION)
     else {
@@ -36,10 +71,7 @@ pub(super) fn check_contact(nodes: &[NodeStatus], list: Option<&ProcessList>) ->
     };
     let is_cut_off = |node: &&NodeStatus| {
         (node.role, node.state) == (NodeRole::Storage, NodeState::Up)
-            && list
-                .processes
-                .iter()
-                .all(|process| process.node.get() != node.id)
+            && list.processes.iter().all(|process| process.node != node.id)
     };
     let findings = nodes.iter().filter(is_cut_off).map(|NodeStatus { name, .. }| {
         let message = format!(
@@ -53,14 +85,14 @@ pub(super) fn check_contact(nodes: &[NodeStatus], list: Option<&ProcessList>) ->
 
 /// Reports a cluster without a gateway. `uptime` is that of this process. A gateway stays listed for ten seconds
 /// after its last call, which covers a restart.
-pub(super) fn check_gateways(list: &ProcessList, uptime: Duration) -> Option<Finding> {
+pub(crate) fn check_gateways(list: &ProcessList, uptime: Duration) -> Option<Finding> {
     let mut roles = list.processes.iter().map(|process| process.role);
     if list.processes.is_empty() || roles.any(|role| role == Role::Gateway) {
         return None;
     }
     Some(if list.is_complete && uptime >= GATEWAY_GRACE {
         let message = "no gateway runs, so no client is served: start the gateways, or check their logs and their network";
-        FindingKind::NoGateway.about("", message)
+        FindingKind::NoGateway.about_store(message)
     } else {
         let message = "no gateway has reported since the last start or election of the metadata nodes: repeat the command \
                        in 10 seconds";
@@ -69,7 +101,7 @@ pub(super) fn check_gateways(list: &ProcessList, uptime: Duration) -> Option<Fin
 }
 
 /// Returns the gateways, ordered by name.
-pub(super) fn gateways(list: Option<&ProcessList>) -> Vec<NodeStatus> {
+pub(crate) fn gateways(list: Option<&ProcessList>) -> Vec<NodeStatus> {
     let processes = list.iter().flat_map(|list| &list.processes);
     let gateways = processes.filter(|process| process.role == Role::Gateway);
     let mut gateways: Vec<NodeStatus> = gateways.map(gateway).collect();
@@ -77,31 +109,15 @@ pub(super) fn gateways(list: Option<&ProcessList>) -> Vec<NodeStatus> {
     gateways
 }
 
-/// Returns the state of the metadata format, of which `active` is in use.
-pub(super) fn format(active: u32, list: Option<&ProcessList>) -> FormatStatus {
-    let waiting_for = match list {
-        Some(list) if list.is_from_leader => list.waiting_for.clone(),
-        Some(_) if active < APPLY_VERSION => {
-            vec!["the leader of group 0 runs an older release or does not respond".to_owned()]
-        }
-        _ => Vec::new(),
-    };
-    FormatStatus {
-        active,
-        supported: APPLY_VERSION,
-        waiting_for,
-    }
-}
-
-/// Warns if the next format is held back.
-pub(super) fn check_format(format: &FormatStatus) -> Option<Finding> {
-    if format.waiting_for.is_empty() {
-        return None;
-    }
-    let next = format.active + 1;
-    let reasons = format.waiting_for.join("; ");
-    let message = format!("metadata format {next} is not active yet: {reasons}");
-    Some(FindingKind::UpgradeWaiting.about("", message))
+/// Lists the names of the selected processes; `None` if there are none.
+pub(crate) fn names_of(
+    processes: &[ProcessReport],
+    is_selected: impl Fn(&ProcessReport) -> bool,
+) -> Option<String> {
+    let selected = processes.iter().filter(|one| is_selected(one));
+    let mut names: Vec<&str> = selected.map(|one| one.name.as_str()).collect();
+    names.sort_by_key(|name| name_order(name));
+    (!names.is_empty()).then(|| names.join(", "))
 }
 
 fn gateway(process: &ListedProcess) -> NodeStatus {
@@ -109,7 +125,7 @@ fn gateway(process: &ListedProcess) -> NodeStatus {
     NodeStatus {
         name: process.name(),
         role: NodeRole::Gateway,
-        id: process.node.get(),
+        id: process.node,
         address: report.map_or_else(String::new, |report| report.address.clone()),
         admin: report.map_or_else(String::new, |report| report.admin_address.clone()),
         zone: String::new(),
@@ -146,7 +162,7 @@ mod tests {
                 ..ProcessList::default()
             };
             let finding = check_gateways(&list, Duration::from_secs(uptime_seconds));
-            assert_eq!(finding.as_ref().and_then(FindingKind::of), expected);
+            assert_eq!(finding.and_then(|finding| finding.kind.known()), expected);
         }
     }
 
@@ -175,7 +191,7 @@ mod tests {
             };
             check_contact(&nodes, Some(&list))
                 .into_iter()
-                .map(|finding| finding.subject)
+                .map(|finding| finding.subject.to_string())
                 .collect()
         };
         assert_eq!(cut_off(true, APPLY_VERSION), ["node-2"]);

@@ -21,7 +21,7 @@ struct CheckedProcess<'a> {
 
 /// Returns the findings of all processes. `own` is the present report of this process, whose entry in `list` may be
 /// older. `list` is `None` if this process runs all roles.
-pub(super) fn check(
+pub(crate) fn check(
     own: &ProcessReport,
     own_role: Role,
     list: Option<&ProcessList>,
@@ -166,7 +166,7 @@ mod tests {
         ] {
             let own = with_certificate(lifetime_days, left_days);
             let findings = check(&own, Role::Gateway, None, NOW);
-            let kind = findings.first().and_then(FindingKind::of);
+            let kind = findings.first().and_then(|finding| finding.kind.known());
             assert_eq!(kind, expected, "{left_days} of {lifetime_days} days");
         }
     }

@@ -86,7 +86,7 @@ impl SelfChecks {
     }
 
     /// Warns about readable key files. `process` is the name of this process; `None` for a single server.
-    pub(super) fn check_key_files(&self, process: Option<&str>) -> Option<Finding> {
+    pub(crate) fn check_key_files(&self, process: Option<&str>) -> Option<Finding> {
         let files = self.0.lock().readable_key_files.clone();
         let words: Vec<_> = files
             .iter()
@@ -103,7 +103,7 @@ impl SelfChecks {
             .then(|| FindingKind::KeyFileReadable.about(process.unwrap_or_default(), message))
     }
 
-    pub(super) fn abandoned_uploads(&self) -> AbandonedUploads {
+    pub(crate) fn abandoned_uploads(&self) -> AbandonedUploads {
         self.0.lock().abandoned_uploads.clone()
     }
 }

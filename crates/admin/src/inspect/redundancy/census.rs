@@ -1,10 +1,13 @@
-//! State and problems of the data's redundancy: the last census, repair and moves. Does no I/O.
+//! State and problems of the data's redundancy: the last census, repair and moves.
 
 use std::time::Duration;
 
-use cairn_census::conversion::{self, Conversion};
+use cairn_census::conversion::{self, Conversion, Conversions};
+use cairn_census::history::History;
+use cairn_census::reports::{CENSUS_RECORD, REPAIR_RECORD};
 use cairn_census::{Census, RepairReport};
 use cairn_client::topology::Layout;
+use cairn_client::{MetaClient, QueryError, WorkRecords};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::time::Timestamp;
 
@@ -19,25 +22,49 @@ const MAX_CENSUS_AGE_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// Results that the coordinator has published.
 #[derive(Debug)]
-pub(super) struct Records {
-    pub(super) census: Option<Census>,
-    pub(super) repair: Option<RepairReport>,
-    pub(super) conversions: Vec<Conversion>,
+pub(crate) struct Records {
+    pub(crate) census: Option<Census>,
+    pub(crate) repair: Option<RepairReport>,
+    pub(crate) conversions: Vec<Conversion>,
+}
+
+/// Returns the coordinator's records and the history; `None` if the root group has no leader, or a format without
+/// these records.
+pub(crate) async fn read_records(
+    meta: &MetaClient,
+    is_root_led: bool,
+) -> Result<Option<(Records, History)>, QueryError> {
+    if !is_root_led || !meta.has_maintenance().await? {
+        return Ok(None);
+    }
+    let records = WorkRecords::new(meta.clone());
+    let (census, repair, conversions, history) = futures::try_join!(
+        records.get(CENSUS_RECORD),
+        records.get(REPAIR_RECORD),
+        Conversions::load(&records),
+        History::load(&records)
+    )?;
+    let records = Records {
+        census: census.and_then(|record| Census::from_record(&record)),
+        repair: repair.and_then(|record| RepairReport::from_record(&record)),
+        conversions: conversions.unfinished(),
+    };
+    Ok(Some((records, history)))
 }
 
 /// Adds the finding that the records could not be read, unless the status has a problem already.
-pub(super) fn add_unknown(status: &mut ClusterStatus) {
+pub(crate) fn add_unknown(status: &mut ClusterStatus) {
     if !has_problems(status) {
         let message =
             "the last census could not be read: repeat the command, and check the metadata nodes";
         status
             .findings
-            .push(FindingKind::CensusOutdated.about("", message));
+            .push(FindingKind::CensusOutdated.about_store(message));
     }
 }
 
 /// Adds the census, the repair and their findings to a status that has all other findings.
-pub(super) fn add(status: &mut ClusterStatus, layout: &Layout, records: Records, now: Timestamp) {
+pub(crate) fn add(status: &mut ClusterStatus, layout: &Layout, records: Records, now: Timestamp) {
     if let (Some(census), []) = (&records.census, records.conversions.as_slice()) {
         status.hints.extend(conversion::offer(layout, census));
     }
@@ -59,7 +86,7 @@ pub(super) fn add(status: &mut ClusterStatus, layout: &Layout, records: Records,
         let message = "a disk was lost after the last census began: wait for the next census, or run `cairn admin census`";
         status
             .findings
-            .push(FindingKind::CensusOutdated.about("", message));
+            .push(FindingKind::CensusOutdated.about_store(message));
     }
     status.findings.extend(check_controls(layout, &repair));
     status.census = census;
@@ -67,14 +94,14 @@ pub(super) fn add(status: &mut ClusterStatus, layout: &Layout, records: Records,
 }
 
 /// Warns if the disks hold data that no recent census has counted. `uptime` is that of this process.
-pub(super) fn check_age(status: &ClusterStatus, uptime: Duration) -> Option<Finding> {
+pub(crate) fn check_age(status: &ClusterStatus, uptime: Duration) -> Option<Finding> {
     let is_missing = match &status.census {
         Some(census) => census.age_ms > MAX_CENSUS_AGE_MS,
         None => status.repair.is_some() && uptime > FIRST_CENSUS_GRACE,
     };
     let has_data = status.disks.iter().any(|disk| disk.live_bytes > 0);
     let message = "no census has counted the data within a day, so losses may be unknown: run `cairn admin census`";
-    (is_missing && has_data).then(|| FindingKind::CensusMissing.about("", message))
+    (is_missing && has_data).then(|| FindingKind::CensusMissing.about_store(message))
 }
 
 fn has_problems(status: &ClusterStatus) -> bool {
@@ -97,15 +124,10 @@ fn predates_dead_disk(layout: &Layout, census: Option<&Census>) -> bool {
 
 /// Returns whether disks or data groups report that shards are missing now, or may be.
 fn has_known_losses(status: &ClusterStatus) -> bool {
-    let mut backlogs = status
-        .groups
-        .iter()
-        .filter_map(|group| group.backlog.as_ref());
-    let mut kinds = status.findings.iter().filter_map(FindingKind::of);
     status.blobs_on_unavailable_disks != Some(0)
-        || kinds.any(|kind| kind == FindingKind::RedundancyUnconfirmed)
+        || status.has_finding(&[FindingKind::RedundancyUnconfirmed])
         || status.disks.iter().any(|disk| disk.damaged_cells > 0)
-        || backlogs.any(|backlog| backlog.degraded_blobs > 0)
+        || status.has_degraded_blobs()
 }
 
 fn repair_status(layout: &Layout, mut report: RepairReport) -> RepairStatus {
@@ -151,14 +173,14 @@ fn check_census(census: &CensusStatus, repair: &RepairStatus) -> Vec<Finding> {
         counts.under_replicated_parts,
     );
     let message = format!("the last census found {short} with missing shards: {action}");
-    let mut findings = vec![FindingKind::UnderReplicated.about("", message)];
+    let mut findings = vec![FindingKind::UnderReplicated.about_store(message)];
     if counts.unreadable_versions + counts.unreadable_parts > 0 {
         let message = format!(
             "the last census found {} that cannot be read: bring back the disks that are away, and wipe none; if they are \
              lost for good, `cairn admin fsck` names the objects to restore or delete",
             amount(counts.unreadable_versions, counts.unreadable_parts)
         );
-        findings.push(FindingKind::UnreadableVersions.about("", message));
+        findings.push(FindingKind::UnreadableVersions.about_store(message));
     }
     findings
 }
@@ -168,17 +190,17 @@ fn check_controls(layout: &Layout, repair: &RepairStatus) -> Vec<Finding> {
     let mut findings: Vec<Finding> = obstacles
         .map(|obstacle| {
             let message = format!("{}: {}", obstacle.reason, obstacle.advice);
-            FindingKind::RepairStuck.about("", message)
+            FindingKind::RepairStuck.about_store(message)
         })
         .collect();
     if repair.is_paused {
         let message = "repair is paused, so lost shards stay lost: run `cairn admin repair resume`";
-        findings.push(FindingKind::RepairPaused.about("", message));
+        findings.push(FindingKind::RepairPaused.about_store(message));
     }
     if layout.controls().is_collector_off {
         let message = "the collector is off, so orphaned data stays: check the shards without a version with `cairn admin fsck`, \
                        and then run `cairn admin collector on`";
-        findings.push(FindingKind::CollectorOff.about("", message));
+        findings.push(FindingKind::CollectorOff.about_store(message));
     }
     findings
 }
@@ -227,7 +249,7 @@ mod tests {
         status_with(census)
             .findings
             .into_iter()
-            .map(|finding| finding.kind)
+            .map(|finding| finding.kind.to_string())
             .collect()
     }
 

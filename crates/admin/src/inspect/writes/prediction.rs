@@ -2,12 +2,40 @@
 
 use std::collections::BTreeSet;
 
+use cairn_client::ShardClient;
 use cairn_client::topology::Layout;
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{DiskId, NodeId};
 use cairn_types::storage_class::StorageClass;
 
-use crate::model::status::Writes;
+use crate::inspect::memo::Memo;
+use crate::model::status::{Finding, FindingKind, Writes};
+
+/// Last prediction for the default storage class, with the disks that were not writable.
+pub(crate) type WritesMemo = Memo<BTreeSet<DiskId>, Writes>;
+
+/// Returns whether objects of the default storage class can be written to the disks that `shards` takes for writable.
+pub(crate) fn accepts_shards(layout: &Layout, shards: &ShardClient, memo: &WritesMemo) -> bool {
+    let disks = layout.topology().disks.iter().map(|disk| disk.id);
+    let unwritable = disks.filter(|disk| !shards.is_writable(*disk));
+    let predicted = memo.get(layout, unwritable.collect(), |unwritable| {
+        predict(layout, StorageClass::Standard, |disk| {
+            !unwritable.contains(&disk)
+        })
+    });
+    *predicted != Writes::Stopped
+}
+
+/// Returns the problem of a store that accepts no shards.
+pub(crate) fn no_quorum(layout: &Layout, is_single_server: bool) -> Finding {
+    let has_pool = layout.pool(layout.topology().write_pool).is_some();
+    let message = if has_pool || is_single_server {
+        "too few disks accept writes, so only inline objects can be stored: bring back what is away, or make room on the disks"
+    } else {
+        "no pool accepts writes yet: start more storage nodes"
+    };
+    FindingKind::NoWriteQuorum.about_store(message)
+}
 
 /// Returns how shards of a storage class are written if `is_live` selects the writable disks. Either a placement
 /// group of the class's pool must have enough writable disks for a write quorum, or there must be two writable

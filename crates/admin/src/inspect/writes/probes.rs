@@ -13,13 +13,12 @@ const CAUSES: [FindingKind; 3] = [
 
 /// Returns a finding for each process whose probe fails, unless one of the findings in `known` has the cause.
 /// `own` is the present state of this process, whose entry in `list` may be older.
-pub(super) fn check(
+pub(crate) fn check(
     own: &ProcessReport,
     list: Option<&ProcessList>,
     known: &[Finding],
 ) -> Vec<Finding> {
-    let mut kinds = known.iter().filter_map(FindingKind::of);
-    if kinds.any(|kind| CAUSES.contains(&kind)) {
+    if known.iter().any(|finding| finding.is_among(&CAUSES)) {
         return Vec::new();
     }
     let processes = list.iter().flat_map(|list| &list.processes);

@@ -1,20 +1,33 @@
 //! Problems and warnings.
 
+use cairn_types::id::{DiskId, GroupId};
+use cairn_types::namespace::feed::ConsumerKind;
+use cairn_types::word::{Extensible, Word};
 use serde::{Deserialize, Serialize};
+
+use super::subject::Subject;
 
 /// Problem or warning, in the format of `cairn admin status --json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "JsonFinding", into = "JsonFinding")]
 pub struct Finding {
-    /// Machine-readable name of the kind, such as `disk-full`. Releases may add kinds.
-    pub kind: String,
-    /// Group, node, disk or pool that the finding is about; empty if it is about the whole cluster.
-    pub subject: String,
+    /// Category for scripts and metrics, such as `disk-full`. Releases may add kinds.
+    pub kind: Extensible<FindingKind>,
+    /// Group, node, disk or other part that the finding is about.
+    pub subject: Subject,
     /// `true` for a warning, which leaves the exit code at 0; `false` for a problem.
     pub warning: bool,
     /// One-line description of what is wrong, usually with the action to take.
     pub message: String,
     /// Time at which the reporting process first noticed the finding, in milliseconds since 1970.
     pub since_ms: Option<u64>,
+}
+
+impl Finding {
+    /// Returns whether the finding is of one of these kinds.
+    pub fn is_among(&self, kinds: &[FindingKind]) -> bool {
+        self.kind.known().is_some_and(|kind| kinds.contains(&kind))
+    }
 }
 
 /// Values of `Finding::warning`.
@@ -24,25 +37,17 @@ const WARNING: bool = true;
 /// Defines `FindingKind` from rows `Variant = "name", PROBLEM` or `WARNING`.
 macro_rules! kinds {
     ($($(#[$doc:meta])* $kind:ident = $name:literal, $is_warning:ident;)*) => {
-        /// Kind of a problem or warning.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        pub enum FindingKind {
-            $($(#[$doc])* $kind,)*
+        cairn_types::words! {
+            /// Kind of a problem or warning.
+            pub enum FindingKind {
+                $($(#[$doc])* $kind = $name,)*
+            }
         }
 
         impl FindingKind {
-            pub(crate) const ALL: &[Self] = &[$(Self::$kind,)*];
-
             pub(crate) const fn is_warning(self) -> bool {
                 match self {
                     $(Self::$kind => $is_warning,)*
-                }
-            }
-
-            /// Returns the name in JSON and in metrics.
-            pub(crate) const fn name(self) -> &'static str {
-                match self {
-                    $(Self::$kind => $name,)*
                 }
             }
         }
@@ -187,22 +192,89 @@ kinds! {
 }
 
 impl FindingKind {
-    /// Returns the kind of a finding; `None` if a later release has created the finding.
-    pub fn of(finding: &Finding) -> Option<Self> {
-        Self::ALL
-            .iter()
-            .copied()
-            .find(|kind| kind.name() == finding.kind)
-    }
-
-    /// Creates a finding of this kind, without a time.
-    pub fn about(self, subject: impl std::fmt::Display, message: impl Into<String>) -> Finding {
+    /// Creates a finding of this kind, without a time. `subject` is a [`Subject`], the id of a disk, or a name.
+    pub fn about(self, subject: impl Into<Subject>, message: impl Into<String>) -> Finding {
         Finding {
-            kind: self.name().to_owned(),
-            subject: subject.to_string(),
+            kind: self.into(),
+            subject: subject.into(),
             warning: self.is_warning(),
             message: message.into(),
             since_ms: None,
+        }
+    }
+
+    /// Creates a finding of this kind about the whole cluster or server, without a time.
+    pub fn about_store(self, message: impl Into<String>) -> Finding {
+        self.about(Subject::Store, message)
+    }
+
+    /// Returns the subject that has this text in a finding of this kind; `None` if the text is only a name.
+    fn read_subject(self, text: &str) -> Option<Subject> {
+        if let Ok(disk) = DiskId::parse(text) {
+            return Some(Subject::Disk(disk));
+        }
+        match self {
+            Self::DiskOutOfService => {
+                let (node, path) = text.split_once(':')?;
+                Some(Subject::Directory {
+                    node: node.to_owned(),
+                    path: path.to_owned(),
+                })
+            }
+            Self::ReplicaStopped => {
+                let (node, group) = text.split_once(':')?;
+                Some(Subject::Replica {
+                    node: node.to_owned(),
+                    group: GroupId::new(group.parse().ok()?),
+                })
+            }
+            Self::ConsumerFailing
+            | Self::ConsumerLagging
+            | Self::ConsumerMissed
+            | Self::ImportHeld
+            | Self::ReplicationRefused => Some(Subject::Consumer {
+                kind: ConsumerKind::from_word(text.split_once(' ')?.0)?,
+                description: text.to_owned(),
+            }),
+            _ => None,
+        }
+    }
+}
+
+/// Form of a finding in JSON. The meaning of `subject` depends on `kind`, so the two are read together.
+#[derive(Serialize, Deserialize)]
+struct JsonFinding {
+    kind: String,
+    subject: String,
+    warning: bool,
+    message: String,
+    since_ms: Option<u64>,
+}
+
+impl From<JsonFinding> for Finding {
+    fn from(json: JsonFinding) -> Self {
+        let kind = Extensible::<FindingKind>::from_word(&json.kind);
+        let subject = kind
+            .known()
+            .and_then(|kind| kind.read_subject(&json.subject));
+        Self {
+            kind,
+            subject: subject.unwrap_or_else(|| json.subject.into()),
+            warning: json.warning,
+            message: json.message,
+            since_ms: json.since_ms,
+        }
+    }
+}
+
+impl From<Finding> for JsonFinding {
+    fn from(finding: Finding) -> Self {
+        Self {
+            kind: finding.kind.to_string(),
+            subject: finding.subject.to_string(),
+            warning: finding.warning,
+            message: finding.message,
+            since_ms: finding.since_ms,
         }
     }
 }

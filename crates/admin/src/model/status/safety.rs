@@ -7,7 +7,8 @@ use cairn_types::id::DiskId;
 use cairn_types::mode::Mode;
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterStatus, DiskStatus, FullBackup};
+use super::FullBackup;
+use crate::model::json;
 use crate::model::medium::Medium;
 use crate::model::reported_mode;
 
@@ -27,15 +28,6 @@ pub struct Survival {
     pub is_exceeded: bool,
     /// Estimate of the bytes of further large objects that fit, after parity. Narrow blobs take more space.
     pub storable_bytes: u64,
-}
-
-/// Relation of a disk to those of the same storage node that are on the same physical disk.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Sharing {
-    /// Number that these disks have in common. It has a meaning only within their node.
-    pub physical_disk: u32,
-    /// Number of disks that report the same free space, including this one.
-    pub space_sharers: u32,
 }
 
 /// Single server, in which one process runs all roles.
@@ -78,7 +70,8 @@ pub struct DirectoryStatus {
     /// Absolute path without links.
     pub path: String,
     /// Id of the directory's disk; `None` if it has none, or the id is unknown.
-    pub disk: Option<String>,
+    #[serde(with = "json")]
+    pub disk: Option<DiskId>,
     /// Whether the directory is only for metadata.
     pub is_for_metadata: bool,
     /// Whether the path leads to the directory's contents.
@@ -102,24 +95,10 @@ pub struct DirectoryStatus {
     pub physical_disks: Vec<String>,
 }
 
-impl ClusterStatus {
-    /// Returns the free bytes of a disk. Directories divide the space of a shared file system.
-    pub fn free_share(&self, disk: &DiskStatus) -> u64 {
-        let of_server = self.server.as_ref().and_then(|server| {
-            let directory = server.directory_of(DiskId::parse(&disk.disk).ok()?)?;
-            Some(server.sharing(directory) as u64)
-        });
-        let of_node = disk.sharing.map(|sharing| sharing.space_sharers.into());
-        disk.available_bytes / of_server.or(of_node).unwrap_or(1).max(1)
-    }
-}
-
 impl ServerStatus {
     /// Returns the directory of a disk.
     pub fn directory_of(&self, disk: DiskId) -> Option<&DirectoryStatus> {
-        self.directories
-            .iter()
-            .find(|one| one.disk_id() == Some(disk))
+        self.directories.iter().find(|one| one.disk == Some(disk))
     }
 
     /// Returns the directory that an operator has named: as `PATH`, `PATH/disk`, or either after `dev:`. Blocks
@@ -244,10 +223,5 @@ impl DirectoryStatus {
             volume: self.volume.clone(),
             disks: self.physical_disks.clone(),
         }
-    }
-
-    /// Returns the id of the directory's disk.
-    pub fn disk_id(&self) -> Option<DiskId> {
-        DiskId::parse(self.disk.as_ref()?).ok()
     }
 }

@@ -1,7 +1,7 @@
 //! First lines of the status: the losses that are survived, the space that is left, and the directories of a server.
 
 use cairn_admin::status::{
-    ClusterStatus, DirectoryStatus, Finding, FindingKind, ServerStatus, Survival,
+    ClusterStatus, DirectoryStatus, Finding, FindingKind, ServerStatus, ServiceState, Survival,
 };
 use cairn_admin::units::{Size, Time, counted};
 
@@ -47,16 +47,11 @@ pub(super) fn main_findings(status: &ClusterStatus) -> impl Iterator<Item = &Fin
     use FindingKind::{
         DegradedBlobs, DiskMissing, DiskOutOfService, PoolDegraded, RepairStuck, UnderReplicated,
     };
-    let mut kinds = status.findings.iter().filter_map(FindingKind::of);
     let has_dead_disk =
-        status.server.is_some() && kinds.any(|kind| matches!(kind, DiskMissing | DiskOutOfService));
-    status.findings.iter().filter(move |finding| {
-        let is_effect = matches!(
-            FindingKind::of(finding),
-            Some(DegradedBlobs | PoolDegraded | RepairStuck | UnderReplicated)
-        );
-        !(has_dead_disk && is_effect)
-    })
+        status.server.is_some() && status.has_finding(&[DiskMissing, DiskOutOfService]);
+    let effects = [DegradedBlobs, PoolDegraded, RepairStuck, UnderReplicated];
+    let findings = status.findings.iter();
+    findings.filter(move |finding| !(has_dead_disk && finding.is_among(&effects)))
 }
 
 pub(super) fn master_key_line(server: &ServerStatus) -> String {
@@ -94,12 +89,7 @@ pub(super) fn backup_line(server: &ServerStatus) -> String {
 
 /// Returns a table with one line for each directory.
 pub(super) fn directories_table(status: &ClusterStatus, server: &ServerStatus) -> String {
-    let disk = |one: &DirectoryStatus| {
-        status
-            .disks
-            .iter()
-            .find(|disk| Some(&disk.disk) == one.disk.as_ref())
-    };
+    let disk = |one: &DirectoryStatus| status.disk(one.disk?);
     let serving = |one: &DirectoryStatus| disk(one).filter(|disk| disk.is_in_service());
     let contents = |one: &DirectoryStatus| {
         let parts = [
@@ -117,11 +107,11 @@ pub(super) fn directories_table(status: &ClusterStatus, server: &ServerStatus) -
     Table::of(&server.directories)
         .column("DIRECTORY", |one| &one.path)
         .column("STATE", |one| match disk(one) {
-            _ if !one.is_present => "missing".to_owned(),
+            _ if !one.is_present => ServiceState::Missing.to_string(),
             // The reason may be long, and is among the problems.
-            Some(disk) if !disk.is_in_service() => disk.state.clone(),
+            Some(disk) if !disk.is_in_service() => disk.state.to_string(),
             Some(disk) => disk_state(disk),
-            None if one.has_metadata => "in service".to_owned(),
+            None if one.has_metadata => ServiceState::InService.to_string(),
             None => "not in use".to_owned(),
         })
         .optional("USED", |one| serving(one).map(|disk| Size(disk.live_bytes)))

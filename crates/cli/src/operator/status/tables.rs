@@ -30,7 +30,7 @@ pub(crate) fn nodes_table(nodes: &[NodeStatus]) -> String {
 /// Returns a table with a header line and one line per disk.
 pub(crate) fn disks_table(disks: &[DiskStatus]) -> String {
     Table::of(disks)
-        .column("DISK", |disk| &disk.disk)
+        .column("DISK", |disk| disk.disk)
         .column("NODE", |disk| &disk.node)
         .column("STATE", disk_state)
         .column("USED", |disk| Size(disk.live_bytes))
@@ -52,8 +52,8 @@ pub(super) fn disk_state(disk: &DiskStatus) -> String {
         "" => state.to_owned(),
         reason => format!("{state} ({reason})"),
     };
-    let mut parts = vec![with_reason(&disk.state, &disk.reason)];
-    if !matches!(disk.condition.as_str(), "in" | "") {
+    let mut parts = vec![with_reason(&disk.state.to_string(), &disk.reason)];
+    if let Some(condition) = disk.unusual_condition() {
         let reason = if disk.reason.is_empty() {
             disk.condition_reason.as_str()
         } else {
@@ -62,7 +62,7 @@ pub(super) fn disk_state(disk: &DiskStatus) -> String {
         let since = disk
             .condition_since_ms
             .map(|since| format!(" since {}", Time(since)));
-        parts.push(with_reason(&disk.condition, reason) + &since.unwrap_or_default());
+        parts.push(with_reason(&condition.to_string(), reason) + &since.unwrap_or_default());
     }
     if disk.damaged_cells > 0 {
         parts.push(counted(disk.damaged_cells, "damaged cell"));
@@ -77,7 +77,7 @@ pub(super) fn disk_state(disk: &DiskStatus) -> String {
 
 pub(super) fn master_keys_table(keys: &[MasterKeyStatus]) -> String {
     Table::of(keys)
-        .column("MASTER-KEY", |key| &key.id)
+        .column("MASTER-KEY", |key| key.id)
         .column("SECRETS", |key| key.secrets)
         .column("STATE", |key| match key.state {
             MasterKeyState::Current => "current",

@@ -12,6 +12,7 @@ use cairn_meta::{GroupStatus, Meta};
 use cairn_process::clients::attempts::Attempts;
 use cairn_process::nodes::registration::load_topology;
 use cairn_runtime::threads;
+use cairn_types::cluster::ReplicaState;
 use cairn_types::id::NodeId;
 use futures::future::join_all;
 
@@ -62,7 +63,8 @@ async fn remaining_groups(meta: &Arc<Meta>, client: &MetaClient) -> Result<Vec<u
 /// Returns whether `replica` shows that the node `me` has left the group of its replica `own`.
 fn confirms_departure(replica: &ReplicaStatus, me: NodeId, own: &GroupStatus) -> bool {
     // An isolated former leader may have missed that this node has joined.
-    let is_current = replica.state == "leader" && replica.applied_index >= own.applied_index;
+    let is_current =
+        replica.state == ReplicaState::Leader && replica.applied_index >= own.applied_index;
     // A voter first becomes a learner, and is dropped only after that change is committed.
     let is_member = replica.voters.contains(&me) || replica.learners.contains(&me);
     u32::from(replica.group.get()) == own.group && is_current && !is_member
@@ -82,7 +84,7 @@ mod tests {
         };
         let leader = |applied_index| ReplicaStatus {
             group: GroupId::ROOT,
-            state: "leader".to_owned(),
+            state: ReplicaState::Leader.into(),
             leader: Some(NodeId::new(1)),
             term: 1,
             last_log_index: 30,

@@ -11,6 +11,7 @@ use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::socket::Dialer;
 use cairn_rpc::turns::{Absence, GetTurnResponse, Phase, get_turn};
+use cairn_types::cluster::ReplicaState;
 use cairn_types::id::NodeId;
 use futures::future::join_all;
 
@@ -284,7 +285,7 @@ fn has_reached(replicas: &[ReplicaStatus], goals: &[ReplicaStatus]) -> bool {
     goals.iter().all(|goal| {
         replicas.iter().any(|replica| {
             replica.group == goal.group
-                && replica.state != "stopped"
+                && replica.state != ReplicaState::Stopped
                 && replica.applied_index >= goal.applied_index
         })
     })

@@ -1,0 +1,42 @@
+//! State and problems of the pools. Does no I/O.
+
+use cairn_client::topology::Layout;
+
+use super::inventory::GroupSummary;
+use crate::model::status::{Finding, FindingKind, PoolStatus};
+
+/// Returns the state of all pools, in the order of the topology.
+pub(super) fn statuses(layout: &Layout, groups: &GroupSummary) -> Vec<PoolStatus> {
+    let topology = layout.topology();
+    let statuses = topology.pools.iter().map(|pool| {
+        let (all, whole) = groups.pools.get(&pool.id).copied().unwrap_or_default();
+        let classes = topology.storage_classes.keys().copied();
+        let classes = classes.filter(|class| layout.mapped_pool(*class) == Some(pool.id));
+        PoolStatus {
+            pool: pool.id,
+            name: pool.name.clone(),
+            profile: pool.profile.into(),
+            placement_groups: all,
+            whole_placement_groups: whole,
+            disk_class: layout.disk_class_of(pool.id).to_owned(),
+            storage_classes: classes.map(Into::into).collect(),
+        }
+    });
+    statuses.collect()
+}
+
+/// Reports the pools that receive new blobs, but have no whole placement group. Problems of existing blobs are
+/// reported per disk.
+pub(super) fn check(layout: &Layout, pools: &[PoolStatus]) -> Vec<Finding> {
+    let written = layout.written_pools();
+    let is_degraded =
+        |pool: &&PoolStatus| pool.whole_placement_groups == 0 && written.contains(&pool.pool);
+    let findings = pools.iter().filter(is_degraded).map(|pool| {
+        let message = format!(
+            "pool {}: every placement group has a disk that is not in service: bring back what is away, or add new disks",
+            pool.name
+        );
+        FindingKind::PoolDegraded.about(&pool.name, message)
+    });
+    findings.collect()
+}

@@ -1,0 +1,50 @@
+//! Checks that this process has the same root keys as the metadata nodes.
+
+use cairn_s3::code::Code;
+use cairn_types::time::Timestamp;
+use futures::future::join_all;
+use tokio::time::timeout;
+
+use super::master::KeyChecks;
+use crate::inspect::metadata::report::MetadataReport;
+use crate::model::status::{Finding, FindingKind, STATUS_TIMEOUT};
+use crate::model::units::name_order;
+use crate::peer::{self, CommandError, PING, RESPONSE_TIMEOUT, console_of};
+
+/// Reports the metadata nodes that reject the root keys of this process. The metadata holds no root keys
+/// to compare with, so the check sends a signed request to the console of each node.
+pub(crate) async fn check(
+    keys: &KeyChecks,
+    metadata: &MetadataReport,
+    now: Timestamp,
+) -> Option<Finding> {
+    let reachable = metadata.nodes().iter().filter(|node| node.replicas.is_ok());
+    let checks = reachable.map(|node| async move {
+        let asking = async {
+            let row = node.row.as_ref()?;
+            let console = console_of(&row.admin_address, &row.address).await?;
+            let ping = peer::get(PING);
+            let response = keys.root.send(console, ping, now, RESPONSE_TIMEOUT).await;
+            let Err(CommandError::Refused { text, .. }) = response else {
+                return Some(false);
+            };
+            // Other failures, such as clock skew, prove nothing about the keys.
+            let codes = [Code::InvalidAccessKeyId, Code::SignatureDoesNotMatch];
+            Some(codes.iter().any(|code| text.starts_with(code.name())))
+        };
+        let is_rejected = timeout(STATUS_TIMEOUT, asking).await;
+        is_rejected.ok()??.then(|| node.name())
+    });
+    let mut others: Vec<String> = join_all(checks).await.into_iter().flatten().collect();
+    if others.is_empty() {
+        return None;
+    }
+    others.sort_by_key(|name| name_order(name));
+    let message = format!(
+        "the root keys of {} differ from those of {}: start all processes with the same CAIRN_ROOT_ACCESS_KEY and \
+         CAIRN_ROOT_SECRET_KEY",
+        keys.process,
+        others.join(", ")
+    );
+    Some(FindingKind::RootKeysDiffer.about(&keys.process, message))
+}

@@ -1,0 +1,131 @@
+//! Disks of the storage nodes, and their pools.
+
+use cairn_types::cluster::{DiskCondition, DiskState, Profile};
+use cairn_types::id::{DiskId, PoolId};
+use cairn_types::storage_class::StorageClass;
+use cairn_types::word::Extensible;
+use serde::{Deserialize, Serialize};
+
+use crate::model::json;
+
+/// Disk of a storage node.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct DiskStatus {
+    /// Id of the disk, 32 hexadecimal digits.
+    #[serde(with = "json")]
+    pub disk: DiskId,
+    /// Name of the storage node.
+    pub node: String,
+    /// Directory on the node; empty if the node is unreachable or does not have the disk.
+    pub path: String,
+    /// Directory that a single server was given for the disk, even if it is missing; empty in a cluster.
+    #[serde(default)]
+    pub directory: String,
+    /// Whether the disk's node can use the disk now.
+    #[serde(with = "json")]
+    pub state: Extensible<ServiceState>,
+    /// Reason why the disk is not in service, or empty.
+    pub reason: String,
+    /// Size in bytes.
+    pub capacity_bytes: u64,
+    /// Free space in bytes.
+    pub available_bytes: u64,
+    /// Bytes of shards in use.
+    pub live_bytes: u64,
+    /// Bytes of removed shards whose space is not free yet.
+    pub removed_bytes: u64,
+    /// Stored cells that reads or the scrub have found damaged, and that are not repaired yet.
+    pub damaged_cells: u64,
+    /// Blobs whose placement group lacks a member because the disk is not in service; `None` until they are counted.
+    pub affected_blobs: Option<u64>,
+    /// Health of the disk, or its drain; `None` from earlier releases.
+    #[serde(default, with = "json::word_or_empty")]
+    pub condition: Option<Extensible<DiskState>>,
+    /// Cause of the condition, or empty.
+    #[serde(default)]
+    pub condition_reason: String,
+    /// Start of the condition in milliseconds since 1970; `None` if the root group has not recorded one.
+    #[serde(default)]
+    pub condition_since_ms: Option<u64>,
+    /// Share of the disk's capacity that placement assumes, in percent; `None` from earlier releases.
+    #[serde(default)]
+    pub weight_percent: Option<u16>,
+    /// Class of the disk; empty for the default class.
+    #[serde(default)]
+    pub class: String,
+    /// Relation to the other disks of a cluster's node; `None` if none of them is on the same physical disk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sharing: Option<Sharing>,
+}
+
+impl DiskStatus {
+    /// Returns whether the disk's node reports it, and can use it.
+    pub fn is_in_service(&self) -> bool {
+        self.state == ServiceState::InService
+    }
+
+    /// Returns whether another disk has taken the place of this one, which is listed only while blobs depend on it.
+    pub fn is_replaced(&self) -> bool {
+        self.reason == DiskCondition::REPLACED
+    }
+
+    /// Returns the condition; `None` if the server is of a release that sends none, or one that this release lacks.
+    pub fn known_condition(&self) -> Option<DiskState> {
+        self.condition.as_ref()?.known()
+    }
+
+    /// Returns the condition, unless it is that of normal use.
+    pub fn unusual_condition(&self) -> Option<&Extensible<DiskState>> {
+        let condition = self.condition.as_ref();
+        condition.filter(|condition| **condition != DiskState::In)
+    }
+
+    /// Returns whether the disk is in any other state than normal use, or has damage.
+    pub fn needs_attention(&self) -> bool {
+        !self.is_in_service() || self.unusual_condition().is_some() || self.damaged_cells > 0
+    }
+}
+
+cairn_types::words! {
+    /// Presence of a registered disk in the report of its node.
+    pub enum ServiceState {
+        /// The node reports the disk, and can use it.
+        InService = "in service",
+        /// The node reports the disk, but cannot use it.
+        OutOfService = "out of service",
+        /// The node does not report the disk, or does not respond.
+        Missing = "missing",
+    }
+}
+
+/// Relation of a disk to those of the same storage node that are on the same physical disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sharing {
+    /// Number that these disks have in common. It has a meaning only within their node.
+    pub physical_disk: u32,
+    /// Number of disks that report the same free space, including this one.
+    pub space_sharers: u32,
+}
+
+/// Storage pool.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct PoolStatus {
+    /// Number of the pool.
+    #[serde(with = "json")]
+    pub pool: PoolId,
+    /// Name of the pool.
+    pub name: String,
+    /// Erasure profile, such as `4+2`.
+    #[serde(with = "json")]
+    pub profile: Extensible<Profile>,
+    /// Number of placement groups.
+    pub placement_groups: usize,
+    /// Number of placement groups that have all their disks in service.
+    pub whole_placement_groups: usize,
+    /// Class of the pool's disks; empty for the default class.
+    #[serde(default)]
+    pub disk_class: String,
+    /// Storage classes that are mapped to the pool.
+    #[serde(default, with = "json")]
+    pub storage_classes: Vec<Extensible<StorageClass>>,
+}
