@@ -1,4 +1,4 @@
-//! Names and encryption of the files of a backup.
+//! Names and encryption of the files of a backup of everything.
 //!
 //! ```text
 //! <cluster>-<history>/points/<number>          Point, in JSON
@@ -15,6 +15,11 @@
 //! Each file consists of `cairnfb1`, the id of the master key (u64, big endian), and the content, sealed by
 //! `WrappingKey::seal_secret` with the file's name as the associated data.
 
+mod inventory;
+#[cfg(test)]
+pub(crate) mod tests;
+pub(crate) mod volume;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -27,7 +32,9 @@ use cairn_types::id::ClusterId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::{Error, Inventory, KnownSizes, Point, PointId};
+use crate::error::Error;
+use crate::points::{Point, PointId};
+pub(crate) use inventory::{Inventory, KnownSizes};
 
 const MAGIC: &[u8] = b"cairnfb1";
 
@@ -36,12 +43,12 @@ const FILE_OVERHEAD: usize = MAGIC.len() + 8 + 16 + 12 + 16;
 
 /// Files of one history of a server. Clones share the count of bytes.
 #[derive(Clone)]
-pub struct Archive {
+pub(crate) struct Archive {
     store: Arc<dyn BackupStore>,
     /// Server that the files belong to.
-    pub cluster: ClusterId,
+    pub(crate) cluster: ClusterId,
     /// Beginning of the history in milliseconds since 1970; 0 for the first one.
-    pub history_ms: u64,
+    pub(crate) history_ms: u64,
     keys: KeyRing,
     /// Key of all files that this value writes, so that a rotation does not divide a volume.
     key: MasterKey,
@@ -53,7 +60,7 @@ impl Archive {
     ///
     /// # Panics
     /// If `keys` is empty.
-    pub fn new(
+    pub(crate) fn new(
         store: Arc<dyn BackupStore>,
         keys: &KeyRing,
         cluster: ClusterId,
@@ -73,7 +80,10 @@ impl Archive {
     ///
     /// # Errors
     /// When the place cannot be listed.
-    pub async fn find(store: &Arc<dyn BackupStore>, keys: &KeyRing) -> Result<Vec<Self>, Error> {
+    pub(crate) async fn find(
+        store: &Arc<dyn BackupStore>,
+        keys: &KeyRing,
+    ) -> Result<Vec<Self>, Error> {
         let open = |folder: &String| {
             let (cluster, history_ms) = folder.split_once('-')?;
             let cluster = ClusterId::parse(cluster).ok()?;
@@ -83,20 +93,20 @@ impl Archive {
         Ok(store.list("").await?.iter().filter_map(open).collect())
     }
 
-    /// Returns the numbers of the points.
+    /// Returns the numbers of the points, which are in the order of writing.
     ///
     /// # Errors
     /// When the place cannot be listed.
-    pub async fn numbers(&self) -> Result<BTreeSet<u64>, Error> {
+    pub(crate) async fn numbers(&self) -> Result<BTreeSet<u64>, Error> {
         let names = self.list("points/").await?;
         Ok(names.iter().filter_map(|name| name.parse().ok()).collect())
     }
 
-    /// Returns the point with this number.
+    /// Reads the file of a point.
     ///
     /// # Errors
-    /// When it cannot be read.
-    pub async fn point(&self, number: u64) -> Result<Point, Error> {
+    /// `Damaged` or `Key` if the file cannot be decrypted, or the failure of the place.
+    pub(crate) async fn point(&self, number: u64) -> Result<Point, Error> {
         let point = self.get_json(&point_name(number)).await?;
         Ok(Point { number, ..point })
     }
@@ -105,7 +115,7 @@ impl Archive {
     ///
     /// # Errors
     /// `Damaged` if a file has vanished or has another length by now, or the failure of the place.
-    pub async fn commit(&self, mut point: Point) -> Result<Point, Error> {
+    pub(crate) async fn commit(&self, mut point: Point) -> Result<Point, Error> {
         let last = self.numbers().await?.pop_last();
         point.number = point.time_ms.max(last.map_or(0, |last| last + 1));
         let inventory = Inventory::take(self).await?;
@@ -116,7 +126,7 @@ impl Archive {
     }
 
     /// Returns the full name of the point with this number.
-    pub fn id_of(&self, number: u64) -> PointId {
+    pub(crate) fn id_of(&self, number: u64) -> PointId {
         PointId {
             history_ms: self.history_ms,
             number,
@@ -124,22 +134,22 @@ impl Archive {
     }
 
     /// Returns the number of bytes that this value and its clones have stored.
-    pub fn written_bytes(&self) -> u64 {
+    pub(crate) fn written_bytes(&self) -> u64 {
         self.written_bytes.load(Ordering::Relaxed)
     }
 
     /// Whether the key that was the first one when this value was created is still loaded.
-    pub fn has_key(&self) -> bool {
+    pub(crate) fn has_key(&self) -> bool {
         self.keys.get(self.key.id()).is_some()
     }
 
     /// Returns the path or URL of the place.
-    pub fn location(&self) -> String {
+    pub(crate) fn location(&self) -> String {
         self.store.location()
     }
 
     /// Returns the name of the history's folder in the place.
-    pub fn folder(&self) -> String {
+    pub(crate) fn folder(&self) -> String {
         format!("{}-{}", self.cluster, self.history_ms)
     }
 
@@ -206,7 +216,7 @@ impl Archive {
             .map_err(std::io::Error::from)?
     }
 
-    /// Returns the length of the content.
+    /// Stores a value, and returns the length of its JSON.
     pub(crate) async fn put_json(
         &self,
         name: &str,

@@ -1,36 +1,56 @@
-//! Description of a state that can be restored.
+//! Points: the states that a backup of everything can restore.
+//!
+//! A *point* is a state of the metadata's backup, together with all blobs that this state refers to. Files of that
+//! backup and blobs never change, so each is stored once, and later points refer to it. Blobs are stored without
+//! erasure coding, so that a restore can write them to any number of disks.
+//!
+//! `save` creates a point, and `load` uses one. `list` shows the points at a place, and `selection` picks one.
+
+pub(crate) mod dependencies;
+mod last_point;
+mod list;
+mod load;
+mod save;
+mod selection;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::volume::{VolumeSize, key_of};
+use crate::archive::volume::{VolumeSize, key_of};
+pub(crate) use last_point::LastPoint;
+pub(crate) use list::{Histories, lacking_imports};
+pub use list::{has_other_server, list};
+pub(crate) use load::OpenPoint;
+pub use save::{Activity, Origin};
 
 /// State of a server that can be restored.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Point {
+pub(crate) struct Point {
     /// Name of the point's file, which orders the points of a history. It equals `time_ms`, unless the clock has
     /// gone back since an earlier point.
     #[serde(skip)]
-    pub number: u64,
+    pub(crate) number: u64,
     /// Time before which all acknowledged changes are included, in milliseconds since 1970.
-    pub time_ms: u64,
+    pub(crate) time_ms: u64,
     /// Bytes that a restore needs.
-    pub len_bytes: u64,
+    pub(crate) len_bytes: u64,
     /// Number of objects just before `time_ms`; `None` in points of earlier releases.
-    pub objects: Option<u64>,
+    pub(crate) objects: Option<u64>,
     /// Bytes that were sent for this point.
-    pub sent_bytes: u64,
+    pub(crate) sent_bytes: u64,
     /// Number of blobs that the server could not read, and that the point therefore lacks.
-    pub unreadable_blobs: u64,
+    pub(crate) unreadable_blobs: u64,
     /// Keys and sources that the state depends on; `None` in points of earlier releases.
-    pub dependencies: Option<Dependencies>,
+    pub(crate) dependencies: Option<Dependencies>,
     /// Origin of the point's history; empty in points of earlier releases.
     #[serde(default)]
-    pub lineage: Lineage,
+    pub(crate) lineage: Lineage,
     pub(crate) metadata_files: BTreeSet<String>,
     pub(crate) volumes: BTreeSet<String>,
-    /// Sizes of `volumes`. Points of earlier releases get them from [`crate::Inventory::check`].
+    /// Sizes of `volumes`. Points of earlier releases get them from `Inventory::check`.
     #[serde(default)]
     pub(crate) sizes: BTreeMap<String, VolumeSize>,
 }
@@ -38,39 +58,39 @@ pub struct Point {
 /// Things outside a server that its state depends on.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Dependencies {
+pub(crate) struct Dependencies {
     /// Ids of the first master key, and of those that seal stored secrets.
-    pub master_keys: BTreeSet<String>,
+    pub(crate) master_keys: BTreeSet<String>,
     /// Buckets of which some objects may be only at the source of an import.
-    pub open_imports: BTreeSet<String>,
+    pub(crate) open_imports: BTreeSet<String>,
     /// Start of each import that has ended, by bucket, in milliseconds since 1970.
-    pub finished_imports: BTreeMap<String, u64>,
+    pub(crate) finished_imports: BTreeMap<String, u64>,
 }
 
 /// Facts that distinguish the histories of a server.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Lineage {
+pub(crate) struct Lineage {
     /// Host name and first directory of the server.
-    pub server: String,
+    pub(crate) server: String,
     /// Name of the event that has begun the history; `None` for the first one.
-    pub cause: Option<String>,
+    pub(crate) cause: Option<String>,
     /// Newest point of another history that this history includes.
-    pub parent: Option<PointId>,
+    pub(crate) parent: Option<PointId>,
 }
 
 /// Name of a point among all points of a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PointId {
+pub(crate) struct PointId {
     /// Beginning of the point's history in milliseconds since 1970; 0 for the first history.
-    pub history_ms: u64,
-    /// See [`Point::number`].
-    pub number: u64,
+    pub(crate) history_ms: u64,
+    /// Name of the point's file: see `Point::number`.
+    pub(crate) number: u64,
 }
 
 impl Point {
     /// Returns the ids of the master keys that a restore needs.
-    pub fn master_keys(&self) -> BTreeSet<String> {
+    pub(crate) fn master_keys(&self) -> BTreeSet<String> {
         let of_secrets = self.dependencies.iter().flat_map(|all| &all.master_keys);
         let of_files = self.volumes.iter().map(|volume| key_of(volume));
         let ids: BTreeSet<_> = of_secrets.map(String::as_str).chain(of_files).collect();
@@ -78,7 +98,7 @@ impl Point {
     }
 
     /// Returns the id and the bytes of each volume.
-    pub fn volumes(&self) -> impl Iterator<Item = (&str, u64)> {
+    pub(crate) fn volumes(&self) -> impl Iterator<Item = (&str, u64)> {
         self.volumes.iter().map(|id| {
             let len = self.sizes.get(id).map_or(0, |size| size.items_len);
             (id.as_str(), len as u64)

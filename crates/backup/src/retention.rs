@@ -1,9 +1,12 @@
 //! Deletes the old points of one history, and the files that only they need.
+//!
+//! Old snapshots of the metadata's own backup are deleted by `cairn_meta::backup::retention`.
 
 use std::collections::{BTreeSet, VecDeque};
 
-use crate::archive::point_name;
-use crate::{Archive, Error, Point};
+use crate::archive::{Archive, point_name};
+use crate::error::Error;
+use crate::points::Point;
 
 /// Number of the newest points that stay at any age.
 const KEPT_MIN: usize = 2;
@@ -16,7 +19,7 @@ impl Archive {
     ///
     /// # Errors
     /// When the place fails.
-    pub async fn expire(&self, newest: &Point, retention_ms: u64) -> Result<(), Error> {
+    pub(crate) async fn expire(&self, newest: &Point, retention_ms: u64) -> Result<(), Error> {
         let oldest_ms = newest.time_ms.saturating_sub(retention_ms);
         let mut expired = VecDeque::new();
         let mut needed = Some(BTreeSet::new());
@@ -60,5 +63,61 @@ impl Archive {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::archive::tests::{archive, draft};
+
+    /// Adds a point, deletes the old ones, and returns the numbers of the others.
+    async fn back_up(archive: &Archive, time_ms: u64, retention_ms: u64) -> BTreeSet<u64> {
+        let point = archive.commit(draft(archive, time_ms).await).await.unwrap();
+        archive.expire(&point, retention_ms).await.unwrap();
+        let numbers = archive.numbers().await.unwrap();
+        assert_eq!(archive.list("packs/").await.unwrap().len(), numbers.len());
+        numbers
+    }
+
+    #[tokio::test]
+    async fn two_newest_points_stay_at_any_age() {
+        let (_, archive) = archive();
+        back_up(&archive, 1, 10).await;
+        assert_eq!(back_up(&archive, 1000, 10).await, [1, 1000].into());
+        assert_eq!(back_up(&archive, 2000, 10).await, [1000, 2000].into());
+    }
+
+    #[tokio::test]
+    async fn no_volume_is_deleted_until_an_unreadable_point_has_expired() {
+        let (place, archive) = archive();
+        back_up(&archive, 1, 100).await;
+        back_up(&archive, 2, 100).await;
+        place
+            .files
+            .lock()
+            .insert(archive.path(&point_name(1)), "damaged".into());
+
+        assert_eq!(back_up(&archive, 3, 100).await, [1, 2, 3].into());
+        assert_eq!(back_up(&archive, 900, 100).await, [3, 900].into());
+    }
+
+    #[tokio::test]
+    async fn step_of_the_clock_deletes_two_points_at_most() {
+        let (_, archive) = archive();
+        for time_ms in 1..=5 {
+            back_up(&archive, time_ms, 100).await;
+        }
+        assert_eq!(back_up(&archive, 900, 100).await, [3, 4, 5, 900].into());
+    }
+
+    #[tokio::test]
+    async fn point_from_a_clock_that_was_ahead_is_followed_and_expires() {
+        let (_, archive) = archive();
+        back_up(&archive, 900, 15).await;
+        assert_eq!(back_up(&archive, 10, 15).await, [900, 901].into());
+        assert_eq!(archive.point(901).await.unwrap().time_ms, 10);
+        assert_eq!(back_up(&archive, 20, 15).await, [900, 901, 902].into());
+        assert_eq!(back_up(&archive, 30, 15).await, [902, 903].into());
     }
 }

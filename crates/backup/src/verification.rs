@@ -1,28 +1,43 @@
-//! Reads the newest point back: a share each day, or all of it on request.
+//! Reads the newest point back: a share each day, or all of it on request. `checks` decides which volumes are due.
+
+mod checks;
 
 use std::time::Duration;
 
 use anyhow::Result;
-use cairn_full_backup::{Archive, Error, OpenPoint, Point};
 use cairn_meta::RestoreTarget;
 use cairn_runtime::millis;
 
-use super::Schedule;
-use super::lookout::Depth;
+use crate::archive::Archive;
+use crate::error::Error;
+use crate::points::{OpenPoint, Point};
+use crate::schedule::{Depth, Lookout, Site};
+pub(crate) use checks::Checks;
 
 /// Time after which the results so far are stored, so that a restart repeats little.
 const RECORD_INTERVAL: Duration = Duration::from_secs(30);
 
-impl Schedule {
+/// Reader of the points at one place.
+pub(crate) struct Verification<'a> {
+    pub(crate) site: &'a Site,
+    /// Receiver of the damage that is found.
+    pub(crate) lookout: &'a Lookout,
+    /// Time within which each file of the newest point is read; 0 for only on request.
+    pub(crate) period: Duration,
+}
+
+impl Verification<'_> {
     /// Reads the volumes that are due, until `gives_way`. Returns `false` if the place has failed.
-    pub(super) async fn read_share(&self, gives_way: impl Fn() -> bool) -> bool {
+    pub(crate) async fn read_share(&self, gives_way: impl Fn() -> bool) -> bool {
         let Some(newest) = self.lookout.newest().await else {
             return true;
         };
-        let period_ms = millis(self.verify_period);
-        let due = newest.checks.due(&newest.point, period_ms, self.now_ms());
+        let period_ms = millis(self.period);
+        let due = newest
+            .checks
+            .due(&newest.point, period_ms, self.site.now_ms());
         if due.is_empty() {
-            self.update(|backup| backup.verify_error = None);
+            self.site.update(|backup| backup.verify_error = None);
             return true;
         }
         let reading = self.read_back(&newest.archive, &newest.point, &due, gives_way);
@@ -34,15 +49,18 @@ impl Schedule {
         let has_succeeded = error.is_none();
         if let Some(error) = &error {
             tracing::warn!(error, "failed to read the backup back; retrying");
-            self.count_failure();
+            self.site.count_failure();
         }
-        self.look(Depth::All).await;
-        self.update(|backup| (backup.verify_error, backup.activity) = (error, None));
+        self.lookout.look(Depth::All).await;
+        self.site.update(|backup| {
+            backup.verify_error = error;
+            backup.activity = None;
+        });
         has_succeeded
     }
 
     /// Reads every file of a point, and restores its metadata into `trial`.
-    pub(super) async fn verify(
+    pub(crate) async fn verify(
         &self,
         archive: &Archive,
         point: &Point,
@@ -57,8 +75,8 @@ impl Schedule {
             checks.doubted_point = Some(point.number);
             archive.set_checks(&checks).await?;
         }
-        self.look(Depth::All).await;
-        self.update(|backup| backup.verify_error = None);
+        self.lookout.look(Depth::All).await;
+        self.site.update(|backup| backup.verify_error = None);
         Ok(restored?)
     }
 
@@ -72,9 +90,9 @@ impl Schedule {
         gives_way: impl Fn() -> bool,
     ) -> Result<(), Error> {
         let mut checks = archive.checks().await?;
-        let mut recorded_at = self.clock.monotonic();
+        let mut recorded_at = self.site.clock.monotonic();
         let mut outcome = Ok(());
-        self.update(|backup| {
+        self.site.update(|backup| {
             backup.activity = Some("verify".to_owned());
             backup.activity_bytes = 0;
             backup.activity_total_bytes = volumes.iter().map(|(_, len)| len).sum();
@@ -82,12 +100,12 @@ impl Schedule {
         for &(volume, len) in volumes {
             match archive.read_back(volume).await {
                 Ok(()) => {
-                    checks.read_ms.insert(volume.to_owned(), self.now_ms());
+                    checks.read_ms.insert(volume.to_owned(), self.site.now_ms());
                 }
                 Err(error @ Error::Damaged(_)) => {
                     // The files of an unmounted place are missing, but not damaged.
-                    self.store.confirm().await?;
-                    self.report_damage(point, &error).await;
+                    self.site.store.confirm().await?;
+                    self.lookout.report_damage(point, &error).await;
                     archive.mark_damaged(volume).await?;
                     outcome = outcome.and(Err(error));
                 }
@@ -96,13 +114,13 @@ impl Schedule {
                     break;
                 }
             }
-            self.update(|backup| backup.activity_bytes += len);
+            self.site.update(|backup| backup.activity_bytes += len);
             if gives_way() {
                 break;
             }
-            if self.clock.monotonic() > recorded_at + RECORD_INTERVAL {
+            if self.site.clock.monotonic() > recorded_at + RECORD_INTERVAL {
                 archive.set_checks(&checks).await?;
-                recorded_at = self.clock.monotonic();
+                recorded_at = self.site.clock.monotonic();
             }
         }
         let recorded = archive.set_checks(&checks).await;

@@ -10,7 +10,6 @@
 
 mod active_storage;
 mod aliases;
-pub use cairn_runtime::atomic_file;
 mod backup;
 mod cluster;
 mod console;

@@ -7,6 +7,8 @@ use std::sync::Arc;
 use anyhow::{Context, Result, bail};
 use cairn_admin::master_key::secret_counts;
 use cairn_admin::{Admin, SelfChecks};
+use cairn_backup::histories;
+use cairn_census::history::Cause;
 use cairn_client::MetaClient;
 use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
 use cairn_config::Config;
@@ -15,7 +17,6 @@ use cairn_federation::Federation;
 use cairn_process::clients::Clients;
 use cairn_process::clients::remotes::Remotes;
 use cairn_process::context::ProcessContext;
-use cairn_process::history::{self, Cause};
 use cairn_process::keys::master_key::{Secrets, remedy_for_key_file};
 use cairn_process::monitoring::SINGLE_SERVER;
 use cairn_process::services::Services;
@@ -28,7 +29,7 @@ use cairn_types::id::{ClusterId, NodeId};
 use tokio::sync::watch;
 
 use self::storage::{connect_storage, open_storage, register_disks, serve_storage};
-use crate::backup::Schedule;
+use crate::backup;
 use crate::directories::{Directories, NewHistory};
 use crate::replicas::Replicas;
 use crate::supervisor::Supervisor;
@@ -159,7 +160,7 @@ impl Roles {
         }
         let mut admin = services.admin(config, monitor.with_self_checks(checks));
         let places = remotes.places.clone();
-        places.connect(clients);
+        places.connect(&clients.meta, &clients.topology);
         admin.place_checker = Some(Arc::new(move || {
             let places = places.clone();
             Box::pin(async move { places.check().await })
@@ -182,7 +183,7 @@ impl Roles {
                 NewHistory::AcceptedOutdated => Cause::AcceptedOutdated,
                 NewHistory::Copied => Cause::Copied,
             };
-            history::begin(clients, cause).await?;
+            histories::begin(&clients.meta, &clients.topology, cause).await?;
             self.supervisor.directories.roster.due_history = None;
         }
         let identities = &services.identities;
@@ -217,8 +218,8 @@ impl Roles {
             all,
             tasks,
         );
-        let place = remotes.places.backup();
-        if let Some(schedule) = Schedule::new(&config.backup, place, self, secrets, activity) {
+        let places = &remotes.places;
+        if let Some(schedule) = backup::schedule(&config.backup, places, self, secrets, activity) {
             tasks.spawn_essential("back up everything", schedule.run());
         }
     }

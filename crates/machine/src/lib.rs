@@ -8,6 +8,7 @@
 //! | [`replicas`] | the copies of the metadata in these directories |
 //! | `supervisor` | the rounds that follow directories and disks as they come and go |
 //! | [`test_controls`] | the HTTP calls with which tests reset `cairn dev` and inject faults |
+//! | `backup` | the parts of this server that the schedule of `cairn-backup` uses |
 //! | [`restore`] | `cairn restore`, which starts a server to fill it from a backup |
 //!
 //! The parts that a role of a cluster starts too, such as clients, keys and the gateway, are in `cairn-process`.
@@ -16,10 +17,8 @@
 mod backup;
 mod composition;
 pub mod directories;
-mod objects;
 pub mod replicas;
 pub mod restore;
-pub mod salvage;
 pub mod start;
 mod supervisor;
 pub mod test_controls;

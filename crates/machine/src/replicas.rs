@@ -19,10 +19,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use cairn_backup::metadata::MetadataBackup;
+use cairn_backup::schedule::RootLeader;
 use cairn_config::{Config, values};
 use cairn_crypto::KeyRing;
 use cairn_meta::{BackupStore, ClusterIdentity, Meta};
-use cairn_process::backup::Backup;
 use cairn_process::clients::Clients;
 use cairn_rpc::channel::Channel;
 use cairn_rpc::in_process::InProcess;
@@ -51,7 +52,7 @@ pub(crate) struct Replicas {
     cluster: ClusterId,
     running: Vec<Replica>,
     opener: Arc<Opener>,
-    backup: Arc<Backup>,
+    backup: Arc<MetadataBackup>,
 }
 
 #[derive(Clone)]
@@ -95,7 +96,15 @@ impl Replicas {
 
     /// Starts the backup of the metadata.
     pub(crate) fn keep_backup(&self, clients: &Clients, keys: Option<&KeyRing>, tasks: &Tasks) {
-        self.backup.connect(clients, keys, tasks);
+        if let Some(keys) = keys {
+            self.backup.connect(
+                &clients.meta,
+                &clients.topology,
+                &clients.shards,
+                keys,
+                tasks,
+            );
+        }
         for replica in &self.running {
             replica.meta.keep_backup();
         }
@@ -103,16 +112,20 @@ impl Replicas {
 
     /// Returns the files of the metadata's backup.
     pub(crate) fn backup_store(&self) -> Option<Arc<dyn BackupStore>> {
-        Some(Arc::clone(&self.backup.config.as_ref()?.store))
+        Some(self.backup.config()?.store)
     }
 
-    /// Returns the directory of the root group's leader, and the time at which the history began or 0.
-    pub(crate) fn leader(&self) -> Option<(PathBuf, u64)> {
+    /// Returns the replica that leads the root group; `None` during an election, or if its tables cannot be read.
+    pub(crate) fn root_leader(&self) -> Option<RootLeader> {
         let leader = self
             .running
             .iter()
             .find(|replica| replica.meta.leads(GroupId::ROOT))?;
-        Some((leader.dir.clone(), leader.meta.history_ms()?))
+        Some(RootLeader {
+            cluster: self.cluster,
+            history_ms: leader.meta.history_ms()?,
+            directory: leader.dir.clone(),
+        })
     }
 
     /// Tries for a moment to add the newest changes to the backup, so that a restore after a stop loses nothing.

@@ -1,47 +1,24 @@
-//! `cairn restore`: turns a backup of everything into a single server with any number of disks.
-//!
-//! The restored metadata refers to the disks of the original. The roles are started without a gateway and without
-//! workers, each blob is written anew, and the old disks are then taken out of the topology.
+//! `cairn restore`: starts the roles of a new server, without a gateway and workers, while `cairn-backup` fills it.
 
-mod points;
-
-use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
-use cairn_admin::units::{Size, Time, counted};
+use anyhow::{Context, Result};
+use cairn_backup::points;
+use cairn_backup::restore::{FullRestore, NewDirectories};
 use cairn_cli::arguments::FullRestoreArguments;
-use cairn_client::Blobs;
-use cairn_config::{Aliases, Config, Environment, RootKeys, atomic_file};
-use cairn_full_backup::OpenPoint;
-use cairn_process::backup::{configured_store, new_target};
-use cairn_process::clients::Clients;
+use cairn_config::{Aliases, Config, Environment, RootKeys};
 use cairn_process::context::ProcessContext;
 use cairn_process::keys::master_key::Secrets;
 use cairn_process::monitoring::SINGLE_SERVER;
+use cairn_process::settings::backup;
 use cairn_process::system::shutdown;
 use cairn_runtime::{SystemClock, Tasks};
-use cairn_types::cluster::Topology;
-use cairn_types::id::BlobId;
 use cairn_types::mode::Mode;
-use cairn_types::namespace::maintenance::MAX_RETIRED_GROUPS;
-use cairn_types::namespace::{Control, MaintenanceMutation, RootMutation};
-use cairn_types::storage_class::ClassTarget;
 
-use self::points::{Histories, lacking_imports};
-use crate::backup::last_point::LastPoint;
 use crate::composition::Roles;
 use crate::directories::Directories;
 use crate::directories::ellipsis::expand_all;
-
-/// File that keeps a server from starting with a part of its objects.
-const MARKER: &str = "restore-unfinished";
-
-/// Number of freed blobs that are forgotten at a time.
-const PAGE_LEN: u32 = 500;
 
 /// Interval at which the new copies of the metadata are checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -49,6 +26,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Time after which the server is left to finish the copies of the metadata.
 const COPIES_TIMEOUT: Duration = Duration::from_mins(10);
 
+/// Lists the points of a backup, or restores one into empty directories.
+///
+/// # Errors
+/// When the arguments or settings are invalid, or the restore fails or is incomplete.
 pub fn run(arguments: &FullRestoreArguments) -> Result<()> {
     let environment = Environment::of_process()?;
     let mut config = Config::load(arguments.config.as_deref(), &environment)?;
@@ -79,27 +60,6 @@ pub fn run(arguments: &FullRestoreArguments) -> Result<()> {
     restored
 }
 
-/// Refuses the directories of a restore that has not ended. Blocks.
-pub(crate) fn check_complete(directories: &Directories) -> Result<()> {
-    let mut paths = directories.responsive().map(|one| &one.path);
-    match paths.find(|path| path.join(MARKER).exists()) {
-        Some(path) => bail!(
-            "the restore into {} has not ended: wait for it, or empty all its directories and repeat `cairn restore`",
-            path.display()
-        ),
-        None => Ok(()),
-    }
-}
-
-/// Returns all directories, first those for the metadata.
-fn directories(config: &Config) -> impl Iterator<Item = &PathBuf> {
-    config
-        .serve
-        .meta_directories
-        .iter()
-        .chain(config.data_directories())
-}
-
 async fn restore(
     arguments: &FullRestoreArguments,
     config: &Config,
@@ -108,31 +68,20 @@ async fn restore(
     let keys = secrets.ring().context(
         "the backup is encrypted: name your copy of the master key with --master-key-file",
     )?;
-    let store =
-        configured_store(&config.backup)?.context("name the place of the backup with --from")?;
-    let histories = Histories::read(&store, keys).await?;
+    let location = backup::location(&config.backup)?;
+    let store = location
+        .context("name the place of the backup with --from")?
+        .open();
     if arguments.list {
-        print(&histories.list().await?);
+        print(&points::list(&store, keys).await?);
         return Ok(());
     }
-    let (archive, point) = histories.select(arguments.point.as_deref()).await?;
-    let open = OpenPoint::open(&archive, &point).await?;
-    let meta = claim_directories(config)?;
-    print(&format!(
-        "Restoring {} from {}.",
-        Size(point.len_bytes),
-        Time(point.time_ms)
-    ));
-    if let Some(lack) = lacking_imports(&point) {
-        print(&format!("This backup {lack}."));
-    }
-    let draft = open
-        .restore_metadata(&new_target(&meta, String::new(), String::new()))
-        .await?;
-    let old = draft.report().topology.clone();
-    draft
-        .install()
-        .context("move the restored files into place")?;
+    let directories = NewDirectories {
+        metadata: config.serve.meta_directories.clone(),
+        data: config.data_directories().to_vec(),
+    };
+    let point = arguments.point.as_deref();
+    let restore = FullRestore::begin(&store, keys, point, directories, print).await?;
 
     let context = ProcessContext {
         clock: SystemClock::shared(),
@@ -144,80 +93,22 @@ async fn restore(
     prepared.forgo_witness();
     prepared.roster.has_own_keys = true;
     let mut roles = Box::pin(Roles::start(config, prepared, secrets, &context)).await?;
-    let missing = Box::pin(fill(&mut roles, &open, &old, secrets)).await;
-    let recorded = LastPoint::record(&roles.clients.meta, &archive, &point).await;
+    let missing = Box::pin(fill(&mut roles, &restore, secrets)).await;
+    let recorded = restore.record(&roles.clients.meta).await;
     roles.stop().await;
     shutdown::stop(&context.tasks).await;
     let missing = missing?;
     recorded?;
-    for directory in directories(config) {
-        fs::remove_file(directory.join(MARKER))?;
-        fs::File::open(directory)?.sync_all()?;
-    }
-    ensure!(
-        missing == 0,
-        "the backup lacks {}; all else is restored. Start the server: `cairn admin fsck` names the objects",
-        counted(missing, "blob")
-    );
-    print("Restored. Start `cairn serve` with these directories and the same --master-key-file.");
-    print("Its configuration file is not part of the backup: set backup.url and HTTPS again.");
-    print(super::QUIET);
-    Ok(())
-}
-
-/// Checks that the directories are empty, and marks them. Returns the place of the first replica. Blocks.
-fn claim_directories(config: &Config) -> Result<PathBuf> {
-    let first = directories(config)
-        .next()
-        .filter(|_| !config.data_directories().is_empty());
-    let meta = first
-        .context("name one empty directory for each disk")?
-        .join("meta");
-    for directory in directories(config) {
-        ensure!(
-            !directory.join(MARKER).exists(),
-            "{} has the files of a restore that has not ended: if none is running, empty its directories and repeat it",
-            directory.display()
-        );
-        let mut entries = fs::read_dir(directory).into_iter().flatten().flatten();
-        ensure!(
-            entries.all(|entry| entry.file_name() == "lost+found"),
-            "{} is not empty, and nothing was changed: a restore needs empty directories",
-            directory.display()
-        );
-        let owner = fs::metadata(directory).map_or(0, |found| found.uid());
-        ensure!(
-            owner == 0 || !rustix::process::geteuid().is_root(),
-            "the owner of {} could not use files of root: run the restore as that user, as with `sudo -u cairn`",
-            directory.display()
-        );
-    }
-    for directory in directories(config) {
-        let marked = fs::create_dir_all(directory)
-            .and_then(|()| atomic_file::write(&directory.join(MARKER), 0o644, ""));
-        marked.with_context(|| format!("cannot use the directory {}", directory.display()))?;
-    }
-    fs::create_dir(&meta)?;
-    Ok(meta)
+    restore.finish(missing)
 }
 
 /// Writes the blobs and the copies of the metadata. Returns the number of blobs that the backup lacks.
-async fn fill(
-    roles: &mut Roles,
-    open: &OpenPoint,
-    old: &Topology,
-    secrets: &Secrets,
-) -> Result<u64> {
+async fn fill(roles: &mut Roles, restore: &FullRestore, secrets: &Secrets) -> Result<u64> {
     let clients = &roles.clients;
     clients.wait_for_format().await;
-    cairn_process::history::record_full_restore(clients).await?;
-    avoid_old_disks(clients, old).await?;
-    let blobs = Blobs::new(clients.meta.clone());
-    open.restore_blobs(&roles.engine, &blobs, |percent| {
-        print(&format!("{percent} %"));
-    })
-    .await?;
-    let missing = remove_old_disks(clients, old).await?;
+    let missing = restore
+        .write_objects(&clients.meta, &clients.topology, &roles.engine)
+        .await?;
     let deadline = clients.context.clock.monotonic() + COPIES_TIMEOUT;
     loop {
         Box::pin(roles.supervisor.run_round(secrets)).await?;
@@ -229,98 +120,6 @@ async fn fill(
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-}
-
-/// Makes all new blobs go to the new disks.
-async fn avoid_old_disks(Clients { meta, topology, .. }: &Clients, old: &Topology) -> Result<()> {
-    for (&class, target) in &old.storage_classes {
-        if matches!(target, ClassTarget::Pool(_)) {
-            print(&format!(
-                "The class {} is stored like STANDARD; `cairn admin storage-class set` maps it again.",
-                class.name()
-            ));
-            meta.mutate_root(RootMutation::MapStorageClass {
-                class,
-                target: None,
-            })
-            .await?;
-        }
-    }
-    let write_pool = topology.refresh().await?.topology().write_pool;
-    let active = old
-        .placement_groups
-        .iter()
-        .filter(|group| group.pool == write_pool && !group.is_retiring);
-    for groups in active
-        .map(|group| group.id)
-        .collect::<Vec<_>>()
-        .chunks(MAX_RETIRED_GROUPS)
-    {
-        let groups = groups.to_vec();
-        let topology_epoch = topology.current().topology().epoch;
-        meta.maintain(MaintenanceMutation::RetirePlacementGroups {
-            groups,
-            topology_epoch,
-        })
-        .await?;
-        topology.refresh().await?;
-    }
-    Ok(())
-}
-
-/// Takes the original's disks out of the topology, unless blobs are left on them. Returns the number of those.
-async fn remove_old_disks(Clients { meta, topology, .. }: &Clients, old: &Topology) -> Result<u64> {
-    let blobs = Blobs::new(meta.clone());
-    let layout = topology.refresh().await?;
-    let mut missing = 0;
-    for group in old
-        .placement_groups
-        .iter()
-        .filter_map(|group| layout.placement_group(group.id))
-    {
-        let before = missing;
-        let mut starts: Vec<_> = old
-            .data_groups
-            .iter()
-            .map(|data| BlobId::new(group.id, *data, 0, 0))
-            .collect();
-        while let Some(from) = starts.pop() {
-            let (count, next) = blobs.count(from.group(), from).await?;
-            missing += count;
-            starts.extend(next);
-        }
-        if missing == before {
-            meta.maintain(MaintenanceMutation::RemovePlacementGroup {
-                group: group.id,
-                epoch: group.epoch,
-            })
-            .await?;
-        }
-    }
-    // All freed blobs were on the old disks.
-    for &data in &old.data_groups {
-        let mut after = None;
-        while let page @ [.., last] = blobs.freed(data, after, PAGE_LEN).await?.as_slice() {
-            blobs
-                .forget(
-                    data,
-                    &page.iter().map(|freed| freed.blob).collect::<Vec<_>>(),
-                )
-                .await?;
-            after = Some(last.clone());
-        }
-    }
-    for disk in old.disks.iter().filter(|_| missing == 0) {
-        meta.maintain(MaintenanceMutation::RetireDisk { disk: disk.id })
-            .await?;
-    }
-    // The new disks have no shards of lost objects that the collector would have to leave.
-    meta.maintain(MaintenanceMutation::SetControl(Control::CollectorOff(
-        false,
-    )))
-    .await?;
-    topology.refresh().await?;
-    Ok(missing)
 }
 
 fn print(line: &str) {

@@ -24,6 +24,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use cairn_admin::Admin;
+use cairn_backup::restore::check_complete;
 use cairn_cli::arguments::{DevArguments, ServerArguments};
 use cairn_cli::configure;
 use cairn_config::{Aliases, Config, Environment};
@@ -49,7 +50,6 @@ use self::ports::ReservedPort;
 use self::setup::Setup;
 use crate::composition::Roles;
 use crate::directories::{Directories, replica_count};
-use crate::restore;
 
 /// Runs `cairn serve` until SIGTERM or SIGINT.
 ///
@@ -201,7 +201,7 @@ async fn reload_on_hangups(
 /// Prepares the directories, and checks the region if they contain no cluster yet.
 fn prepare_directories(config: &Config, kept_history: Option<&Path>) -> Result<Directories> {
     let directories = Directories::discover_keeping(config, kept_history)?;
-    restore::check_complete(&directories)?;
+    check_complete(directories.responsive().map(|one| one.path.as_path()))?;
     let directories = directories.prepare()?;
     if directories.are_new() {
         config.check_new_region()?;

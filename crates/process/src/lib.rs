@@ -18,12 +18,10 @@
 //! | [`workers`] | the background workers |
 //! | [`monitoring`] | the audit log and the periodic checks of the cluster |
 
-pub mod backup;
 pub mod certificate;
 pub mod clients;
 pub mod context;
 pub mod gateway;
-pub mod history;
 pub mod keys;
 pub mod monitoring;
 pub mod nodes;

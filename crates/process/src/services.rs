@@ -19,11 +19,12 @@ use cairn_keys::{Keys, KeysConfig};
 use cairn_policy::{Credential, Identity};
 use cairn_runtime::Tasks;
 use cairn_s3::dialect::Dialect;
+use cairn_types::account::CanonicalId;
 use cairn_types::id::ClusterId;
 
 use self::explain::{explainer, grants};
 use self::root_user::key_pair;
-use self::root_user::{root_check, root_credential, root_id};
+use self::root_user::{root_check, root_credential};
 use crate::clients::Clients;
 use crate::clients::remotes::Remotes;
 use crate::keys::master_key::Secrets;
@@ -72,7 +73,7 @@ impl Services {
         let keys = Keys::new(meta.clone(), master, keys_config, &clients.context.metrics);
 
         let (root_key, secret) = key_pair(&secrets.root.primary);
-        let identity = Arc::new(Identity::root(root_id(cluster)));
+        let identity = Arc::new(Identity::root(CanonicalId::of_root(cluster)));
         let identity_config = IdentityConfig {
             root_key,
             root: Credential { secret, identity },

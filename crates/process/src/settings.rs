@@ -2,6 +2,7 @@
 //!
 //! Where such a crate has defaults of its own, a test here compares them with the defaults of the settings.
 
+pub mod backup;
 mod federation;
 
 use cairn_admin::listener::MetricsAccess;

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
+use cairn_backup::points::Activity;
 use cairn_client::Blobs;
 use cairn_config::Config;
 use cairn_engine::{Dependencies, Engine, StragglerLimits};
-use cairn_full_backup::Activity;
 use cairn_lifecycle::Day;
 use cairn_runtime::{Metrics, Tasks};
 use cairn_workers::{
@@ -35,7 +35,9 @@ impl Clients {
         is_responsible: IsResponsible,
         tasks: &Tasks,
     ) -> Arc<Activity> {
-        remotes.places.keep(self, &is_responsible, tasks);
+        remotes
+            .places
+            .keep(&self.meta, &self.topology, &is_responsible, tasks);
         let converter = Converter {
             is_responsible: Arc::clone(&is_responsible),
             recoder: recoder.clone(),

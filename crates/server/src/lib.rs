@@ -18,7 +18,7 @@ use cairn_cli::arguments::{Arguments, Command};
 use cairn_cli::manual;
 use cairn_cli::operator::{self, ServerCommands};
 use cairn_config::Role;
-use cairn_machine::{salvage, start, test_controls};
+use cairn_machine::{start, test_controls};
 use cairn_process::system::umask;
 
 pub use roles::RoleSetup;
@@ -55,7 +55,7 @@ pub fn run(commit: Option<&str>) -> ExitCode {
         Command::Gateway(role) => exit(roles::run(Role::Gateway, role.config.as_deref())),
         Command::Meta(role) => exit(roles::run(Role::Meta, role.config.as_deref())),
         Command::Storage(role) => exit(roles::run(Role::Storage, role.config.as_deref())),
-        Command::Salvage(salvage) => exit(salvage::run(salvage)),
+        Command::Salvage(salvage) => exit(restore::salvage(salvage)),
         Command::Restore(arguments) => exit(cairn_machine::restore::run(arguments)),
         Command::Healthcheck(console) => operator::healthcheck(console),
         Command::Admin(admin) => operator::admin(admin, &SERVER_COMMANDS),

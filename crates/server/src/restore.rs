@@ -1,43 +1,43 @@
-//! `cairn admin restore-metadata`, which works on the directories of a stopped metadata node or server.
+//! `cairn admin restore-metadata` and `cairn salvage`: their arguments, and the settings and roles that they need.
+//!
+//! Both work on the directories of a stopped metadata node or server. `cairn_backup::restore` does the work.
 
-mod copies;
-mod disks;
-mod histories;
-mod report;
-
-use std::path::Path;
+use std::io::{self, Write};
+use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
-use cairn_admin::units::Time;
-use cairn_cli::arguments::{RestoreArguments, TargetArguments};
+use cairn_backup::restore::{
+    MetadataDraft, Outcome, ReadableCopies, Restored, StoppedServer, new_target, salvage, unchanged,
+};
+use cairn_cli::arguments::{RestoreArguments, SalvageArguments, TargetArguments};
 use cairn_cli::operator::{block_on, print};
 use cairn_config::{Config, Environment, Member, Role};
-use cairn_meta::Restore;
-use cairn_process::backup::{self, new_target};
+use cairn_machine::directories::{check_one_history, ellipsis};
+use cairn_machine::replicas::move_aside;
+use cairn_meta::RestoreTarget;
+use cairn_process::keys::master_key::existing_keys;
+use cairn_process::settings::backup;
+use cairn_process::system::shutdown;
+use cairn_runtime::Tasks;
 
-use crate::roles::check_nobody_runs;
-use disks::StoppedServer;
-use report::Restored;
+use crate::roles::{check_nobody_runs, offered_disks};
 
-/// Last lines of every restore.
-const QUIET: &str = "\
-The restored store is quiet: it expires nothing, and holds back replication, events, imports, cold
-tiers and backup.url. If it replaces the original, check its lifecycle rules, and then run
-`cairn admin promote`.";
+const NO_KEY: &str = "the backup is encrypted, but there is no master key: put master.key back, or name \
+                      your copy with --master-key-file";
 
-const NEXT_STEPS: &str = "\
-Next:
-  1. Empty the directories of the other metadata nodes, keeping their contents in a safe place.
-  2. Start this node, then all other processes. Restart any that kept running since before the loss.
-  3. Run `cairn admin fsck`. The collector is off, so that shards of lost objects stay on the disks.
-  4. Run `cairn admin collector on` to free their space. This also promotes the store.";
+/// Runs `cairn salvage`.
+pub(super) fn salvage(arguments: &SalvageArguments) -> Result<()> {
+    let consent = salvage::Consent {
+        accepts_loss: arguments.accept_loss,
+        is_only_copy: arguments.only_copy,
+    };
+    let text = salvage::run(&arguments.directory, consent)?;
+    // The work is done, even if stdout is closed.
+    let _ = write!(io::stdout(), "{text}");
+    Ok(())
+}
 
-const NEXT_STEPS_OF_ONE_SERVER: &str = "\
-Next:
-  1. Start the server.
-  2. Run `cairn admin fsck`. The collector is off, so that shards of lost objects stay on the disks.
-  3. Run `cairn admin collector on` to free their space. This also promotes the store.";
-
+/// Runs `cairn admin restore-metadata`.
 pub(super) fn run(
     target: &TargetArguments,
     json: bool,
@@ -57,34 +57,69 @@ pub(super) fn run(
     if let Some(file) = &arguments.master_key_file {
         config.cluster.master_key_file.clone_from(file);
     }
-    let server = StoppedServer::named_by(arguments, &config, target.config.is_some())?;
-    let (restore, mut restored) = match &server {
-        Some(server) => block_on(Box::pin(server.prepare(&config, &environment, arguments)))??,
-        None => block_on(Box::pin(prepare_node(&config, &environment, arguments)))??,
+    let restored = match server_directories(arguments, &config, target.config.is_some())? {
+        Some(directories) => restore_server(&directories, &config, &environment, arguments)?,
+        None => {
+            let draft = block_on(Box::pin(prepare_node(&config, &environment, arguments)))??;
+            draft.finish(outcome(arguments))?
+        }
     };
+    print(json, &restored, || restored.text())
+}
+
+fn outcome(arguments: &RestoreArguments) -> Outcome {
+    if arguments.dry_run {
+        Outcome::Report
+    } else if arguments.accept_loss {
+        Outcome::InstallDespiteLoss
+    } else {
+        Outcome::Install
+    }
+}
+
+/// Returns all directories of the single server that the arguments name; `None` if they are for a cluster.
+fn server_directories(
+    arguments: &RestoreArguments,
+    config: &Config,
+    has_file: bool,
+) -> Result<Option<Vec<PathBuf>>> {
+    let typed = match &arguments.from_disks {
+        Some(typed) if !typed.is_empty() => typed.as_slice(),
+        Some(_) if config.cluster.members.is_empty() => {
+            ensure!(
+                has_file && !config.data_directories().is_empty(),
+                "name all directories of `cairn serve` after --from-disks, or a metadata node's configuration with --config"
+            );
+            config.data_directories()
+        }
+        _ => return Ok(None),
+    };
+    let typed = [typed, &config.serve.meta_directories].concat();
+    Ok(Some(ellipsis::expand_all(&typed)?))
+}
+
+/// Restores one replica of a single server, and makes room for the others, which the next start creates.
+fn restore_server(
+    directories: &[PathBuf],
+    config: &Config,
+    environment: &Environment,
+    arguments: &RestoreArguments,
+) -> Result<Restored> {
+    let server = StoppedServer::lock(directories, check_one_history)?;
+    let keys = existing_keys(config, environment, server.disk_paths())?.context(NO_KEY)?;
+    let draft = block_on(server.prepare(keys, arguments.cluster_id))??;
+    let restored = draft.finish(outcome(arguments))?;
     if !arguments.dry_run {
-        ensure!(
-            restored.losses.is_empty() || arguments.accept_loss,
-            "nothing was changed: {}. Without that part, the metadata returns to {}. Try another source, or add \
-             --accept-loss",
-            restored.losses.join("; "),
-            Time(restored.until_ms)
-        );
-        restored.former_files = restore
-            .install()
-            .context("move the restored files into place")?;
-        if let Some(server) = &server {
-            server.set_other_replicas_aside()?;
+        for meta in server.superseded_replicas() {
+            move_aside(&meta).with_context(|| {
+                format!(
+                    "restored the metadata, but cannot move {} aside",
+                    meta.display()
+                )
+            })?;
         }
     }
-    let next_steps = if server.is_some() {
-        NEXT_STEPS_OF_ONE_SERVER
-    } else {
-        NEXT_STEPS
-    };
-    print(json, &restored, || {
-        restored.text(&format!("{next_steps}\n{QUIET}"))
-    })
+    Ok(restored)
 }
 
 /// Builds the restored node beside the present files, provided that no metadata node runs.
@@ -92,32 +127,16 @@ async fn prepare_node(
     config: &Config,
     environment: &Environment,
     arguments: &RestoreArguments,
-) -> Result<(Restore, Restored)> {
+) -> Result<MetadataDraft> {
     config.check_role(Role::Meta)?;
     let mut members = config.members()?;
     check_nobody_runs(config, members.clone()).await?;
     let dir = &config.meta.directory;
     let target = new_target(dir, config.node.name.clone(), config.node.advertised());
-    let building = async {
-        let restore = if arguments.from_disks.is_some() {
-            return disks::prepare_node(config, environment, &target, arguments).await;
-        } else if arguments.from_replica {
-            Restore::from_replica(&target)?
-        } else {
-            let store = backup::configured_store(&config.backup)?.context(
-                "backup.url is not set: use --from-disks, or give the location after --from-backup",
-            )?;
-            std::fs::create_dir_all(dir)?;
-            let saved = Restore::histories(&store, arguments.cluster_id).await?;
-            let history = histories::choose(&saved, arguments.history)?;
-            Restore::from_history(&store, arguments.cluster_id, Some(history), &target).await?
-        };
-        let restored = Restored::new(restore.report(), arguments.dry_run);
-        Ok((restore, restored))
-    };
-    let (restore, restored) = building.await.with_context(|| unchanged(dir))?;
+    let built = build_node(config, environment, arguments, &target).await;
+    let draft = built.with_context(|| unchanged(dir))?;
     // The cluster may have nodes that the configuration lacks, and one may have started meanwhile.
-    for node in &restore.report().former_nodes {
+    for node in draft.former_nodes() {
         if members.iter().all(|member| member.address != node.address) {
             let name = node.name.clone();
             let address = node.address.clone();
@@ -125,12 +144,31 @@ async fn prepare_node(
         }
     }
     check_nobody_runs(config, members).await?;
-    Ok((restore, restored))
+    Ok(draft)
 }
 
-fn unchanged(dir: &Path) -> String {
-    format!(
-        "cannot restore the metadata in {}, which is unchanged",
-        dir.display()
-    )
+/// Builds a node from the source that the arguments name.
+async fn build_node(
+    config: &Config,
+    environment: &Environment,
+    arguments: &RestoreArguments,
+    target: &RestoreTarget,
+) -> Result<MetadataDraft> {
+    let cluster = arguments.cluster_id;
+    if arguments.from_disks.is_some() {
+        let keys = existing_keys(config, environment, &[])?.context(NO_KEY)?;
+        let copies = ReadableCopies::of_node(target);
+        let tasks = Tasks::new();
+        let found = offered_disks(config, keys, &tasks).await?;
+        let built = MetadataDraft::from_offered_disks(found, &copies, cluster, target).await;
+        shutdown::stop(&tasks).await;
+        built
+    } else if arguments.from_replica {
+        MetadataDraft::from_replica(target)
+    } else {
+        let location = backup::location(&config.backup)?.context(
+            "backup.url is not set: use --from-disks, or give the location after --from-backup",
+        )?;
+        MetadataDraft::from_place(&location.open(), cluster, arguments.history, target).await
+    }
 }

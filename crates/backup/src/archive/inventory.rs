@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::archive::file_len;
-use crate::volume::{Volume, VolumeSize};
-use crate::{Archive, Error, Point};
+use super::volume::{Volume, VolumeSize};
+use super::{Archive, file_len};
+use crate::error::Error;
+use crate::points::Point;
 
 /// Listing of the volumes and packs of a history.
-pub struct Inventory {
+pub(crate) struct Inventory {
     archive: Archive,
     /// Lengths of the files, by name.
     lists: BTreeMap<String, u64>,
@@ -18,14 +19,14 @@ pub struct Inventory {
 
 /// Sizes of volumes that were read for points of earlier releases. They never change, so each is read once.
 #[derive(Default)]
-pub struct KnownSizes(BTreeMap<String, VolumeSize>);
+pub(crate) struct KnownSizes(BTreeMap<String, VolumeSize>);
 
 impl Inventory {
     /// Lists the files. Cost: in a bucket one request, and in a directory 1,000 calls, for each 8 GiB.
     ///
     /// # Errors
     /// When the place fails.
-    pub async fn take(archive: &Archive) -> Result<Self, Error> {
+    pub(crate) async fn take(archive: &Archive) -> Result<Self, Error> {
         Ok(Self {
             archive: archive.clone(),
             // A list is written after its packs, so the packs of each listed volume are found.
@@ -36,7 +37,7 @@ impl Inventory {
     }
 
     /// Returns the bytes of all volumes and packs.
-    pub fn len_bytes(&self) -> u64 {
+    pub(crate) fn len_bytes(&self) -> u64 {
         self.lists.values().chain(self.packs.values()).sum()
     }
 
@@ -44,8 +45,12 @@ impl Inventory {
     /// of an earlier release with the sizes of its volumes.
     ///
     /// # Errors
-    /// `Damaged` with the first such file, or the failure of the place.
-    pub async fn check(&self, point: &mut Point, known: &mut KnownSizes) -> Result<(), Error> {
+    /// `Damaged` with the first file that fails the check, or the failure of the place.
+    pub(crate) async fn check(
+        &self,
+        point: &mut Point,
+        known: &mut KnownSizes,
+    ) -> Result<(), Error> {
         for id in &point.volumes {
             let size = if let Some(size) = point.sizes.get(id).or_else(|| known.0.get(id)) {
                 *size

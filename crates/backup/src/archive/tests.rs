@@ -1,57 +1,31 @@
 //! Tests of the files of a backup, in a place in memory.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use cairn_crypto::{KeyRing, MasterKey};
-use cairn_meta::BackupStore;
-use cairn_runtime::Mutex;
 use cairn_types::id::ClusterId;
 
-use crate::volume::Writer;
-use crate::{Archive, Error, Inventory, KnownSizes, Point};
+use super::volume::{Reader, Writer};
+use super::{Archive, Inventory, KnownSizes};
+use crate::error::Error;
+use crate::places::memory::MemoryStore;
+use crate::points::Point;
 
-#[derive(Default)]
-struct Place(Mutex<BTreeMap<String, Bytes>>);
-
-#[tonic::async_trait]
-impl BackupStore for Place {
-    fn location(&self) -> String {
-        "memory".to_owned()
-    }
-
-    async fn put(&self, name: &str, content: Bytes) -> io::Result<()> {
-        self.0.lock().insert(name.to_owned(), content);
-        Ok(())
-    }
-
-    async fn get(&self, name: &str) -> io::Result<Option<Bytes>> {
-        Ok(self.0.lock().get(name).cloned())
-    }
-
-    async fn list(&self, folder: &str) -> io::Result<Vec<String>> {
-        let files = self.0.lock();
-        let names = files.keys().filter_map(|name| name.strip_prefix(folder));
-        Ok(names.map(str::to_owned).collect())
-    }
-
-    async fn delete(&self, name: &str) -> io::Result<()> {
-        self.0.lock().remove(name);
-        Ok(())
-    }
-}
-
-fn archive() -> (Arc<Place>, Archive) {
-    let place = Arc::new(Place::default());
+/// Returns an empty place, and the first history of a server in it.
+pub(crate) fn archive() -> (Arc<MemoryStore>, Archive) {
+    let place = Arc::new(MemoryStore::default());
     let keys = KeyRing::new(vec![MasterKey::generate()]);
-    let archive = Archive::new(Arc::<Place>::clone(&place), &keys, ClusterId::new(1), 0);
+    let archive = Archive::new(
+        Arc::<MemoryStore>::clone(&place),
+        &keys,
+        ClusterId::new(1),
+        0,
+    );
     (place, archive)
 }
 
 /// Stores a volume, and returns a point that needs it.
-async fn draft(archive: &Archive, time_ms: u64) -> Point {
+pub(crate) async fn draft(archive: &Archive, time_ms: u64) -> Point {
     let mut writer = Writer::new(archive);
     writer.append(vec![7; 100].into()).await.unwrap();
     writer.end_item("item".to_owned()).await.unwrap();
@@ -64,20 +38,12 @@ async fn draft(archive: &Archive, time_ms: u64) -> Point {
     }
 }
 
-async fn back_up(archive: &Archive, time_ms: u64, retention_ms: u64) -> BTreeSet<u64> {
-    let point = archive.commit(draft(archive, time_ms).await).await.unwrap();
-    archive.expire(&point, retention_ms).await.unwrap();
-    let numbers = archive.numbers().await.unwrap();
-    assert_eq!(archive.list("packs/").await.unwrap().len(), numbers.len());
-    numbers
-}
-
 #[tokio::test]
 async fn point_is_not_written_over_a_missing_or_truncated_file() {
     for (folder, len) in [("/packs/", 70), ("/packs/", 0), ("/volumes/", 61)] {
         let (place, archive) = archive();
         let point = draft(&archive, 1).await;
-        place.0.lock().retain(|name, content| {
+        place.files.lock().retain(|name, content| {
             if name.contains(folder) {
                 content.truncate(len);
             }
@@ -106,20 +72,41 @@ async fn point_of_an_earlier_release_is_checked_by_its_lists() {
 }
 
 #[tokio::test]
-async fn step_of_the_clock_deletes_two_points_at_most() {
-    let (_, archive) = archive();
-    for time_ms in 1..=5 {
-        back_up(&archive, time_ms, 100).await;
+async fn items_are_read_back_and_no_file_shows_them() {
+    let (place, archive) = archive();
+    let texts = ["first secret", "", "second secret"];
+    let mut writer = Writer::new(&archive);
+    for text in texts {
+        writer.append(text.into()).await.unwrap();
+        writer.end_item(text.to_owned()).await.unwrap();
     }
-    assert_eq!(back_up(&archive, 900, 100).await, [3, 4, 5, 900].into());
+    let volume = writer.finish().await.unwrap().remove(0);
+
+    assert_eq!(volume.items.len(), texts.len());
+    let mut reader = Reader::new(&archive);
+    for (name, range) in volume.ranges() {
+        reader.seek(&volume, range);
+        assert_eq!(reader.read_all().await.unwrap().concat(), name.as_bytes());
+    }
+    for file in place.files.lock().values() {
+        assert!(!String::from_utf8_lossy(file).contains("secret"));
+    }
 }
 
 #[tokio::test]
-async fn point_from_a_clock_that_was_ahead_is_followed_and_expires() {
-    let (_, archive) = archive();
-    back_up(&archive, 900, 15).await;
-    assert_eq!(back_up(&archive, 10, 15).await, [900, 901].into());
-    assert_eq!(archive.point(901).await.unwrap().time_ms, 10);
-    assert_eq!(back_up(&archive, 20, 15).await, [900, 901, 902].into());
-    assert_eq!(back_up(&archive, 30, 15).await, [902, 903].into());
+async fn point_is_read_only_with_its_key_and_under_its_own_name() {
+    let (place, archive) = archive();
+    let point = archive.commit(draft(&archive, 1).await).await.unwrap();
+    assert_eq!(archive.point(1).await.unwrap(), point);
+
+    let file = place.files.lock()[&archive.path(&super::point_name(1))].clone();
+    place
+        .files
+        .lock()
+        .insert(archive.path(&super::point_name(2)), file);
+    assert!(matches!(archive.point(2).await, Err(Error::Damaged(_))));
+
+    let other_keys = KeyRing::new(vec![MasterKey::generate()]);
+    let other = Archive::new(place, &other_keys, archive.cluster, 0);
+    assert!(matches!(other.point(1).await, Err(Error::Key(id)) if id == archive.key_id()));
 }

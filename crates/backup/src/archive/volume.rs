@@ -7,7 +7,8 @@ use cairn_engine::{DeclaredChecksums, Source};
 use cairn_runtime::random;
 use serde::{Deserialize, Serialize};
 
-use crate::{Archive, Error};
+use super::Archive;
+use crate::error::Error;
 
 /// Length of a pack's content in bytes. Part of the format.
 const PACK_LEN: usize = 8 * 1024 * 1024;
@@ -91,8 +92,9 @@ impl Volume {
 pub(crate) struct Writer<'a> {
     archive: &'a Archive,
     volume: Volume,
-    /// Bytes of the volume so far, and those of them that belong to finished items.
+    /// Bytes of the volume so far.
     len: usize,
+    /// Bytes of the finished items of the volume.
     items_len: usize,
     pack: Vec<u8>,
     finished: Vec<Volume>,
@@ -132,7 +134,7 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Returns all volumes, which are durable then.
+    /// Stores the unfinished volume, and returns all volumes of this writer.
     pub(crate) async fn finish(mut self) -> Result<Vec<Volume>, Error> {
         if self.len > 0 {
             self.end_volume().await?;
@@ -200,7 +202,7 @@ impl Reader {
         Ok(parts)
     }
 
-    /// Returns a second reader for the rest of the range. If that is small, this one reads it now.
+    /// Returns a second reader for the rest of the range. A small rest is read now, and handed to that reader.
     pub(crate) async fn prefetch(&mut self) -> Result<Self, Error> {
         let mut ahead = if self.range.len() <= SMALL_ITEM_LEN {
             self.read_all().await?

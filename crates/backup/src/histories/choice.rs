@@ -6,7 +6,7 @@ use cairn_meta::SavedHistory;
 
 /// Returns the history to restore from `saved`, which is in order. Without `wanted`, that is the last one, unless an
 /// earlier one has gone on after it began: either may then be the real one.
-pub(super) fn choose(saved: &[SavedHistory], wanted: Option<u64>) -> Result<u64> {
+pub(crate) fn choose(saved: &[SavedHistory], wanted: Option<u64>) -> Result<u64> {
     let reason = match (wanted, saved.split_last()) {
         (Some(wanted), _) if saved.iter().any(|one| one.began_ms == wanted) => return Ok(wanted),
         (Some(_), _) | (None, None) => "the backup has no such history",

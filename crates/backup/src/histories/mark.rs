@@ -34,7 +34,7 @@ pub(super) enum Author {
 
 /// Counts and tokens of the newest marks that the store may have written to one place.
 pub(super) struct OwnMarks {
-    /// Start of the names of their work records, which end in `<count>-<token>`.
+    /// Start of the names of the marks' work records, which end in `<count>-<token>`.
     prefix: String,
     known: Vec<(u64, u64)>,
 }

@@ -13,23 +13,24 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use cairn_census::history::{Cause, History, PlaceObstacle, PlaceRecord};
-use cairn_client::WorkRecords;
+use cairn_client::{MetaClient, TopologyCache, WorkRecords};
 use cairn_meta::BackupStore;
 use cairn_runtime::polling;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{Control, MaintenanceMutation, QUIET_VERSION};
 use cairn_workers::IsResponsible;
 
-use super::LEADER_INTERVAL;
 use super::mark::{Author, Mark, OwnMarks};
 use super::promotion::Promotion;
-use crate::clients::Clients;
+
+/// Interval at which a process checks whether it has come to lead the root group.
+pub(super) const LEADER_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Interval at which the leader of the root group reads the mark.
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Interval at which the mark is replaced. A clone of a running machine that starts later than this is the one that
-/// becomes quiet. Each replacement leaves a version in a versioned bucket.
+/// Interval at which the mark is replaced. A clone of a running machine that starts after a replacement is the one
+/// that becomes quiet. Each replacement leaves a version in a versioned bucket.
 const ADVANCE_INTERVAL: Duration = Duration::from_mins(10);
 
 /// Time for which one check covers the many small requests of a clean-up, or of transitions.
@@ -45,7 +46,7 @@ const QUIET: &str = "the store is quiet: if it is the real one, run `cairn admin
 pub(super) enum Kind {
     FullBackup,
     MetadataBackup,
-    /// Cold tier with this name.
+    /// Cold tier, with its name in the settings.
     Tier(String),
     /// State directory of a single server, which copies on the same machine share.
     StateDirectory,
@@ -80,9 +81,10 @@ pub(super) struct Process {
 }
 
 struct Connection {
-    clients: Clients,
+    meta: MetaClient,
+    topology: TopologyCache,
     records: WorkRecords,
-    /// Monotonic time of its creation.
+    /// Monotonic time at which the place was connected.
     since: Duration,
 }
 
@@ -128,18 +130,19 @@ impl Place {
         matches!(&self.kind, Kind::Tier(own) if own == name)
     }
 
-    pub(super) fn connect(&self, clients: &Clients) {
+    pub(super) fn connect(&self, meta: &MetaClient, topology: &TopologyCache) {
         self.connection.get_or_init(|| Connection {
-            clients: clients.clone(),
-            records: WorkRecords::new(clients.meta.clone()),
-            since: clients.context.clock.monotonic(),
+            meta: meta.clone(),
+            topology: topology.clone(),
+            records: WorkRecords::new(meta.clone()),
+            since: meta.clock().monotonic(),
         });
     }
 
     /// Checks the mark regularly while this process leads the root group, and at once after a promotion. Runs forever.
     pub(super) async fn watch(self: Arc<Self>, is_responsible: IsResponsible) {
         let connection = self.connection.get().expect("connected before the task");
-        let clock = &connection.clients.context.clock;
+        let clock = connection.meta.clock();
         let mut seen = None;
         let mut due = Duration::ZERO;
         loop {
@@ -171,7 +174,7 @@ impl Place {
         let connection = self.connection.get();
         let connection = connection.ok_or_else(|| io::Error::other("the server is starting"))?;
         let mut progress = self.progress.lock().await;
-        let now = connection.clients.context.clock.monotonic();
+        let now = connection.meta.clock().monotonic();
         // A directory may be unmounted at any moment, so each file of a backup has a check of its own.
         let is_batched = access == Access::Delete || matches!(self.kind, Kind::Tier(_));
         let covers = |(at, checked)| checked == access && now < at + BATCH_GRACE;
@@ -203,12 +206,13 @@ impl Place {
         progress: &mut Progress,
         access: Access,
     ) -> Result<Option<String>> {
-        let clients = &connection.clients;
+        let meta = &connection.meta;
+        let topology = &connection.topology;
         let records = &connection.records;
-        if clients.topology.refresh().await?.controls().is_quiet {
+        if topology.refresh().await?.controls().is_quiet {
             return Ok(Some(QUIET.to_owned()));
         }
-        if clients.meta.apply_version().await? < QUIET_VERSION {
+        if meta.apply_version().await? < QUIET_VERSION {
             return Ok(None);
         }
         let name = self.name();
@@ -241,18 +245,18 @@ impl Place {
         let keeps_note = access == Access::Write && record.obstacle == Some(PlaceObstacle::Noted);
         record.obstacle = obstacle.or(record.obstacle.filter(|_| keeps_note));
         let _reaction = self.process.reaction.lock().await;
-        if obstacle.is_some() && clients.topology.refresh().await?.controls().is_quiet {
+        if obstacle.is_some() && topology.refresh().await?.controls().is_quiet {
             return Ok(Some(QUIET.to_owned()));
         }
         if record != stored {
             record.store(records, &name).await?;
         }
         match obstacle {
-            Some(PlaceObstacle::Forked) => super::begin(clients, Cause::Forked).await?,
+            Some(PlaceObstacle::Forked) => super::begin(meta, topology, Cause::Forked).await?,
             Some(PlaceObstacle::TakenOver) => {
                 let quiet = MaintenanceMutation::SetControl(Control::Quiet(true));
-                clients.meta.maintain(quiet).await?;
-                clients.topology.refresh().await?;
+                meta.maintain(quiet).await?;
+                topology.refresh().await?;
                 let successor = record.successor.as_deref();
                 tracing::warn!(
                     successor,
@@ -322,7 +326,7 @@ impl Place {
             _ => {}
         }
 
-        let now = connection.clients.context.clock.monotonic();
+        let now = connection.meta.clock().monotonic();
         let is_due = if content.is_none() && matches!(self.kind, Kind::Tier(_)) {
             // Only deletions can do harm in a tier, so one that is merely tried out gets no extra object.
             access == Access::Delete || now >= connection.since + ADVANCE_INTERVAL
@@ -393,7 +397,7 @@ impl Place {
     /// Returns the name of one of the history's own files, beside those of the backup or the tier; `None` if the place
     /// has no mark.
     fn path(&self, connection: &Connection, history_ms: u64, file: &str) -> Option<String> {
-        let cluster = connection.clients.topology.current().topology().cluster;
+        let cluster = connection.topology.current().topology().cluster;
         match &self.kind {
             Kind::FullBackup => Some(format!("{cluster}-{history_ms}/{file}")),
             Kind::MetadataBackup => Some(format!("{cluster}/{history_ms:013}/{file}")),
@@ -404,7 +408,7 @@ impl Place {
 
     /// Returns the name of the file with the last promotion, which all histories share; `None` in a tier.
     fn promotion_path(&self, connection: &Connection) -> Option<String> {
-        let cluster = connection.clients.topology.current().topology().cluster;
+        let cluster = connection.topology.current().topology().cluster;
         match self.kind {
             Kind::FullBackup | Kind::StateDirectory => Some(format!("promotion-{cluster}")),
             Kind::MetadataBackup => Some(format!("{cluster}/promotion")),
@@ -443,7 +447,7 @@ impl BackupStore for Place {
 
     fn is_paused(&self) -> bool {
         let connection = self.connection.get();
-        connection.is_some_and(|own| own.clients.topology.current().controls().is_quiet)
+        connection.is_some_and(|own| own.topology.current().controls().is_quiet)
     }
 
     async fn confirm(&self) -> io::Result<()> {

@@ -8,9 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_config::atomic_file;
 use cairn_meta::BackupStore;
-use cairn_runtime::threads;
+use cairn_runtime::{atomic_file, threads};
 use rustix::fs::{Advice, fadvise};
 use tokio::sync::Semaphore;
 
@@ -125,7 +124,7 @@ impl BackupStore for DirectoryStore {
     async fn delete(&self, name: &str) -> io::Result<()> {
         self.run(name, |root, path| {
             if_present(fs::remove_file(path))?;
-            // As in a bucket, a folder ends with its last file. This fails while it has others.
+            // As in a bucket, a folder ends with its last file. The removal fails while the folder has others.
             let _ = fs::remove_dir(path.parent().unwrap_or(root));
             Ok(())
         })

@@ -6,12 +6,13 @@ use anyhow::{Context, Result};
 use cairn_admin::master_key::{ClusterKeyList, secret_counts};
 use cairn_client::{Accounts, Buckets, MetaClient};
 use cairn_crypto::KeyRing;
-use cairn_full_backup::{Dependencies, Point};
 use cairn_import::{Job, Phase};
 use futures::TryStreamExt;
 
+use super::{Dependencies, Point};
+
 /// Reads the present dependencies. Cost: all accounts, and the settings of all buckets.
-pub(super) async fn read(meta: &MetaClient, ring: &KeyRing) -> Result<Dependencies> {
+pub(crate) async fn read(meta: &MetaClient, ring: &KeyRing) -> Result<Dependencies> {
     let identities = Accounts::new(meta.clone()).fetch().await;
     let identities = identities.context("read the access keys")?;
     let cluster_keys = ClusterKeyList::new(meta.clone()).refresh().await;
@@ -25,7 +26,7 @@ pub(super) async fn read(meta: &MetaClient, ring: &KeyRing) -> Result<Dependenci
     let buckets = Buckets::new(meta.clone());
     let mut all = buckets.all_settings(None);
     while let Some(one) = all.try_next().await.context("read the buckets")? {
-        // The import reports a malformed job. It must not stop the backup.
+        // A malformed job must not stop the backup. The import reports it.
         let Ok(Some(job)) = Job::of(&one.settings) else {
             continue;
         };
@@ -44,7 +45,7 @@ pub(super) async fn read(meta: &MetaClient, ring: &KeyRing) -> Result<Dependenci
 }
 
 /// Returns the buckets whose imports have ended only after the point.
-pub(super) fn unsaved_imports(point: &Point, present: &Dependencies) -> Vec<String> {
+pub(crate) fn unsaved_imports(point: &Point, present: &Dependencies) -> Vec<String> {
     let Some(saved) = &point.dependencies else {
         return Vec::new();
     };
@@ -56,14 +57,14 @@ pub(super) fn unsaved_imports(point: &Point, present: &Dependencies) -> Vec<Stri
 }
 
 /// Whether no rotation is under way, and the point needs a master key that the server no longer needs.
-pub(super) fn needs_retired_key(point: &Point, present: &Dependencies, ring: &KeyRing) -> bool {
+pub(crate) fn needs_retired_key(point: &Point, present: &Dependencies, ring: &KeyRing) -> bool {
     let older: BTreeSet<_> = ring.ids().iter().skip(1).map(ToString::to_string).collect();
     present.master_keys.is_disjoint(&older) && !point.master_keys().is_subset(&present.master_keys)
 }
 
 /// Returns the master keys that the running server needs and lacks. No backup can do without them, and they have
 /// findings of their own.
-pub(super) fn lost_keys(present: &Dependencies, ring: &KeyRing) -> BTreeSet<String> {
+pub(crate) fn lost_keys(present: &Dependencies, ring: &KeyRing) -> BTreeSet<String> {
     let loaded: BTreeSet<_> = ring.ids().iter().map(ToString::to_string).collect();
     &present.master_keys - &loaded
 }

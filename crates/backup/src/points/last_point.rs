@@ -1,12 +1,14 @@
 //! Record in the metadata of the newest point that the server's state includes.
 //!
-//! It shows that a place has lost that point. It also passes into copies and restores of the server, and so names the
-//! point from which a new history has begun.
+//! The record shows that a place has lost that point. It also passes into copies and restores of the server, and so
+//! names the point from which a new history has begun.
 
 use anyhow::{Context, Result};
 use cairn_client::{MetaClient, WorkRecords};
-use cairn_full_backup::{Archive, Point, PointId};
 use serde::{Deserialize, Serialize};
+
+use super::{Point, PointId};
+use crate::archive::Archive;
 
 const RECORD: &str = "last-backup";
 
@@ -32,14 +34,14 @@ impl LastPoint {
         stored.context("record the backup in the metadata")
     }
 
-    pub(super) async fn load(meta: &MetaClient) -> Result<Option<Self>> {
+    pub(crate) async fn load(meta: &MetaClient) -> Result<Option<Self>> {
         let value = WorkRecords::new(meta.clone()).get(RECORD).await;
         let value = value.context("read the record of the last backup")?;
         Ok(value.and_then(|value| serde_json::from_slice(&value).ok()))
     }
 
     /// Returns the point from which the history of `archive` has begun.
-    pub(super) fn parent_of(&self, archive: &Archive) -> Option<PointId> {
+    pub(crate) fn parent_of(&self, archive: &Archive) -> Option<PointId> {
         if self.id.history_ms == archive.history_ms {
             self.parent
         } else {
@@ -48,7 +50,7 @@ impl LastPoint {
     }
 
     /// Returns the number of the point if it was written to `archive`.
-    pub(super) fn number_in(&self, archive: &Archive) -> Option<u64> {
+    pub(crate) fn number_in(&self, archive: &Archive) -> Option<u64> {
         (self.id.history_ms == archive.history_ms && self.location == archive.location())
             .then_some(self.id.number)
     }

@@ -1,38 +1,65 @@
-//! Lists the points at a place by history, and selects the one that `cairn restore` uses.
+//! Lists the points at a place by history.
 
 use std::fmt::Write;
 use std::sync::Arc;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use cairn_admin::units::{Size, Time, counted};
 use cairn_census::history::Cause;
 use cairn_crypto::KeyRing;
-use cairn_full_backup::{Archive, Error, Inventory, KnownSizes, Lineage, Point, PointId};
 use cairn_meta::BackupStore;
+use cairn_types::id::ClusterId;
+use futures::future::LocalBoxFuture;
+
+use super::{Lineage, Point, PointId};
+use crate::archive::{Archive, Inventory, KnownSizes};
+use crate::error::Error;
 
 /// Histories that have backups at a place, in the order of their last points.
-pub(super) struct Histories {
-    place: String,
-    all: Vec<History>,
+pub(crate) struct Histories {
+    pub(super) place: String,
+    pub(super) all: Vec<History>,
 }
 
-struct History {
-    archive: Archive,
+/// Points of one history.
+pub(super) struct History {
+    pub(super) archive: Archive,
     /// Numbers of the points, oldest first.
-    numbers: Vec<u64>,
+    pub(super) numbers: Vec<u64>,
     /// Number of the point that was written last, even if its file is gone; 0 if there never was one.
-    last: u64,
+    pub(super) last: u64,
     /// Origin according to the newest readable point.
-    lineage: Lineage,
-    /// Size and number of objects of that point.
-    size: Option<String>,
-    /// Whether that point is known to have no objects.
-    is_empty: bool,
+    pub(super) lineage: Lineage,
+    /// Size and number of objects of the newest readable point.
+    pub(super) size: Option<String>,
+    /// Whether the newest readable point is known to have no objects.
+    pub(super) is_empty: bool,
+}
+
+/// Returns the text of `cairn restore --list`.
+///
+/// # Errors
+/// When the place cannot be read, or has no point.
+pub fn list<'a>(
+    store: &'a Arc<dyn BackupStore>,
+    keys: &'a KeyRing,
+) -> LocalBoxFuture<'a, Result<String>> {
+    Box::pin(async move { Histories::read(store, keys).await?.list().await })
+}
+
+/// Whether a place has folders of a server other than `own`; `false` if the place cannot be listed.
+pub async fn has_other_server(
+    store: &Arc<dyn BackupStore>,
+    keys: &KeyRing,
+    own: ClusterId,
+) -> bool {
+    let archives = Archive::find(store, keys).await.unwrap_or_default();
+    archives.iter().any(|archive| archive.cluster != own)
 }
 
 impl Histories {
     /// Reads the place. Fails if it has no point.
-    pub(super) async fn read(store: &Arc<dyn BackupStore>, keys: &KeyRing) -> Result<Self> {
+    pub(crate) async fn read(store: &Arc<dyn BackupStore>, keys: &KeyRing) -> Result<Self> {
         let place = store.location();
         let reading = async {
             let mut all = Vec::new();
@@ -53,7 +80,7 @@ impl Histories {
     }
 
     /// Returns the text of `--list`. Only the lines of points begin with a digit, and the last line is a point.
-    pub(super) async fn list(&self) -> Result<String> {
+    async fn list(&self) -> Result<String> {
         let mut text = format!(
             "Backups at {}. --point takes a number or a time, which is in UTC.",
             self.place
@@ -91,65 +118,8 @@ impl Histories {
         Ok(text)
     }
 
-    /// Returns the point that `name` names by its number or its time, or else the newest one.
-    pub(super) async fn select(&self, name: Option<&str>) -> Result<(Archive, Point)> {
-        let (history, number) = match name {
-            Some(name) => self.find(name.trim()).await?,
-            None => self.newest()?,
-        };
-        let point = match history.archive.point(number).await {
-            Err(Error::Damaged(_)) => bail!(
-                "the backup of {} is damaged or gone: choose another one from --list with --point",
-                Time(number)
-            ),
-            read => read?,
-        };
-        Ok((history.archive.clone(), point))
-    }
-
-    /// Returns the last point of the only history that no other one continues. If the place has folders of another
-    /// server, that point must have objects, because an empty store may come from mistyped directories.
-    fn newest(&self) -> Result<(&History, u64)> {
-        let is_continued = |history: &History| {
-            let end = history.archive.id_of(history.last);
-            self.all.iter().any(|other| {
-                other.archive.cluster == history.archive.cluster
-                    && other.lineage.parent == Some(end)
-            })
-        };
-        let with_points = self.all.iter().filter(|history| history.last > 0);
-        let ends: Vec<_> = with_points.filter(|one| !is_continued(one)).collect();
-        if let [only] = ends.as_slice()
-            && !(only.is_empty && self.has_several_servers())
-        {
-            return Ok((*only, only.last));
-        }
-        let mut choice = String::new();
-        for history in ends {
-            let last = history.last;
-            let size = history.size.as_deref().unwrap_or("unreadable");
-            let title = self.title(history);
-            write!(
-                choice,
-                "\n  --point {last}  {}  {size}  {title}",
-                Time(last)
-            )?;
-        }
-        bail!(
-            "{} has backups of several servers or histories, and the newest may be that of a mere copy or of an empty \
-             store: choose one of these last backups with --point, or an earlier one from --list{choice}",
-            self.place
-        )
-    }
-
-    fn has_several_servers(&self) -> bool {
-        let mut clusters = self.all.iter().map(|history| history.archive.cluster);
-        let first = clusters.next();
-        clusters.any(|cluster| Some(cluster) != first)
-    }
-
     /// Describes the server of a history, and its beginning if the server has several.
-    fn title(&self, history: &History) -> String {
+    pub(super) fn title(&self, history: &History) -> String {
         let id = history.archive.cluster.to_string();
         let server = match history.lineage.server.as_str() {
             "" => format!("Server {id:.8}"),
@@ -162,36 +132,6 @@ impl Histories {
             format!("{server}, the original.")
         } else {
             format!("{server}.")
-        }
-    }
-
-    async fn find(&self, name: &str) -> Result<(&History, u64)> {
-        let is_named = |ms: u64| name == ms.to_string() || name == Time(ms).to_string();
-        let mut found = Vec::new();
-        for history in &self.all {
-            let mut numbers = history.numbers.iter();
-            if let Some(number) = numbers.find(|number| name.parse() == Ok(**number)) {
-                found.push((history, *number));
-                continue;
-            }
-            // Of several points within one second, the last one is meant.
-            for &number in history.numbers.iter().rev() {
-                let point = history.archive.point(number).await;
-                if is_named(point.map_or(number, |point| point.time_ms)) {
-                    found.push((history, number));
-                    break;
-                }
-            }
-        }
-        match found.as_slice() {
-            [only] => Ok(*only),
-            [] => bail!(
-                "the backup at {} has no such point: give --point a number or a time from --list",
-                self.place
-            ),
-            _ => bail!(
-                "several histories have a backup of {name}: give --point its number from --list"
-            ),
         }
     }
 }
@@ -262,7 +202,7 @@ async fn contents(mut point: Point, inventory: &Inventory, sizes: &mut KnownSize
 }
 
 /// Describes the imports that were open at the time of a point, if any.
-pub(super) fn lacking_imports(point: &Point) -> Option<String> {
+pub(crate) fn lacking_imports(point: &Point) -> Option<String> {
     let buckets = Vec::from_iter(point.dependencies.as_ref()?.open_imports.clone());
     (!buckets.is_empty()).then(|| {
         format!(

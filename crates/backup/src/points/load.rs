@@ -10,14 +10,16 @@ use cairn_client::Blobs;
 use cairn_engine::{Engine, RestoreError, StageError};
 use cairn_meta::{BackupStore, Restore, RestoreTarget};
 use cairn_types::id::BlobId;
-use futures::future::{BoxFuture, join_all};
+use futures::future::join_all;
 use tokio::sync::Mutex;
 
-use crate::volume::{CONCURRENCY, Reader, SMALL_ITEM_LEN, Volume};
-use crate::{Archive, Error, Point};
+use super::Point;
+use crate::archive::Archive;
+use crate::archive::volume::{CONCURRENCY, Reader, SMALL_ITEM_LEN, Volume};
+use crate::error::Error;
 
 /// Point with the lists of its volumes.
-pub struct OpenPoint {
+pub(crate) struct OpenPoint {
     archive: Archive,
     volumes: Vec<Arc<Volume>>,
     metadata: Arc<dyn BackupStore>,
@@ -28,7 +30,7 @@ impl OpenPoint {
     ///
     /// # Errors
     /// When the place fails.
-    pub async fn open(archive: &Archive, point: &Point) -> Result<Self, Error> {
+    pub(crate) async fn open(archive: &Archive, point: &Point) -> Result<Self, Error> {
         let mut volumes = Vec::new();
         let mut places = BTreeMap::new();
         for id in &point.volumes {
@@ -61,8 +63,8 @@ impl OpenPoint {
     /// Builds a draft of the point's metadata.
     ///
     /// # Errors
-    /// When one of its files is damaged, or the target cannot be written.
-    pub async fn restore_metadata(&self, target: &RestoreTarget) -> Result<Restore, Error> {
+    /// When a file of the metadata is damaged, or the target cannot be written.
+    pub(crate) async fn restore_metadata(&self, target: &RestoreTarget) -> Result<Restore, Error> {
         Ok(Restore::from_backup(&self.metadata, Some(self.archive.cluster), target).await?)
     }
 
@@ -71,19 +73,17 @@ impl OpenPoint {
     ///
     /// # Errors
     /// When the place or the server fails.
-    pub fn restore_blobs<'a>(
-        &'a self,
-        engine: &'a Engine,
-        blobs: &'a Blobs,
-        report: fn(usize),
-    ) -> BoxFuture<'a, Result<(), Error>> {
-        Box::pin(async move {
-            for (done, volume) in (1..).zip(&self.volumes) {
-                self.restore_volume(volume, engine, blobs).await?;
-                report(100 * done / self.volumes.len());
-            }
-            Ok(())
-        })
+    pub(crate) async fn restore_blobs(
+        &self,
+        engine: &Engine,
+        blobs: &Blobs,
+        report: impl Fn(usize),
+    ) -> Result<(), Error> {
+        for (done, volume) in (1..).zip(&self.volumes) {
+            self.restore_volume(volume, engine, blobs).await?;
+            report(100 * done / self.volumes.len());
+        }
+        Ok(())
     }
 
     async fn restore_volume(

@@ -19,17 +19,19 @@ use cairn_types::id::BlobId;
 use cairn_types::object::Extent;
 use futures::future::{BoxFuture, join_all};
 
-use crate::volume::{CONCURRENCY, SMALL_ITEM_LEN, Volume, VolumeSize, Writer, key_of};
-use crate::{Archive, Error, Inventory, Point};
+use super::Point;
+use crate::archive::volume::{CONCURRENCY, SMALL_ITEM_LEN, Volume, VolumeSize, Writer, key_of};
+use crate::archive::{Archive, Inventory};
+use crate::error::Error;
 
 /// Number of blobs per query.
 const PAGE_LEN: u32 = 500;
 
 /// Running server that a point is made of.
 pub struct Origin {
-    /// Reads the blobs.
+    /// Engine through which the blobs are read.
     pub engine: Engine,
-    /// Lists the blobs.
+    /// Client through which the blobs are listed.
     pub blobs: Blobs,
     /// Source of the placement groups.
     pub topology: TopologyCache,
@@ -53,20 +55,20 @@ impl Activity {
     }
 
     /// Returns the bytes of the blobs that the running backup has found to be lacking; 0 until it has counted them.
-    pub fn planned_bytes(&self) -> u64 {
+    pub(crate) fn planned_bytes(&self) -> u64 {
         self.planned_bytes.load(Ordering::Relaxed)
     }
 }
 
 impl Origin {
-    /// Returns a point for [`Archive::commit`].
+    /// Returns a point for `Archive::commit`.
     ///
     /// `flush` makes the metadata's backup current, and returns the time up to which it is.
     /// `trial` names an empty directory with room for the metadata. Memory: about 200 bytes for each blob.
     ///
     /// # Errors
     /// When the place or the server fails. The next call uses the volumes that were finished.
-    pub fn save<'a>(
+    pub(crate) fn save<'a>(
         &'a self,
         archive: &'a Archive,
         trial: &'a RestoreTarget,

@@ -6,9 +6,14 @@ use cairn_admin::units::Time;
 use cairn_meta::{Restore, RestoreReport, RestoreTarget};
 
 /// Replicas that are intact, or can be salvaged without a loss.
-pub(super) struct ReadableCopies(Vec<(PathBuf, RestoreReport)>);
+pub struct ReadableCopies(Vec<(PathBuf, RestoreReport)>);
 
 impl ReadableCopies {
+    /// Reads all data of the replica that a restore would replace. Call this before a draft exists. Blocks.
+    pub fn of_node(target: &RestoreTarget) -> Self {
+        Self::find([target.dir.clone()], target)
+    }
+
     /// Reads all data of the replicas in `directories`, none of which may have a draft of a restore. Blocks.
     pub(super) fn find(
         directories: impl IntoIterator<Item = PathBuf>,

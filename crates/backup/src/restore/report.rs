@@ -8,13 +8,31 @@ use cairn_types::name::BucketName;
 use cairn_types::time::Timestamp;
 use serde::Serialize;
 
+use super::QUIET;
+
+const NEXT_STEPS: &str = "\
+Next:
+  1. Empty the directories of the other metadata nodes, keeping their contents in a safe place.
+  2. Start this node, then all other processes. Restart any that kept running since before the loss.
+  3. Run `cairn admin fsck`. The collector is off, so that shards of lost objects stay on the disks.
+  4. Run `cairn admin collector on` to free their space. This also promotes the store.";
+
+const NEXT_STEPS_OF_ONE_SERVER: &str = "\
+Next:
+  1. Start the server.
+  2. Run `cairn admin fsck`. The collector is off, so that shards of lost objects stay on the disks.
+  3. Run `cairn admin collector on` to free their space. This also promotes the store.";
+
 /// Number of newer blobs that the text lists.
 const LISTED_BLOBS: usize = 10;
 
-/// Result in the format of `--json`.
+/// Result of a restore of the metadata. Its serialized form is the output of `--json`.
 #[derive(Debug, Serialize)]
-pub(super) struct Restored {
-    is_dry_run: bool,
+pub struct Restored {
+    /// Whether the metadata is that of `cairn serve`, and not of a cluster.
+    #[serde(skip)]
+    pub(super) is_of_one_server: bool,
+    pub(super) is_dry_run: bool,
     cluster: String,
     /// `disks`, `backup` or `replica`.
     pub(super) source: &'static str,
@@ -40,7 +58,7 @@ pub(super) struct NewerBlob {
 }
 
 impl Restored {
-    pub(super) fn new(report: &RestoreReport, is_dry_run: bool) -> Self {
+    pub(super) fn new(report: &RestoreReport) -> Self {
         let names = |buckets: &[BucketName]| {
             buckets
                 .iter()
@@ -48,7 +66,8 @@ impl Restored {
                 .collect()
         };
         Self {
-            is_dry_run,
+            is_of_one_server: false,
+            is_dry_run: false,
             cluster: report.cluster.to_string(),
             source: if report.snapshot.is_some() {
                 "backup"
@@ -67,7 +86,8 @@ impl Restored {
         }
     }
 
-    pub(super) fn text(&self, next_steps: &str) -> String {
+    /// Describes the result for an operator, with the next steps.
+    pub fn text(&self) -> String {
         let verb = if self.is_dry_run {
             "Would restore"
         } else {
@@ -108,12 +128,12 @@ impl Restored {
         if let Some(path) = &self.former_files {
             lines.push(format!("The former files are in {}.", path.display()));
         }
-        let last = if self.is_dry_run {
-            "Nothing was changed."
-        } else {
-            next_steps
+        let last: &[&str] = match (self.is_dry_run, self.is_of_one_server) {
+            (true, _) => &["Nothing was changed."],
+            (false, true) => &[NEXT_STEPS_OF_ONE_SERVER, QUIET],
+            (false, false) => &[NEXT_STEPS, QUIET],
         };
-        lines.push(last.to_owned());
+        lines.push(last.join("\n"));
         lines.join("\n")
     }
 }

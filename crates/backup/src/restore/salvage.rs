@@ -1,10 +1,8 @@
 //! `cairn salvage`: rebuilds damaged metadata that no other copy can replace.
 
-use std::io::{self, Write};
 use std::path::Path;
 
 use anyhow::{Context, Result, anyhow, bail};
-use cairn_cli::arguments::SalvageArguments;
 use cairn_meta::{Salvage, SalvageReport};
 use cairn_runtime::SystemClock;
 
@@ -14,21 +12,31 @@ The store may have gone back in time, so it is quiet: it expires nothing, and ho
 events, imports, cold tiers and backup.url. Check its objects, and then run `cairn admin promote`.
 ";
 
-/// Rebuilds the metadata and installs the result. Requires `--accept-loss` if changes would be lost, and
-/// `--only-copy` if the node was one of several voters.
-pub fn run(arguments: &SalvageArguments) -> Result<()> {
-    let dir = &arguments.directory;
+/// Risks that the operator has accepted.
+#[derive(Debug, Clone, Copy)]
+pub struct Consent {
+    /// Whether changes may be lost: `--accept-loss`.
+    pub accepts_loss: bool,
+    /// Whether the other voters are given up: `--only-copy`.
+    pub is_only_copy: bool,
+}
+
+/// Rebuilds the metadata in `dir`, and installs the result. Returns the lines for the operator.
+///
+/// # Errors
+/// When the files cannot be rebuilt or moved, or the result needs a consent that is lacking.
+pub fn run(dir: &Path, consent: Consent) -> Result<String> {
     let salvage = Salvage::prepare(dir)
         .with_context(|| format!("cannot salvage {}, which is unchanged", dir.display()))?;
     let report = salvage.report();
-    if report.had_other_voters && !arguments.only_copy {
+    if report.had_other_voters && !consent.is_only_copy {
         bail!(
             "nothing was changed: the metadata has other copies. If a majority of all copies is intact, this one \
              is replaced at its next start. If a majority is lost for good, see --only-copy in `cairn salvage --help`"
         );
     }
     if let Some(loss) = loss(report)
-        && !arguments.accept_loss
+        && !consent.accepts_loss
     {
         bail!(
             "nothing was changed: {loss}. The backup may have them: see `cairn admin restore-metadata --help`. \
@@ -45,14 +53,11 @@ pub fn run(arguments: &SalvageArguments) -> Result<()> {
     let aside = salvage
         .install()
         .with_context(|| format!("move the rebuilt files into {}", dir.display()))?;
-    // The work is done, even if stdout is closed.
-    let _ = write!(
-        io::stdout(),
+    Ok(format!(
         "{summary}\nThe original files are in {}. Start the server again.\n{}",
         aside.display(),
         if may_go_back { QUIET } else { "" }
-    );
-    Ok(())
+    ))
 }
 
 /// Adds recovery advice to an error about damaged metadata in `dir` that cannot be restored from other

@@ -6,18 +6,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_admin::Medium;
-use cairn_admin::status::{FullBackup, ServerStatus};
+use cairn_admin::status::FullBackup;
 use cairn_admin::units::Time;
-use cairn_config::BackupLocation;
-use cairn_full_backup::{Archive, Checks, Dependencies, Error, Inventory, KnownSizes, Point};
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{error_chain, polling, threads};
 use tokio::sync::Mutex;
 
-use super::last_point::LastPoint;
-use super::{Schedule, dependencies};
+use super::Site;
+use crate::archive::{Archive, Inventory, KnownSizes};
+use crate::error::Error;
+use crate::points::{Dependencies, LastPoint, Point, dependencies};
+use crate::verification::Checks;
 
-/// Pause between two looks. In a directory, each one reads the newest point.
+/// Pause between two looks. In a directory, each look reads the newest point.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Pause between two reads of the newest point in a bucket, whose requests may cost money.
@@ -37,30 +38,31 @@ const CHEAP_DURATION: Duration = Duration::from_secs(1);
 
 /// Steps of a look that run even if they are not due.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Depth {
-    /// None.
+pub(crate) enum Depth {
+    /// No further step.
     Due,
     /// Reading the newest point.
     Point,
-    /// Also all steps that took little time when they last ran.
+    /// Reading the newest point, and all steps that took little time when they last ran.
     Cheap,
     /// All steps.
     All,
 }
 
 /// State that lasts from one look to the next.
-pub(super) struct Lookout {
-    /// The place, unless it is a bucket.
+pub(crate) struct Lookout {
+    site: Arc<Site>,
+    /// Path of the place; `None` for a bucket.
     directory: Option<PathBuf>,
     /// Locked during a look, so that an earlier look never publishes after a later one.
     memory: Mutex<Memory>,
 }
 
 /// Newest point, whose files are in the place.
-pub(super) struct NewestPoint {
-    pub(super) archive: Archive,
-    pub(super) point: Point,
-    pub(super) checks: Checks,
+pub(crate) struct NewestPoint {
+    pub(crate) archive: Archive,
+    pub(crate) point: Point,
+    pub(crate) checks: Checks,
 }
 
 #[derive(Default)]
@@ -118,19 +120,16 @@ impl Pace {
 }
 
 impl Lookout {
-    pub(super) fn new(location: Option<BackupLocation>) -> Self {
-        let directory = match location {
-            Some(BackupLocation::Directory(path)) => Some(path),
-            Some(BackupLocation::Bucket(_)) | None => None,
-        };
+    pub(super) fn new(site: Arc<Site>, directory: Option<PathBuf>) -> Self {
         Self {
+            site,
             directory,
             memory: Mutex::default(),
         }
     }
 
     /// Returns the newest point if the last look has found it intact.
-    pub(super) async fn newest(&self) -> Option<Arc<NewestPoint>> {
+    pub(crate) async fn newest(&self) -> Option<Arc<NewestPoint>> {
         match &self.memory.lock().await.verdict {
             Verdict::Intact(newest) => Some(Arc::clone(newest)),
             _ => None,
@@ -138,7 +137,7 @@ impl Lookout {
     }
 
     /// Whether the last look has found damage.
-    pub(super) async fn has_damage(&self) -> bool {
+    pub(crate) async fn has_damage(&self) -> bool {
         matches!(self.memory.lock().await.verdict, Verdict::Damaged(_))
     }
 
@@ -149,14 +148,11 @@ impl Lookout {
             None => pause,
         }
     }
-}
 
-impl Schedule {
     /// Looks at the place periodically and for each operator's command, forever.
-    pub(super) async fn keep_looking(&self) {
-        let mut changes = self.status.subscribe();
+    pub(crate) async fn keep_looking(&self) {
         loop {
-            let state = self.state();
+            let state = self.site.state();
             let is_requested = state.looks_requested > state.looks_served;
             self.look(if is_requested {
                 Depth::Cheap
@@ -164,23 +160,20 @@ impl Schedule {
                 Depth::Due
             })
             .await;
-            self.update(|backup| backup.looks_served = state.looks_requested);
-            let has_request = |status: &ServerStatus| {
-                let mut backup = status.backup.iter();
-                backup.any(|backup| backup.looks_requested > backup.looks_served)
-            };
+            self.site
+                .update(|backup| backup.looks_served = state.looks_requested);
             let pause = polling::scaled(LOOK_INTERVAL);
-            drop(tokio::time::timeout(pause, changes.wait_for(has_request)).await);
+            drop(tokio::time::timeout(pause, self.site.look_requested()).await);
         }
     }
 
     /// Looks at the place, and publishes the result. Changes nothing while the metadata does not reply.
-    pub(super) async fn look(&self, depth: Depth) {
-        let mut memory = self.lookout.memory.lock().await;
-        let Ok(archive) = self.archive() else {
+    pub(crate) async fn look(&self, depth: Depth) {
+        let mut memory = self.memory.lock().await;
+        let Ok(archive) = self.site.archive() else {
             return;
         };
-        if self.store.is_paused() {
+        if self.site.store.is_paused() {
             *memory = Memory::default();
             return self.publish(&memory);
         }
@@ -190,19 +183,20 @@ impl Schedule {
                 ..Memory::default()
             };
         }
-        let start = self.clock.monotonic();
+        let start = self.site.clock.monotonic();
         if memory.dependencies_pace.is_due(depth, start)
-            && let Ok(present) = Box::pin(dependencies::read(&self.meta, &self.keys)).await
+            && let Ok(present) =
+                Box::pin(dependencies::read(&self.site.meta, &self.site.keys)).await
         {
             memory.present = present;
-            let end = self.clock.monotonic();
+            let end = self.site.clock.monotonic();
             memory.dependencies_pace.record(start, end, Duration::ZERO);
         }
         let is_key_gone =
             matches!(&memory.verdict, Verdict::Intact(newest) if !newest.archive.has_key());
         if depth >= Depth::Point || start >= memory.next_point_read || is_key_gone {
             // The record is written after its point, so it is read before the points are listed.
-            let Ok(last) = LastPoint::load(&self.meta).await else {
+            let Ok(last) = LastPoint::load(&self.site.meta).await else {
                 return;
             };
             let expected = last.and_then(|last| last.number_in(&archive));
@@ -217,16 +211,17 @@ impl Schedule {
             };
             memory.verdict = verdict;
             memory.next_point_read =
-                self.clock.monotonic() + polling::scaled(self.lookout.in_bucket(pause));
-            self.update(|backup| backup.compared_ms = Some(self.now_ms()));
+                self.site.clock.monotonic() + polling::scaled(self.in_bucket(pause));
+            self.site
+                .update(|backup| backup.compared_ms = Some(self.site.now_ms()));
         }
         self.publish(&memory);
     }
 
     /// Withdraws a point in which reading has found damage.
-    pub(super) async fn report_damage(&self, point: &Point, error: &Error) {
+    pub(crate) async fn report_damage(&self, point: &Point, error: &Error) {
         let damage = (point.number, error.to_string());
-        self.lookout.memory.lock().await.read_damage = Some(damage);
+        self.memory.lock().await.read_damage = Some(damage);
         self.look(Depth::Point).await;
     }
 
@@ -238,11 +233,11 @@ impl Schedule {
         expected: Option<u64>,
         depth: Depth,
     ) -> Result<Verdict, Error> {
-        self.store.confirm().await?;
-        if let Some(path) = self.lookout.directory.clone() {
+        self.site.store.confirm().await?;
+        if let Some(path) = self.directory.clone() {
             let finding = threads::spawn_blocking(move || Medium::of(&path));
             if let Ok(Ok(found)) = tokio::time::timeout(LOOK_INTERVAL, finding).await {
-                self.update(|backup| backup.medium = found);
+                self.site.update(|backup| backup.medium = found);
             }
         }
         let mut numbers = archive.numbers().await?;
@@ -263,7 +258,7 @@ impl Schedule {
             Err(error @ Error::Key(_)) => return Ok(Verdict::Superseded(error.to_string())),
             read => read?,
         };
-        let start = self.clock.monotonic();
+        let start = self.site.clock.monotonic();
         let outcome = match memory.compared.take() {
             Some((compared, outcome))
                 if compared == number && !memory.files_pace.is_due(depth, start) =>
@@ -272,10 +267,10 @@ impl Schedule {
             }
             _ => {
                 let outcome = compare(archive, point, &mut memory.sizes).await?;
-                let pause = self.lookout.in_bucket(BUCKET_FILES_INTERVAL);
+                let pause = self.in_bucket(BUCKET_FILES_INTERVAL);
                 memory
                     .files_pace
-                    .record(start, self.clock.monotonic(), pause);
+                    .record(start, self.site.clock.monotonic(), pause);
                 outcome
             }
         };
@@ -291,15 +286,15 @@ impl Schedule {
             | Verdict::Superseded(reason)
             | Verdict::Unreachable(reason) => (None, Some(reason)),
         };
-        if let (Some(reason), None) = (defect, self.state().defect) {
+        if let (Some(reason), None) = (defect, self.site.state().defect) {
             tracing::warn!(reason, "the newest backup cannot be restored");
-            self.count_failure();
+            self.site.count_failure();
         }
-        let is_quiet = self.store.is_paused();
-        self.update(|backup| {
+        let is_quiet = self.site.store.is_paused();
+        self.site.update(|backup| {
             let is_unreachable = matches!(memory.verdict, Verdict::Unreachable(_));
             if (backup.is_quiet || backup.is_unreachable) && !is_quiet && !is_unreachable {
-                backup.repeat_failed(self.now_ms());
+                backup.repeat_failed(self.site.now_ms());
             }
             backup.is_quiet = is_quiet;
             backup.is_unreachable = is_unreachable;
@@ -307,13 +302,13 @@ impl Schedule {
             backup.open_imports = Vec::from_iter(memory.present.open_imports.clone());
             self.describe(backup, newest, memory);
         });
-        let state = self.state();
+        let state = self.site.state();
         for (name, time_ms) in [
             ("cairn_backup_restorable_time_seconds", state.restorable_ms),
             ("cairn_backup_verified_time_seconds", state.verified_ms),
         ] {
             let seconds = time_ms.unwrap_or(0) / 1000;
-            self.metrics.gauge(name, &[]).set(gauge_value(seconds));
+            self.site.metrics.gauge(name, &[]).set(gauge_value(seconds));
         }
     }
 
@@ -327,7 +322,7 @@ impl Schedule {
         let unsaved = point.map(|point| dependencies::unsaved_imports(point, &memory.present));
         backup.unsaved_imports = unsaved.unwrap_or_default();
         let is_rotated =
-            |point| dependencies::needs_retired_key(point, &memory.present, &self.keys);
+            |point| dependencies::needs_retired_key(point, &memory.present, &self.site.keys);
         backup.is_outdated = point.is_some_and(is_rotated)
             || !backup.unsaved_imports.is_empty()
             || backup.unreadable_blobs > 0;
@@ -340,7 +335,7 @@ impl Schedule {
         // A backup that is away or damaged still needs the keys that it needed before.
         if point.is_some() || backup.defect.is_none() {
             let needed = point.map(Point::master_keys).unwrap_or_default();
-            let lost = dependencies::lost_keys(&memory.present, &self.keys);
+            let lost = dependencies::lost_keys(&memory.present, &self.site.keys);
             backup.master_keys = needed.difference(&lost).cloned().collect();
         }
         let older: BTreeSet<_> = memory.older_keys.values().flatten().collect();

@@ -5,8 +5,10 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use serde::{Deserialize, Serialize};
 
-use crate::volume::Volume;
-use crate::{Archive, Error, Point};
+use crate::archive::Archive;
+use crate::archive::volume::Volume;
+use crate::error::Error;
+use crate::points::Point;
 
 const FILE: &str = "checks";
 
@@ -21,28 +23,28 @@ const MEDIA_ERRORS: [i32; 3] = [5, 74, 117];
 /// Results of checks. They are stored beside the files that they describe, so they never apply to another copy.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Checks {
+pub(crate) struct Checks {
     /// Number of a point whose trial restore has failed.
     #[serde(rename = "doubted_point_ms")]
-    pub doubted_point: Option<u64>,
+    pub(crate) doubted_point: Option<u64>,
     /// Number of the point that was written last, so that its loss is noticed.
-    pub newest_point: Option<u64>,
+    pub(crate) newest_point: Option<u64>,
     /// Number of the last point that has replaced a damaged one.
-    pub mending_point: Option<u64>,
+    pub(crate) mending_point: Option<u64>,
     /// Time at which each volume was last read back intact, in milliseconds since 1970.
-    pub read_ms: BTreeMap<String, u64>,
+    pub(crate) read_ms: BTreeMap<String, u64>,
 }
 
 impl Checks {
     /// Records a new point, and forgets the volumes that only earlier points need.
-    pub fn add_point(&mut self, point: &Point) {
+    pub(crate) fn add_point(&mut self, point: &Point) {
         self.newest_point = Some(point.number);
         self.doubted_point = None;
         self.read_ms.retain(|id, _| point.volumes.contains(id));
     }
 
     /// Returns the time since which every file of a point has been read back; `None` if some never were.
-    pub fn verified_ms(&self, point: &Point) -> Option<u64> {
+    pub(crate) fn verified_ms(&self, point: &Point) -> Option<u64> {
         let times = point.volumes.iter().map(|id| self.read_ms.get(id).copied());
         times.min().flatten()
     }
@@ -51,7 +53,12 @@ impl Checks {
     ///
     /// A new volume is due at once. After that, its id assigns it one day of the period, so that the days get equal
     /// shares, and no position has to outlast a restart.
-    pub fn due<'a>(&self, point: &'a Point, period_ms: u64, now_ms: u64) -> Vec<(&'a str, u64)> {
+    pub(crate) fn due<'a>(
+        &self,
+        point: &'a Point,
+        period_ms: u64,
+        now_ms: u64,
+    ) -> Vec<(&'a str, u64)> {
         let step_ms = period_ms.min(DAY_MS);
         let Some(steps) = period_ms.checked_div(step_ms) else {
             return Vec::new();
@@ -73,7 +80,7 @@ impl Archive {
     ///
     /// # Errors
     /// When the place fails.
-    pub async fn checks(&self) -> Result<Checks, Error> {
+    pub(crate) async fn checks(&self) -> Result<Checks, Error> {
         match self.get_json(FILE).await {
             Err(Error::Damaged(_)) => Ok(Checks::default()),
             read => read,
@@ -84,15 +91,15 @@ impl Archive {
     ///
     /// # Errors
     /// When the place fails.
-    pub async fn set_checks(&self, checks: &Checks) -> Result<(), Error> {
+    pub(crate) async fn set_checks(&self, checks: &Checks) -> Result<(), Error> {
         self.put_json(FILE, checks).await.map(drop)
     }
 
     /// Reads and decrypts all files of a volume.
     ///
     /// # Errors
-    /// `Damaged` with the first such file, or the failure of the place.
-    pub async fn read_back(&self, volume: &str) -> Result<(), Error> {
+    /// `Damaged` with the first file that cannot be read or decrypted, or the failure of the place.
+    pub(crate) async fn read_back(&self, volume: &str) -> Result<(), Error> {
         let as_damage = |name: &str, error| match error {
             Error::Io(cause) if MEDIA_ERRORS.map(Some).contains(&cause.raw_os_error()) => {
                 Error::Damaged(self.path(name))
@@ -113,7 +120,7 @@ impl Archive {
     ///
     /// # Errors
     /// When the place fails.
-    pub async fn mark_damaged(&self, volume: &str) -> Result<(), Error> {
+    pub(crate) async fn mark_damaged(&self, volume: &str) -> Result<(), Error> {
         self.put(&format!("damaged/{volume}"), Vec::new()).await
     }
 }

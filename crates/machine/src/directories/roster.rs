@@ -9,7 +9,7 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-use cairn_config::atomic_file;
+use cairn_runtime::atomic_file;
 use cairn_types::id::{DiskId, NodeId};
 use rustix::fs::{Mode, OFlags};
 use serde::{Deserialize, Serialize, Serializer};

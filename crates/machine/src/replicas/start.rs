@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use cairn_config::Config;
-use cairn_process::backup::Backup;
 use cairn_process::context::ProcessContext;
+use cairn_process::settings::backup;
 use cairn_runtime::{Tasks, random};
 use cairn_types::id::{ClusterId, NodeId};
 use futures::StreamExt;
@@ -44,12 +44,12 @@ impl Replicas {
             .cluster
             .unwrap_or_else(|| ClusterId::new(random::u128()));
         // `backup.url` is the place for the backup of everything, which builds on the metadata's backup on the disks.
-        let backup = Arc::new(Backup::new(
+        let backup = Arc::new(backup::of_metadata(
             &config.backup,
             None,
             directories.memory.is_none(),
         ));
-        let opener = Arc::new(Opener::new(config, backup.config.clone(), context, tasks));
+        let opener = Arc::new(Opener::new(config, backup.config(), context, tasks));
         directories.roster.cluster = cluster.to_string();
         let locations = locations(directories);
         // Waits for all replicas even if one fails, because opening must not be interrupted.

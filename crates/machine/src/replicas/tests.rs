@@ -118,7 +118,11 @@ async fn no_empty_cluster_is_created_over_used_disks() {
         .await
         .unwrap();
     let replicas = Replicas {
-        backup: Arc::new(Backup::new(&Config::default().backup, None, false)),
+        backup: Arc::new(cairn_process::settings::backup::of_metadata(
+            &Config::default().backup,
+            None,
+            false,
+        )),
         cluster: ClusterId::new(7),
         running: vec![replica],
         opener: Arc::new(opener),

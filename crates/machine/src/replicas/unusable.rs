@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow};
+use cairn_backup::restore::salvage;
 use cairn_meta::{DatabaseError, Failure, LabelError, OpenError};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 
 use super::{Replica, Replicas};
 use crate::directories::Directories;
-use crate::salvage;
 
 /// Directory whose replica cannot be used.
 pub(super) struct Unusable {

@@ -5,15 +5,14 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use cairn_client::{MetaClient, WorkRecords};
-use cairn_full_backup::Archive;
+use cairn_backup::points::has_other_server;
+use cairn_client::{Buckets, MetaClient, WorkRecords};
 use cairn_runtime::{polling, threads};
 use cairn_types::id::ClusterId;
 
 use super::Plan;
 use crate::composition::Roles;
 use crate::directories::other_store;
-use crate::objects::count_objects;
 
 /// Work record that describes the other store while the warning lasts.
 const RECORD: &str = "other-store";
@@ -58,7 +57,8 @@ pub(super) async fn warn(plan: &Plan, roles: &Roles, is_new: bool) -> Result<()>
 /// Deletes the record if the store has an object. Returns whether the record was deleted.
 async fn end_if_used(meta: &MetaClient) -> bool {
     let records = WorkRecords::new(meta.clone());
-    count_objects(meta).await.is_ok_and(|count| count > 0) && records.delete(RECORD).await.is_ok()
+    let count = Buckets::new(meta.clone()).count_objects().await;
+    count.is_ok_and(|count| count > 0) && records.delete(RECORD).await.is_ok()
 }
 
 /// Describes a store other than `own` that the state directory or `backup.url` shows.
@@ -72,11 +72,7 @@ async fn find_other(plan: &Plan, own: ClusterId) -> Option<String> {
         ));
     }
     let place = plan.remotes.places.backup()?;
-    let finding = Archive::find(&place, plan.secrets.ring()?);
-    let archives = tokio::time::timeout(SEARCH_TIMEOUT, finding)
-        .await
-        .ok()?
-        .ok()?;
-    let has_other = archives.iter().any(|archive| archive.cluster != own);
+    let finding = has_other_server(&place, plan.secrets.ring()?, own);
+    let has_other = tokio::time::timeout(SEARCH_TIMEOUT, finding).await.ok()?;
     has_other.then(|| format!("{} has backups of another one", place.location()))
 }

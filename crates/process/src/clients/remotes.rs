@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Context, Result};
+use cairn_backup::histories::{BackupContents, SharedPlaces};
 use cairn_config::{Config, RemoteBucket, Role};
 use cairn_keys::VaultConfig;
 use cairn_policy::SecretKey;
@@ -17,7 +18,7 @@ use cairn_runtime::{Secret, SystemClock, text};
 use cairn_targets::Targets;
 use http::Uri;
 
-use crate::history::Places;
+use crate::settings::backup::place_settings;
 
 /// Maximum length of a file with a secret key in bytes.
 const SECRET_FILE_LEN_MAX: u64 = 4096;
@@ -28,7 +29,7 @@ pub struct Remotes {
     pub(crate) vault: Option<VaultConfig>,
     pub(crate) tiers: BTreeMap<String, Bucket>,
     /// `backup.url` and the tiers, with their marks.
-    pub places: Places,
+    pub places: SharedPlaces,
     pub(crate) targets: Targets,
     pub(crate) replication: cairn_replication::Remotes,
 }
@@ -39,9 +40,12 @@ impl Remotes {
     /// # Errors
     /// When a setting is invalid, or a file with a key or a certificate cannot be read.
     pub fn all(config: &Config) -> Result<Self> {
+        let tiers = tiers(config)?;
+        let mut places = place_settings(config, BackupContents::Everything)?;
+        places.backup.take_if(|_| config.dev.in_memory);
         Ok(Self {
-            tiers: tiers(config)?,
-            places: Places::of_server(config)?,
+            tiers,
+            places: SharedPlaces::new(places),
             ..Self::of_role(Role::Gateway, config)?
         })
     }
@@ -64,7 +68,7 @@ impl Remotes {
             Role::Meta => Self {
                 vault: vault(config)?,
                 tiers: tiers(config)?,
-                places: Places::of_cluster(config)?,
+                places: SharedPlaces::new(place_settings(config, BackupContents::Metadata)?),
                 ..common
             },
             Role::Gateway => Self {

@@ -5,17 +5,10 @@ use std::sync::Arc;
 use cairn_admin::Authenticate;
 use cairn_config::RootCredentials;
 use cairn_identity::IdentityService;
-use cairn_policy::{CanonicalId, Credential, SecretKey};
+use cairn_policy::{Credential, SecretKey};
 use cairn_runtime::SharedClock;
 use cairn_s3::auth::{Authenticator, Caller};
 use cairn_s3::query::Query;
-use cairn_types::id::ClusterId;
-
-/// Returns the canonical id of a cluster's root user.
-pub(crate) fn root_id(cluster: ClusterId) -> CanonicalId {
-    let id = format!("{cluster}{cluster}");
-    CanonicalId::parse(&id).expect("a cluster id has 32 hexadecimal digits")
-}
 
 /// Finds a configured root key. No stored key and no session counts, whatever their policies.
 pub(crate) fn root_credential(

@@ -14,10 +14,10 @@ use cairn_admin::status::{NotReadyReason, Readiness};
 use cairn_client::MutateError;
 use cairn_config::Config;
 use cairn_meta::{Dial, Meta, MetaConfig};
-use cairn_process::backup::Backup;
 use cairn_process::clients::Clients;
 use cairn_process::clients::attempts::Attempts;
 use cairn_process::nodes::settings::meta_resources;
+use cairn_process::settings::backup;
 use cairn_process::system::open_files::{self, ReservedFiles};
 use cairn_process::system::signals::Signals;
 use cairn_process::system::{shutdown, sockets};
@@ -50,9 +50,9 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
     let addresses = Addresses::default();
     let master_keys = process.secrets.ring();
     let elsewhere = process.remotes.places.backup();
-    let backup = Backup::new(&process.config.backup, elsewhere, master_keys.is_some());
+    let backup = backup::of_metadata(&process.config.backup, elsewhere, master_keys.is_some());
     let meta_config = MetaConfig {
-        backup: backup.config.clone(),
+        backup: backup.config(),
         ..meta_config(&process.config, dial(&addresses, &dialer))
     };
     let opening = Box::pin(opening::open(&process, meta_config, &dialer, &services));
@@ -64,7 +64,15 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
     let joining = join(&process, &dialer, &meta, &addresses, turns, &clients);
     let serving = async {
         if let Some(joined) = unless_stopped(signals, joining).await? {
-            backup.connect(&joined, master_keys, &clients);
+            if let Some(keys) = master_keys {
+                backup.connect(
+                    &joined.meta,
+                    &joined.topology,
+                    &joined.shards,
+                    keys,
+                    &clients,
+                );
+            }
             meta.keep_backup();
             let signal = signals.stop_requested().await?;
             tracing::info!(signal, "stopping");

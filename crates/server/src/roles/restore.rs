@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use cairn_admin::SelfChecks;
+use cairn_backup::places::disks::{FoundDisks, collect_offers};
 use cairn_client::TopologyCache;
 use cairn_config::{Config, Member, Role};
 use cairn_crypto::KeyRing;
-use cairn_disk_backup::FoundDisks;
 use cairn_rpc::identity::{self, CallerCheck, claimed_node, claimed_role};
 use cairn_rpc::status::refused;
 use cairn_runtime::{Metrics, Tasks};
@@ -52,7 +52,7 @@ pub(crate) async fn offered_disks(
 ) -> Result<FoundDisks> {
     let transport = load_transport(config, tasks).await?;
     let (_, incoming) = transport.listen(config).await?;
-    Ok(cairn_disk_backup::collect_offers(incoming, keys, tasks).await)
+    Ok(collect_offers(incoming, keys, tasks).await)
 }
 
 /// Loads the certificate of the stopped metadata node.

@@ -206,7 +206,10 @@ async fn find_cluster(process: &Process, dialer: &Dialer) -> Result<DiscoveredCl
         for disk in blocking(move || contents.offline_disks()).await? {
             for Member { name, address } in &members {
                 let channel = dialer.connect_named(Role::Meta, name, address)?;
-                offers.push(cairn_disk_backup::offer(channel, Arc::clone(&disk)));
+                offers.push(cairn_backup::places::disks::offer(
+                    channel,
+                    Arc::clone(&disk),
+                ));
             }
         }
         futures::future::join_all(offers).await;

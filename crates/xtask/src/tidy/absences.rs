@@ -85,6 +85,7 @@ const ABSENCES: &[Absence] = &[
             "crates/rpc/",
             "crates/schema/",
             "crates/client/",
+            "crates/backup/src/places/disks/service",
             "crates/catalog/src/record",
             "crates/*/src/service",
             "crates/server/src/roles/stopping/service.rs",

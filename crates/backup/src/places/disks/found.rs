@@ -15,9 +15,9 @@ use cairn_types::time::Timestamp;
 use futures::future::join_all;
 use tokio::sync::Mutex;
 
-use crate::inventory::Inventory;
-use crate::placement::Placement;
-use crate::service::{Action, Disks, PieceReply, PieceRequest, call};
+use super::inventory::Inventory;
+use super::placement::Placement;
+use super::service::{Action, Disks, PieceReply, PieceRequest, call};
 
 /// Disks that a restore has found. They are only read.
 pub struct FoundDisks {
@@ -28,8 +28,8 @@ pub struct FoundDisks {
 }
 
 impl FoundDisks {
-    /// Lists disks of this machine. This and all later calls block.
-    pub async fn local(disks: Vec<OfflineDisk>, keys: KeyRing) -> Self {
+    /// Lists disks of this machine. Blocks, as do all later calls of the result.
+    pub(crate) async fn local(disks: Vec<OfflineDisk>, keys: KeyRing) -> Self {
         let ids: Vec<_> = disks.iter().map(OfflineDisk::id).collect();
         Self::scan(Arc::new(disks), &ids, keys).await
     }
@@ -49,17 +49,17 @@ impl FoundDisks {
     }
 
     /// Returns the disks that could be listed.
-    pub fn ids(&self) -> &BTreeSet<DiskId> {
+    pub(crate) fn ids(&self) -> &BTreeSet<DiskId> {
         &self.listed
     }
 
-    /// Returns the master keys that files need, but that were not given. Such files are not listed.
-    pub fn unknown_keys(&self) -> &BTreeSet<KeyId> {
+    /// Returns the master keys that files need, but that were not given. Listings leave those files out.
+    pub(crate) fn unknown_keys(&self) -> &BTreeSet<KeyId> {
         &self.unknown_keys
     }
 
     /// Describes why files may be out of sight: a disk has failed, or too few disks have pieces of any file.
-    pub async fn obstacle(&self) -> Option<String> {
+    pub(crate) async fn obstacle(&self) -> Option<String> {
         let inventory = self.inventory.lock().await;
         if let Some(failure) = &inventory.failure {
             return Some(format!(
@@ -75,15 +75,15 @@ impl FoundDisks {
     }
 
     /// Returns the disks of a topology that were not found, and whether they could hide whole files.
-    pub fn missing(&self, topology: &Topology) -> (Vec<DiskId>, bool) {
+    pub(crate) fn missing(&self, topology: &Topology) -> (Vec<DiskId>, bool) {
         let placement = Placement(Arc::new(Layout::new(topology.clone())));
         let mut missing = placement.disks();
         missing.retain(|disk| !self.listed.contains(disk));
         (missing, !placement.is_covered_by(&self.listed))
     }
 
-    /// Returns the blobs that were created since a time, and whether these are certainly all on the disks.
-    pub async fn blobs_since(&self, time: Timestamp) -> (BTreeSet<BlobId>, bool) {
+    /// Returns the blobs that were created since a time, and whether the disks certainly have no others.
+    pub(crate) async fn blobs_since(&self, time: Timestamp) -> (BTreeSet<BlobId>, bool) {
         let request = |disk: &DiskId| {
             call(
                 self.disks.as_ref(),
@@ -109,7 +109,7 @@ impl FoundDisks {
 #[tonic::async_trait]
 impl BackupStore for FoundDisks {
     fn location(&self) -> String {
-        crate::LOCATION.to_owned()
+        super::LOCATION.to_owned()
     }
 
     async fn put(&self, _: &str, _: Bytes) -> io::Result<()> {

@@ -10,9 +10,9 @@ use cairn_runtime::{random, threads};
 use cairn_types::id::DiskId;
 use futures::future::join_all;
 
-use crate::edition::Edition;
-use crate::placement::Target;
-use crate::service::{self, Action, Disks, PieceReply};
+use super::edition::Edition;
+use super::placement::Target;
+use super::service::{self, Action, Disks, PieceReply};
 
 /// Disks that have the pieces of one edition, by the index of the piece.
 pub(crate) type Holders = BTreeMap<usize, DiskId>;
@@ -28,7 +28,7 @@ pub(crate) struct Inventory {
 }
 
 impl Inventory {
-    /// Lists the disks with these ids.
+    /// Lists the pieces of all disks in `ids` at once. A disk that fails is left out of `working`.
     pub(crate) async fn scan(disks: Arc<dyn Disks>, ids: &[DiskId], keys: KeyRing) -> Self {
         let lists = join_all(ids.iter().map(|disk| service::list(disks.as_ref(), *disk))).await;
         let mut inventory = Self {
@@ -196,7 +196,7 @@ impl Inventory {
             .collect()
     }
 
-    /// Records the failure of a disk.
+    /// Returns the value of a success. After a failure, the disk no longer counts as working.
     fn record<T>(&mut self, disk: DiskId, result: io::Result<T>) -> Option<T> {
         if let Err(error) = &result {
             self.working.remove(&disk);

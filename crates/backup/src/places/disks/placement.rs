@@ -8,8 +8,8 @@ use cairn_client::topology::Layout;
 use cairn_types::cluster::{PlacementGroup, Profile};
 use cairn_types::id::DiskId;
 
-use crate::inventory::Holders;
-use crate::service::Disks;
+use super::inventory::Holders;
+use super::service::Disks;
 
 /// Profile and disks for a new edition.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -15,8 +15,10 @@ use tonic::Code;
 /// Protobuf messages for the pieces of the backup.
 pub(crate) use cairn_rpc::proto::backup::{PieceReply, PieceRequest, piece_request::Action};
 
-/// Timeouts of a request in a running cluster, for a healthy disk and for one that is known to be away or slow.
+/// Timeout of a request to a healthy disk of a running cluster.
 const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Timeout of a request to a disk that is known to be away or slow.
 const SUSPECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Way to reach disks.

@@ -14,20 +14,20 @@ use cairn_meta::{BackupStore, DiskUpkeep};
 use cairn_runtime::{Mutex, SharedClock};
 use tokio::sync::{MappedMutexGuard, MutexGuard};
 
-use crate::inventory::Inventory;
-use crate::placement::Placement;
-use crate::service::Disks;
+use super::inventory::Inventory;
+use super::placement::Placement;
+use super::service::Disks;
 use upkeep::LastRun;
 
-/// Time for which the store waits if so many disks are away that files may be out of sight. After that, such files
-/// count as lost, and the backup begins anew on the other disks.
+/// Time for which the store waits if so many disks are away that files may be out of sight. After that, the missing
+/// files count as lost, and the backup begins anew on the other disks.
 const ABSENCE_GRACE: Duration = Duration::from_secs(45);
 
 /// Backup on the disks of a running cluster. All calls fail until it is connected.
 #[derive(Default)]
-pub struct DiskStore {
+pub(crate) struct DiskStore {
     pub(crate) cluster: OnceLock<Cluster>,
-    /// `None` if the disks have to be listed. It stays locked during each operation on a file.
+    /// `None` if the disks have to be listed. Stays locked during each operation on a file.
     inventory: tokio::sync::Mutex<Option<Inventory>>,
     /// Monotonic time since which too many disks are away.
     absent_since: Mutex<Option<Duration>>,
@@ -45,7 +45,7 @@ pub(crate) struct Cluster {
 
 impl DiskStore {
     /// Gives the store its clients, which exist only once the metadata is open. Later calls have no effect.
-    pub fn connect(
+    pub(crate) fn connect(
         &self,
         shards: ShardClient,
         topology: TopologyCache,
@@ -65,7 +65,7 @@ impl DiskStore {
     ///
     /// # Errors
     /// Too many disks are away.
-    pub async fn discard(&self) -> io::Result<()> {
+    pub(crate) async fn discard(&self) -> io::Result<()> {
         self.forget().await;
         let mut inventory = self.inventory().await?;
         while let Some(file) = inventory.files.keys().next_back().cloned() {
@@ -136,7 +136,7 @@ impl DiskStore {
 #[tonic::async_trait]
 impl BackupStore for DiskStore {
     fn location(&self) -> String {
-        crate::LOCATION.to_owned()
+        super::LOCATION.to_owned()
     }
 
     async fn put(&self, name: &str, content: Bytes) -> io::Result<()> {

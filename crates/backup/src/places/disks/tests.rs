@@ -14,10 +14,10 @@ use cairn_types::cluster::{Disk, Maintenance, PlacementGroup, Pool, Profile, Top
 use cairn_types::id::{ClusterId, DiskId, Epoch, NodeId, PlacementGroupId, PoolId};
 use cairn_types::time::Timestamp;
 
-use crate::edition::Edition;
-use crate::service::Disks;
-use crate::store::Cluster;
-use crate::{DiskStore, FoundDisks};
+use super::edition::Edition;
+use super::service::Disks;
+use super::store::Cluster;
+use super::{DiskStore, FoundDisks};
 
 const TEXT: &str = "names and small objects, which no disk may show";
 
@@ -129,6 +129,11 @@ impl Bench {
     fn holders(&self) -> Vec<u128> {
         self.pieces.lock().keys().map(|(disk, _)| *disk).collect()
     }
+}
+
+/// Returns an empty place on three disks in memory.
+pub(crate) fn empty_store() -> DiskStore {
+    Bench::new().store("2+1", 0)
 }
 
 #[test]

@@ -5,8 +5,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
-use cairn_config::atomic_file;
 use cairn_crypto::{MasterKey, parse_keys};
+use cairn_runtime::atomic_file;
 use cairn_runtime::{Secret, text};
 
 /// Maximum length of a key file in bytes.

@@ -5,7 +5,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cairn_config::{Member, atomic_file};
+use cairn_config::Member;
+use cairn_runtime::atomic_file;
 use cairn_runtime::threads;
 use cairn_types::id::ClusterId;
 use futures::future::join_all;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, anyhow, bail};
-use cairn_machine::salvage;
+use cairn_backup::restore::salvage;
 use cairn_meta::{Failure, Meta, MetaConfig};
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::socket::Dialer;

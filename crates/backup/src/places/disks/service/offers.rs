@@ -25,14 +25,16 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::FoundDisks;
-use crate::service::Disks;
+use crate::places::disks::FoundDisks;
+use crate::places::disks::service::Disks;
 
 /// Pause between two offers of a disk to one address.
 const OFFER_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Time for which a restore waits for the first offer, and then for each further one.
+/// Time for which a restore waits for the first offer.
 const FIRST_OFFER_TIMEOUT: Duration = Duration::from_secs(40);
+
+/// Time for which a restore waits for each further offer.
 const NEXT_OFFER_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Timeout of a request, which may scan several segments.

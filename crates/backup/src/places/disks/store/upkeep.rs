@@ -10,8 +10,8 @@ use cairn_runtime::polling;
 use cairn_types::id::{DiskId, Epoch};
 
 use super::{Cluster, DiskStore, remove_superseded};
-use crate::inventory::Inventory;
-use crate::placement::Placement;
+use crate::places::disks::inventory::Inventory;
+use crate::places::disks::placement::Placement;
 
 /// Longest time between two runs, normally and while a disk fails or a file is weak.
 const INTERVAL: Duration = Duration::from_mins(1);
@@ -20,11 +20,12 @@ const TROUBLE_INTERVAL: Duration = Duration::from_secs(5);
 /// Time after which a run ends, so that the next one finds the disks that have returned.
 const RUN_TIME: Duration = Duration::from_secs(30);
 
-/// Growth in bytes that makes a run due, besides a quarter of the size. The size decides on the next snapshot.
+/// A run is due when the backup has grown by these bytes plus a quarter of its size. The size that a run measures
+/// decides on the next snapshot.
 const GROWTH_BYTES: u64 = 32 * 1024 * 1024;
 
-/// Time after which a file is removed that cannot be read although all disks respond. It is the rest of an
-/// interrupted write or deletion, or its master key is gone.
+/// Time after which a file is removed that cannot be read although all disks respond. Such a file is the rest
+/// of an interrupted write or deletion, or its master key is gone.
 const LEFTOVER_AGE: Duration = Duration::from_hours(1);
 
 /// Epoch of the topology, preferred disks and master keys.
@@ -34,9 +35,9 @@ type Conditions = (Epoch, Vec<DiskId>, Vec<KeyId>);
 #[derive(Default)]
 pub(super) struct LastRun {
     conditions: Option<Conditions>,
-    /// Monotonic time of its end.
+    /// Monotonic time at which the run ended.
     ended: Duration,
-    /// Time from then until the next run.
+    /// Time from `ended` until the next run.
     pause: Duration,
     /// Bytes that may be written before the next run.
     room: u64,

@@ -1,0 +1,86 @@
+//! Histories of a store, and the places that it may share with copies of itself.
+//!
+//! A restore, a salvage, a copy and `--accept-outdated` each begin a new history, and make the store quiet until an
+//! operator promotes it. A clone of a whole machine shows only in the places that both use: `backup.url` and the cold
+//! tiers (`shared_places`). Each is a `place` with a `mark`. A `promotion` makes the other copies quiet, through these
+//! places and through the state directory.
+//!
+//! `choice` selects among the histories in a backup of the metadata, and `crate::points` among those in a backup of
+//! everything. The records in the metadata are defined in `cairn_census::history`.
+
+pub(crate) mod choice;
+mod mark;
+mod place;
+mod promotion;
+mod shared_places;
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use cairn_census::history::{Cause, History};
+use cairn_client::{MetaClient, TopologyCache, WorkRecords};
+use cairn_types::namespace::{Control, MaintenanceMutation, QUIET_VERSION};
+use futures::future::BoxFuture;
+
+pub use shared_places::{BackupContents, PlaceSettings, SharedPlaces};
+
+/// Longest wait for the metadata format with quiet stores, which a single server activates at its start.
+const FORMAT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Pause between two queries of the metadata format.
+const FORMAT_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Begins a new history, and makes the store quiet. A repeated call begins yet another one, which is harmless.
+///
+/// # Errors
+/// When the metadata does not reply, or does not activate the format with quiet stores in time.
+pub fn begin<'a>(
+    meta: &'a MetaClient,
+    topology: &'a TopologyCache,
+    cause: Cause,
+) -> BoxFuture<'a, Result<()>> {
+    Box::pin(async move {
+        let activation = async {
+            while meta.apply_version().await? < QUIET_VERSION {
+                tokio::time::sleep(FORMAT_INTERVAL).await;
+            }
+            anyhow::Ok(())
+        };
+        let activated = tokio::time::timeout(FORMAT_TIMEOUT, activation).await;
+        activated.with_context(|| format!("wait for metadata format {QUIET_VERSION}"))??;
+        // Quiet comes first, so that an interruption leaves no new history that acts as the real one.
+        let quiet = MaintenanceMutation::SetControl(Control::Quiet(true));
+        meta.maintain(quiet).await.context("make the store quiet")?;
+        let records = WorkRecords::new(meta.clone());
+        let former = History::load(&records).await?;
+        let history = former.successor(cause, meta.clock().now());
+        history.store(&records).await?;
+        topology.refresh().await?;
+        tracing::info!(
+            history = history.began_ms,
+            cause = cause.name(),
+            "began a new history; the store is quiet until `cairn admin promote`"
+        );
+        Ok(())
+    })
+}
+
+/// Records that the history which a restore of the metadata has begun is that of a restore of everything.
+pub(crate) async fn record_full_restore(meta: &MetaClient) -> Result<()> {
+    let records = WorkRecords::new(meta.clone());
+    let history = History {
+        cause: Some(Cause::Restored),
+        ..History::load(&records).await?
+    };
+    Ok(history.store(&records).await?)
+}
+
+/// Returns the name that distinguishes copies of a store: the host, and a server's first directory. Blocks.
+pub fn server_name(first: Option<&Path>) -> String {
+    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    match first {
+        Some(first) => format!("{}:{}", host.trim(), first.display()),
+        None => host.trim().to_owned(),
+    }
+}

@@ -1,0 +1,76 @@
+//! The contract of `BackupStore`, which every place must meet.
+
+use std::os::unix::fs::PermissionsExt;
+
+use cairn_meta::BackupStore;
+
+use super::memory::MemoryStore;
+use super::{Location, disks};
+
+async fn sorted_list(store: &dyn BackupStore, folder: &str) -> Vec<String> {
+    let mut names = store.list(folder).await.unwrap();
+    names.sort();
+    names
+}
+
+/// Checks a place that is empty at first.
+async fn check_contract(store: &dyn BackupStore) {
+    assert!(store.list("").await.unwrap().is_empty());
+    assert!(store.list("a/").await.unwrap().is_empty());
+    assert!(store.lengths("a/").await.unwrap().is_empty());
+    assert_eq!(store.get("a/b/one").await.unwrap(), None);
+    store.delete("a/b/one").await.unwrap();
+
+    for (name, content) in [
+        ("a/b/one", "replaced"),
+        ("a/b/one", "one"),
+        ("a/b/empty", ""),
+        ("a/file", "file"),
+        ("a-1/file", "other"),
+    ] {
+        store.put(name, content.into()).await.unwrap();
+        assert_eq!(store.get(name).await.unwrap().unwrap(), content);
+    }
+    assert_eq!(sorted_list(store, "").await, ["a", "a-1"]);
+    assert_eq!(sorted_list(store, "a/").await, ["b", "file"]);
+    assert_eq!(sorted_list(store, "a/b/").await, ["empty", "one"]);
+    let lengths = [("empty".to_owned(), 0), ("one".to_owned(), 3)];
+    assert_eq!(store.lengths("a/b/").await.unwrap(), lengths.into());
+
+    store.delete("a/b/one").await.unwrap();
+    assert_eq!(store.get("a/b/one").await.unwrap(), None);
+    assert_eq!(sorted_list(store, "a/b/").await, ["empty"]);
+    store.delete("a/b/empty").await.unwrap();
+    assert_eq!(sorted_list(store, "a/").await, ["file"]);
+}
+
+#[tokio::test]
+async fn memory_meets_the_contract() {
+    check_contract(&MemoryStore::default()).await;
+}
+
+#[tokio::test]
+async fn disks_meet_the_contract() {
+    check_contract(&disks::tests::empty_store()).await;
+}
+
+#[tokio::test]
+async fn directory_meets_the_contract_with_private_files() {
+    let root = tempfile::tempdir().unwrap();
+    let store = Location::Directory(root.path().to_owned()).open();
+    check_contract(store.as_ref()).await;
+    let file = std::fs::metadata(root.path().join("a/file")).unwrap();
+    assert_eq!(file.permissions().mode() & 0o777, 0o600);
+}
+
+#[tokio::test]
+async fn missing_directory_is_a_failure_and_is_not_created() {
+    let parent = tempfile::tempdir().unwrap();
+    let root = parent.path().join("unmounted");
+    let store = Location::Directory(root.clone()).open();
+    let refusal = store.put("a/file", "file".into()).await.unwrap_err();
+    assert!(refusal.to_string().contains("create or mount it"));
+    assert!(store.get("a/file").await.is_err());
+    assert!(store.list("").await.is_err());
+    assert!(!root.exists());
+}

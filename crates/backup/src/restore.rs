@@ -1,0 +1,58 @@
+//! Restores, which work on the directories of a stopped store.
+//!
+//! - `cairn restore` makes a new server of a point: `everything`, with `directories` and `old_disks`.
+//! - `cairn admin restore-metadata` replaces the metadata: `metadata`, with `disks`, `stopped_server`, `copies` and
+//!   `report`.
+//! - `cairn salvage` rebuilds damaged metadata from its own files: [`salvage`].
+//!
+//! All of them block, so they need a runtime of their own. `cairn_meta` builds the databases.
+
+mod copies;
+mod directories;
+mod disks;
+mod everything;
+mod metadata;
+mod old_disks;
+mod report;
+pub mod salvage;
+mod stopped_server;
+#[cfg(test)]
+mod tests;
+
+use std::path::Path;
+
+use cairn_meta::RestoreTarget;
+use cairn_runtime::SystemClock;
+use cairn_types::account::CanonicalId;
+
+pub use copies::ReadableCopies;
+pub use directories::{NewDirectories, check_complete};
+pub use everything::FullRestore;
+pub use metadata::{MetadataDraft, Outcome};
+pub use report::Restored;
+pub use stopped_server::StoppedServer;
+
+/// Last lines of every restore.
+const QUIET: &str = "\
+The restored store is quiet: it expires nothing, and holds back replication, events, imports, cold
+tiers and backup.url. If it replaces the original, check its lifecycle rules, and then run
+`cairn admin promote`.";
+
+/// Describes the metadata node that a restore creates in `dir` now. `name` and `address` are empty for a single server.
+pub fn new_target(dir: &Path, name: String, address: String) -> RestoreTarget {
+    RestoreTarget {
+        dir: dir.to_owned(),
+        name,
+        address,
+        root_user: |cluster| CanonicalId::of_root(cluster).as_str().to_owned(),
+        now: SystemClock::shared().now(),
+    }
+}
+
+/// Returns the context for an error of a restore of the metadata in `dir`, before anything was installed.
+pub fn unchanged(dir: &Path) -> String {
+    format!(
+        "cannot restore the metadata in {}, which is unchanged",
+        dir.display()
+    )
+}

@@ -1,0 +1,49 @@
+//! The schedule on a running server.
+
+use cairn_admin::status::FullBackup;
+use cairn_crypto::{KeyRing, MasterKey};
+
+use crate::test_server::TestServer;
+
+/// Length of an object that is far larger than the metadata.
+const OBJECT_LEN: u32 = 300_000;
+
+/// Requests a backup with a check, as `cairn admin backup verify` does, and returns the state after it.
+async fn request(server: &TestServer) -> FullBackup {
+    server.status.send_modify(|status| {
+        let backup = status.backup.as_mut().unwrap();
+        backup.requested_ms += 1;
+        backup.check_requested_ms = backup.requested_ms;
+    });
+    let served = server
+        .backup_when(|backup| backup.served_ms == backup.requested_ms)
+        .await;
+    assert_eq!(served.error, None);
+    assert!(served.verified_ms.is_some());
+    served
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn object_is_sent_once_and_again_only_after_the_place_has_lost_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let place = tempfile::tempdir().unwrap();
+    let server = TestServer::start(directory.path()).await;
+    server.put("bucket", vec![7; OBJECT_LEN as usize]).await;
+
+    server.start_schedule(place.path(), &KeyRing::new(vec![MasterKey::generate()]));
+    let first = server
+        .backup_when(|backup| backup.verified_ms.is_some())
+        .await;
+    assert!(first.len_bytes > u64::from(OBJECT_LEN));
+
+    let second = request(&server).await;
+    assert!(second.restorable_ms > first.restorable_ms);
+    assert!(second.sent_bytes < u64::from(OBJECT_LEN));
+    assert_eq!(second.mended_ms, None);
+
+    for history in std::fs::read_dir(place.path()).unwrap() {
+        std::fs::remove_dir_all(history.unwrap().path().join("packs")).unwrap();
+    }
+    assert!(request(&server).await.mended_ms.is_some());
+    server.stop().await;
+}

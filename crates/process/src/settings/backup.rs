@@ -1,0 +1,71 @@
+//! Turns the settings of backups and cold tiers into the values that `cairn-backup` takes.
+
+use std::sync::Arc;
+
+use anyhow::Result;
+use cairn_backup::histories::{BackupContents, PlaceSettings, server_name};
+use cairn_backup::metadata::{MetadataBackup, MetadataSettings};
+use cairn_backup::places::Location;
+use cairn_config::{BackupLocation, BackupSection, Config, RemoteBucket};
+use cairn_meta::BackupStore;
+
+use crate::clients::remotes;
+
+/// Returns the place that `backup.url` names; `None` if that is empty. Does not access the place. Blocks.
+///
+/// # Errors
+/// When a setting is invalid, or a file with keys or certificates cannot be read.
+pub fn location(section: &BackupSection) -> Result<Option<Location>> {
+    Ok(match section.location()? {
+        None => None,
+        Some(BackupLocation::Directory(path)) => Some(Location::Directory(path)),
+        Some(BackupLocation::Bucket(bucket)) => Some(bucket_location(&bucket)?),
+    })
+}
+
+/// Creates the backup of the metadata. Without `elsewhere`, the disks are its place if `can_use_disks`, which needs a
+/// master key.
+pub fn of_metadata(
+    section: &BackupSection,
+    elsewhere: Option<Arc<dyn BackupStore>>,
+    can_use_disks: bool,
+) -> MetadataBackup {
+    MetadataBackup::new(MetadataSettings {
+        elsewhere,
+        may_use_disks: section.on_disks && can_use_disks,
+        has_url: !section.url.is_empty(),
+        interval: section.interval.get(),
+        snapshot_interval: section.snapshot_interval.get(),
+        retention: section.retention.get(),
+        max_held_bytes: section.max_held_bytes,
+    })
+}
+
+/// Returns the places that a process shares with copies of its store. Reads the files of keys. Blocks.
+pub(crate) fn place_settings(
+    config: &Config,
+    backup_contents: BackupContents,
+) -> Result<PlaceSettings> {
+    let first = config.data_directories().first();
+    let first = first.and_then(|path| std::path::absolute(path).ok());
+    let state_directory = config.state_directory();
+    let tiers = config.tiers.iter();
+    let tiers = tiers.map(|(name, bucket)| Ok((name.clone(), bucket_location(bucket)?)));
+    Ok(PlaceSettings {
+        server_name: server_name(first.as_deref()),
+        state_directory: state_directory.filter(|_| config.mode().marks_state_directory()),
+        backup: location(&config.backup)?,
+        backup_contents,
+        tiers: tiers.collect::<Result<_>>()?,
+    })
+}
+
+fn bucket_location(settings: &RemoteBucket) -> Result<Location> {
+    let client = remotes::bucket(settings)?;
+    let server = settings.server()?;
+    let authority = server.authority().map_or("", http::uri::Authority::as_str);
+    Ok(Location::Bucket {
+        client,
+        authority: authority.to_owned(),
+    })
+}
