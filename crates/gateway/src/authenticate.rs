@@ -14,7 +14,7 @@ use cairn_s3::query::Query;
 use http::request::Parts;
 
 use crate::api_error::{ApiError, UnavailableReason};
-use crate::in_process::InProcessCaller;
+use crate::local_call::ReplicationCredential;
 use crate::request_log::note;
 use crate::{Gateway, Identities};
 
@@ -33,7 +33,7 @@ impl Gateway {
         query: &Query,
     ) -> Result<Authenticated, ApiError> {
         let claim = self.authenticator.parse_claim(parts, query)?;
-        if let Some(InProcessCaller(credential)) = parts.extensions.get() {
+        if let Some(ReplicationCredential(credential)) = parts.extensions.get() {
             let credential = Some(credential.clone());
             let now = self.clock.now();
             let verified = self.authenticator.verify_claim(&claim, credential, now);

@@ -11,15 +11,16 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use cairn_runtime::Tasks;
 use http_body::{Body, Frame, SizeHint};
-use http_body_util::{BodyExt, Either, Full};
+use http_body_util::{BodyExt, Either};
 use hyper::body::Incoming;
 
 use crate::listen::{DRAIN_IDLE_TIMEOUT, DRAIN_LEN_MAX, DRAIN_TIMEOUT};
+use crate::local_call::LocalBody;
 
 /// Request body that, when dropped, starts a background task to read and discard any remaining bytes.
 #[derive(Debug)]
 pub(crate) struct DrainedBody {
-    body: Either<Incoming, Full<Bytes>>,
+    body: Either<Incoming, LocalBody>,
     /// Spawner for the draining task; `None` if the connection drains the body itself.
     tasks: Option<Tasks>,
 }
@@ -42,9 +43,9 @@ impl DrainedBody {
     }
 
     /// Creates a body that has no connection.
-    pub(crate) fn buffered(bytes: Bytes) -> Self {
+    pub(crate) const fn local(body: LocalBody) -> Self {
         Self {
-            body: Either::Right(Full::new(bytes)),
+            body: Either::Right(body),
             tasks: None,
         }
     }
@@ -52,7 +53,7 @@ impl DrainedBody {
 
 impl Drop for DrainedBody {
     fn drop(&mut self) {
-        let body = std::mem::replace(&mut self.body, Either::Right(Full::default()));
+        let body = std::mem::replace(&mut self.body, Either::Right(LocalBody::default()));
         if let (Either::Left(body), Some(tasks)) = (body, &self.tasks)
             && !body.is_end_stream()
         {

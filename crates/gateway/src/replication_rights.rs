@@ -1,93 +1,38 @@
-//! Rights of the replication, and its S3 requests to buckets of the same cluster.
-//!
-//! The requests take the same path as those of clients, so policies, encryption, quotas and logs apply to them.
+//! Rights of the replication: the identities of its senders, and the checks of their transfers.
 
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use cairn_identity::{Directory, Role};
 use cairn_policy::authorization::trusts_service;
 use cairn_policy::context::Value;
-use cairn_policy::{CanonicalId, Credential, Identity, SecretKey, Subject};
-use cairn_replication::{Actor, CopyError, LocalGateway, Sender, Transfer};
+use cairn_policy::{CanonicalId, Identity, Subject};
+use cairn_replication::{Actor, CopyError, Sender, SenderRights, Transfer};
 use cairn_runtime::polling;
 use cairn_s3::code::Code;
 use cairn_s3::route::RequestTarget;
+use cairn_s3_client::Client;
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::root::BucketEntry;
-use futures::FutureExt;
 use futures::future::BoxFuture;
-use http::header::CONNECTION;
-use http::{HeaderMap, HeaderValue, Request};
-use hyper::body::Incoming;
-use hyper::service::service_fn;
-use tokio::io::DuplexStream;
-use tokio::sync::watch;
+use http::HeaderMap;
 
 use crate::api_error::ApiError;
 use crate::authorize::action::{REPLICATE_DELETE, REPLICATE_OBJECT};
 use crate::authorize::context::{RequestEnvironment, environment_conditions};
 use crate::authorize::{BucketAccess, RequestCaller};
-use crate::body_drain::DrainedBody;
 use crate::origin::Encryption;
 use crate::recheck::RECHECK_INTERVAL;
-use crate::request_body::UnreadFlag;
 use crate::request_engine::RequestEngine;
-use crate::{Gateway, TrustedProxies, listen};
+use crate::{Caller, Gateway};
 
 /// Service that the role of replication rules must trust.
 pub(crate) const S3_PRINCIPAL: &str = "s3.amazonaws.com";
 
-/// Request extension that takes the place of the lookup of an access key. No request from the network has it.
-#[derive(Clone)]
-pub(crate) struct InProcessCaller(pub(crate) Credential);
-
-impl LocalGateway for Gateway {
-    fn serve_as(
-        self: Arc<Self>,
-        sender: Sender,
-        secret: SecretKey,
-        connection: DuplexStream,
-    ) -> BoxFuture<'static, ()> {
-        let unread = UnreadFlag::default();
-        let flag = unread.clone();
-        let service = service_fn(move |request: Request<Incoming>| {
-            let gateway = Arc::clone(&self);
-            let unread = flag.clone();
-            let sender = sender.clone();
-            let secret = secret.clone();
-            async move {
-                let identity = gateway.writer_identity(&sender).await?;
-                let mut request = request.map(|body| {
-                    gateway.request_body(DrainedBody::without_drain(body), unread.clone())
-                });
-                request
-                    .extensions_mut()
-                    .insert(InProcessCaller(Credential { secret, identity }));
-                // The bytes cross no network, which satisfies a policy that requires a secure transport.
-                let peer = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
-                let source =
-                    TrustedProxies::default().connection_source(peer, None, Encryption::Tls(None));
-                let mut response = gateway
-                    .serve(request, &source)
-                    .await
-                    .map_err(io::Error::other)?;
-                if unread.get() {
-                    response
-                        .headers_mut()
-                        .insert(CONNECTION, HeaderValue::from_static("close"));
-                }
-                Ok::<_, io::Error>(response)
-            }
-            .boxed()
-        });
-        Box::pin(async move {
-            let (_running, shutdown) = watch::channel(());
-            if let Err(error) = listen::drive(connection, service, &unread, shutdown).await {
-                tracing::debug!(%error, "connection within the process failed");
-            }
-        })
+impl SenderRights for Gateway {
+    fn client(self: Arc<Self>, sender: Sender) -> Client {
+        Gateway::client(&self, Caller::Replication(sender))
     }
 
     fn authorize<'a>(
@@ -261,7 +206,7 @@ impl Gateway {
 
     /// Returns the identity that writes to a destination. The root user's rules write as the owner of their source,
     /// so that the copies belong to that owner, and end with the destination's grant.
-    async fn writer_identity(&self, sender: &Sender) -> io::Result<Arc<Identity>> {
+    pub(crate) async fn writer_identity(&self, sender: &Sender) -> io::Result<Arc<Identity>> {
         if let Some(actor) = &sender.actor {
             let identity = self.actor_identity(actor, &sender.bucket).await?;
             if !identity.acts_for_cluster_root() || identity.has_policies() {

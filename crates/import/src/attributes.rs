@@ -1,11 +1,11 @@
 //! Everything about a version at the source that listings do not show.
 
-use cairn_remote::ByteStream;
 use cairn_s3::checksum;
 use cairn_s3::date::parse_iso8601;
 use cairn_s3::input::object_headers;
 use cairn_s3::xml::Reply;
 use cairn_s3::xml::lock::{parse_hold, parse_mode};
+use cairn_s3_client::{ByteStream, Version};
 use cairn_types::checksum::{ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use cairn_types::lock::{ObjectLock, Retention};
 use cairn_types::object::{ObjectHeaders, ObjectVersion};
@@ -16,7 +16,7 @@ use http::{HeaderMap, Method};
 
 use crate::ImportError;
 use crate::error::status_of;
-use crate::source::{Source, SourceVersion};
+use crate::source::{Source};
 
 /// Maximum length of a document with tags or parts, in bytes.
 const DOCUMENT_LEN_MAX: usize = 4 << 20;
@@ -34,10 +34,10 @@ impl Source {
     /// Requests the attributes of a listed object.
     pub(crate) async fn describe(
         &self,
-        version: &SourceVersion,
+        version: &Version,
     ) -> Result<Attributes, ImportError> {
         let headers = self
-            .head(&self.target(version, ""))
+            .head(self.object(version).head())
             .await
             .map_err(ImportError::of_version)?;
         self.attributes(version, headers).await
@@ -46,7 +46,7 @@ impl Source {
     /// Reads the attributes from the response for a whole object, and requests its tags if it may have any.
     pub(crate) async fn attributes(
         &self,
-        version: &SourceVersion,
+        version: &Version,
         mut headers: HeaderMap,
     ) -> Result<Attributes, ImportError> {
         check_identity(version, &headers)?;
@@ -74,7 +74,7 @@ impl Source {
         };
         Ok(Attributes {
             headers: ObjectHeaders {
-                storage_class: version.class,
+                storage_class: version.storage_class,
                 ..stored
             },
             settings: ObjectSettings {
@@ -95,9 +95,9 @@ impl Source {
         })
     }
 
-    async fn tags(&self, version: &SourceVersion) -> Result<Tags, ImportError> {
-        let body = match self
-            .request(Method::GET, &self.target(version, "tagging"), None)
+    async fn tags(&self, version: &Version) -> Result<Tags, ImportError> {
+        let request = self.object(version).setting(Method::GET, "tagging");
+let body = match self.download_whole(request)
             .await
         {
             Err(error) if status_of(&error) == Some(501) => return Ok(Tags::default()),
@@ -145,7 +145,7 @@ pub(crate) async fn read_document(mut body: ByteStream) -> Result<Reply, ImportE
 
 /// Checks that a response is about the listed version.
 pub(crate) fn check_identity(
-    version: &SourceVersion,
+    version: &Version,
     headers: &HeaderMap,
 ) -> Result<(), ImportError> {
     let has_id =

@@ -7,18 +7,15 @@ mod stored;
 mod transition;
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
-use bytes::Bytes;
-use cairn_remote::Rejection;
-use cairn_s3::xml::Reply;
+use cairn_s3_client::{Client, Request};
 use cairn_types::name::BucketName;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
-use http::Request;
+use http::Method;
 
 pub use crate::secret::Source;
-use crate::settings::{self, LocalS3, Stage};
+use crate::settings::{self, Stage};
 use crate::{ImportError, Importer, Job, Phase, Server, StoredSource, Survey, plan, secret};
 pub use messages::{
     Action, ChangeRequest, ImportStatus, Imports, Plan, PlanRequest, PlannedBucket, RefusedBucket,
@@ -34,8 +31,8 @@ const CONCURRENCY: usize = 8;
 pub struct Control {
     /// Access to the metadata and the keys.
     pub importer: Importer,
-    /// S3 API of this process.
-    pub local: Arc<dyn LocalS3>,
+    /// Client of this cluster, as the root user.
+    pub local: Client,
     /// Canonical id of the root user, which is derived from the id of the cluster.
     pub root_id: String,
 }
@@ -192,7 +189,7 @@ impl Control {
         given: &[String],
     ) -> Result<(Server, BTreeSet<String>), ImportError> {
         let server = source.connect().await?;
-        self.require_foreign(&server, "/").await?;
+        self.require_foreign(&server, Request::service()).await?;
         let names = if given.is_empty() {
             plan::buckets(&server).await?
         } else {
@@ -204,20 +201,18 @@ impl Control {
         Ok((server, names.into_iter().collect()))
     }
 
-    /// Fails if the source is down, or if its document at `target` names this cluster's root user as the owner.
+    /// Fails if the source is down, or if its response to `request` names this cluster's root user as the owner.
     /// Addresses cannot show that, because of proxies and load balancers.
-    async fn require_foreign(&self, server: &Server, target: &str) -> Result<(), ImportError> {
-        match server
-            .bucket("")
-            .call(Request::get(target), Bytes::new())
+    async fn require_foreign(&self, server: &Server, request: Request) -> Result<(), ImportError> {
+        match server.client().send(request)
             .await
         {
             Ok(response)
-                if Reply::parse(response.body()).document.find("ID") == Some(&self.root_id) =>
+                if response.field("ID").as_ref() == Some(&self.root_id) =>
             {
                 refuse("the source is this cluster itself: give the URL of the other server")
             }
-            Err(error) if Rejection::of(&error).is_none() => {
+            Err(error) if error.rejection().is_none() => {
                 // The client's remedy for an untrusted certificate names a setting, which an import does not have.
                 refuse(&format!("cannot reach the source: {error}").replace("ca_file", "--ca-file"))
             }
@@ -268,7 +263,8 @@ impl Control {
         let renew = |job: &mut Job| transition::renew(job, source, request);
         let job = match stored::find(engine, &bucket).await? {
             Some(current) => {
-                self.require_foreign(server, &format!("/{bucket}?acl"))
+                let acl = Request::bucket(Method::GET, bucket.as_str()).flag("acl");
+self.require_foreign(server, acl)
                     .await?;
                 Job::of(&current.settings)?
             }
@@ -301,7 +297,7 @@ impl Control {
                     keeps_copies: false,
                     started_ms: self.now_ms(),
                     switched_ms: None,
-                    notes: settings::apply(engine, &*self.local, server, &bucket, Stage::Start)
+                    notes: settings::apply(engine, &self.local, server, &bucket, Stage::Start)
                         .await?,
                     report: None,
                 };
@@ -365,13 +361,13 @@ impl Control {
                     );
                 }
                 let server = secret::connect(keys, &job.source).await?;
-                settings::apply(engine, &*self.local, &server, bucket, Stage::Switch)
+                settings::apply(engine, &self.local, &server, bucket, Stage::Switch)
                     .await
                     .map(Some)
             }
             (Action::Compare { .. } | Action::Finish { .. }, Phase::Copying | Phase::Switched) => {
                 let server = secret::connect(keys, &job.source).await?;
-                self.require_foreign(&server, "/").await?;
+                self.require_foreign(&server, Request::service()).await?;
                 server.check_rights(bucket.as_str()).await?;
                 Ok(None)
             }

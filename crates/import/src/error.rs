@@ -4,9 +4,10 @@ use std::io;
 
 use cairn_client::{MutateError, QueryError};
 use cairn_engine::StageError;
-use cairn_remote::Rejection;
 use cairn_runtime::error_chain;
+use cairn_s3_client::Error as RequestError;
 use cairn_types::namespace::Refusal;
+use http::Method;
 
 /// Failure of a part of an import. Every part can be repeated.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -30,7 +31,7 @@ impl ImportError {
     }
 
     /// Converts the error of a request for a version that the source has listed.
-    pub(crate) fn of_version(error: io::Error) -> Self {
+    pub(crate) fn of_version(error: RequestError) -> Self {
         match status_of(&error) {
             Some(404 | 405 | 412 | 416) => Self::Changed,
             Some(400) => Self::Refused(format!(
@@ -42,16 +43,23 @@ impl ImportError {
 }
 
 /// Returns the status with which the source has rejected a request.
-pub(crate) fn status_of(error: &io::Error) -> Option<u16> {
-    Rejection::of(error).map(|rejection| rejection.status.as_u16())
+pub(crate) fn status_of(error: &RequestError) -> Option<u16> {
+    error.status().map(|status| status.as_u16())
 }
 
-pub(crate) fn is_temporary(error: &io::Error) -> bool {
+pub(crate) fn is_temporary(error: &RequestError) -> bool {
     matches!(status_of(error), None | Some(408 | 429 | 500 | 502..))
 }
 
+/// Converts the failure of a body that the source sends.
 impl From<io::Error> for ImportError {
     fn from(error: io::Error) -> Self {
+        RequestError::new(Method::GET, error.into()).into()
+    }
+}
+
+impl From<RequestError> for ImportError {
+    fn from(error: RequestError) -> Self {
         let text = error_chain(&error);
         if is_temporary(&error) {
             Self::Unavailable(format!("the source is unavailable: {text}"))

@@ -6,7 +6,7 @@ use cairn_types::time::Timestamp;
 use cairn_types::version::NamedVersion;
 
 use crate::page::Window;
-use crate::source::{SourceVersion, fingerprint};
+use crate::version::{SourceVersion, fingerprint};
 use crate::{ImportError, Link};
 
 /// Number of keys that are looked up at a source to judge it.
@@ -57,13 +57,6 @@ impl Link {
             .settings
             .lock
             .prevents_removal(self.now(), false))
-    }
-}
-
-impl SourceVersion {
-    /// Whether the version is the original of a copy, or has overwritten that original.
-    pub(crate) fn covers(&self, copy: &ListedVersion) -> bool {
-        self.name() == copy.version.foreign() && self.time >= copy.last_modified
     }
 }
 

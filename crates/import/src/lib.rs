@@ -26,6 +26,7 @@ mod survey;
 mod sync;
 mod throttle;
 mod transfer;
+mod version;
 mod walk;
 mod worker;
 

@@ -69,7 +69,7 @@ impl Importer {
             let (server, source) = if let Some(cached) = cached {
                 cached
             } else {
-                let server = secret::connect(&self.keys, &job.source).await?;
+                let mut server = secret::connect(&self.keys, &job.source).await?;
                 let mut clients = self.links.clients.lock();
                 if clients.len() >= CLIENTS_MAX {
                     clients.clear();
@@ -79,9 +79,10 @@ impl Importer {
                     (&other.url, &other.certificates) == (&id.0.url, &id.0.certificates)
                 };
                 let known = clients.iter().find(|((other, _), _)| is_same(other));
-                let http = known.map_or(server.http, |(_, (known, _))| known.http.clone());
-                let server = Server { http, ..server };
-                let source = server.source(bucket.name.as_str());
+                if let Some((_, (known, _))) = known {
+server.endpoint.http = known.endpoint.http.clone();
+}
+let source = server.source(bucket.name.as_str());
                 clients.entry(id).or_insert((server, source)).clone()
             };
             let encryption = settings

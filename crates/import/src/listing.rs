@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_client::objects::ObjectPage;
 use cairn_client::versions::VersionPage;
+use cairn_s3_client::{Version};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{
     ListObjects, ListVersions, ListedContent, ListedObject, ListedVersion,
@@ -15,7 +16,8 @@ use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, future, stream};
 
 use crate::page::{PAGE_LEN, Page, Window};
-use crate::source::{SHORT_PAGE_LEN, SourceVersion};
+use crate::source::{SHORT_PAGE_LEN};
+use crate::version::{SourceVersion};
 use crate::walk::PARALLEL_KEYS;
 use crate::{ImportError, Link};
 
@@ -26,10 +28,10 @@ type Entry<R> = (String, Option<R>);
 
 /// Row of one kind of listing.
 trait Row: Sized + Send + Sync + 'static {
-    fn at_source<'a>(link: &'a Link, window: Window<'a>) -> Listed<'a, Page<SourceVersion>>;
+    fn at_source<'a>(link: &'a Link, window: Window<'a>) -> Listed<'a, Page<Version>>;
     fn here<'a>(link: &'a Link, window: Window<'a>) -> Listed<'a, Page<Self>>;
     /// Returns `None` for a key that cannot exist here.
-    fn of(version: &SourceVersion) -> Option<Self>;
+    fn of(version: &Version) -> Option<Self>;
     fn time(&self) -> Timestamp;
 }
 
@@ -268,7 +270,7 @@ impl Link {
 }
 
 impl Row for ListedObject {
-    fn at_source<'a>(link: &'a Link, window: Window<'a>) -> Listed<'a, Page<SourceVersion>> {
+    fn at_source<'a>(link: &'a Link, window: Window<'a>) -> Listed<'a, Page<Version>> {
         Box::pin(link.source.objects(window))
     }
 
@@ -291,15 +293,15 @@ impl Row for ListedObject {
         })
     }
 
-    fn of(version: &SourceVersion) -> Option<Self> {
+    fn of(version: &Version) -> Option<Self> {
         Some(Self {
             key: ObjectKey::parse(&version.key).ok()?,
             len: version.len?,
             etag: version.stored_etag(),
-            last_modified: version.time,
+            last_modified: version.time(),
             checksum: version.checksum,
             owner: None,
-            storage_class: version.class,
+            storage_class: version.storage_class,
         })
     }
 
@@ -309,7 +311,7 @@ impl Row for ListedObject {
 }
 
 impl Row for ListedVersion {
-    fn at_source<'a>(link: &'a Link, window: Window<'a>) -> Listed<'a, Page<SourceVersion>> {
+    fn at_source<'a>(link: &'a Link, window: Window<'a>) -> Listed<'a, Page<Version>> {
         Box::pin(link.source.versions(window))
     }
 
@@ -317,19 +319,19 @@ impl Row for ListedVersion {
         Box::pin(link.versions(window))
     }
 
-    fn of(version: &SourceVersion) -> Option<Self> {
+    fn of(version: &Version) -> Option<Self> {
         Some(Self {
             key: ObjectKey::parse(&version.key).ok()?,
             version: version.unplaced_id(),
             is_null: version.name().is_none(),
             is_latest: version.is_latest,
-            last_modified: version.time,
+            last_modified: version.time(),
             owner: None,
             object: version.len.map(|len| ListedContent {
                 len,
                 etag: version.stored_etag(),
                 checksum: version.checksum,
-                storage_class: version.class,
+                storage_class: version.storage_class,
             }),
             replication: None,
         })
@@ -341,11 +343,11 @@ impl Row for ListedVersion {
 }
 
 /// Whether a key has copies, and the source has nothing newer.
-fn is_as_new<R: Row>(here: &[R], source: &[SourceVersion]) -> bool {
+fn is_as_new<R: Row>(here: &[R], source: &[Version]) -> bool {
     here.first().is_some_and(|copy| {
         source
             .first()
-            .is_none_or(|newest| copy.time() >= newest.time)
+            .is_none_or(|newest| copy.time() >= newest.time())
     })
 }
 

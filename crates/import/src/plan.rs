@@ -1,15 +1,12 @@
 //! Dry run of an import: the buckets of a source, and what would become of their settings.
 
-use bytes::Bytes;
 use cairn_client::QueryError;
 use cairn_client::settings::BucketWithSettings;
 use cairn_engine::Engine;
-use cairn_s3::uri::encode;
-use cairn_s3::xml::Reply;
+use cairn_s3_client::Request;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::Refusal;
 use cairn_types::settings::DocumentKind;
-use http::Request;
 use serde::{Deserialize, Serialize};
 
 use crate::{ImportError, Job, Phase, Server, settings};
@@ -31,12 +28,11 @@ pub struct BucketPlan {
 /// # Errors
 /// When the source does not reply, rejects the request, or returns something else than a list of buckets.
 pub async fn buckets(server: &Server) -> Result<Vec<String>, ImportError> {
-    let service = server.bucket("");
+    let client = server.client();
     let mut names = Vec::new();
-    let mut target = "/".to_owned();
+    let mut request = Request::service();
     for _ in 0..PAGES_MAX {
-        let response = service.call(Request::get(target), Bytes::new()).await?;
-        let page = Reply::parse(response.body()).into_root();
+        let page = client.send(request).await?.root();
         let Some(page) = page.filter(|page| page.name().starts_with("ListAllMyBuckets")) else {
             let reason = "the response is not a list of buckets: use the URL of the S3 API, not of a console";
             return Err(ImportError::Refused(reason.to_owned()));
@@ -47,7 +43,7 @@ pub async fn buckets(server: &Server) -> Result<Vec<String>, ImportError> {
                 .map(|name| name.text().to_owned()),
         );
         match page.find("ContinuationToken") {
-            Some(token) => target = format!("/?continuation-token={}", encode(token)),
+            Some(token) => request = Request::service().query("continuation-token", token),
             None => return Ok(names),
         }
     }

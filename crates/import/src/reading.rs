@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use cairn_client::QueryError;
-use cairn_remote::ByteStream;
 use cairn_s3::date::parse_http_date;
+use cairn_s3_client::{ByteStream, Object, Version};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::Refusal;
 use cairn_types::object::{Content, ObjectVersion};
@@ -16,7 +16,7 @@ use http::HeaderMap;
 
 use crate::attributes::{Attributes, content_len, text};
 use crate::error::status_of;
-use crate::source::SourceVersion;
+use crate::version::{SourceVersion};
 use crate::{ImportError, Link};
 
 /// State of a version during an import.
@@ -52,7 +52,7 @@ impl Link {
                 return Ok(Lookup::Local);
             }
             let found = self.find(key, named).await?;
-            let time = found.as_ref().map(|(version, _)| version.time);
+            let time = found.as_ref().map(|(version, _)| version.time());
             if self.prefers_copy(key, named, time).await? {
                 return Ok(Lookup::Local);
             }
@@ -66,7 +66,7 @@ impl Link {
                     return Ok(Lookup::Absent(Refusal::DeleteMarker {
                         version: marker.unplaced_id(),
                         is_null: marker.name().is_none(),
-                        last_modified: marker.time,
+                        last_modified: marker.time(),
                     }));
                 }
                 Some((version, headers)) => {
@@ -159,24 +159,19 @@ impl Link {
         &self,
         key: &ObjectKey,
         named: Option<NamedVersion>,
-    ) -> Result<Option<(SourceVersion, Option<HeaderMap>)>, ImportError> {
+    ) -> Result<Option<(Version, Option<HeaderMap>)>, ImportError> {
         let named = named.map(|named| named.to_string());
-        let is_wanted = |version: &SourceVersion| {
+        let is_wanted = |version: &Version| {
             named.as_ref().is_none_or(|named| {
                 version.name().as_ref().map_or("null", |id| id.as_str()) == named
             })
         };
-        let query = named
-            .as_ref()
-            .map(|id| format!("?versionId={id}"))
-            .unwrap_or_default();
         // Servers take a key such as `/a` or `b//c` for another one, whose object the caller may not be allowed to read.
         let is_plain =
             |segment: &str| !matches!(segment.trim(), "" | "." | "..") && !segment.contains('\\');
         if key.as_str().split('/').all(is_plain) {
-            match self
-                .source
-                .head(&(self.source.bucket.path(key.as_str()) + &query))
+            let object = Object::new(&self.source.bucket, key.as_str()).version(named.as_deref());
+match self.source.head(object.head())
                 .await
             {
                 Ok(headers) => {
@@ -199,29 +194,29 @@ impl Link {
     }
 }
 
-fn of_headers(key: &ObjectKey, headers: &HeaderMap, is_latest: bool) -> Option<SourceVersion> {
-    Some(SourceVersion {
+fn of_headers(key: &ObjectKey, headers: &HeaderMap, is_latest: bool) -> Option<Version> {
+    Some(Version {
         key: key.as_str().to_owned(),
         id: text(headers, "x-amz-version-id")
             .unwrap_or("null")
             .to_owned(),
         is_latest,
         checksum: None,
-        time: parse_http_date(text(headers, "last-modified")?)?,
+        modified: Some(parse_http_date(text(headers, "last-modified")?)?),
         len: Some(content_len(headers)?),
         etag: text(headers, "etag")?.trim_matches('"').to_owned(),
-        class: text(headers, "x-amz-storage-class")
+        storage_class: text(headers, "x-amz-storage-class")
             .and_then(StorageClass::parse)
             .unwrap_or_default(),
     })
 }
 
-fn described(key: &ObjectKey, version: &SourceVersion, attributes: Attributes) -> ObjectVersion {
+fn described(key: &ObjectKey, version: &Version, attributes: Attributes) -> ObjectVersion {
     ObjectVersion {
         key: key.clone(),
         version: version.unplaced_id(),
         is_null: version.name().is_none(),
-        last_modified: version.time,
+        last_modified: version.time(),
         len: version.len.unwrap_or_default(),
         etag: version.stored_etag(),
         checksum: attributes.checksum,

@@ -2,8 +2,9 @@
 
 use cairn_keys::{KeyError, Keys};
 use cairn_policy::SecretKey;
-use cairn_remote::{Credentials, HttpClient, tls_config_from_pem};
+use cairn_remote::{HttpClient, tls_config_from_pem};
 use cairn_runtime::threads;
+use cairn_s3_client::{Credentials, Endpoint};
 use http::Uri;
 use serde::{Deserialize, Serialize};
 
@@ -47,11 +48,12 @@ impl Source {
         let http = threads::spawn_blocking(create)
             .await
             .map_err(|error| ImportError::unavailable(&error))?;
-        Ok(Server {
-            http: http.map_err(|error| ImportError::Refused(error.to_string()))?,
+        let endpoint = Endpoint {
+http: http.map_err(|error| ImportError::Refused(error.to_string()))?,
             region: self.region.clone(),
             credentials: Credentials::fixed(&self.access_key, SecretKey::new(&self.secret_key)),
-        })
+};
+Ok(Server { endpoint })
     }
 
     /// Encrypts the secret with the cluster's identity key, which outlasts a rotation of the master key.

@@ -1,7 +1,7 @@
 //! Settings of an imported bucket: read from the source, translated, and stored here.
 //!
 //! Most settings go directly into the metadata. So a plan predicts them exactly, and an imported policy cannot deny
-//! the import its own work. Those that need a gateway's keys, targets or defaults go through [`LocalS3`].
+//! the import its own work. Those that need a gateway's keys, targets or defaults go through the S3 API.
 
 mod leftovers;
 mod lifecycle;
@@ -13,33 +13,25 @@ mod tests;
 mod translation;
 mod xml;
 
-use std::io;
 
-use bytes::Bytes;
+
 use cairn_client::settings::BucketWithSettings;
 use cairn_client::{QueryError, SealedKeys};
 use cairn_engine::Engine;
 use cairn_policy::CanonicalId;
-use cairn_s3::xml::Reply;
 use cairn_s3::xml::encryption::write_encryption;
+use cairn_s3_client::{Client, Request};
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::key_names::{DEFAULT_KEY, key_name};
 use cairn_types::name::BucketName;
 use cairn_types::namespace::Refusal;
 use cairn_types::settings::{DocumentKind, InitialSettings};
-use futures::future::BoxFuture;
-use http::{Request, Response, header};
+use http::Method;
 
 use crate::plan::BucketPlan;
 use crate::{ImportError, Server};
 use read::SourceSettings;
 use translation::Translation;
-
-/// S3 API of this cluster.
-pub trait LocalS3: Send + Sync {
-    /// Serves an unsigned path-style request as the root user. An error status is a response.
-    fn call(&self, request: Request<Bytes>) -> BoxFuture<'_, io::Result<Response<Bytes>>>;
-}
 
 /// Point of an import at which settings are carried over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,7 +49,7 @@ pub enum Stage {
 /// Stores the source's present settings for a stage, and returns the notes. Can be repeated.
 pub(crate) async fn apply(
     engine: &Engine,
-    local: &dyn LocalS3,
+    local: &Client,
     server: &Server,
     bucket: &BucketName,
     stage: Stage,
@@ -67,7 +59,7 @@ pub(crate) async fn apply(
     let has_existed = found.is_ok();
     let here = match found {
         Err(QueryError::Refused(Refusal::NoSuchBucket)) if stage == Stage::Start => {
-            put(local, format!("/{bucket}"), String::new()).await?;
+            put(local, bucket, None, String::new()).await?;
             stored(engine, bucket).await?
         }
         here => here?,
@@ -80,7 +72,7 @@ pub(crate) async fn apply(
     if let Some(document) = translation.encryption.as_ref().map(write_encryption)
         && !translation.is_stored(DocumentKind::Encryption, &document)
     {
-        put(local, format!("/{bucket}?encryption"), document).await?;
+        put(local, bucket, Some("encryption"), document).await?;
     }
     notifications::store(local, &mut translation).await?;
     if has_existed && matches!(stage, Stage::Start | Stage::Switch) {
@@ -163,22 +155,24 @@ async fn check_key(engine: &Engine, translation: &mut Translation<'_>) -> Result
     Ok(())
 }
 
-/// Sends a PUT to this cluster.
-async fn put(local: &dyn LocalS3, target: String, document: String) -> Result<(), ImportError> {
-    let request = Request::put(&target).header(header::CONTENT_LENGTH, document.len());
-    let response = local
-        .call(request.body(document.into()).map_err(io::Error::other)?)
-        .await?;
-    if response.status().is_success() {
-        return Ok(());
+/// Stores the document of a bucket's setting in this cluster, or without `setting` creates the bucket.
+async fn put(local: &Client, bucket: &BucketName, setting: Option<&str>, document: String) -> Result<(), ImportError> {
+    let mut request = Request::bucket(Method::PUT, bucket.as_str()).plain_body(document);
+    let mut target = format!("/{bucket}");
+    if let Some(setting) = setting {
+        request = request.flag(setting);
+        target.extend(["?", setting]);
     }
-    let error = Reply::parse(response.body()).document;
-    let cause = xml::hint(&response)
-        .or(error.find("Message"))
-        .unwrap_or_default();
+    let Err(error) = local.send(request).await else {
+        return Ok(());
+    };
+    let Some(rejection) = error.rejection() else {
+        return Err(error.into());
+    };
+    let cause = xml::hint(&rejection.response.headers).unwrap_or(&rejection.message);
     let reason = format!("this cluster rejects PUT {target}: {cause}");
-    Err(match response.status().as_u16() {
-        400..=405 | 501 => ImportError::Refused(reason),
+    Err(match rejection.status().as_u16() {
+400..=405 | 501 => ImportError::Refused(reason),
         _ => ImportError::Unavailable(reason),
     })
 }

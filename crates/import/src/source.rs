@@ -1,34 +1,22 @@
 //! Listings and requests of a bucket at the source.
 
-use std::cmp::Reverse;
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use cairn_remote::{
-    Bucket, BucketConfig, ByteStream, Credentials, HttpClient, Rejection, RemoteVersion,
-    RemoteVersionPage,
+use cairn_runtime::Backoff;
+use cairn_s3_client::{
+    ByteStream, Cause, Client, Endpoint, Error as RequestError, Listing, ListingKind, Marker, Object, Page as SourcePage, Rejection, Request, Version,
 };
-use cairn_runtime::{Backoff, SystemClock};
-use cairn_s3::date::parse_iso8601;
-use cairn_s3::uri::encode;
-use cairn_types::checksum::{ChecksumAlgorithm, ChecksumKind};
-use cairn_types::etag::ETag;
-use cairn_types::id::{Order, VersionId};
-use cairn_types::import::ForeignId;
-use cairn_types::namespace::data::ListedVersion;
-use cairn_types::storage_class::StorageClass;
-use cairn_types::time::Timestamp;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
-use http::{HeaderMap, Method, Request, Response};
-use xxhash_rust::xxh3::{Xxh3, xxh3_128};
+use http::{HeaderMap, Method, Response};
 
 use crate::ImportError;
 use crate::attributes::text;
 use crate::error::{is_temporary, status_of};
 use crate::page::{PAGE_LEN, Page, Window};
 use crate::throttle::Pacers;
+use crate::version::{SourceVersion, sort};
 use crate::walk::PARALLEL_KEYS;
 
 /// `User-Agent` of all requests to a source.
@@ -45,55 +33,28 @@ pub(crate) const SHORT_PAGE_LEN: u32 = 16;
 /// S3 server from which buckets are imported.
 #[derive(Debug, Clone)]
 pub struct Server {
-    /// Client of the server.
-    pub http: HttpClient,
-    /// Region in signatures.
-    pub region: String,
-    /// Source of the keys.
-    pub credentials: Credentials,
+pub(crate) endpoint: Endpoint,
 }
 
 /// Bucket at the source.
 #[derive(Clone)]
 pub(crate) struct Source {
-    pub(crate) bucket: Bucket,
+    pub(crate) client: Client,
+pub(crate) bucket: String,
     pub(crate) pacers: Arc<Pacers>,
     /// Whether the server turned out not to implement `ListObjectVersions`.
     lacks_versions: Arc<AtomicBool>,
 }
 
-/// Version or delete marker at the source.
-#[derive(Debug, Clone)]
-pub(crate) struct SourceVersion {
-    pub(crate) key: String,
-    /// Id in any format; `null` or empty for the null version.
-    pub(crate) id: String,
-    pub(crate) is_latest: bool,
-    pub(crate) time: Timestamp,
-    /// `None` for a delete marker.
-    pub(crate) len: Option<u64>,
-    /// ETag in any format, without quotes.
-    pub(crate) etag: String,
-    pub(crate) class: StorageClass,
-    pub(crate) checksum: Option<(ChecksumAlgorithm, ChecksumKind)>,
-}
-
 impl Server {
-    /// Returns the client of a bucket, or of the service for an empty name.
-    #[must_use]
-    pub fn bucket(&self, name: &str) -> Bucket {
-        let config = BucketConfig {
-            bucket: name.to_owned(),
-            prefix: String::new(),
-            region: self.region.clone(),
-            credentials: self.credentials.clone(),
-        };
-        Bucket::new(self.http.clone(), config, SystemClock::shared()).with_user_agent(USER_AGENT)
+    pub(crate) fn client(&self) -> Client {
+        self.endpoint.clone().client_named(USER_AGENT)
     }
 
     pub(crate) fn source(&self, name: &str) -> Source {
         Source {
-            bucket: self.bucket(name),
+            client: self.client(),
+bucket: name.to_owned(),
             pacers: Arc::default(),
             lacks_versions: Arc::default(),
         }
@@ -105,7 +66,7 @@ impl Source {
     pub(crate) async fn objects(
         &self,
         window: Window<'_>,
-    ) -> Result<Page<SourceVersion>, ImportError> {
+    ) -> Result<Page<Version>, ImportError> {
         page_of(self.list(window, None).await?, window)
     }
 
@@ -113,7 +74,7 @@ impl Source {
     pub(crate) async fn versions(
         &self,
         window: Window<'_>,
-    ) -> Result<Page<SourceVersion>, ImportError> {
+    ) -> Result<Page<Version>, ImportError> {
         let mut listed = self.list(window, Some("")).await?;
         self.correct_etags(&mut listed).await?;
         let mut page = page_of(listed, window)?;
@@ -124,24 +85,24 @@ impl Source {
     }
 
     /// Lists all versions of one key, newest first.
-    pub(crate) async fn history(&self, key: &str) -> Result<Vec<SourceVersion>, ImportError> {
+    pub(crate) async fn history(&self, key: &str) -> Result<Vec<Version>, ImportError> {
         let mut rows = Vec::new();
-        let mut after = (String::new(), String::new());
+        let mut after = Marker::default();
         let mut limit = SHORT_PAGE_LEN;
         loop {
             let window = Window {
                 prefix: key,
                 delimiter: "/",
-                after: &after.0,
+                after: &after.key,
                 limit,
             };
-            let mut page = self.list(window, Some(&after.1)).await?;
+            let mut page = self.list(window, Some(&after.version)).await?;
             let has_passed =
                 page.versions.iter().any(|row| row.key != key) || !page.prefixes.is_empty();
             page.versions.retain(|row| row.key == key);
             self.correct_etags(&mut page).await?;
             for row in page.versions {
-                rows.push(row.try_into()?);
+                rows.push(dated(row)?);
             }
             let Some(next) = page.next.filter(|_| !has_passed) else {
                 sort(&mut rows);
@@ -157,47 +118,38 @@ impl Source {
         }
     }
 
-    /// Returns the path of a version with a query, which may be empty.
-    pub(crate) fn target(&self, version: &SourceVersion, query: &str) -> String {
+    /// Returns the address of a listed version.
+    pub(crate) fn object<'a>(&'a self, version: &'a Version) -> Object<'a> {
         let id = match version.name() {
             // Servers without versioning may reject the parameter.
-            None if version.is_latest => String::new(),
-            None => "versionId=null".to_owned(),
-            Some(_) => format!("versionId={}", encode(&version.id)),
+            None if version.is_latest => None,
+            None => Some("null"),
+            Some(_) => Some(version.id.as_str()),
         };
-        let query = format!("{query}&{id}");
-        let target = format!(
-            "{}?{}",
-            self.bucket.path(&version.key),
-            query.trim_matches('&')
-        );
-        target.trim_end_matches('?').to_owned()
+        Object::new(&self.bucket, &version.key).version(id)
     }
 
-    pub(crate) async fn head(&self, target: &str) -> io::Result<HeaderMap> {
-        let (head, mut body) = self.request(Method::HEAD, target, None).await?.into_parts();
+    /// Sends a HEAD request like `download_whole`, and returns the headers of the response.
+    pub(crate) async fn head(&self, request: Request) -> Result<HeaderMap, RequestError> {
+        let (head, mut body) = self.download_whole(request).await?.into_parts();
         // The end of the body releases the connection.
-        body.try_next().await?;
+        let end = body.try_next().await;
+        end.map_err(|error| RequestError::new(Method::HEAD, Cause::Io(error)))?;
         Ok(head.headers)
     }
 
+    /// Like `download` for a request without a range, whose response is to show the checksum.
+    pub(crate) async fn download_whole(&self, request: Request) -> Result<Response<ByteStream>, RequestError> {
+        self.download(request.header("x-amz-checksum-mode", "ENABLED")).await
+    }
+
     /// Sends a request, again if the source is overloaded, and returns the response with a throttled body.
-    pub(crate) async fn request(
-        &self,
-        method: Method,
-        target: &str,
-        range: Option<&str>,
-    ) -> io::Result<Response<ByteStream>> {
+    pub(crate) async fn download(&self, request: Request) -> Result<Response<ByteStream>, RequestError> {
         let mut backoff = BACKOFF;
         let mut attempts = 1..ATTEMPTS_MAX;
         let response = loop {
-            let request = Request::builder().method(&method).uri(target);
-            let request = match range {
-                Some(range) => request.header("range", range),
-                None => request.header("x-amz-checksum-mode", "ENABLED"),
-            };
-            self.pacers.requests.take(1).await;
-            match self.bucket.download(request).await {
+self.pacers.requests.take(1).await;
+            match self.client.download(request.clone()).await {
                 Err(error) if is_temporary(&error) && attempts.next().is_some() => {
                     tokio::time::sleep(backoff.next_delay()).await;
                 }
@@ -218,7 +170,7 @@ impl Source {
     }
 
     /// Replaces the ETags that `SeaweedFS` lists for null versions by those that it serves.
-    async fn correct_etags(&self, page: &mut RemoteVersionPage) -> io::Result<()> {
+    async fn correct_etags(&self, page: &mut SourcePage) -> Result<(), RequestError> {
         let mut corrections = Vec::new();
         for row in &mut page.versions {
             if page.is_seaweedfs && row.id == "null" && row.len.is_some() {
@@ -232,10 +184,9 @@ impl Source {
             .await
     }
 
-    async fn correct_etag(&self, row: &mut RemoteVersion) -> io::Result<()> {
-        match self
-            .head(&format!("{}?versionId=null", self.bucket.path(&row.key)))
-            .await
+    async fn correct_etag(&self, row: &mut Version) -> Result<(), RequestError> {
+        let null_version = Object::new(&self.bucket, &row.key).version(Some("null"));
+match self.head(null_version.head()).await
         {
             Ok(headers) => text(&headers, "etag")
                 .unwrap_or_default()
@@ -253,7 +204,7 @@ impl Source {
         &self,
         window: Window<'_>,
         after_version: Option<&str>,
-    ) -> io::Result<RemoteVersionPage> {
+    ) -> Result<SourcePage, RequestError> {
         // MinIO rejects prefixes and markers that none of its keys can have, such as `a//b`.
         let is_impossible = |rejection: &Rejection| {
             matches!(
@@ -272,11 +223,11 @@ impl Source {
                 )
                 .await?
             }
-            Err(error) if Rejection::of(&error).is_some_and(is_impossible) => {
+            Err(error) if error.rejection().is_some_and(is_impossible) => {
                 // Keys can begin with `a/.` all the same.
                 let prefix = window.prefix.trim_end_matches('.');
                 if prefix.contains('\0') || possible_marker(prefix).is_some() {
-                    return Ok(RemoteVersionPage::default());
+                    return Ok(SourcePage::default());
                 }
                 let marker = possible_marker(window.after);
                 let after = marker.as_deref().unwrap_or(window.after);
@@ -302,125 +253,48 @@ impl Source {
         &self,
         window: Window<'_>,
         after_version: Option<&str>,
-    ) -> io::Result<RemoteVersionPage> {
-        let prefix = ("prefix", window.prefix);
-        let delimiter = ("delimiter", window.delimiter);
+    ) -> Result<SourcePage, RequestError> {
+        let listing = |kind| Listing {
+            prefix: Some(window.prefix).filter(|prefix| !prefix.is_empty()),
+            delimiter: window.delimiter,
+            limit: Some(window.limit),
+            ..Listing::new(&self.bucket, kind)
+        };
+        let after = Marker {
+            version: after_version.unwrap_or_default().to_owned(),
+            ..Marker::after(window.after)
+        };
         self.pacers.requests.take(1).await;
-        if let Some(id) = after_version.filter(|_| !self.lacks_versions.load(Ordering::Relaxed)) {
-            let parameters = [
-                ("versions", ""),
-                prefix,
-                delimiter,
-                ("key-marker", window.after),
-                ("version-id-marker", id),
-            ];
-            match self.bucket.list_page(&parameters, window.limit).await {
-                Err(error) if status_of(&error) == Some(501) => {
+        if after_version.is_some() && !self.lacks_versions.load(Ordering::Relaxed) {
+            match self.client.list(&listing(ListingKind::Versions), &after).await {
+Err(error) if status_of(&error) == Some(501) => {
                     self.lacks_versions.store(true, Ordering::Relaxed);
                 }
                 result => return result,
             }
         }
-        self.bucket
-            .list_page(&[prefix, delimiter, ("marker", window.after)], window.limit)
+        self.client.list(&listing(ListingKind::ObjectsV1), &after)
             .await
     }
 }
 
-impl SourceVersion {
-    /// Returns the id that the version has here; `None` for the null version. An unusable id is hashed.
-    pub(crate) fn name(&self) -> Option<ForeignId> {
-        if matches!(self.id.as_str(), "" | "null") {
-            return None;
-        }
-        ForeignId::parse(&self.id)
-            .or_else(|| ForeignId::parse(&format!("{:032x}", xxh3_128(self.id.as_bytes()))))
+/// Rejects a version without a time, which could not be placed in the history of its key.
+fn dated(version: Version) -> Result<Version, ImportError> {
+    if version.modified.is_none() {
+        return Err(ImportError::Refused(format!(
+            "the source lists {:?} without a valid time",
+            version.key
+        )));
     }
-
-    /// Returns the lowest order for a copy. The id of a Cairn contains its order, by which a listing continues after
-    /// the deletion of its marker.
-    pub(crate) fn order(&self) -> Order {
-        let second = Order::first_at(self.time)..Order::first_at(self.time.plus_millis(1000));
-        let own = VersionId::parse(&self.id).ok().map(VersionId::order);
-        own.filter(|order| second.contains(order))
-            .unwrap_or(second.start)
-    }
-
-    /// Returns the id to show while the version has no place here.
-    pub(crate) fn unplaced_id(&self) -> VersionId {
-        VersionId::new(Order::new(0), 0).with_foreign(self.name())
-    }
-
-    /// Returns the ETag that the version has here. An unusable one is hashed.
-    pub(crate) fn stored_etag(&self) -> ETag {
-        ETag::parse(&self.etag)
-            .unwrap_or_else(|_| ETag::from_md5(xxh3_128(self.etag.as_bytes()).to_be_bytes()))
-    }
-
-    /// Whether listings show the same for both versions.
-    pub(crate) fn matches(&self, copy: &ListedVersion) -> bool {
-        let content = copy
-            .object
-            .as_ref()
-            .map(|object| (object.len, object.etag.clone()));
-        self.name() == copy.version.foreign()
-            && self.time == copy.last_modified
-            && self.len.map(|len| (len, self.stored_etag())) == content
-    }
-}
-
-impl TryFrom<RemoteVersion> for SourceVersion {
-    type Error = ImportError;
-
-    fn try_from(row: RemoteVersion) -> Result<Self, ImportError> {
-        let time = parse_iso8601(&row.last_modified).ok_or_else(|| {
-            ImportError::Refused(format!(
-                "the source lists {:?} without a valid time",
-                row.key
-            ))
-        })?;
-        Ok(Self {
-            key: row.key,
-            id: row.id,
-            is_latest: row.is_latest,
-            time,
-            len: row.len,
-            etag: row.etag,
-            checksum: ChecksumAlgorithm::parse(&row.checksum.0).zip(
-                match row.checksum.1.as_str() {
-                    "COMPOSITE" => Some(ChecksumKind::Composite),
-                    "FULL_OBJECT" => Some(ChecksumKind::FullObject),
-                    _ => None,
-                },
-            ),
-            class: StorageClass::parse(&row.storage_class).unwrap_or_default(),
-        })
-    }
-}
-
-/// Returns a hash of what listings show of a key's versions.
-pub(crate) fn fingerprint(history: &[SourceVersion]) -> u64 {
-    let mut hash = Xxh3::new();
-    for version in history {
-        hash.update(
-            format!(
-                "{} {} {}\n",
-                version.id,
-                version.time.as_millis(),
-                version.etag
-            )
-            .as_bytes(),
-        );
-    }
-    hash.digest()
+    Ok(version)
 }
 
 fn page_of(
-    listed: RemoteVersionPage,
+    listed: SourcePage,
     window: Window<'_>,
-) -> Result<Page<SourceVersion>, ImportError> {
+) -> Result<Page<Version>, ImportError> {
     // MinIO appends the id of a cached listing, which would be outdated.
-    let next = listed.next.map(|(mut key, _)| {
+    let next = listed.next.map(|Marker { mut key, .. }| {
         key.truncate(key.rfind("[minio_cache:").unwrap_or(key.len()));
         key
     });
@@ -434,7 +308,7 @@ fn page_of(
         .versions
         .into_iter()
         .filter(|row| row.key != window.after)
-        .map(SourceVersion::try_from);
+        .map(dated);
     let mut page = Page::new(
         rows.collect::<Result<_, _>>()?,
         |row| &row.key,
@@ -466,60 +340,9 @@ fn possible_marker(marker: &str) -> Option<String> {
     None
 }
 
-/// Puts a key's versions in order. Times can tie, so they decide only where the delete markers are listed apart.
-fn sort(history: &mut [SourceVersion]) {
-    // SeaweedFS lists the null version last, whatever its time.
-    let ends_with_null = history
-        .last()
-        .is_some_and(|last| last.name().is_none() && last.len.is_some());
-    let (named, _) = history.split_at_mut(history.len() - usize::from(ends_with_null));
-    if named
-        .chunk_by(|left, right| left.len.is_some() == right.len.is_some())
-        .count()
-        == 2
-    {
-        named.sort_by_key(|version| Reverse(version.time));
-    }
-    // SeaweedFS also marks an old null version as the latest.
-    for version in history
-        .iter_mut()
-        .filter(|version| version.is_latest)
-        .skip(1)
-    {
-        version.is_latest = false;
-    }
-    history.sort_by_key(|version| !version.is_latest);
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{SourceVersion, StorageClass, Timestamp, possible_marker, sort};
-
-    #[test]
-    fn times_order_markers_that_are_listed_apart_but_not_a_trailing_null_version() {
-        // A letter for a version, a marker or the null version, and a time.
-        for (listed, expected) in [
-            ("v3 v1 m2", "v3 m2 v1"),
-            ("m3 m1 n2", "m3 m1 n2"),
-            ("v4 v2 m3 n1", "v4 m3 v2 n1"),
-            ("v1 m3 v2", "v1 m3 v2"),
-        ] {
-            let version = |text: &str| SourceVersion {
-                key: text.to_owned(),
-                id: if text.starts_with('n') { "null" } else { text }.to_owned(),
-                is_latest: false,
-                time: Timestamp::from_millis(text[1..].parse().unwrap()),
-                len: (!text.starts_with('m')).then_some(0),
-                etag: String::new(),
-                class: StorageClass::default(),
-                checksum: None,
-            };
-            let mut history: Vec<_> = listed.split(' ').map(version).collect();
-            sort(&mut history);
-            let keys: Vec<_> = history.into_iter().map(|version| version.key).collect();
-            assert_eq!(keys.join(" "), expected);
-        }
-    }
+    use super::possible_marker;
 
     #[test]
     fn replaced_marker_keeps_its_place_among_possible_keys() {

@@ -2,16 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use bytes::Bytes;
+use cairn_s3_client::{Object, Request, Version};
 use cairn_types::etag::ETag;
 use cairn_types::name::ObjectKey;
 use futures::{FutureExt, StreamExt, stream};
-use http::Request;
+use http::Method;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{is_temporary, status_of};
 use crate::page::Window;
-use crate::source::{Source, SourceVersion};
+use crate::source::{Source};
+use crate::version::{SourceVersion};
 use crate::walk::PARALLEL_KEYS;
 use crate::{ImportError, Problem, Server, Tally};
 
@@ -94,20 +95,16 @@ impl Server {
             .values()
             .flatten()
             .find(|version| version.len.is_some());
-        let target = |query| {
-            sample.map_or_else(
-                || format!("{}?{query}", source.bucket.path("key")),
-                |version| source.target(version, query),
-            )
-        };
+        let object = sample.map_or(Object::new(bucket, "key"), |version| source.object(version));
+        let read = |setting| object.setting(Method::GET, setting);
         let mut checks = vec![
-            ("s3:GetObject", Request::head(target(""))),
-            ("s3:GetObjectTagging", Request::get(target("tagging"))),
+            ("s3:GetObject", object.head()),
+            ("s3:GetObjectTagging", read("tagging")),
         ];
-        let lock = Request::get(format!("{}?object-lock", source.bucket.root()));
+        let lock = Request::bucket(Method::GET, bucket).flag("object-lock");
         if !matches!(rejection(&source, lock).await?, Some(404 | 501)) {
-            checks.push(("s3:GetObjectRetention", Request::get(target("retention"))));
-            checks.push(("s3:GetObjectLegalHold", Request::get(target("legal-hold"))));
+            checks.push(("s3:GetObjectRetention", read("retention")));
+            checks.push(("s3:GetObjectLegalHold", read("legal-hold")));
         }
         let mut missing = Vec::new();
         for (action, request) in checks {
@@ -128,9 +125,9 @@ impl Server {
 /// Returns the status with which the source refuses a request.
 async fn rejection(
     source: &Source,
-    request: http::request::Builder,
+    request: Request,
 ) -> Result<Option<u16>, ImportError> {
-    match source.bucket.call(request, Bytes::new()).await {
+    match source.client.send(request).await {
         Err(error) if is_temporary(&error) => Err(error.into()),
         result => Ok(result.err().as_ref().and_then(status_of)),
     }
@@ -138,7 +135,7 @@ async fn rejection(
 
 async fn examine(
     source: &Source,
-    version: &SourceVersion,
+    version: &Version,
     is_thorough: bool,
 ) -> Result<Vec<&'static str>, ImportError> {
     ObjectKey::parse(&version.key).map_err(|error| ImportError::Refused(error.to_string()))?;

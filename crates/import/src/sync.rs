@@ -7,6 +7,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use cairn_client::MutateError;
 use cairn_runtime::random;
+use cairn_s3_client::{Version};
 use cairn_types::id::{Order, VersionId};
 use cairn_types::import::{ForeignId, ImportMutation};
 use cairn_types::name::ObjectKey;
@@ -20,7 +21,7 @@ use tokio::sync::watch;
 
 use crate::keeping::stronger_lock;
 use crate::removal::Permit;
-use crate::source::{SourceVersion, fingerprint};
+use crate::version::{SourceVersion, fingerprint};
 use crate::{ImportError, Link, Pass, Problem, Tally};
 
 /// Number of attempts for a key that changes meanwhile.
@@ -53,7 +54,7 @@ pub(crate) enum Demand {
 /// Versions of a key on both sides, newest first.
 pub(crate) struct Histories {
     pub(crate) here: Vec<ListedVersion>,
-    pub(crate) source: Vec<SourceVersion>,
+    pub(crate) source: Vec<Version>,
     /// Fingerprint, if the key is adopted.
     pub(crate) adoption: Option<u64>,
 }
@@ -63,7 +64,7 @@ impl Histories {
     /// either the source had lost the key at its adoption, or an operator has refused to follow the source's removals.
     fn has_conflict(&self, permit: &Permit) -> bool {
         let is_copied =
-            |version: &SourceVersion| self.here.iter().any(|copy| version.matches(copy));
+            |version: &Version| self.here.iter().any(|copy| version.matches(copy));
         let has_lost = self.adoption == Some(fingerprint(&[])) || matches!(permit, Permit::Refused);
         self.adoption != Some(fingerprint(&self.source))
             && !(has_lost && self.source.iter().all(is_copied))
@@ -326,7 +327,7 @@ impl Link {
         Ok((copies, strays))
     }
 
-    async fn has_copy(&self, version: &SourceVersion, order: Order) -> Result<bool, ImportError> {
+    async fn has_copy(&self, version: &Version, order: Order) -> Result<bool, ImportError> {
         let here = self.history(&version.key).await?;
         Ok(here
             .iter()
@@ -336,7 +337,7 @@ impl Link {
     /// Compares a copy beyond the listing, and updates its tags and lock. Returns whether the copy can stay.
     async fn refresh(
         &self,
-        version: &SourceVersion,
+        version: &Version,
         copy: &ListedVersion,
         depth: Depth,
         result: &mut Pass,

@@ -10,8 +10,8 @@ use std::ops::Range;
 use bytes::Bytes;
 use cairn_crypto::DataKey;
 use cairn_engine::{DeclaredChecksums, ObjectMetadata, StageOptions, StagedBody, Target};
-use cairn_remote::ByteStream;
 use cairn_s3::checksum::Hasher;
+use cairn_s3_client::{ByteStream, PART_LEN_MAX, Version};
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind};
 use cairn_types::encryption::{Encryption, EncryptionMode};
 use cairn_types::etag::ETag;
@@ -21,15 +21,13 @@ use cairn_types::namespace::data::WriteCondition;
 use cairn_types::object::ObjectVersion;
 use cairn_types::replication::{Replica, ReplicatedChange, ReplicationState};
 use futures::{StreamExt, TryStreamExt, stream};
-use http::Method;
 use tokio::sync::SemaphorePermit;
 
 use crate::attributes::{Attributes, check_identity, text};
-use crate::source::{Source, SourceVersion};
+use crate::source::{Source};
+use crate::version::{SourceVersion};
 use crate::{ImportError, Link};
 
-/// Maximum length of an object without parts, and of a part.
-const BODY_LEN_MAX: u64 = 5 << 30;
 /// Length from which a body counts as long.
 const LONG_BODY_LEN: u64 = 1 << 20;
 
@@ -43,7 +41,7 @@ impl Link {
     pub(crate) async fn copy(
         &self,
         key: &ObjectKey,
-        version: &SourceVersion,
+        version: &Version,
         id: VersionId,
     ) -> Result<(), ImportError> {
         let Some(len) = version.len else {
@@ -52,7 +50,7 @@ impl Link {
                     key,
                     id,
                     ReplicatedChange::Marker {
-                        last_modified: version.time,
+                        last_modified: version.time(),
                         owner: None,
                     },
                 )
@@ -65,17 +63,16 @@ impl Link {
         };
         let identity = Replica {
             version: id,
-            last_modified: version.time,
+            last_modified: version.time(),
             etag: Some(version.stored_etag()),
         };
-        if version.stored_etag().part_count() > 0 || len > BODY_LEN_MAX {
+        if version.stored_etag().part_count() > 0 || len > PART_LEN_MAX {
             return Box::pin(self.copy_parts(&target, version, identity)).await;
         }
 
         let _place = self.place_for(len).await;
-        let response = self
-            .source
-            .request(Method::GET, &self.source.target(version, ""), None)
+        let request = self.source.object(version).get();
+let response = self.source.download_whole(request)
             .await;
         let (head, body) = response.map_err(ImportError::of_version)?.into_parts();
         let attributes = self.source.attributes(version, head.headers).await?;
@@ -107,7 +104,7 @@ impl Link {
     /// Reads a version on both sides. A difference is only reported, because the copy may be the intact one.
     pub(crate) async fn compare_bytes(
         &self,
-        version: &SourceVersion,
+        version: &Version,
         copy: &ObjectVersion,
     ) -> Result<(), ImportError> {
         if copy.len == 0 {
@@ -218,7 +215,7 @@ impl Source {
     /// Starts to read a range of a version.
     pub(crate) async fn read(
         &self,
-        version: &SourceVersion,
+        version: &Version,
         range: Range<u64>,
     ) -> Result<ByteStream, ImportError> {
         if range.is_empty() {
@@ -226,11 +223,12 @@ impl Source {
         }
         let len = version.len.unwrap_or_default();
         let bytes = (range != (0..len)).then(|| format!("{}-{}", range.start, range.end - 1));
-        let header = bytes.as_ref().map(|bytes| format!("bytes={bytes}"));
-        let response = self
-            .request(Method::GET, &self.target(version, ""), header.as_deref())
-            .await
-            .map_err(ImportError::of_version)?;
+        let request = self.object(version).get();
+        let response = match bytes {
+            Some(_) => self.download(request.range(range)).await,
+            None => self.download_whole(request).await,
+        };
+        let response = response.map_err(ImportError::of_version)?;
         check_identity(version, response.headers())?;
         if bytes.is_some_and(|bytes| {
             text(response.headers(), "content-range") != Some(&format!("bytes {bytes}/{len}"))
@@ -245,7 +243,7 @@ impl Source {
     /// Reads a range again, and checks that it has a checksum.
     async fn confirm(
         &self,
-        version: &SourceVersion,
+        version: &Version,
         range: Range<u64>,
         expected: &Checksum,
     ) -> Result<(), ImportError> {

@@ -8,13 +8,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cairn_runtime::timer_now;
+use cairn_s3_client::{Version};
 use cairn_types::namespace::data::ListedVersion;
 use futures::{FutureExt, StreamExt, future, stream};
 use serde::{Deserialize, Serialize};
 
 use crate::page::{PAGE_LEN, Page, Window};
 use crate::removal::Permit;
-use crate::source::{SourceVersion, fingerprint};
+use crate::version::{fingerprint};
 use crate::sync::{Depth, Histories};
 use crate::{ImportError, Link, Pass, Problem, Tally};
 
@@ -182,7 +183,7 @@ impl Link {
                     })
                     .await?
             }
-            None => Page::<SourceVersion>::default(),
+            None => Page::<Version>::default(),
         };
         let end = here.next.iter().chain(&source.next).min().cloned();
         let next = Cursor {

@@ -1,10 +1,10 @@
 //! Runs the passes of all imports, and ends an import after its last comparison.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_feed::{Handler, Step, Work};
 use cairn_runtime::{millis, polling, timer_now};
+use cairn_s3_client::Client;
 use cairn_types::import::ImportMutation;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::DataReply;
@@ -13,7 +13,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use crate::page::Window;
-use crate::settings::{self, LocalS3, Stage};
+use crate::settings::{self, Stage};
 use crate::walk::Cursor;
 use crate::{ImportError, Importer, Job, Link, Pass, Phase, Progress, Tally, Throttle, control};
 
@@ -31,15 +31,15 @@ const REPETITIONS_MAX: u8 = 2;
 /// Handler of the consumers that import.
 pub struct Worker {
     importer: Importer,
-    local: Arc<dyn LocalS3>,
+    local: Client,
     turns: Semaphore,
     queue: Semaphore,
 }
 
 impl Worker {
-    /// Creates the handler. Sends no request.
+    /// Creates the handler. `local` is a client of this cluster, as the root user. Sends no request.
     #[must_use]
-    pub fn new(importer: Importer, local: Arc<dyn LocalS3>) -> Self {
+    pub fn new(importer: Importer, local: Client) -> Self {
         Self {
             importer,
             local,
@@ -268,7 +268,7 @@ impl Worker {
     ) -> BoxFuture<'a, Result<Vec<String>, ImportError>> {
         Box::pin(settings::apply(
             &self.importer.engine,
-            &*self.local,
+            &self.local,
             &link.server,
             &link.bucket.name,
             stage,

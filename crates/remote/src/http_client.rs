@@ -16,7 +16,7 @@ use http_body_util::{BodyExt, Full, Limited, StreamBody};
 use hyper::body::{Frame, Incoming};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite, DuplexStream};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::lookup_host;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::ClientConfig;
@@ -33,14 +33,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Maximum number of idle connections.
 const IDLE_CONNECTIONS_MAX: usize = 64;
 
-/// Capacity in bytes of each direction of a connection within the process.
-const PIPE_LEN: usize = 128 * 1024;
-
-/// Body of a request that is produced while it is sent.
+/// Body of a request or response that is produced while it is sent.
 pub type ByteStream = BoxStream<'static, io::Result<Bytes>>;
-
-/// Server in this process: a function that serves one connection until it is closed.
-pub type InProcessServer = Arc<dyn Fn(DuplexStream) -> BoxFuture<'static, ()> + Send + Sync>;
 
 type RequestBody = UnsyncBoxBody<Bytes, io::Error>;
 
@@ -52,8 +46,6 @@ pub struct HttpClient {
     /// `None` for plain HTTP.
     tls: Option<TlsConnector>,
     route: Route,
-    /// Server that takes the place of the network.
-    in_process: Option<InProcessServer>,
     idle: Arc<Mutex<Vec<IdleConnection>>>,
 }
 
@@ -107,21 +99,8 @@ impl HttpClient {
                 .map(TlsConnector::from),
             endpoint,
             route: Route::Direct,
-            in_process: None,
             idle: Arc::default(),
         })
-    }
-
-    /// Creates a client that opens no socket. The request that uses a connection also runs its server.
-    pub fn in_process(server: InProcessServer) -> Self {
-        Self {
-            endpoint: Uri::from_static("http://localhost"),
-            host: HeaderValue::from_static("localhost"),
-            tls: None,
-            route: Route::Direct,
-            in_process: Some(server),
-            idle: Arc::default(),
-        }
     }
 
     /// Returns a client that connects only to addresses that `guard` permits. If the host has none, requests fail
@@ -185,51 +164,51 @@ impl HttpClient {
     }
 
     /// Like [`Self::send`], but never repeats the request. It needs the headers `Host` and `Content-Length`.
-    pub(crate) async fn send_once(
+    ///
+    /// # Errors
+    /// See [`Self::send`]; also when the body of the request fails.
+    pub fn send_once(
         &self,
         request: Request<ByteStream>,
         response_limit: usize,
-    ) -> io::Result<Response<Bytes>> {
-        let mut connection = match self.take_idle() {
-            Some(reused) => reused,
-            None => self.connect_in_time().await?,
-        };
+    ) -> BoxFuture<'_, io::Result<Response<Bytes>>> {
         let request = request.map(|body| StreamBody::new(body.map_ok(Frame::data)).boxed_unsync());
-        let response = connection.send(request).await?;
-        let response = connection.collect(response, response_limit).await?;
-        // A server may reject a request before it has read the body.
-        if response.status().is_success() {
-            self.put_idle(connection);
-        }
-        Ok(response)
+        Box::pin(async move {
+            let mut connection = match self.take_idle() {
+                Some(reused) => reused,
+                None => self.connect_in_time().await?,
+            };
+            let response = connection.send(request).await?;
+            let response = connection.collect(response, response_limit).await?;
+            // A server may reject a request before it has read the body.
+            if response.status().is_success() {
+                self.put_idle(connection);
+            }
+            Ok(response)
+        })
     }
 
-    /// Like [`Self::send`], with a response body of any length. The body fails if it stalls for `timeout`.
-    pub(crate) async fn open(
-        &self,
-        request: Request<Bytes>,
-        timeout: Duration,
-    ) -> io::Result<Response<ByteStream>> {
-        let (connection, response) = tokio::time::timeout(timeout, self.begin(request)).await??;
-        let next = move |(client, mut connection, mut body): (Self, Connection, Incoming)| async move {
+    /// Like [`Self::send`], with a response body of any length. The request needs the header `Host`.
+    ///
+    /// # Errors
+    /// When the connection fails before the head of the response has arrived.
+    pub fn open(&self, request: Request<Bytes>) -> BoxFuture<'_, io::Result<Response<ByteStream>>> {
+        let next = |(client, mut connection, mut body): (Self, Connection, Incoming)| async move {
             let reading = async { body.frame().await.transpose().map_err(io::Error::other) };
-            let Some(frame) =
-                tokio::time::timeout(timeout, drive(&mut connection.driver, reading)).await??
-            else {
+            let Some(frame) = drive(&mut connection.driver, reading).await? else {
                 client.put_idle(connection);
                 return Ok(None);
             };
-            Ok(Some((
-                frame.into_data().unwrap_or_default(),
-                (client, connection, body),
-            )))
+            let piece = frame.into_data().unwrap_or_default();
+            Ok(Some((piece, (client, connection, body))))
         };
-        Ok(response.map(|body| {
-            Box::pin(futures::stream::try_unfold(
-                (self.clone(), connection, body),
-                next,
-            )) as ByteStream
-        }))
+        Box::pin(async move {
+            let (connection, response) = self.begin(request).await?;
+            Ok(response.map(|body| {
+                let state = (self.clone(), connection, body);
+                Box::pin(futures::stream::try_unfold(state, next)) as ByteStream
+            }))
+        })
     }
 
     /// Returns the value of the `Host` header.
@@ -254,13 +233,6 @@ impl HttpClient {
     }
 
     async fn connect(&self) -> io::Result<Connection> {
-        if let Some(server) = &self.in_process {
-            let (near, far) = tokio::io::duplex(PIPE_LEN);
-            let Connection { sender, driver } = Connection::open(near).await?;
-            let both = futures::future::join(driver, server(far));
-            let driver = both.map(|(ended, ())| ended).boxed().fuse();
-            return Ok(Connection { sender, driver });
-        }
         let host = self.endpoint.host().unwrap_or_default();
         let name = host.trim_matches(['[', ']']);
         let default_port = if self.tls.is_some() { 443 } else { 80 };

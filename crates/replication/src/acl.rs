@@ -4,23 +4,19 @@
 //! because the same id can belong to somebody else at a remote.
 
 use std::collections::HashSet;
-use std::io;
 
-use bytes::Bytes;
 use cairn_policy::CanonicalId;
-use cairn_remote::Rejection;
 use cairn_s3::dialect::Dialect;
 use cairn_s3::input::{GrantSource, resolve_grants};
 use cairn_s3::replication::Rule;
 use cairn_s3::xml::access_control::{parse_access_control, write_access_control};
+use cairn_s3_client::{Error as RequestError, Request};
 use cairn_types::acl::{Acl, Grant, Grantee};
 use cairn_types::object::ObjectVersion;
-use http::Request;
-use md5::{Digest, Md5};
+use http::Method;
 
 use crate::error::{CopyError, if_present};
-use crate::headers;
-use crate::link::{Link, field};
+use crate::link::Link;
 
 /// Result of comparing the ACL of a copy with that of its original.
 pub(crate) struct AclComparison {
@@ -80,9 +76,9 @@ impl Link {
         if ours == theirs {
             return unchanged(is_complete);
         }
-        let controls = Request::get(format!("{}?ownershipControls", self.client.root()));
-        if let Ok(controls) = self.client.call(controls, Bytes::new()).await
-            && field(&controls, "ObjectOwnership").as_deref() == Some("BucketOwnerEnforced")
+        let controls = Request::bucket(Method::GET, &self.destination.bucket).flag("ownershipControls");
+        if let Ok(controls) = self.client.send(controls).await
+            && controls.field( "ObjectOwnership").as_deref() == Some("BucketOwnerEnforced")
         {
             return unchanged(is_private);
         }
@@ -107,9 +103,8 @@ impl Link {
     ) -> Result<bool, CopyError> {
         let compared = self.compare_acl(object, rule, id).await?;
         if let Some(document) = compared.update {
-            let request = Request::put(format!("{}&acl", self.target(&object.key, id)));
-            let request = headers::with_md5(request, Md5::digest(&document).into());
-            match self.client.call(request, Bytes::from(document)).await {
+            let request = self.version(&object.key, id).setting(Method::PUT, "acl");
+match self.client.send(request.body(document)).await {
                 Err(error) if lacks_acls(&error) => return Ok(false),
                 sent => if_present(sent)?,
             };
@@ -122,23 +117,23 @@ impl Link {
         &self,
         object: &ObjectVersion,
         id: &str,
-    ) -> io::Result<Option<(CanonicalId, Acl)>> {
-        let request = Request::get(format!("{}&acl", self.target(&object.key, id)));
-        let response = match self.client.call(request, Bytes::new()).await {
+    ) -> Result<Option<(CanonicalId, Acl)>, RequestError> {
+        let request = self.version(&object.key, id).setting(Method::GET, "acl");
+        let response = match self.client.send(request).await {
             Err(error) if lacks_acls(&error) => None,
             read => if_present(read)?,
         };
         // MinIO returns a fixed document without ids.
         Ok(response.and_then(|response| {
-            let document = parse_access_control(response.body()).ok()??;
+            let document = parse_access_control(&response.body).ok()??;
             let acl = resolve_grants(&document.grants, GrantSource::Document, |_| true, |_| None);
             Some((CanonicalId::parse(&document.owner).ok()?, acl.ok()?))
         }))
     }
 }
 
-fn lacks_acls(error: &io::Error) -> bool {
-    Rejection::of(error).is_some_and(|rejection| {
-        rejection.status == 501 || rejection.code == "AccessControlListNotSupported"
+fn lacks_acls(error: &RequestError) -> bool {
+error.rejection().is_some_and(|rejection| {
+        rejection.status() == 501 || rejection.code == "AccessControlListNotSupported"
     })
 }

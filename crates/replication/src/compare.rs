@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use cairn_remote::RemoteVersion;
 use cairn_runtime::timer_now;
+use cairn_s3_client::{Marker, Version};
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::data::ListedVersion;
 use cairn_types::version::NamedVersion;
@@ -271,17 +271,14 @@ impl Comparison<'_> {
         id: &str,
         page: &mut ComparePage,
     ) -> Result<Option<ComparePosition>, CopyError> {
-        let listing = self
-            .link
-            .client
-            .list_versions(&self.request.prefix, (key, id), LISTING_LEN)
-            .await?;
-        if listing
-            .next
-            .as_ref()
-            .is_some_and(|next| next.0 == key && next.1 == id)
-        {
-            return Err(CopyError::Unavailable(
+        let after = Marker {
+            version: id.to_owned(),
+            ..Marker::after(key)
+        };
+        let prefix = &self.request.prefix;
+        let listing = self.link.list(prefix, &after, LISTING_LEN).await?;
+        if listing.next == Some(after) {
+return Err(CopyError::Unavailable(
                 "the listing of the destination does not advance".to_owned(),
             ));
         }
@@ -296,7 +293,7 @@ impl Comparison<'_> {
         }
         Ok(listing
             .next
-            .map(|(key, id)| ComparePosition::Destination(key, id)))
+            .map(|next| ComparePosition::Destination(next.key, next.version)))
     }
 
     async fn check_original(&self, listed: &ListedVersion) -> Result<Verdict, CopyError> {
@@ -338,7 +335,7 @@ impl Comparison<'_> {
         Ok(Verdict::Differs(DifferenceKind::Missing, detail.to_owned()))
     }
 
-    async fn check_copy(&self, copy: &RemoteVersion) -> Result<Verdict, CopyError> {
+    async fn check_copy(&self, copy: &Version) -> Result<Verdict, CopyError> {
         let link = &self.link;
         let is_unversioned_folder =
             copy.id == "null" && copy.len == Some(0) && copy.key.ends_with('/');

@@ -1,12 +1,12 @@
 //! Errors, and the decision whether a failed copy is retried.
 
-use std::io;
+
 
 use cairn_client::{MutateError, QueryError};
 use cairn_engine::ReadError;
 use cairn_keys::KeyError;
-use cairn_remote::Rejection;
 use cairn_runtime::error_chain;
+use cairn_s3_client::{Error as RequestError, Rejection};
 use cairn_types::namespace::Refusal;
 
 /// Codes of client errors that concern the whole destination, and end without a change of the version.
@@ -57,13 +57,13 @@ pub enum CopyError {
     Unfinished,
 }
 
-impl From<io::Error> for CopyError {
-    fn from(error: io::Error) -> Self {
-        let Some(rejection) = Rejection::of(&error) else {
+impl From<RequestError> for CopyError {
+fn from(error: RequestError) -> Self {
+let Some(rejection) = error.rejection() else {
             return Self::Doubtful(error_chain(&error));
         };
         let text = rejection.to_string();
-        match (rejection.status.as_u16(), rejection.code.as_str()) {
+        match (rejection.status().as_u16(), rejection.code.as_str()) {
             (408 | 429, _) => Self::Unavailable(text),
             (_, code) if PASSING_CODES.contains(&code) => Self::Unavailable(text),
             (_, code) if TRANSFER_CODES.contains(&code) => Self::Doubtful(text),
@@ -131,29 +131,32 @@ impl From<QueryError> for ReplicationError {
 }
 
 /// Converts the response 404 to `None`, unless it reports a missing bucket.
-pub(crate) fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+pub(crate) fn if_present<T>(result: Result<T, RequestError>) -> Result<Option<T>, RequestError> {
     let is_absent =
-        |rejection: &Rejection| rejection.status == 404 && rejection.code != "NoSuchBucket";
+        |rejection: &Rejection| rejection.status() == 404 && rejection.code != "NoSuchBucket";
     match result {
-        Err(error) if Rejection::of(&error).is_some_and(is_absent) => Ok(None),
+        Err(error) if error.rejection().is_some_and(is_absent) => Ok(None),
         result => result.map(Some),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use cairn_s3_client::Response;
+use http::Method;
+
+use super::*;
 
     #[test]
     fn only_errors_about_one_version_are_final() {
         let error = |status: u16, code: &str| {
-            CopyError::from(io::Error::other(Rejection {
+            let rejection = Rejection::new(Response {
                 status: status.try_into().unwrap(),
-                code: code.to_owned(),
-                message: String::new(),
-                is_delete_marker: false,
-            }))
-        };
+                body: format!("<Code>{code}</Code>").into(),
+                ..Response::default()
+            });
+            CopyError::from(RequestError::new(Method::PUT, rejection.into()))
+};
         for (status, code) in [
             (403, "AccessDenied"),
             (400, "KeyTooLongError"),

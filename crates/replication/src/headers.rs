@@ -1,18 +1,16 @@
 //! Standard S3 headers that describe a version.
 
-use base64::Engine;
-use base64::prelude::BASE64_STANDARD;
 use cairn_s3::date::parse_iso8601;
 use cairn_s3::output::{set_legal_hold, set_retention};
 use cairn_s3::replication::{Rule, SealedHeaders};
 use cairn_s3::uri::encode;
 use cairn_s3::xml::lock::{parse_hold, parse_mode};
+use cairn_s3_client::Request;
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::lock::{ObjectLock, Retention};
 use cairn_types::object::{ObjectHeaders, ObjectVersion};
 use cairn_types::tag::Tags;
 use http::HeaderMap;
-use http::request::Builder;
 
 /// Metadata of a copy at a foreign destination: the id of its source version.
 pub(crate) const SOURCE_VERSION: &str = "x-amz-meta-cairn-source-version";
@@ -46,18 +44,7 @@ pub(crate) fn stored(headers: &ObjectHeaders) -> Vec<(String, &str)> {
         .collect()
 }
 
-pub(crate) fn with_optional(request: Builder, name: &str, value: Option<&str>) -> Builder {
-    match value {
-        Some(value) => request.header(name, value),
-        None => request,
-    }
-}
-
-pub(crate) fn with_md5(request: Builder, md5: [u8; 16]) -> Builder {
-    request.header("content-md5", BASE64_STANDARD.encode(md5))
-}
-
-pub(crate) fn with_settings(mut request: Builder, tags: &Tags, lock: ObjectLock) -> Builder {
+pub(crate) fn with_settings(mut request: Request, tags: &Tags, lock: ObjectLock) -> Request {
     if !tags.is_empty() {
         let pairs = tags
             .iter()
@@ -67,28 +54,21 @@ pub(crate) fn with_settings(mut request: Builder, tags: &Tags, lock: ObjectLock)
     with_lock(request, lock)
 }
 
-pub(crate) fn with_lock(request: Builder, lock: ObjectLock) -> Builder {
-    edited(request, |headers| {
+pub(crate) fn with_lock(request: Request, lock: ObjectLock) -> Request {
+    request.edit_headers(|headers| {
         set_retention(headers, &lock);
         set_legal_hold(headers, &lock);
     })
 }
 
-pub(crate) fn edited(mut request: Builder, edit: impl FnOnce(&mut HeaderMap)) -> Builder {
-    if let Some(headers) = request.headers_mut() {
-        edit(headers);
-    }
-    request
-}
-
 /// Requests the form of encryption that was requested for the source. Otherwise the destination's default applies.
 /// `sse_s3` is the setting of the remote.
 pub(crate) fn with_encryption(
-    request: Builder,
+    request: Request,
     object: &ObjectVersion,
     rule: &Rule,
     sse_s3: Option<bool>,
-) -> Builder {
+) -> Request {
     match encryption_mode(object) {
         Some(EncryptionMode::Kms(_)) => with_kms(request, rule.destination.kms_key.as_deref()),
         Some(EncryptionMode::Customer) => with_sealed_key(request, Some(object)),
@@ -99,9 +79,8 @@ pub(crate) fn with_encryption(
     }
 }
 
-pub(crate) fn with_kms(request: Builder, key: Option<&str>) -> Builder {
-    let request = request.header(ENCRYPTION, "aws:kms");
-    with_optional(request, "x-amz-server-side-encryption-aws-kms-key-id", key)
+pub(crate) fn with_kms(request: Request, key: Option<&str>) -> Request {
+    request.header(ENCRYPTION, "aws:kms").optional_header( "x-amz-server-side-encryption-aws-kms-key-id", key)
 }
 
 /// Returns the headers for a version with SSE-C, which travels as it is stored.
@@ -114,9 +93,9 @@ pub(crate) fn sealed(object: &ObjectVersion) -> Option<SealedHeaders> {
 }
 
 /// Marks a request about a version, if that has SSE-C.
-pub(crate) fn with_sealed_key(request: Builder, object: Option<&ObjectVersion>) -> Builder {
+pub(crate) fn with_sealed_key(request: Request, object: Option<&ObjectVersion>) -> Request {
     match object.and_then(sealed) {
-        Some(sealed) => edited(request, |headers| sealed.write(headers)),
+        Some(sealed) => request.edit_headers(|headers| sealed.write(headers)),
         None => request,
     }
 }

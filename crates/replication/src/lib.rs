@@ -27,10 +27,9 @@ use std::sync::Arc;
 
 use cairn_engine::Engine;
 use cairn_keys::Keys;
-use cairn_policy::SecretKey;
 use cairn_runtime::Metrics;
+use cairn_s3_client::Client;
 use futures::future::BoxFuture;
-use tokio::io::DuplexStream;
 
 pub use compare::{ComparePage, CompareRequest, Difference, DifferenceKind};
 pub use error::{CopyError, ReplicationError};
@@ -43,16 +42,10 @@ pub use version_status::Rules;
 /// Number of keys that are copied or compared at the same time, per destination.
 const PARALLEL_KEYS: usize = 16;
 
-/// Gateway of this process, which decides about rights and leads to the buckets of the same cluster.
-pub trait LocalGateway: Send + Sync {
-    /// Serves an HTTP/1.1 connection until it ends. Requests that are signed with `secret` count as those of the
-    /// sender.
-    fn serve_as(
-        self: Arc<Self>,
-        sender: Sender,
-        secret: SecretKey,
-        connection: DuplexStream,
-    ) -> BoxFuture<'static, ()>;
+/// Rights of the senders, as the gateway of this process decides about them.
+pub trait SenderRights: Send + Sync {
+    /// Returns a client of this cluster whose requests have the rights that the sender has when they are sent.
+    fn client(self: Arc<Self>, sender: Sender) -> Client;
 
     /// Checks that the sender still exists, and that it may now read the source of `transfer` and use its remote. A
     /// denial is `Refused`.
@@ -79,8 +72,8 @@ pub struct Dependencies {
     pub keys: Keys,
     /// Servers of the configuration.
     pub remotes: Remotes,
-    /// Access to destinations in the same cluster.
-    pub local: Arc<dyn LocalGateway>,
+    /// Checks of the senders, and their access to destinations in the same cluster.
+    pub rights: Arc<dyn SenderRights>,
     /// Canonical id of the cluster's root user.
     pub root_owner: String,
     /// Registry for the counters.

@@ -2,22 +2,18 @@
 
 pub(crate) mod copy_reader;
 
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use cairn_remote::{Bucket, Rejection};
 use cairn_s3::replication::accepts_replicas;
-use cairn_s3::uri::encode;
-use cairn_s3::xml::Reply;
+use cairn_s3_client::{Cause, Client, Error as RequestError, Listing, ListingKind, Marker, Object, Page, Rejection, Request, Response};
 use cairn_types::id::VersionId;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::ListedVersion;
 use cairn_types::namespace::feed::{Consumer, Period};
 use cairn_types::object::ObjectVersion;
 use cairn_types::replication::CopyState;
-use http::{HeaderMap, Request, Response};
+use http::{HeaderMap, Method};
 
 use crate::error::{CopyError, if_present};
 use crate::rules::RuleSet;
@@ -37,7 +33,7 @@ pub(crate) struct Link {
     pub(crate) sender: Sender,
     /// See `Remote::sse_s3`.
     pub(crate) sse_s3: Option<bool>,
-    pub(crate) client: Bucket,
+    pub(crate) client: Client,
     pub(crate) capabilities: Capabilities,
     pub(crate) rules: RuleSet,
 }
@@ -58,20 +54,17 @@ pub(crate) struct Capabilities {
 
 impl Capabilities {
     /// Queries a destination. The error is `Refused` if the server works, but the bucket cannot take replicas.
-    pub(crate) async fn probe(client: &Bucket, has_lock: bool) -> Result<Self, CopyError> {
-        let get = |name| get_setting(client, name);
+    pub(crate) async fn probe(client: &Client, bucket: &str, has_lock: bool) -> Result<Self, CopyError> {
+        let get = |name| get_setting(client, bucket, name);
         let refused = |reason: &str| Err(CopyError::Refused(reason.to_owned()));
         let versioning = get("versioning").await.map_err(probe_error)?;
-        if field(&versioning, "Status").as_deref() != Some("Enabled") {
+        if versioning.field("Status").as_deref() != Some("Enabled") {
             return refused("the destination bucket does not have versioning enabled");
         }
-        let is_native = accepts_replicas(versioning.headers());
+        let is_native = accepts_replicas(&versioning.headers);
         // Otherwise a version would arrive twice: now with a new id, and after the upgrade with its own.
         if !is_native
-            && versioning
-                .headers()
-                .get("server")
-                .is_some_and(|name| name == "Cairn")
+            && versioning.header("server") == Some("Cairn")
         {
             return refused("the destination needs an upgrade to metadata format 8");
         }
@@ -82,11 +75,11 @@ impl Capabilities {
                     "the source bucket has Object Lock, but the destination bucket does not",
                 );
             };
-            has_default_retention = field(&lock, "Mode").is_some();
+            has_default_retention = lock.field("Mode").is_some();
         }
         Ok(Self {
             is_native,
-            accepts_refills: is_native && refill::is_announced(versioning.headers()),
+            accepts_refills: is_native && refill::is_announced(&versioning.headers),
             has_lock,
             has_default_retention,
         })
@@ -113,24 +106,22 @@ impl Link {
             bucket: Arc::clone(&current.bucket),
             actor: rules.actor(),
         };
-        services.local.authorize(&sender, None).await?;
+        services.rights.authorize(&sender, None).await?;
         let client = destination.client(services, &sender)?;
         // Somebody else may have taken the name of a deleted destination.
         let account = rules
             .iter()
             .find_map(|rule| rule.destination.account.as_deref());
         if let (Some(account), None) = (account, &destination.remote) {
-            let request = Request::get(format!("{}?versioning", client.root()));
-            client
-                .call(
-                    request.header("x-amz-expected-bucket-owner", account),
-                    Bytes::new(),
-                )
-                .await?;
+            let request = Request::bucket(Method::GET, &destination.bucket)
+                .flag("versioning")
+                .header("x-amz-expected-bucket-owner", account);
+            client.send(request).await?;
         }
+        let has_lock = current.settings.lock.is_some();
         Ok(Self {
             rules,
-            capabilities: Capabilities::probe(&client, current.settings.lock.is_some()).await?,
+            capabilities: Capabilities::probe(&client, &destination.bucket, has_lock).await?,
             source: Source::new(Arc::clone(services), current, sender.actor.as_ref()),
             sse_s3: services.remotes.sse_s3(&destination),
             name,
@@ -151,8 +142,8 @@ impl Link {
             key,
             object,
         };
-        let gateway = &self.source.services.local;
-        gateway.authorize(&self.sender, Some(transfer)).await
+        let rights = &self.source.services.rights;
+rights.authorize(&self.sender, Some(transfer)).await
     }
 
     /// Runs the transfer of a version, and cancels it when the sender loses the right to it.
@@ -170,7 +161,7 @@ impl Link {
         tokio::select! {
             biased;
             result = work => result,
-            error = self.source.services.local.revocation(&self.sender, transfer) => Err(error),
+            error = self.source.services.rights.revocation(&self.sender, transfer) => Err(error),
         }
     }
 
@@ -190,13 +181,24 @@ impl Link {
             && self.remote_id(version.id, copy).is_none()
     }
 
-    /// Returns the path and query of a version at the destination.
-    pub(crate) fn target(&self, key: &ObjectKey, id: &str) -> String {
-        format!(
-            "{}?versionId={}",
-            self.client.path(key.as_str()),
-            encode(id)
-        )
+    /// Returns the address of a key at the destination.
+    pub(crate) fn object<'a>(&'a self, key: &'a ObjectKey) -> Object<'a> {
+        Object::new(&self.destination.bucket, key.as_str())
+    }
+
+    /// Returns the address of the copy with the id `id` at the destination.
+    pub(crate) fn version<'a>(&'a self, key: &'a ObjectKey, id: &'a str) -> Object<'a> {
+        self.object(key).version(Some(id))
+    }
+
+    /// Lists up to `limit` versions at the destination whose keys begin with `prefix`.
+    pub(crate) async fn list(&self, prefix: &str, after: &Marker, limit: u32) -> Result<Page, CopyError> {
+        let listing = Listing {
+            prefix: Some(prefix).filter(|prefix| !prefix.is_empty()),
+            limit: Some(limit),
+            ..Listing::new(&self.destination.bucket, ListingKind::Versions)
+        };
+        Ok(self.client.list(&listing, after).await?)
     }
 
     /// Returns the headers of a version at the destination, if it exists. A delete marker has no headers.
@@ -206,14 +208,14 @@ impl Link {
         id: &str,
         original: Option<&ObjectVersion>,
     ) -> Result<Option<HeaderMap>, CopyError> {
-        let request = headers::with_sealed_key(Request::head(self.target(key, id)), original);
+        let request = headers::with_sealed_key(self.version(key, id).head(), original);
         let is_marker =
-            |rejection: &Rejection| rejection.status == 405 || rejection.is_delete_marker;
-        match self.client.call(request, Bytes::new()).await {
-            Err(error) if Rejection::of(&error).is_some_and(is_marker) => {
+            |rejection: &Rejection| rejection.status() == 405 || rejection.is_delete_marker();
+        match self.client.send(request).await {
+            Err(error) if error.rejection().is_some_and(is_marker) => {
                 Ok(Some(HeaderMap::new()))
             }
-            result => Ok(if_present(result)?.map(|response| response.into_parts().0.headers)),
+            result => Ok(if_present(result)?.map(|response| response.headers)),
         }
     }
 
@@ -285,22 +287,15 @@ impl Link {
     }
 }
 
-/// Returns the text of an element in the body of a response.
-pub(crate) fn field(response: &Response<Bytes>, name: &str) -> Option<String> {
-    let body = Reply::parse(response.body()).document;
-    body.find(name).map(str::to_owned)
-}
-
-async fn get_setting(client: &Bucket, name: &str) -> io::Result<Response<Bytes>> {
-    let request = Request::get(format!("{}?{name}", client.root()));
-    tokio::time::timeout(PROBE_TIMEOUT, client.call(request, Bytes::new()))
+async fn get_setting(client: &Client, bucket: &str, name: &str) -> Result<Response, RequestError> {
+    let request = Request::bucket(Method::GET, bucket).flag(name);
+    tokio::time::timeout(PROBE_TIMEOUT, client.send(request))
         .await
-        .unwrap_or_else(|_| Err(io::Error::other("no response in time")))
+        .unwrap_or_else(|_| Err(RequestError::new(Method::GET, Cause::TimedOut)))
 }
 
-fn probe_error(error: io::Error) -> CopyError {
-    let is_refusal = Rejection::of(&error)
-        .is_some_and(|rejection| matches!(rejection.status.as_u16(), 300..=405 | 501));
+fn probe_error(error: RequestError) -> CopyError {
+let is_refusal = error.status().is_some_and(|status| matches!(status.as_u16(), 300..=405 | 501));
     let text = CopyError::from(error).to_string();
     if is_refusal {
         CopyError::Refused(text)

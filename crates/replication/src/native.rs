@@ -1,30 +1,30 @@
 //! Headers with which another Cairn keeps the identity of a version.
 
 use cairn_s3::replication::ReplicaHeaders;
+use cairn_s3_client::Request;
 use cairn_types::id::VersionId;
 use cairn_types::lock::ObjectLock;
 use cairn_types::replication::Replica;
 use cairn_types::time::Timestamp;
-use http::request::Builder;
 
-use crate::headers::{edited, with_lock};
+use crate::headers::with_lock;
 use crate::source::Version;
 
 /// Marks a request that creates a version, a delete marker or an upload.
-pub(crate) fn creation(request: Builder, version: &Version) -> Builder {
-    edited(request, |headers| describe(version, false).write(headers))
+pub(crate) fn creation(request: Request, version: &Version) -> Request {
+    request.edit_headers(|headers| describe(version, false).write(headers))
 }
 
 /// Marks a request that replaces tags, and adds the lock if the buckets have Object Lock.
-pub(crate) fn settings(request: Builder, version: &Version, lock: Option<ObjectLock>) -> Builder {
+pub(crate) fn settings(request: Request, version: &Version, lock: Option<ObjectLock>) -> Request {
     let request = with_lock(request, lock.unwrap_or_default());
-    edited(request, |headers| {
+    request.edit_headers(|headers| {
         describe(version, lock.is_some()).write(headers);
     })
 }
 
 /// Marks a request that needs only the id of a version, such as its deletion.
-pub(crate) fn identified(request: Builder, version: VersionId) -> Builder {
+pub(crate) fn identified(request: Request, version: VersionId) -> Request {
     let described = ReplicaHeaders {
         replica: Replica {
             version,
@@ -34,7 +34,7 @@ pub(crate) fn identified(request: Builder, version: VersionId) -> Builder {
         settings_changed: Timestamp::default(),
         replaces_lock: false,
     };
-    edited(request, |headers| described.write(headers))
+    request.edit_headers(|headers| described.write(headers))
 }
 
 fn describe(version: &Version, replaces_lock: bool) -> ReplicaHeaders {

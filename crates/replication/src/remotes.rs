@@ -4,12 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_policy::SecretKey;
-use cairn_remote::{Bucket, BucketConfig, Credentials, HttpClient};
-use cairn_runtime::SystemClock;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::replication::Configuration;
+use cairn_s3_client::Client;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::feed::{ConsumerKind, Subscription};
 use cairn_types::namespace::root::BucketEntry;
@@ -22,18 +20,11 @@ use crate::{Actor, Dependencies, Sender, rules};
 /// Maximum wait for a remote while a configuration is checked.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Access key that logs show for copies within the cluster. It is valid only inside a process.
-const LOCAL_KEY: &str = "cairn-replication";
-
 /// S3 server to which buckets may be replicated.
 #[derive(Debug, Clone)]
 pub struct Remote {
-    /// Client of the server.
-    pub http: HttpClient,
-    /// Region in signatures; printable ASCII.
-    pub region: String,
-    /// Source of the keys.
-    pub credentials: Credentials,
+    /// Client with the keys for the server, and the limits of background work.
+    pub client: Client,
     /// Canonical ids of those whose buckets may use the server, in addition to the root user; `*` for all.
     pub owners: Vec<String>,
     /// Whether copies without SSE-KMS or SSE-C request SSE-S3; `None` if that depends on their source.
@@ -81,28 +72,16 @@ impl Destination {
         &self,
         services: &Dependencies,
         sender: &Sender,
-    ) -> Result<Bucket, CopyError> {
+    ) -> Result<Client, CopyError> {
         if let Some(name) = &self.remote {
             let owner = &sender.bucket.owner;
             let remote = services
                 .remotes
                 .permitted(name, owner, *owner == services.root_owner);
-            return Ok(remote?.client(&self.bucket));
+            return Ok(remote?.client.clone());
         }
-        let gateway = Arc::clone(&services.local);
-        let sender = sender.clone();
-        let serve = move |connection| {
-            Arc::clone(&gateway).serve_as(sender.clone(), SecretKey::new(LOCAL_KEY), connection)
-        };
-        let own = Remote {
-            http: HttpClient::in_process(Arc::new(serve)),
-            // A gateway accepts signatures for any region.
-            region: "us-east-1".to_owned(),
-            credentials: Credentials::fixed(LOCAL_KEY, SecretKey::new(LOCAL_KEY)),
-            owners: Vec::new(),
-            sse_s3: None,
-        };
-        Ok(own.client(&self.bucket))
+        let client = Arc::clone(&services.rights).client(sender.clone());
+        Ok(client.for_background_work())
     }
 }
 
@@ -112,18 +91,6 @@ impl std::fmt::Display for Destination {
             Some(remote) => write!(f, "{remote}/{}", self.bucket),
             None => f.write_str(&self.bucket),
         }
-    }
-}
-
-impl Remote {
-    fn client(&self, bucket: &str) -> Bucket {
-        let config = BucketConfig {
-            bucket: bucket.to_owned(),
-            prefix: String::new(),
-            region: self.region.clone(),
-            credentials: self.credentials.clone(),
-        };
-        Bucket::new(self.http.clone(), config, SystemClock::shared())
     }
 }
 
@@ -188,8 +155,8 @@ impl Remotes {
 }
 
 async fn check(remote: &Remote, destination: &Destination, has_lock: bool) -> Result<(), S3Error> {
-    let client = remote.client(&destination.bucket);
-    match tokio::time::timeout(CHECK_TIMEOUT, Capabilities::probe(&client, has_lock)).await {
+    let probe = Capabilities::probe(&remote.client, &destination.bucket, has_lock);
+    match tokio::time::timeout(CHECK_TIMEOUT, probe).await {
         Ok(Err(error @ CopyError::Refused(_))) => Err(unusable(destination, &error)),
         _ => Ok(()),
     }
@@ -204,27 +171,32 @@ fn unusable(destination: &Destination, error: &CopyError) -> S3Error {
 
 #[cfg(test)]
 mod tests {
-    use futures::FutureExt;
-    use tokio::io::DuplexStream;
+    use cairn_s3_client::{ByteStream, Cause, Request, Response, Transport};
+    use futures::future::BoxFuture;
 
     use super::*;
 
+    /// Server that never responds.
+    struct SilentServer;
+
+    impl Transport for SilentServer {
+        fn send(&self, _: Request, _: usize) -> BoxFuture<'_, Result<Response, Cause>> {
+            Box::pin(std::future::pending())
+        }
+
+        fn upload(&self, _: Request, _: u64, _: ByteStream, _: usize) -> BoxFuture<'_, Result<Response, Cause>> {
+            Box::pin(std::future::pending())
+        }
+
+        fn download(&self, _: Request) -> BoxFuture<'_, Result<http::Response<ByteStream>, Cause>> {
+            Box::pin(std::future::pending())
+        }
+    }
+
     #[tokio::test(start_paused = true)]
     async fn silent_destination_is_unavailable_within_half_a_minute() {
-        let ignore = |connection: DuplexStream| {
-            std::future::pending::<()>()
-                .map(move |()| drop(connection))
-                .boxed()
-        };
-        let remote = Remote {
-            sse_s3: None,
-            http: HttpClient::in_process(Arc::new(ignore)),
-            region: "us-east-1".to_owned(),
-            credentials: Credentials::fixed("key", SecretKey::new("secret")),
-            owners: Vec::new(),
-        };
-        let client = remote.client("copy");
-        let probe = Capabilities::probe(&client, false);
+        let client = Client::new(Arc::new(SilentServer)).for_background_work();
+        let probe = Capabilities::probe(&client, "copy", false);
         let result = tokio::time::timeout(Duration::from_secs(30), probe).await;
         let reason = "the destination is unavailable: no response in time".to_owned();
         assert_eq!(result.unwrap(), Err(CopyError::Unavailable(reason)));

@@ -10,7 +10,7 @@ use cairn_client::versions::VersionPage;
 use cairn_crypto::DataKey;
 use cairn_engine::{Download, stored_bodies};
 use cairn_policy::ownership::Ownership;
-use cairn_remote::ByteStream;
+use cairn_s3_client::ByteStream;
 use cairn_s3::xml::ownership_controls::parse_ownership_controls;
 use cairn_types::acl::{Acl, Grantee, Permission};
 use cairn_types::encryption::encrypted_len;

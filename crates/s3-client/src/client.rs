@@ -1,77 +1,283 @@
-//! Requests that are sent only once, with a body of any length.
+//! Sending of requests over any transport: timeouts, retries, and the detection of errors.
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
-use bytes::Bytes;
-use futures::StreamExt;
-use http::request::Builder;
-use http::{Response, header};
+use cairn_s3::xml::Reply;
+use futures::future::BoxFuture;
+use futures::{StreamExt, TryStreamExt, stream};
+use http::StatusCode;
 use tokio::sync::Notify;
 
-use super::{Bucket, REQUEST_TIMEOUT};
-use crate::ByteStream;
+use crate::{ByteStream, Cause, Error, Rejection, Request, Response, Transport};
 
-/// Maximum length in bytes of the response to a write.
-const RESPONSE_LIMIT: usize = 64 * 1024;
+/// Default maximum length of a response body in bytes. A full page of a listing fits.
+const RESPONSE_LEN_MAX: usize = 4 << 20;
 
-impl Bucket {
-    /// Sends a GET or HEAD request once, and returns its successful response as it arrives.
+/// Maximum length of a response body in bytes for background work, which reads objects in one piece.
+const BACKGROUND_RESPONSE_LEN_MAX: usize = 64 << 20;
+
+/// Maximum length in bytes of the response to an upload, and of the error in place of a download.
+const SHORT_RESPONSE_LEN_MAX: usize = 64 << 10;
+
+/// Timeout for one attempt of background work, which transfers about 10 MiB at most.
+const BACKGROUND_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// Timeout for one attempt of background work to complete an upload. Some servers copy all parts at that point.
+const COMPLETION_TIMEOUT: Duration = Duration::from_mins(15);
+
+/// Pauses before the second and the third attempt after a transient failure.
+const TRANSIENT_INTERVALS: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(1)];
+
+/// Pause before a request that has met a rate limit is sent again.
+const RATE_LIMIT_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Maximum number of pauses for rate limits per request. Dozens of concurrent callers get through at one request
+/// per second.
+const RATE_LIMIT_PAUSES_MAX: usize = 400;
+
+/// Client of one S3 server in the name of one caller. Cloning is cheap.
+#[derive(Clone)]
+#[must_use]
+pub struct Client {
+    transport: Arc<dyn Transport>,
+    response_len_max: usize,
+    timeouts: Option<Timeouts>,
+    retries: Retries,
+}
+
+/// Failures after which [`Client::send`] repeats a request. Uploads and downloads are never repeated.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Retries {
+    /// Each request has one attempt.
+    Never,
+    /// Two more attempts without a response, or after 429 or a 5xx but 501. All requests must be safe to repeat.
+    Transient,
+    /// Further attempts for up to 200 s while a rate limit of Cairn rejects the request, which then has no effect.
+    RateLimits,
+}
+
+#[derive(Clone, Copy)]
+struct Timeouts {
+    /// Limit of one attempt, and of a pause in a streamed body.
+    attempt: Duration,
+    /// Limit of one attempt to complete an upload.
+    completion: Duration,
+}
+
+impl Client {
+    /// Creates a client that makes one attempt without a timeout, and reads responses of up to 4 MiB.
+    pub fn new(transport: Arc<dyn Transport>) -> Self {
+        Self {
+            transport,
+            response_len_max: RESPONSE_LEN_MAX,
+            timeouts: None,
+            retries: Retries::Never,
+        }
+    }
+
+    /// Sets the limits for work that no person waits for: [`Retries::Transient`], a minute per attempt, 15 minutes
+    /// for the completion of an upload, and responses of up to 64 MiB.
+    pub fn for_background_work(self) -> Self {
+        Self {
+            response_len_max: BACKGROUND_RESPONSE_LEN_MAX,
+            timeouts: Some(Timeouts {
+                attempt: BACKGROUND_TIMEOUT,
+                completion: COMPLETION_TIMEOUT,
+            }),
+            retries: Retries::Transient,
+            ..self
+        }
+    }
+
+    /// Limits the body of a response to [`Self::send`], in bytes.
+    pub fn with_response_limit(self, response_len_max: usize) -> Self {
+        Self {
+            response_len_max,
+            ..self
+        }
+    }
+
+    /// Limits each attempt, and each pause in a streamed body.
+    pub fn with_timeout(self, timeout: Duration) -> Self {
+        let timeouts = Some(Timeouts {
+            attempt: timeout,
+            completion: timeout,
+        });
+        Self { timeouts, ..self }
+    }
+
+    /// Chooses the failures after which [`Self::send`] repeats a request.
+    pub fn with_retries(self, retries: Retries) -> Self {
+        Self { retries, ..self }
+    }
+
+    /// Sends a request, and returns its successful response.
     ///
     /// # Errors
-    /// When the server does not reply within a minute, or rejects the request.
-    pub async fn download(&self, request: Builder) -> io::Result<Response<ByteStream>> {
-        let request = request
-            .header(header::HOST, self.http.host())
-            .header("x-amz-content-sha256", "UNSIGNED-PAYLOAD")
-            .body(Bytes::new())
-            .map_err(io::Error::other)?;
-        let method = request.method().clone();
-        let mut response = self
-            .http
-            .open(self.signed(request).await?, REQUEST_TIMEOUT)
-            .await?;
-        if response.status().is_success() {
-            return Ok(response);
-        }
-        let mut text = Vec::new();
-        while text.len() < RESPONSE_LIMIT
-            && let Some(piece) = response.body_mut().next().await
-        {
-            text.extend(piece?);
-        }
-        Err(super::rejection(&method, &response.map(|_| text.into())))
+    /// Every other status is `Rejected`, and so is an error in the body of a successful response to a change.
+    pub fn send(&self, request: Request) -> BoxFuture<'_, Result<Response, Error>> {
+        Box::pin(async move {
+            let timeout = self.timeouts.map(|timeouts| timeouts.of(&request));
+            let mut pauses = 0;
+            loop {
+                let sending = self.transport.send(request.clone(), self.response_len_max);
+                let sent = within(timeout, sending).await;
+                let sent = sent.unwrap_or(Err(Cause::TimedOut));
+                let Some(pause) = self.retries.pause(pauses, &sent) else {
+                    let result = sent.and_then(|response| successful(&request, response));
+                    return result.map_err(|cause| Error {
+                        method: request.method().clone(),
+                        cause,
+                        follows_unknown_outcome: pauses > 0 && self.retries == Retries::Transient,
+                    });
+                };
+                tokio::time::sleep(pause).await;
+                pauses += 1;
+            }
+        })
     }
 
     /// Sends a request once, with a body of `len` bytes, and returns its successful response. The signature does
     /// not cover the body, so the request should have a `Content-MD5`.
     ///
     /// # Errors
-    /// When the body fails, the transfer stalls for a minute, or the server rejects the request.
-    pub async fn call_once(
+    /// As for [`Self::send`]; also if the body fails, or the transfer stalls for the timeout.
+    pub fn upload(
         &self,
-        request: Builder,
+        request: Request,
         len: u64,
         body: ByteStream,
-    ) -> io::Result<Response<Bytes>> {
-        let progress = Arc::new(Notify::new());
-        let reported = Arc::clone(&progress);
-        let request = request
-            .header(header::HOST, self.http.host())
-            .header(header::CONTENT_LENGTH, len)
-            .header("x-amz-content-sha256", "UNSIGNED-PAYLOAD")
-            .body(body.inspect(move |_| reported.notify_one()).boxed())
-            .map_err(io::Error::other)?;
-        let method = request.method().clone();
-        let request = self.signed(request).await?;
-        let mut sending = Box::pin(self.http.send_once(request, RESPONSE_LIMIT));
-        loop {
-            tokio::select! {
+    ) -> BoxFuture<'_, Result<Response, Error>> {
+        Box::pin(async move {
+            let progress = Arc::new(Notify::new());
+            let reported = Arc::clone(&progress);
+            let body = body.inspect(move |_| reported.notify_one()).boxed();
+            let timeout = self.timeouts.map(|timeouts| timeouts.attempt);
+            let stalling = async { while within(timeout, progress.notified()).await.is_ok() {} };
+            let sending = self
+                .transport
+                .upload(request.clone(), len, body, SHORT_RESPONSE_LEN_MAX);
+            let sent = tokio::select! {
                 biased;
-                sent = &mut sending => return self.outcome(&method, sent?),
-                () = progress.notified() => {}
-                () = tokio::time::sleep(REQUEST_TIMEOUT) => return Err(io::Error::other("no response in time")),
+                sent = sending => sent,
+                () = stalling => Err(Cause::TimedOut),
+            };
+            sent.and_then(|response| successful(&request, response))
+                .map_err(|cause| Error::new(request.method().clone(), cause))
+        })
+    }
+
+    /// Sends a GET or HEAD request once, and returns its successful response as it arrives. The body may have any
+    /// length, and fails if it stalls for the timeout.
+    ///
+    /// # Errors
+    /// As for [`Self::send`].
+    pub fn download(
+        &self,
+        request: Request,
+    ) -> BoxFuture<'_, Result<http::Response<ByteStream>, Error>> {
+        Box::pin(async move {
+            let method = request.method().clone();
+            let opened = self.open(request).await;
+            opened.map_err(|cause| Error::new(method, cause))
+        })
+    }
+
+    async fn open(&self, request: Request) -> Result<http::Response<ByteStream>, Cause> {
+        let timeout = self.timeouts.map(|timeouts| timeouts.attempt);
+        let response = within(timeout, self.transport.download(request)).await??;
+        let mut response = response.map(|body| failing_on_stall(body, timeout));
+        if response.status().is_success() {
+            return Ok(response);
+        }
+        let mut text = Vec::new();
+        while text.len() < SHORT_RESPONSE_LEN_MAX
+            && let Some(piece) = response.body_mut().try_next().await?
+        {
+            text.extend(piece);
+        }
+        let response = response.map(|_| bytes::Bytes::from(text));
+        Err(Rejection::new(response.into()).into())
+    }
+}
+
+impl std::fmt::Debug for Client {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Client").finish_non_exhaustive()
+    }
+}
+
+impl Retries {
+    /// Returns the pause before the next attempt, or `None` if `sent` is final. `pauses` counts the earlier pauses.
+    fn pause(self, pauses: usize, sent: &Result<Response, Cause>) -> Option<Duration> {
+        match self {
+            Self::Never => None,
+            Self::Transient => {
+                let pause = TRANSIENT_INTERVALS.get(pauses).copied();
+                pause.filter(|_| is_transient(sent))
+            }
+            Self::RateLimits => {
+                let reason = sent.as_ref().ok()?.header("x-cairn-reason");
+                (reason == Some("rate-limit") && pauses < RATE_LIMIT_PAUSES_MAX)
+                    .then_some(RATE_LIMIT_INTERVAL)
             }
         }
     }
+}
+
+impl Timeouts {
+    const fn of(self, request: &Request) -> Duration {
+        if request.completes_upload() {
+            self.completion
+        } else {
+            self.attempt
+        }
+    }
+}
+
+fn is_transient(sent: &Result<Response, Cause>) -> bool {
+    match sent {
+        Ok(Response { status, .. }) => {
+            (status.is_server_error() && *status != StatusCode::NOT_IMPLEMENTED)
+                || *status == StatusCode::TOO_MANY_REQUESTS
+        }
+        Err(Cause::EmptyKey | Cause::NotHttp(_) | Cause::Credentials(_)) => false,
+        Err(_) => true,
+    }
+}
+
+fn successful(request: &Request, response: Response) -> Result<Response, Cause> {
+    if response.status.is_success() && !has_failed_late(request, &response) {
+        return Ok(response);
+    }
+    Err(Rejection::new(response).into())
+}
+
+/// Whether the server has sent the status 200 first, and an error in the body later.
+fn has_failed_late(request: &Request, response: &Response) -> bool {
+    if request.completes_upload() {
+        // Even a cut error counts, because the object would be missing.
+        let document = Reply::parse(&response.body).document;
+        return !document.find_all(&["Code"]).is_empty();
+    }
+    // The body of a GET may be an object that only looks like an error.
+    !request.method().is_safe() && response.root().is_some_and(|root| root.name() == "Error")
+}
+
+/// Waits for `work`, without a limit for `None`. The kind of the error is `TimedOut`.
+async fn within<T>(timeout: Option<Duration>, work: impl Future<Output = T>) -> io::Result<T> {
+    match timeout {
+        Some(timeout) => Ok(tokio::time::timeout(timeout, work).await?),
+        None => Ok(work.await),
+    }
+}
+
+fn failing_on_stall(body: ByteStream, timeout: Option<Duration>) -> ByteStream {
+    let next = move |mut body: ByteStream| async move {
+        let piece = within(timeout, body.try_next()).await??;
+        Ok::<_, io::Error>(piece.map(|piece| (piece, body)))
+    };
+    stream::try_unfold(body, next).boxed()
 }

@@ -7,16 +7,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cairn_policy::SecretKey;
+use cairn_remote::HttpClient;
 use cairn_runtime::{SharedClock, SystemClock, error_chain, text, threads};
 use cairn_s3::date::parse_iso8601;
 use cairn_s3::uri::encode;
 use cairn_s3::xml::Reply;
-use http::{HeaderValue, Method, Request, header};
+use http::{Request, header};
 use threads::spawn_blocking;
 use tokio::sync::Mutex;
 
-use crate::HttpClient;
-use crate::bucket::successful;
+use crate::{Keys, Rejection};
 
 /// Maximum length of a file or of a response of STS in bytes.
 const DOCUMENT_LEN_MAX: usize = 64 * 1024;
@@ -46,13 +46,6 @@ pub struct WebIdentity {
     pub role_arn: String,
     /// File with the token, which is read again for each session.
     pub token_file: PathBuf,
-}
-
-#[derive(Debug)]
-pub(crate) struct Keys {
-    pub(crate) access_key: String,
-    pub(crate) secret_key: SecretKey,
-    pub(crate) session_token: Option<HeaderValue>,
 }
 
 struct Provider {
@@ -139,7 +132,7 @@ impl Credentials {
                 Err(error) => session.failure = error_chain(&error),
             }
         }
-        // The error is neither a `Rejection` nor `NotFound`, which callers would attribute to their object.
+        // The kind of the error is never `NotFound`, which callers would attribute to their object.
         let keys = session.keys.clone().filter(|_| now < session.expiry);
         keys.ok_or_else(|| io::Error::other(format!("obtain credentials: {}", session.failure)))
     }
@@ -158,7 +151,7 @@ impl Source {
             Self::Fixed(keys) => Ok((Arc::clone(keys), Duration::MAX)),
             Self::File(path) => {
                 let reason = "credentials_file needs aws_access_key_id and aws_secret_access_key under [default]";
-                let keys = Keys::of_profile(&read(path).await?);
+                let keys = keys_of_profile(&read(path).await?);
                 Ok((keys.ok_or_else(|| io::Error::other(reason))?, FILE_GRACE))
             }
             Self::WebIdentity(identity) => identity.assume_role(clock).await,
@@ -182,10 +175,12 @@ impl WebIdentity {
             .body(form.into())
             .map_err(io::Error::other)?;
         let response = self.sts.send(request, DOCUMENT_LEN_MAX).await?;
-        let reply = Reply::parse(successful(&Method::POST, response)?.body()).document;
-        let keys = Keys::new(
-            ["AccessKeyId", "SecretAccessKey", "SessionToken"].map(|name| reply.find(name)),
-        );
+        if !response.status().is_success() {
+            return Err(io::Error::other(Rejection::new(response.into())));
+        }
+        let reply = Reply::parse(response.body()).document;
+        let names = ["AccessKeyId", "SecretAccessKey", "SessionToken"];
+        let keys = keys_of(names.map(|name| reply.find(name)));
         let expiry = reply.find("Expiration").and_then(parse_iso8601);
         let lifetime = expiry.map(|end| Duration::from_millis(end.millis_since(clock.now())));
         keys.zip(lifetime)
@@ -193,23 +188,13 @@ impl WebIdentity {
     }
 }
 
-impl Keys {
-    fn new([access_key, secret_key, token]: [Option<&str>; 3]) -> Option<Arc<Self>> {
-        let is_id = |id: &&str| !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_graphic());
-        let token = token.filter(|token| !token.is_empty());
-        let mut session_token = token.map(HeaderValue::from_str).transpose().ok()?;
-        if let Some(token) = &mut session_token {
-            token.set_sensitive(true);
-        }
-        Some(Arc::new(Self {
-            access_key: access_key.filter(is_id)?.to_owned(),
-            secret_key: SecretKey::new(secret_key?),
-            session_token,
-        }))
-    }
+fn keys_of([access_key, secret_key, token]: [Option<&str>; 3]) -> Option<Arc<Keys>> {
+    Keys::new(access_key?, SecretKey::new(secret_key?), token).map(Arc::new)
+}
 
-    fn of_profile(file: &str) -> Option<Arc<Self>> {
-        let lines = file
+/// Reads the profile `default` in a credentials file of the AWS CLI.
+fn keys_of_profile(file: &str) -> Option<Arc<Keys>> {
+let lines = file
             .lines()
             .map(str::trim)
             .skip_while(|line| *line != "[default]");
@@ -220,13 +205,12 @@ impl Keys {
             "aws_secret_access_key",
             "aws_session_token",
         ];
-        Self::new(names.map(|name| {
-            let pair = pairs
+        keys_of(names.map(|name| {
+let pair = pairs
                 .clone()
                 .find(|(key, _)| key.trim().eq_ignore_ascii_case(name));
             pair.map(|(_, value)| text::unquote(value))
-        }))
-    }
+}))
 }
 
 async fn read(path: &Path) -> io::Result<String> {

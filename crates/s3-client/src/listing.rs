@@ -1,174 +1,271 @@
-//! Listings of versions.
+//! Listings of objects and versions: one page, or page after page.
 
-use std::io;
-
-use bytes::Bytes;
-use cairn_s3::uri::encode;
 use cairn_s3::xml::{Element, Reply};
-use http::Request;
+use futures::future::BoxFuture;
+use http::Method;
 use percent_encoding::percent_decode_str;
 
-use super::{Bucket, is_truncated};
+use crate::{Client, Error, Request, Response, Version};
 
-/// Version or delete marker on another server.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RemoteVersion {
-    /// Full key.
-    pub key: String,
-    /// Version id, in any format.
-    pub id: String,
-    /// Whether it is the newest version of its key.
-    pub is_latest: bool,
-    /// Length in bytes; `None` for a delete marker.
-    pub len: Option<u64>,
-    /// Time of the creation, as the server has written it.
-    pub last_modified: String,
-    /// ETag without quotes; empty for a delete marker.
-    pub etag: String,
-    /// Storage class; may be empty.
-    pub storage_class: String,
-    /// Algorithm and type of the checksum; may be empty.
-    pub checksum: (String, String),
+/// Selection of keys to list.
+#[derive(Debug, Clone, Copy)]
+pub struct Listing<'a> {
+    /// Name of the bucket.
+    pub bucket: &'a str,
+    /// Operation, which decides about the permission that is needed.
+    pub kind: ListingKind,
+    /// Start of the keys. Policies distinguish an empty prefix from none, by the condition `s3:prefix`.
+    pub prefix: Option<&'a str>,
+    /// Text at which keys are rolled up into common prefixes; empty to list all keys.
+    pub delimiter: &'a str,
+    /// Maximum number of entries per page; `None` for the server's default.
+    pub limit: Option<u32>,
+    /// Whether the server is asked to percent-encode keys, which may have characters that XML lacks.
+    pub encodes_keys: bool,
 }
 
-/// Page of a listing of versions.
+/// Operation of a listing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ListingKind {
+    /// `ListObjectVersions`.
+    Versions,
+    /// `ListObjectsV2`.
+    Objects,
+    /// `ListObjects`, which every server has, and whose pages continue after a key.
+    ObjectsV1,
+}
+
+/// Position after which a listing continues. The default is the start; an empty field is not sent.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct RemoteVersionPage {
-    /// Versions by key. Some servers list the delete markers of a key apart from its other versions.
-    pub versions: Vec<RemoteVersion>,
-    /// Common prefixes.
+pub struct Marker {
+    /// Key or common prefix, not encoded.
+    pub key: String,
+    /// Version id within the key, for [`ListingKind::Versions`].
+    pub version: String,
+    /// Continuation token, by which the pages of [`ListingKind::Objects`] continue instead of a key.
+    pub token: String,
+}
+
+/// Page of a listing.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Page {
+    /// Versions by key, and within a key in the server's order: newest first, but some servers list the delete
+    /// markers apart.
+    pub versions: Vec<Version>,
+    /// Common prefixes, not encoded.
     pub prefixes: Vec<String>,
     /// Whether the server is `SeaweedFS`. It cuts pages before it sorts them, so that keys near the end of a page can
     /// be missing, and it lists wrong ETags for null versions.
     pub is_seaweedfs: bool,
-    /// Key and version id after which the next page starts; `None` on the last page.
-    pub next: Option<(String, String)>,
+    /// Start of the next page; `None` on the last page.
+    pub next: Option<Marker>,
 }
 
-impl Bucket {
-    /// Lists up to `limit` versions whose full keys begin with `prefix`, after a key and a version id. Both may be
-    /// empty.
-    ///
-    /// # Errors
-    /// When the server does not reply, rejects the request, or returns something else than a listing.
-    pub async fn list_versions(
-        &self,
-        prefix: &str,
-        after: (&str, &str),
-        limit: u32,
-    ) -> io::Result<RemoteVersionPage> {
-        self.list_page(
-            &[
-                ("versions", ""),
-                ("prefix", prefix),
-                ("key-marker", after.0),
-                ("version-id-marker", after.1),
-            ],
-            limit,
-        )
-        .await
-    }
-
-    /// Requests a page of `ListObjectVersions`, or without the parameter `versions` one of `ListObjects`, whose
-    /// objects count as null versions. Other parameters without a value are left out.
-    ///
-    /// # Errors
-    /// See [`Self::list_versions`].
-    pub async fn list_page(
-        &self,
-        parameters: &[(&str, &str)],
-        limit: u32,
-    ) -> io::Result<RemoteVersionPage> {
-        let kind = if parameters.contains(&("versions", "")) {
-            "versions&"
-        } else {
-            ""
-        };
-        let mut target = format!("{}?{kind}encoding-type=url&max-keys={limit}", self.root());
-        for (name, value) in parameters.iter().filter(|(_, value)| !value.is_empty()) {
-            target.extend(["&", name, "=", &encode(value)]);
-        }
-        let page = self.call(Request::get(target), Bytes::new()).await?;
-        let server = page.headers().get("server");
-        let is_seaweedfs = server.is_some_and(|name| name.as_bytes().starts_with(b"SeaweedFS"));
-        let page = Reply::parse(page.body());
-        parse(&page.document, is_truncated(&page)?)
-            .map(|page| RemoteVersionPage {
-                is_seaweedfs,
-                ..page
-            })
-            .ok_or_else(|| io::Error::other("the listing of versions is incomplete"))
-    }
+/// Reader of the pages of a listing, in order. The versions of a key may span several pages.
+#[derive(Debug)]
+pub struct Walker<'a> {
+    client: &'a Client,
+    listing: Listing<'a>,
+    /// `None` after the last page.
+    next: Option<Marker>,
 }
 
-fn parse(page: &Element, is_truncated: bool) -> Option<RemoteVersionPage> {
-    let is_encoded = page.find("EncodingType").is_some();
-    let decode = |key: &str| {
-        if !is_encoded {
-            return key.to_owned();
+impl<'a> Listing<'a> {
+    /// Selects a whole bucket, in pages of the server's default length and with encoded keys.
+    pub const fn new(bucket: &'a str, kind: ListingKind) -> Self {
+        Self {
+            bucket,
+            kind,
+            prefix: None,
+            delimiter: "",
+            limit: None,
+            encodes_keys: true,
         }
-        percent_decode_str(&key.replace('+', " "))
-            .decode_utf8_lossy()
-            .into_owned()
-    };
-    let mut versions = Vec::new();
-    for row in page.find_all(&["Version", "DeleteMarker", "Contents"]) {
-        let is_plain = row.name() == "Contents";
-        let text = |name| {
-            row.find(name)
-                .unwrap_or_default()
-                .trim_matches('"')
-                .to_owned()
+    }
+
+    fn request(&self, after: &Marker) -> Request {
+        let request = Request::bucket(Method::GET, self.bucket);
+        let (mut request, markers) = match self.kind {
+            ListingKind::Versions => (
+                request.flag("versions"),
+                vec![
+                    ("key-marker", &after.key),
+                    ("version-id-marker", &after.version),
+                ],
+            ),
+            ListingKind::Objects => (
+                request.query("list-type", 2),
+                vec![
+                    ("start-after", &after.key),
+                    ("continuation-token", &after.token),
+                ],
+            ),
+            ListingKind::ObjectsV1 => (request, vec![("marker", &after.key)]),
         };
-        versions.push(RemoteVersion {
-            key: decode(row.find_all(&["Key"]).first()?.text()),
-            id: if is_plain {
-                "null"
-            } else {
-                row.find_all(&["VersionId"]).first()?.text()
+        if self.encodes_keys {
+            request = request.query("encoding-type", "url");
+        }
+        if let Some(limit) = self.limit {
+            request = request.query("max-keys", limit);
+        }
+        if let Some(prefix) = self.prefix {
+            request = request.query("prefix", prefix);
+        }
+        if !self.delimiter.is_empty() {
+            request = request.query("delimiter", self.delimiter);
+        }
+        for (name, value) in markers {
+            if !value.is_empty() {
+                request = request.query(name, value);
             }
-            .to_owned(),
-            is_latest: is_plain || row.find("IsLatest")? == "true",
-            len: match row.name() {
-                "DeleteMarker" => None,
-                _ => Some(row.find("Size")?.parse().ok()?),
-            },
-            last_modified: text("LastModified"),
-            etag: text("ETag"),
-            storage_class: text("StorageClass"),
-            checksum: (text("ChecksumAlgorithm"), text("ChecksumType")),
-        });
+        }
+        request
     }
-    let prefixes: Vec<_> = page
-        .find_all(&["CommonPrefixes"])
-        .into_iter()
-        .flat_map(Element::elements)
-        .map(|prefix| decode(prefix.text()))
-        .collect();
-    let last = versions
-        .last()
-        .map(|last| &last.key)
-        .max(prefixes.last())
-        .cloned();
-    versions.sort_by(|left, right| left.key.cmp(&right.key));
-    let next = if is_truncated && !page.find_all(&["ListBucketResult"]).is_empty() {
-        Some((last?, String::new()))
-    } else if is_truncated {
-        let id = page.find("NextVersionIdMarker").unwrap_or_default();
-        let marker = page.find("NextKeyMarker")?;
+}
+
+impl Marker {
+    /// Returns the position after all versions of a key.
+    pub fn after(key: &str) -> Self {
+        Self {
+            key: key.to_owned(),
+            ..Self::default()
+        }
+    }
+}
+
+impl Client {
+    /// Requests the page of a listing that follows a marker.
+    ///
+    /// # Errors
+    /// As for [`Self::send`]; `Malformed` if the response is not a complete page.
+    pub fn list(&self, listing: &Listing<'_>, after: &Marker) -> BoxFuture<'_, Result<Page, Error>> {
+        let request = listing.request(after);
+        let kind = listing.kind;
+        Box::pin(async move {
+            let response = self.send(request).await?;
+            Page::read(&response, kind).map_err(|reason| Error::malformed(Method::GET, reason))
+        })
+    }
+}
+
+impl<'a> Walker<'a> {
+    /// Starts after a marker. Sends no request.
+    pub const fn new(client: &'a Client, listing: Listing<'a>, after: Marker) -> Self {
+        Self {
+            client,
+            listing,
+            next: Some(after),
+        }
+    }
+
+    /// Returns the next page, which may be empty; `None` after the last one. Cancel safe. A faulty server may send
+    /// pages without end, so the caller limits their number.
+    ///
+    /// # Errors
+    /// As for [`Client::list`]. A further call requests the same page again.
+    pub async fn next_page(&mut self) -> Result<Option<Page>, Error> {
+        let Some(after) = &self.next else {
+            return Ok(None);
+        };
+        let page = self.client.list(&self.listing, after).await?;
+        self.next.clone_from(&page.next);
+        Ok(Some(page))
+    }
+
+    /// Whether the last page has been returned.
+    pub const fn is_finished(&self) -> bool {
+        self.next.is_none()
+    }
+}
+
+impl Page {
+    fn read(response: &Response, kind: ListingKind) -> Result<Self, &'static str> {
+        let reply = Reply::parse(&response.body);
+        let is_truncated = is_truncated(&reply)?;
+        let document = &reply.document;
+        let keys = KeyEncoding::of(document);
+        let incomplete = "the listing of versions is incomplete";
+        let rows = document.find_all(&["Version", "DeleteMarker", "Contents"]);
+        let versions = rows.into_iter().map(|row| {
+            let key = keys.decode(row.find_all(&["Key"]).first()?.text());
+            Version::read(row, key)
+        });
+        let prefixes = document.find_all(&["CommonPrefixes"]).into_iter();
+        let prefixes = prefixes.flat_map(Element::elements);
+        let server = response.header("server");
+        let mut page = Self {
+            versions: versions.collect::<Option<_>>().ok_or(incomplete)?,
+            prefixes: prefixes.map(|name| keys.decode(name.text())).collect(),
+            is_seaweedfs: server.is_some_and(|name| name.starts_with("SeaweedFS")),
+            next: None,
+        };
+        // The server continues after its own last entry, which need not be the highest one.
+        let last_key = page.versions.last().map(|last| &last.key);
+        let last_listed = last_key.max(page.prefixes.last()).cloned();
+        page.versions
+            .sort_by(|left, right| left.key.cmp(&right.key));
+        if is_truncated {
+            page.next = Some(if kind == ListingKind::Objects {
+                token_marker(document).ok_or("the listing has no continuation")?
+            } else if document.find_all(&["ListBucketResult"]).is_empty() {
+                page.version_marker(document, keys).ok_or(incomplete)?
+            } else {
+                // A server may also answer a request for versions with a listing of objects.
+                Marker::after(&last_listed.ok_or(incomplete)?)
+            });
+        }
+        Ok(page)
+    }
+
+    fn version_marker(&self, document: &Element, keys: KeyEncoding) -> Option<Marker> {
+        let marker = document.find("NextKeyMarker")?;
+        let version = document.find("NextVersionIdMarker").unwrap_or_default();
         // Older releases of Ceph encode the keys, but not this marker.
-        let unencoded = versions.last().filter(|last| last.key == marker);
-        let key = unencoded.map_or_else(|| decode(marker), |last| last.key.clone());
-        Some((key, id.to_owned()))
-    } else {
-        None
-    };
-    Some(RemoteVersionPage {
-        versions,
-        prefixes,
-        next,
-        is_seaweedfs: false,
+        let unencoded = self.versions.last().filter(|last| last.key == marker);
+        Some(Marker {
+            key: unencoded.map_or_else(|| keys.decode(marker), |last| last.key.clone()),
+            version: version.to_owned(),
+            token: String::new(),
+        })
+    }
+}
+
+/// Form of the keys in a page. Some servers ignore the request to encode them.
+#[derive(Clone, Copy)]
+enum KeyEncoding {
+    Plain,
+    Url,
+}
+
+impl KeyEncoding {
+    fn of(document: &Element) -> Self {
+        document
+            .find("EncodingType")
+            .map_or(Self::Plain, |_| Self::Url)
+    }
+
+    fn decode(self, key: &str) -> String {
+        match self {
+            Self::Plain => key.to_owned(),
+            Self::Url => percent_decode_str(&key.replace('+', " "))
+                .decode_utf8_lossy()
+                .into_owned(),
+        }
+    }
+}
+
+fn token_marker(document: &Element) -> Option<Marker> {
+    Some(Marker {
+        token: document.find("NextContinuationToken")?.to_owned(),
+        ..Marker::default()
     })
+}
+
+/// Returns whether a listing has further pages. A broken page is an error, because entries may be missing from it.
+pub(crate) fn is_truncated(page: &Reply) -> Result<bool, &'static str> {
+    let flag = page.document.find("IsTruncated");
+    let flag = flag.filter(|_| page.is_complete);
+    Ok(flag.ok_or("the response is not an S3 listing")? == "true")
 }
 
 #[cfg(test)]
@@ -178,11 +275,18 @@ mod tests {
     const ROWS: &str = "<Version><Size>3</Size><Key>b+%2B</Key><VersionId>1</VersionId><IsLatest>false</IsLatest></Version>\
         <DeleteMarker><Key>a&amp;&#13;</Key><VersionId>2</VersionId><IsLatest>true</IsLatest></DeleteMarker>";
 
+    fn read(content: &str, is_truncated: bool) -> Result<Page, &'static str> {
+        let response = Response {
+            body: format!("{content}<IsTruncated>{is_truncated}</IsTruncated>").into(),
+            ..Response::default()
+        };
+        Page::read(&response, ListingKind::Versions)
+    }
+
     #[test]
     fn keys_are_sorted_and_decoded_only_if_the_server_has_encoded_them() {
         for (encoding, key) in [("", "b+%2B"), ("<EncodingType>url</EncodingType>", "b +")] {
-            let reply = Reply::parse(format!("{ROWS}{encoding}").as_bytes());
-            let page = parse(&reply.document, false).unwrap();
+            let page = read(&format!("{ROWS}{encoding}"), false).unwrap();
             let rows: Vec<_> = page
                 .versions
                 .iter()
@@ -194,7 +298,7 @@ mod tests {
 
     #[test]
     fn truncated_page_needs_a_continuation() {
-        assert_eq!(parse(&Reply::parse(ROWS.as_bytes()).document, true), None);
+        assert!(read(ROWS, true).is_err());
     }
 
     #[test]
@@ -209,8 +313,7 @@ mod tests {
             let page = format!(
                 "{ROWS}<EncodingType>url</EncodingType><NextKeyMarker>{marker}</NextKeyMarker>"
             );
-            let page = parse(&Reply::parse(page.as_bytes()).document, true).unwrap();
-            assert_eq!(page.next.unwrap().0, key);
+            assert_eq!(read(&page, true).unwrap().next.unwrap().key, key);
         }
     }
 }

@@ -1,103 +1,136 @@
-//! Multipart uploads.
+//! Requests of multipart uploads.
 
-use std::io;
-use std::time::Duration;
+use std::collections::BTreeMap;
 
-use bytes::Bytes;
-use cairn_s3::uri::encode;
+use cairn_s3::checksum;
 use cairn_s3::xml::Reply;
-use http::request::Builder;
-use http::{Method, Request, Response, header};
+use cairn_s3::xml::writer::XmlWriter;
+use cairn_types::checksum::ChecksumAlgorithm;
+use futures::future::BoxFuture;
+use http::Method;
 
-use super::{Bucket, if_found, is_truncated, rejection};
+use crate::{Client, Error, Request};
 
-/// Timeout for one attempt to complete an upload. Some servers copy all parts at that point.
-const COMPLETION_TIMEOUT: Duration = Duration::from_mins(15);
-
-/// Open multipart upload.
-pub(crate) struct Upload {
-    /// Path of the object, with the id of the upload as the query.
-    target: String,
-    /// `Part` element of each stored part, in order.
-    parts: Vec<String>,
+/// Address of an open multipart upload.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Upload<'a> {
+    /// Name of the bucket.
+    pub bucket: &'a str,
+    /// Full key, not encoded.
+    pub key: &'a str,
+    /// Id that the server has returned for the creation.
+    pub id: &'a str,
 }
 
-impl Bucket {
-    /// Opens an upload. A repeated attempt may leave another one behind, which `abort_uploads` finds.
-    pub(crate) async fn create_upload(&self, name: &str) -> io::Result<Upload> {
-        let request = Request::post(format!("{}?uploads", self.path(name)));
-        let response = self.call(request, Bytes::new()).await?;
-        let response = Reply::parse(response.body()).document;
-        let id = response.find("UploadId");
-        let id = id.ok_or_else(|| io::Error::other("the response has no upload id"))?;
-        Ok(Upload {
-            target: self.upload_target(name, id),
-            parts: Vec::new(),
+/// Stored part, as the completion of its upload names it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Part {
+    /// From 1 to [`PARTS_MAX`](crate::PARTS_MAX).
+    pub number: u16,
+    /// ETag that the server has returned, with or without quotes.
+    pub etag: String,
+    /// Algorithm and Base64 value; required if the upload was created with an algorithm.
+    pub checksum: Option<(ChecksumAlgorithm, String)>,
+}
+
+impl Upload<'_> {
+    /// Creates `UploadPart`, still without a body.
+    pub fn put_part(self, number: u16) -> Request {
+        self.request(Method::PUT).query("partNumber", number)
+    }
+
+    /// Creates `CompleteMultipartUpload`. The numbers of the parts must ascend.
+    pub fn complete(self, parts: &[Part]) -> Request {
+        let mut xml = XmlWriter::with_root("CompleteMultipartUpload");
+        for part in parts {
+            xml.open("Part");
+            xml.value("PartNumber", &part.number);
+            xml.text("ETag", &part.etag);
+            if let Some((algorithm, value)) = &part.checksum {
+                xml.text(checksum::element_name(*algorithm), value);
+            }
+            xml.close("Part");
+        }
+        self.request(Method::POST)
+            .plain_body(xml.finish())
+            .completing_upload()
+    }
+
+    /// Creates `AbortMultipartUpload`.
+    pub fn abort(self) -> Request {
+        self.request(Method::DELETE)
+    }
+
+    fn request(self, method: Method) -> Request {
+        Request::object(method, self.bucket, self.key).query("uploadId", self.id)
+    }
+}
+
+impl Client {
+    /// Sends a request of [`Object::create_upload`](crate::Object::create_upload), and returns the id of the upload.
+    /// A repeated attempt may leave another upload behind.
+    ///
+    /// # Errors
+    /// As for [`Self::send`]; `Malformed` if the response has no id.
+    pub fn create_upload(&self, request: Request) -> BoxFuture<'_, Result<String, Error>> {
+        Box::pin(async move {
+            let id = self.send(request).await?.field("UploadId");
+            id.ok_or_else(|| Error::malformed(Method::POST, "the response has no upload id"))
         })
     }
 
-    /// Stores the next part of an upload.
-    pub(crate) async fn put_part(&self, upload: &mut Upload, content: Bytes) -> io::Result<()> {
-        let number = upload.parts.len() + 1;
-        let target = format!("{}&partNumber={number}", upload.target);
-        let response = self.put_at(target, content).await?;
-        let etag = response.headers().get(header::ETAG);
-        let etag = etag.and_then(|etag| etag.to_str().ok());
-        let etag = etag.ok_or_else(|| io::Error::other("the response has no ETag"))?;
-        let etag = etag.replace('&', "&amp;").replace('<', "&lt;");
-        let part = format!("<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>");
-        upload.parts.push(part);
-        Ok(())
-    }
-
-    /// Completes an upload. An upload that no longer exists is not an error, because an earlier attempt may have
-    /// completed it. So the caller has to check that the object exists.
-    pub(crate) async fn complete_upload(&self, upload: Upload) -> io::Result<()> {
-        let parts = upload.parts.concat();
-        let body = format!("<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>");
-        let request = Request::post(upload.target);
-        if_found(self.call_completion(request, body.into()).await).map(drop)
-    }
-
-    /// Like [`Self::call`], for a request that completes an upload.
+    /// Returns the ETags of all parts that an upload has, by number. Cost: one request per 1,000 parts.
     ///
     /// # Errors
-    /// When the server does not reply, or rejects the request, possibly with the status 200.
-    pub async fn call_completion(
-        &self,
-        request: Builder,
-        body: Bytes,
-    ) -> io::Result<Response<Bytes>> {
-        let response = self.call_within(COMPLETION_TIMEOUT, request, body).await?;
-        // S3 may send the status 200 first, and an error in the body later.
-        let body = Reply::parse(response.body()).document;
-        if !body.find_all(&["Code"]).is_empty() {
-            return Err(rejection(&Method::POST, &response));
-        }
-        Ok(response)
+    /// As for [`Self::send`], also if the upload no longer exists.
+    pub fn stored_parts<'a>(
+        &'a self,
+        upload: Upload<'a>,
+    ) -> BoxFuture<'a, Result<BTreeMap<u16, String>, Error>> {
+        Box::pin(async move {
+            let mut stored = BTreeMap::<u16, String>::new();
+            loop {
+                let known = stored.len();
+                let last = stored.keys().next_back().copied().unwrap_or(0);
+                let request = upload.request(Method::GET);
+                let response = self.send(request.query("part-number-marker", last)).await?;
+                let page = Reply::parse(&response.body).document;
+                let numbers = page.find_all(&["PartNumber"]);
+                let etags = page.find_all(&["ETag"]);
+                stored.extend(std::iter::zip(numbers, etags).filter_map(|(number, etag)| {
+                    Some((number.text().parse::<u16>().ok()?, etag.text().to_owned()))
+                }));
+                if stored.len() == known || page.find("IsTruncated") != Some("true") {
+                    return Ok(stored);
+                }
+            }
+        })
     }
+}
 
-    /// Aborts the open uploads of an object. Fails if more than one page of them exists; a further call continues.
-    pub(crate) async fn abort_uploads(&self, name: &str) -> io::Result<()> {
-        let key = self.key(name);
-        let target = format!("/{}?uploads&prefix={}", self.config.bucket, encode(&key));
-        let page = self.call(Request::get(target), Bytes::new()).await?;
-        let page = Reply::parse(page.body());
-        let [keys, ids] = ["Key", "UploadId"].map(|name| page.document.find_all(&[name]));
-        let targets: Vec<String> = std::iter::zip(keys, ids)
-            .filter(|(listed, _)| listed.text() == key)
-            .map(|(_, id)| self.upload_target(name, id.text()))
-            .collect();
-        for target in targets {
-            if_found(self.call(Request::delete(target), Bytes::new()).await)?;
-        }
-        if is_truncated(&page)? {
-            return Err(io::Error::other("more uploads are left to abort"));
-        }
-        Ok(())
-    }
+#[cfg(test)]
+mod tests {
+    use http::HeaderValue;
 
-    fn upload_target(&self, name: &str, id: &str) -> String {
-        format!("{}?uploadId={}", self.path(name), encode(id))
+    use super::*;
+
+    #[test]
+    fn completion_names_each_part_with_its_checksum() {
+        let upload = Upload {
+            bucket: "b",
+            key: "k",
+            id: "1+",
+        };
+        let part = Part {
+            number: 7,
+            etag: "a<b".to_owned(),
+            checksum: Some((ChecksumAlgorithm::Crc32c, "AAAAAA==".to_owned())),
+        };
+        let host = HeaderValue::from_static("host");
+        let request = upload.complete(&[part]).into_http(host).unwrap();
+        assert_eq!(request.uri(), "/b/k?uploadId=1%2B");
+        let root = Reply::parse(request.body()).into_root().unwrap();
+        let texts = ["PartNumber", "ETag", "ChecksumCRC32C"].map(|name| root.find(name));
+        assert_eq!(texts, ["7", "a<b", "AAAAAA=="].map(Some));
     }
 }

@@ -1,19 +1,15 @@
-//! Tests of the clients against a server in memory.
+//! Tests of volumes and credentials against a server in memory.
 
+mod client;
 mod server;
 
 use std::io;
-use std::path::Path;
 use std::time::Duration;
 
-use bytes::Bytes;
 use cairn_runtime::ManualClock;
 use cairn_types::time::Timestamp;
-use http::Request;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
 
-use crate::{AddressGuard, Credentials, HttpClient, Proxy, Volumes, WebIdentity};
+use crate::{Credentials, Volumes, WebIdentity};
 use server::Server;
 
 /// Returns a stream with parts of 4 bytes and volumes of 12.
@@ -79,65 +75,6 @@ async fn status_200_alone_does_not_complete_a_stream() {
         server.contents().false_completion = Some(body);
         let error = write(&server, &[1; 9]).await.unwrap_err();
         assert!(error.to_string().contains(reason), "{error}");
-    }
-}
-
-#[tokio::test]
-async fn broken_idle_connection_is_replaced_and_long_response_is_an_error() {
-    let server = Server::start().await;
-    server.bucket.put("key", "value".into()).await.unwrap();
-    let request = || Request::get("/bucket/key").body(Bytes::new()).unwrap();
-    server.contents().hangs_up = true;
-    assert_eq!(
-        server.http.send(request(), 5).await.unwrap().body(),
-        "value"
-    );
-    assert_eq!(server.contents().connections, 2);
-    assert!(server.http.send(request(), 4).await.is_err());
-}
-
-#[tokio::test]
-async fn guarded_client_connects_to_loopback_only_if_that_network_is_allowed() {
-    let server = Server::start().await;
-    let request = || Request::get("/bucket/key").body(Bytes::new()).unwrap();
-    let authority = server.http.host();
-    for host in ["127.0.0.1", "localhost", "[::ffff:127.0.0.1]"] {
-        let authority = authority.to_str().unwrap().replace("127.0.0.1", host);
-        let client = HttpClient::new(
-            format!("http://{authority}").parse().unwrap(),
-            Path::new(""),
-        );
-        let url = format!("http://{authority}").parse().unwrap();
-        let client = client.unwrap().guarded(AddressGuard::default());
-        let client = client.proxied(Proxy { url, login: None });
-        let error = client.send(request(), 1024).await.unwrap_err();
-        assert_eq!(error.kind(), io::ErrorKind::PermissionDenied, "{host}");
-    }
-    let guard = AddressGuard::new(&["127.0.0.1/32".parse().unwrap()]);
-    let client = server.http.clone().guarded(guard);
-    client.send(request(), 1024).await.unwrap();
-    assert_eq!(server.contents().connections, 1);
-}
-
-#[tokio::test]
-async fn only_a_complete_response_outlasts_the_failure_of_its_connection() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    let client = HttpClient::new(url.parse().unwrap(), Path::new("")).unwrap();
-    for (rest, is_complete) in [
-        ("content-length: 3\r\n\r\nok", false),
-        ("transfer-encoding: chunked\r\n\r\n2\r\nok\r\n", false),
-        ("content-length: 2\r\n\r\nok", true),
-    ] {
-        let serving = async {
-            // The rest of the request stays unread, so closing resets the connection.
-            let (mut stream, _) = listener.accept().await?;
-            stream.read_u8().await?;
-            let response = format!("HTTP/1.1 200 OK\r\n{rest}");
-            stream.write_all(response.as_bytes()).await
-        };
-        let (response, _) = tokio::join!(client.send(Request::new(Bytes::new()), 9), serving);
-        assert_eq!(response.is_ok(), is_complete, "{rest}");
     }
 }
 

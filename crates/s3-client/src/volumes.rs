@@ -8,7 +8,7 @@ use std::io;
 
 use bytes::{Bytes, BytesMut};
 
-use crate::bucket::{Bucket, Upload};
+use crate::bucket::{Bucket, OpenUpload};
 
 /// Bytes per request.
 const PART_LEN: usize = 8 << 20;
@@ -36,7 +36,7 @@ pub struct VolumeWriter<'a> {
     /// Bytes that were sent.
     offset: u64,
     /// Upload of the current volume, once a part of it was sent.
-    upload: Option<Upload>,
+    upload: Option<OpenUpload>,
 }
 
 /// Reader of a stream.

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use cairn_client::{MetaClient, MutateError, QueryError, Schedule, TopologyCache};
 use cairn_engine::{Engine, ReadError, RecodeError, StageError};
-use cairn_remote::Bucket;
+use cairn_s3_client::Bucket;
 use cairn_runtime::Metrics;
 use cairn_types::id::{BucketId, GroupId, VersionId};
 use cairn_types::name::ObjectKey;

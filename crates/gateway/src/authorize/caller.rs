@@ -30,7 +30,7 @@ use tokio::time::Instant;
 use super::context::{self, RequestEnvironment};
 use super::denial::{access_denied, denied};
 use crate::api_error::ApiError;
-use crate::in_process::InProcessCaller;
+use crate::local_call::ReplicationCredential;
 use crate::pipeline::HOST_ID;
 use crate::request_id::HttpRequestId;
 use crate::rules::BucketRules;
@@ -120,7 +120,7 @@ impl RequestCaller {
         };
         Self {
             may_change: !parts.method.is_safe(),
-            is_replication: parts.extensions.get::<InProcessCaller>().is_some(),
+            is_replication: parts.extensions.get::<ReplicationCredential>().is_some(),
             client,
             signer: None,
             authenticated_at: timer_now(),

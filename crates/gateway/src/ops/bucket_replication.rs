@@ -25,7 +25,7 @@ use super::{OperationContext, OperationResult, bucket_settings, with_index};
 use crate::api_error::ApiError;
 use crate::authorize::action::REPLICATE_OBJECT;
 use crate::authorize::{BucketAccess, PermissionCheck};
-use crate::in_process::S3_PRINCIPAL;
+use crate::replication_rights::S3_PRINCIPAL;
 use crate::request_body::RequestBody;
 use crate::rules::BucketRules;
 

@@ -49,7 +49,7 @@ async fn exactly_unimplemented_operations_return_not_implemented() {
             fault: None,
         };
         let body = RequestBody::new(
-            DrainedBody::buffered(bytes::Bytes::new()),
+            DrainedBody::local(crate::local_call::LocalBody::default()),
             Duration::from_secs(30),
             Counter::default(),
             UnreadFlag::default(),

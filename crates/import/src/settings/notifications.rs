@@ -4,10 +4,11 @@ use cairn_s3::error::S3Error;
 use cairn_s3::notification::Rule;
 use cairn_s3::xml::Element;
 use cairn_s3::xml::notification::{parse_notification, write_notification};
+use cairn_s3_client::Client;
 use cairn_types::settings::DocumentKind;
 
 use super::translation::Translation;
-use super::{LocalS3, put, xml};
+use super::{put, xml};
 use crate::ImportError;
 
 /// Collects the rules, without the events that Cairn does not have.
@@ -45,11 +46,12 @@ pub(super) fn translate(translation: &mut Translation<'_>, root: &Element) {
 
 /// Stores the rules that this cluster accepts, and adds a note for each other one.
 pub(super) async fn store(
-    local: &dyn LocalS3,
+    local: &Client,
     translation: &mut Translation<'_>,
 ) -> Result<(), ImportError> {
     let rules = std::mem::take(&mut translation.notifications);
-    let target = format!("/{}?notification", translation.bucket);
+    let bucket = translation.bucket;
+let put = |document| put(local, bucket, Some("notification"), document);
     let all = write_notification(&rules);
     if rules.is_empty() {
         return Ok(());
@@ -57,7 +59,7 @@ pub(super) async fn store(
     let stored = if translation.is_stored(DocumentKind::Notification, &all) {
         Ok(())
     } else {
-        put(local, target.clone(), all).await
+        put( all).await
     };
     if !matches!(stored, Err(ImportError::Refused(_))) {
         translation.settled.insert(DocumentKind::Notification);
@@ -66,8 +68,6 @@ pub(super) async fn store(
     let mut accepted = Vec::new();
     for rule in &rules {
         match put(
-            local,
-            target.clone(),
             write_notification(accepted.iter().copied().chain([rule])),
         )
         .await

@@ -1,15 +1,12 @@
 //! Requests for the settings of a bucket at the source.
 
 use std::collections::BTreeMap;
-use std::io;
 
-use bytes::Bytes;
-use cairn_remote::{Bucket, Rejection};
-use cairn_s3::uri::encode;
-use cairn_s3::xml::{Element, Reply};
+use cairn_s3::xml::Element;
+use cairn_s3_client::{Client, Error as RequestError, Request, Response};
 use cairn_types::name::BucketName;
 use futures::future::join_all;
-use http::{Request, Response, StatusCode, header};
+use http::{Method, StatusCode, header};
 
 use super::Stage;
 use crate::{ImportError, Server};
@@ -64,7 +61,7 @@ pub(super) const REQUESTS: [(Setting, &str, &str, &str); 16] = [
 #[derive(Debug)]
 pub(super) enum Reading {
     /// Response, and its root element, which is empty for JSON.
-    Present(Box<Response<Bytes>>, Element),
+    Present(Box<Response>, Element),
     /// The bucket lacks the setting.
     Absent,
     /// The server lacks the feature.
@@ -104,23 +101,24 @@ impl SourceSettings {
         bucket: &BucketName,
         stage: Stage,
     ) -> Result<Self, ImportError> {
-        let client = server.bucket(bucket.as_str());
-        let get = |target: String| client.call(Request::get(target), Bytes::new());
+        let client = server.client();
+let get = |name| client.send(Request::bucket(Method::GET, bucket.as_str()).flag(name));
         let mut rows = REQUESTS.to_vec();
         rows.retain(|row| row.0.is_read_at(stage));
-        let results = join_all(rows.iter().map(|row| get(format!("/{bucket}?{}", row.1)))).await;
+        let results = join_all(rows.iter().map(|row| get(row.1))).await;
         let mut readings = BTreeMap::new();
         for ((setting, _, root, _), result) in rows.into_iter().zip(results) {
             readings.insert(setting, Reading::of(result, root)?);
         }
         let is_minio = readings.values().any(Reading::is_from_minio);
         if is_minio && Setting::Quota.is_read_at(stage) {
-            let result = get(format!("/minio/admin/v3/get-bucket-quota?bucket={bucket}")).await;
+            let request = Request::new(Method::GET, "minio/admin/v3/get-bucket-quota".to_owned());
+let result = client.send(request.query("bucket", bucket)).await;
             readings.insert(Setting::Quota, Reading::of(result, "")?);
         }
         if is_minio
             && let Some(Reading::Present(_, uploads)) = readings.get(&Setting::Uploads)
-            && are_elsewhere(&client, uploads).await
+            && are_elsewhere(&client, bucket,  uploads).await
         {
             readings.insert(Setting::Uploads, Reading::Absent);
         }
@@ -131,15 +129,15 @@ impl SourceSettings {
 impl Reading {
     /// Classifies a response. `expected` is the name of its root element, or empty for JSON.
     pub(super) fn of(
-        result: io::Result<Response<Bytes>>,
+        result: Result<Response, RequestError>,
         expected: &str,
     ) -> Result<Self, ImportError> {
         let response = match result {
             Ok(response) => Box::new(response),
             Err(error) => return Self::of_error(error),
         };
-        Ok(match Reply::parse(response.body()).into_root() {
-            _ if response.status() == StatusCode::NO_CONTENT => Self::Absent,
+        Ok(match response.root() {
+            _ if response.status == StatusCode::NO_CONTENT => Self::Absent,
             // A server that ignores an unknown query lists the bucket.
             Some(root) if root.name() == "ListBucketResult" => Self::Unsupported,
             _ if expected.is_empty() => Self::Present(response, Element::default()),
@@ -148,9 +146,9 @@ impl Reading {
         })
     }
 
-    fn of_error(error: io::Error) -> Result<Self, ImportError> {
-        let rejection = Rejection::of(&error)
-            .map(|rejection| (rejection.status.as_u16(), rejection.code.as_str()));
+    fn of_error(error: RequestError) -> Result<Self, ImportError> {
+        let rejection = error.rejection()
+            .map(|rejection| (rejection.status().as_u16(), rejection.code.as_str()));
         match rejection {
             Some((501, _) | (_, "NotImplemented")) => Ok(Self::Unsupported),
             // A 404 without a code may come from a proxy.
@@ -167,22 +165,22 @@ impl Reading {
         let Self::Present(response, root) = self else {
             return false;
         };
-        let server = response.headers().get(header::SERVER);
+        let server = response.headers.get(header::SERVER);
         server.is_some_and(|server| server.as_bytes().starts_with(b"MinIO"))
             || (root.find("Type") == Some("CanonicalUser") && root.find("ID").is_none())
     }
 }
 
 /// Whether all listed uploads evidently belong to other buckets. Without a prefix, MinIO lists those of all buckets.
-async fn are_elsewhere(client: &Bucket, uploads: &Element) -> bool {
+async fn are_elsewhere(client: &Client, bucket: &BucketName, uploads: &Element) -> bool {
     let keys = uploads.find_all(&["Key"]);
     if keys.len() > UPLOAD_CHECKS_MAX {
         return false;
     }
     for key in keys {
-        let target = format!("{}?uploads&prefix={}", client.root(), encode(key.text()));
-        let result = client.call(Request::get(target), Bytes::new()).await;
-        if !matches!(Reading::of(result, uploads.name()), Ok(Reading::Present(_, own)) if own.find("Key").is_none())
+        let request = Request::bucket(Method::GET, bucket.as_str()).flag("uploads");
+let result = client.send(request.query("prefix", key.text())).await;
+if !matches!(Reading::of(result, uploads.name()), Ok(Reading::Present(_, own)) if own.find("Key").is_none())
         {
             return false;
         }

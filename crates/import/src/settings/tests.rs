@@ -1,19 +1,18 @@
 //! Tables of responses of a source, and of their translations.
 
-use std::io;
 
-use bytes::Bytes;
+
 use cairn_lifecycle::Configuration;
 use cairn_policy::CanonicalId;
 use cairn_policy::acl::Acl;
-use cairn_remote::Rejection;
 use cairn_s3::xml::lifecycle::write_lifecycle;
 use cairn_s3::xml::notification::write_notification;
+use cairn_s3_client::{Error as RequestError, Rejection, Response};
 use cairn_types::name::BucketName;
 use cairn_types::settings::{
     BucketPolicy, BucketSettings, Document, DocumentKind, InitialSettings, SettingChange,
 };
-use http::Response;
+use http::Method;
 
 use super::read::{REQUESTS, Reading, Setting, SourceSettings};
 use super::translation::Translation;
@@ -147,25 +146,26 @@ minio lifecycle
 <NoncurrentVersionExpiration><NewerNoncurrentVersions>2</NewerNoncurrentVersions></NoncurrentVersionExpiration></Rule>
 - later"#;
 
-fn response(text: &str, root: &str) -> io::Result<Response<Bytes>> {
+fn response(text: &str, root: &str) -> Result<Response, RequestError> {
     if let Some((status, code)) = text.split_once(' ')
         && let Ok(status) = status.parse()
     {
-        let code = code.to_owned();
-        let message = String::new();
-        return Err(io::Error::other(Rejection {
+        let rejection = Rejection::new(Response {
             status,
-            code,
-            message,
-            is_delete_marker: false,
-        }));
+            body: format!("<Code>{code}</Code>").into(),
+            ..Response::default()
+        });
+        return Err(RequestError::new(Method::GET, rejection.into()));
     }
-    let body = if root.is_empty() {
+let body = if root.is_empty() {
         text.to_owned()
     } else {
         format!("<{root}>{text}</{root}>")
     };
-    Ok(Response::new(body.into()))
+    Ok(Response {
+body: body.into(),
+..Response::default()
+})
 }
 
 fn describe(translation: &Translation<'_>) -> String {

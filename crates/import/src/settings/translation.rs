@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use bytes::Bytes;
 use cairn_s3::dialect::Dialect;
 use cairn_s3::encryption::BucketEncryption;
 use cairn_s3::error::S3Error;
@@ -16,11 +15,11 @@ use cairn_s3::xml::ownership_controls::{parse_ownership_controls, write_ownershi
 use cairn_s3::xml::public_access_block::{parse_public_access_block, write_public_access_block};
 use cairn_s3::xml::tagging::{parse_tagging, write_tagging};
 use cairn_s3::xml::website::{parse_website, write_website};
+use cairn_s3_client::Response;
 use cairn_types::lock::BucketLock;
 use cairn_types::name::BucketName;
 use cairn_types::settings::{BucketSettings, Document, DocumentKind, Quota, SettingChange};
 use cairn_types::version::Versioning;
-use http::Response;
 use serde::Deserialize;
 
 use super::read::{Reading, Setting, SourceSettings};
@@ -134,7 +133,7 @@ impl<'a> Translation<'a> {
                 _ => (format!("cannot be read at the source: {reason}"), true),
             },
             Reading::Present(response, _)
-                if response.headers().contains_key(crate::INHERITED_HEADER) =>
+                if response.headers.contains_key(crate::INHERITED_HEADER) =>
             {
                 self.remove(setting);
                 let text = "the source encrypts by its cluster's default; new objects here follow `encryption.enabled`";
@@ -162,10 +161,10 @@ impl<'a> Translation<'a> {
     fn carry(
         &mut self,
         setting: Setting,
-        response: &Response<Bytes>,
+        response: &Response,
         root: &Element,
     ) -> Result<(), Untranslatable> {
-        let body = response.body();
+        let body = &response.body;
         let has = |name| !root.find_all(&[name]).is_empty();
         match setting {
             Setting::Versioning => self.versioning(root)?,
@@ -190,7 +189,7 @@ impl<'a> Translation<'a> {
             Setting::Encryption if has("Rule") => self.encryption = Some(parse_encryption(body)?),
             Setting::Cors if has("CORSRule") => self.document(DocumentKind::Cors, write_cors(&parse_cors(body)?))?,
             Setting::Notifications if !root.elements().is_empty() => notifications::translate(self, root),
-            Setting::Lifecycle => lifecycle::translate(self, root, response.headers())?,
+            Setting::Lifecycle => lifecycle::translate(self, root, &response.headers)?,
             Setting::Quota => self.quota(&serde_json::from_slice(body)?),
             Setting::Replication if has("Rule") => self.note(
                 "replication: left out, because the source does not reveal the keys of its destinations; set it up \

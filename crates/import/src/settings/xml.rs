@@ -1,10 +1,9 @@
 //! Parts of the source's XML documents, and the reasons why this cluster rejects them.
 
-use bytes::Bytes;
 use cairn_s3::error::{ErrorContext, ErrorFormat, S3Error};
 use cairn_s3::xml::Element;
 use cairn_s3::xml::writer::XmlWriter;
-use http::{Method, Response};
+use http::{HeaderMap, Method};
 
 /// Returns an element as text, with only the descendants for which `is_kept` holds.
 pub(super) fn filtered(element: &Element, is_kept: &dyn Fn(&Element) -> bool) -> String {
@@ -31,13 +30,13 @@ pub(super) fn explain(error: &S3Error) -> String {
     };
     let response = error.to_response(&Method::PUT, context);
     // All errors of this code have the same message.
-    let hint = hint(&response).filter(|_| error.code() == cairn_s3::code::Code::MalformedXML);
+    let hint = hint(response.headers()).filter(|_| error.code() == cairn_s3::code::Code::MalformedXML);
     hint.unwrap_or(error.message())
         .trim_end_matches('.')
         .to_owned()
 }
 
 /// Returns the hint in an error response of this cluster.
-pub(super) fn hint(response: &Response<Bytes>) -> Option<&str> {
-    response.headers().get("x-cairn-hint")?.to_str().ok()
+pub(super) fn hint(headers: &HeaderMap) -> Option<&str> {
+headers.get("x-cairn-hint")?.to_str().ok()
 }

@@ -1,10 +1,10 @@
 //! Copies a version in the parts that it has at the source. An interrupted copy keeps its finished parts.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 
 use cairn_client::uploads::Completion;
 use cairn_engine::{StageOptions, Target};
+use cairn_s3_client::{PARTS_MAX, PartLayout, PartRange, Version};
 use cairn_types::checksum::{ChecksumKind, ObjectChecksum};
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::namespace::data::{
@@ -13,26 +13,20 @@ use cairn_types::namespace::data::{
 use cairn_types::object::NewUpload;
 use cairn_types::replication::Replica;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
-use http::Request;
+use http::Method;
 use md5::{Digest, Md5};
 
-use super::{BODY_LEN_MAX, require};
+use super::require;
 use crate::attributes::{Attributes, content_len, read_document, text};
 use crate::error::is_temporary;
 use crate::page::PAGE_LEN;
-use crate::source::{Source, SourceVersion};
+use crate::source::{Source};
+use crate::version::{SourceVersion};
 use crate::{ImportError, Link};
 
-const PARTS_MAX: u16 = 10_000;
-const PART_LEN_MIN: u64 = 5 << 20;
-/// Length of the parts if the source does not reveal its own.
-const OWN_PART_LEN: u64 = 64 << 20;
 /// Number of unused part numbers after which the source is taken not to serve single parts.
 const GAPS_MAX: usize = 100;
 const PARALLEL_PARTS: usize = 4;
-
-/// Numbers and ranges of parts.
-type Layout = Vec<(u16, Range<u64>)>;
 
 /// Open upload for one version.
 struct Upload {
@@ -46,7 +40,7 @@ impl Link {
     pub(super) async fn copy_parts(
         &self,
         target: &Target,
-        version: &SourceVersion,
+        version: &Version,
         identity: Replica,
     ) -> Result<(), ImportError> {
         let attributes = self.source.describe(version).await?;
@@ -69,7 +63,7 @@ impl Link {
     async fn fill(
         &self,
         target: &Target,
-        version: &SourceVersion,
+        version: &Version,
         attributes: &Attributes,
         upload: &Upload,
     ) -> Result<(), ImportError> {
@@ -79,8 +73,8 @@ impl Link {
         // Old releases of MinIO gave whole objects a random ETag that ends in `-1`.
         let checks_etag =
             layout.is_some() && attributes.encryption.is_none() && etag.part_count() > 1;
-        let layout = layout.unwrap_or_else(|| even_layout(version.len.unwrap_or_default()));
-        let copy = |(number, range): (u16, Range<u64>)| {
+        let layout = layout.unwrap_or_else(|| PartLayout::even(version.len.unwrap_or_default()));
+        let copy = |PartRange { number, range }| {
             async move {
                 let len = range.end - range.start;
                 if let Some(part) = upload.stored.get(&number).filter(|part| part.len == len) {
@@ -297,13 +291,13 @@ impl Link {
 
 impl Source {
     /// Requests the parts of a version. Returns `None` unless the answers add up to a valid upload.
-    async fn layout(&self, version: &SourceVersion) -> Result<Option<Layout>, ImportError> {
-        let request = Request::get(self.target(version, "attributes"))
+    async fn layout(&self, version: &Version) -> Result<Option<PartLayout>, ImportError> {
+        let request = self.object(version).setting(Method::GET, "attributes")
             .header("x-amz-object-attributes", "ObjectParts")
             .header("x-amz-max-parts", PARTS_MAX);
         self.pacers.requests.take(1).await;
         // A server without the operation sends the object.
-        if let Ok(response) = self.bucket.download(request).await
+        if let Ok(response) = self.client.download(request).await
             && content_len(response.headers()) != version.len
         {
             // Other servers take `partNumber` for the position of a part, so gaps in the numbers are closed.
@@ -332,8 +326,8 @@ impl Source {
                 break;
             }
 
-            match self
-                .head(&self.target(version, &format!("partNumber={number}")))
+            let request = self.object(version).head().query("partNumber", number);
+match self.head(request)
                 .await
             {
                 Ok(headers) => parts.push((number, content_len(&headers).unwrap_or_default())),
@@ -347,27 +341,11 @@ impl Source {
 
 /// Converts numbers and lengths of parts, if they fit the version.
 fn layout_of(
-    version: &SourceVersion,
+    version: &Version,
     parts: impl IntoIterator<Item = (u16, u64)>,
-) -> Option<Layout> {
+) -> Option<PartLayout> {
     let count = usize::from(version.stored_etag().part_count());
-    let mut layout = Layout::new();
-    let mut end = 0;
-    for (number, len) in parts {
-        if len > BODY_LEN_MAX || (layout.len() + 1 < count && len < PART_LEN_MIN) {
-            return None;
-        }
-        layout.push((number, end..end + len));
-        end += len;
-    }
-    (layout.len() == count && Some(end) == version.len).then_some(layout)
-}
-
-fn even_layout(len: u64) -> Layout {
-    let part_len = OWN_PART_LEN.max(len.div_ceil(PARTS_MAX.into()));
-    let ranges = (0..len.div_ceil(part_len).max(1))
-        .map(|index| index * part_len..len.min((index + 1).saturating_mul(part_len)));
-    (1..).zip(ranges).collect()
+    PartLayout::of_lengths(parts, count, version.len?)
 }
 
 fn imported(info: &UploadInfo) -> Option<&Replica> {

@@ -6,10 +6,10 @@ use std::path::Path;
 
 use bytes::Bytes;
 use cairn_policy::SecretKey;
-use cairn_remote::{Bucket, BucketConfig, Credentials, HttpClient, Rejection};
-use cairn_runtime::SystemClock;
+use cairn_remote::HttpClient;
+use cairn_s3_client::{Credentials, Endpoint, Request};
 use flate2::bufread::DeflateDecoder;
-use http::{Request, StatusCode, Uri};
+use http::{Method, StatusCode, Uri};
 use rawzip::{CompressionMethod, ZipArchive};
 use serde::Deserialize;
 use serde_json::Value;
@@ -217,32 +217,20 @@ pub async fn download(
             "the access key must be ASCII without spaces",
         ));
     }
-    let config = BucketConfig {
-        bucket: "minio".to_owned(),
-        prefix: "admin/v3/".to_owned(),
+    let server = Endpoint {
+        http: HttpClient::new(endpoint, ca_file)?,
         // MinIO's admin API accepts any region.
         region: "us-east-1".to_owned(),
         credentials: Credentials::fixed(access_key, secret_key),
     };
-    let api = Bucket::new(
-        HttpClient::new(endpoint, ca_file)?,
-        config,
-        SystemClock::shared(),
-    );
-    match api
-        .call(Request::get(api.path("export-iam")), Bytes::new())
-        .await
-    {
-        Ok(response) => Ok(response.into_body()),
-        Err(error)
-            if Rejection::of(&error)
-                .is_some_and(|rejection| rejection.status == StatusCode::FORBIDDEN) =>
-        {
-            Err(io::Error::other(
-                "access is denied: check the keys, their permission admin:ExportIAM, and the clock",
-            ))
-        }
-        Err(error) => Err(error),
+    let client = server.client();
+    let request = Request::new(Method::GET, "minio/admin/v3/export-iam".to_owned());
+    match client.send(request).await {
+        Ok(response) => Ok(response.body),
+        Err(error) if error.status() == Some(StatusCode::FORBIDDEN) => Err(io::Error::other(
+            "access is denied: check the keys, their permission admin:ExportIAM, and the clock",
+        )),
+        Err(error) => Err(error.into()),
     }
 }
 

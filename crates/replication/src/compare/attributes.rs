@@ -10,7 +10,7 @@ use cairn_types::etag::ETag;
 use cairn_types::lock::{LegalHold, ObjectLock};
 use cairn_types::object::ObjectVersion;
 use cairn_types::tag::Tags;
-use http::{HeaderMap, HeaderName, Request};
+use http::{HeaderMap, HeaderName, Method};
 
 use super::{Comparison, DifferenceKind, Verdict};
 use crate::error::CopyError;
@@ -28,7 +28,6 @@ impl Comparison<'_> {
         found: &HeaderMap,
     ) -> Result<Verdict, CopyError> {
         let differs = |kind, detail| Ok(Verdict::Differs(kind, detail));
-        let target = self.link.target(&object.key, id);
         let len = headers::text(found, "content-length").unwrap_or("no");
         if len.parse() != Ok(object.len) {
             return differs(
@@ -55,12 +54,10 @@ impl Comparison<'_> {
         if let Some(name) = self.other_lock(object.settings.lock, headers::lock(found)) {
             return differs(DifferenceKind::Lock, format!("the {name} differs"));
         }
-        let response = self
-            .link
-            .client
-            .call(Request::get(format!("{target}&tagging")), Bytes::new())
-            .await?;
-        let tags = parse_tagging(response.body())
+        let copy = self.link.version(&object.key, id);
+let request = copy.setting(Method::GET, "tagging");
+let response = self.link.client.send(request).await?;
+let tags = parse_tagging(&response.body)
             .ok()
             .and_then(|tags| Tags::of_object(tags).ok());
         if tags.as_ref() != Some(&object.settings.tags) {

@@ -1,14 +1,13 @@
 //! Reads of the bytes of a copy, which distinguish a lost copy from a destination that is down.
 
-use std::io;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use cairn_remote::Rejection;
 use cairn_runtime::{error_chain, timer_now};
+use cairn_s3_client::{Cause, Error as RequestError};
 use cairn_types::object::ObjectVersion;
 use futures::TryStreamExt;
-use http::Request;
+use http::Method;
 
 use super::Link;
 use crate::error::CopyError;
@@ -71,8 +70,8 @@ impl<'a> CopyReader<'a> {
             }
             Err(error) => error,
         };
-        if let Some(rejection) = Rejection::of(&error)
-            && (!rejection.status.is_server_error() || rejection.code == "SlowDown")
+        if let Some(rejection) = error.rejection()
+            && (!rejection.status().is_server_error() || rejection.code == "SlowDown")
         {
             self.is_archived = rejection.code == "InvalidObjectState";
             return Err(error.into());
@@ -91,21 +90,20 @@ impl<'a> CopyReader<'a> {
         })
     }
 
-    async fn request(&self, len: u64) -> io::Result<Bytes> {
-        let range = format!("bytes={}-{}", self.offset, self.offset + len - 1);
-        let request =
-            Request::get(self.link.target(&self.original.key, self.id)).header("range", range);
+    async fn request(&self, len: u64) -> Result<Bytes, RequestError> {
+        let copy = self.link.version(&self.original.key, self.id);
+        let request = copy.get().range(self.offset..self.offset + len);
         let request = headers::with_sealed_key(request, Some(self.original));
         let mut body = self.link.client.download(request).await?.into_body();
+        let interrupted = |error| RequestError::new(Method::GET, Cause::Io(error));
         let mut bytes = BytesMut::new();
         while bytes.len() as u64 <= len
-            && let Some(piece) = body.try_next().await?
+            && let Some(piece) = body.try_next().await.map_err(interrupted)?
         {
             bytes.extend_from_slice(&piece);
         }
         if bytes.len() as u64 != len {
-            return Err(io::Error::other(
-                "the response has another length than the requested range",
+            return Err(RequestError::malformed(Method::GET, "the response has another length than the requested range",
             ));
         }
         Ok(bytes.freeze())

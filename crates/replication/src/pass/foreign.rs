@@ -3,8 +3,8 @@
 //! The id of a copy is stored before the key's next version is sent. So only the destination's newest version of
 //! a key can be one whose response was lost.
 
-use cairn_remote::RemoteVersion;
 use cairn_s3::replication::Rule;
+use cairn_s3_client::{Marker, Version as RemoteVersion};
 use cairn_types::id::VersionId;
 use cairn_types::name::ObjectKey;
 use cairn_types::object::ObjectVersion;
@@ -54,8 +54,7 @@ impl Pass {
     async fn newest(&self, key: &ObjectKey) -> Result<Option<RemoteVersion>, CopyError> {
         let page = self
             .link
-            .client
-            .list_versions(key.as_str(), ("", ""), 1)
+            .list(key.as_str(), &Marker::default(), 1)
             .await?;
         Ok(page
             .versions

@@ -1,16 +1,14 @@
 //! Distinction between a version that is refused and a link that refuses every write.
 
 use bytes::Bytes;
-use cairn_remote::Rejection;
 use cairn_s3::replication::Rule;
+use cairn_s3_client::{Rejection, Request};
 use cairn_types::id::VersionId;
 use cairn_types::name::ObjectKey;
 use cairn_types::object::{ObjectHeaders, ObjectVersion};
 use cairn_types::settings::ObjectSettings;
 use cairn_types::tag::Tags;
 use futures::StreamExt;
-use http::Request;
-use http::request::Builder;
 
 use super::Pass;
 use crate::error::CopyError;
@@ -36,7 +34,8 @@ impl Pass {
             _ => return Ok(false),
         };
         let link = &self.link;
-        Capabilities::probe(&link.client, link.capabilities.has_lock).await?;
+        let bucket = &link.destination.bucket;
+Capabilities::probe(&link.client, bucket, link.capabilities.has_lock).await?;
         // Rights may cover only a part of what the rule selects. The last copy shows such a part.
         let last_copy = self.results().state.last_copy.clone();
         if let Some(sample) = last_copy
@@ -78,7 +77,7 @@ impl Pass {
         });
         link.authorize(&key, ordinary.as_ref()).await?;
         let request = || {
-            let request = Request::put(link.client.path(key.as_str()));
+            let request = link.object(&key).put();
             if link.capabilities.is_native {
                 native::identified(request, version)
             } else {
@@ -100,23 +99,23 @@ impl Pass {
     }
 
     /// Sends a byte with a wrong MD5. A server that gets as far as noticing that accepts writes, and stores nothing.
-    async fn accepts_write(&self, request: Builder, key: &ObjectKey) -> Result<bool, CopyError> {
+    async fn accepts_write(&self, request: Request, key: &ObjectKey) -> Result<bool, CopyError> {
         let link = &self.link;
-        let request = headers::with_md5(request, [1; 16]);
+        let request = request.content_md5([1; 16]);
         let body = futures::stream::iter([Ok(Bytes::from_static(b"?"))]).boxed();
-        match link.client.call_once(request, 1, body).await {
+        match link.client.upload(request, 1, body).await {
             Ok(stored) => {
-                if let Some(id) = headers::text(stored.headers(), "x-amz-version-id")
+                if let Some(id) = stored.header( "x-amz-version-id")
                     && let Err(error) = link
                         .client
-                        .call(Request::delete(link.target(key, id)), Bytes::new())
+                        .send(link.version(key, id).delete())
                         .await
                 {
                     tracing::warn!(%error, destination = link.name, "failed to delete the object of a write check");
                 }
                 Ok(true)
             }
-            Err(error) if Rejection::of(&error).is_some_and(is_about_digest) => Ok(true),
+            Err(error) if error.rejection().is_some_and(is_about_digest) => Ok(true),
             Err(error) => match CopyError::from(error) {
                 CopyError::Refused(_) => Ok(false),
                 error => Err(error),
@@ -128,7 +127,7 @@ impl Pass {
 /// Whether a server has rejected the MD5 of a body. Not all servers use the code `BadDigest`.
 fn is_about_digest(rejection: &Rejection) -> bool {
     let text = rejection.to_string().to_ascii_lowercase();
-    rejection.status == 400
+    rejection.status() == 400
         && ["digest", "md5", "checksum"]
             .iter()
             .any(|word| text.contains(word))

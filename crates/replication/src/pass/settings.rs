@@ -1,15 +1,13 @@
 //! Changes of the tags and the lock of an existing copy.
 
-use std::io;
 
-use bytes::Bytes;
+
 use cairn_s3::xml::lock::{write_legal_hold, write_retention};
 use cairn_s3::xml::tagging::write_tagging;
+use cairn_s3_client::Request;
 use cairn_types::lock::{ObjectLock, RetentionMode};
 use cairn_types::settings::ObjectSettings;
-use http::Request;
-use http::request::Builder;
-use md5::{Digest, Md5};
+use http::Method;
 
 use super::Pass;
 use crate::error::{CopyError, if_present};
@@ -47,15 +45,10 @@ impl Pass {
             present.mode == RetentionMode::Governance
                 && !present.allows_change_to(lock.retention, self.link.source.now(), false)
         });
-        let request =
-            |name: &str| Request::put(format!("{}&{name}", link.target(&version.key, id)));
-        let bypassing = |request| {
-            headers::with_optional(
-                request,
-                "x-amz-bypass-governance-retention",
-                bypasses.then_some("true"),
-            )
-        };
+        let copy = link.version(&version.key, id);
+        let request = |name: &str| copy.setting(Method::PUT, name);
+        let bypass = bypasses.then_some("true");
+        let bypassing = |request: Request| request.optional_header("x-amz-bypass-governance-retention", bypass);
         let tags = write_tagging(&settings.tags);
         if capabilities.is_native {
             let request = native::settings(
@@ -63,7 +56,7 @@ impl Pass {
                 version,
                 capabilities.has_lock.then_some(lock),
             );
-            return Ok(self.put_document(request, tags).await?);
+            return self.put_document(request, tags).await;
         }
         if let Some(hold) = lock
             .legal_hold
@@ -80,11 +73,11 @@ impl Pass {
                 .await?;
         }
         if settings.tags.is_empty() {
-            let removal = request("tagging").method("DELETE");
-            if_present(link.client.call(removal, Bytes::new()).await)?;
+            let removal = copy.setting(Method::DELETE, "tagging");
+            if_present(link.client.send(removal).await)?;
             return Ok(());
         }
-        Ok(self.put_document(request("tagging"), tags).await?)
+        self.put_document(request("tagging"), tags).await
     }
 
     /// Returns a lock without an expired retention, which S3 servers reject.
@@ -95,8 +88,8 @@ impl Pass {
         ObjectLock { retention, ..lock }
     }
 
-    async fn put_document(&self, request: Builder, document: String) -> io::Result<()> {
-        let request = headers::with_md5(request, Md5::digest(&document).into());
-        if_present(self.link.client.call(request, Bytes::from(document)).await).map(drop)
-    }
+    async fn put_document(&self, request: Request, document: String) -> Result<(), CopyError> {
+if_present(self.link.client.send(request.body(document)).await)?;
+Ok(())
+}
 }

@@ -7,14 +7,14 @@ use std::ops::Range;
 
 use cairn_s3::checksum;
 use cairn_s3::replication::Rule;
+use cairn_s3_client::Request;
 use cairn_types::checksum::{Checksum, ObjectChecksum};
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::etag::ETag;
 use cairn_types::object::{Content, ObjectVersion};
 use cairn_types::storage_class::StorageClass;
 use futures::{FutureExt, StreamExt};
-use http::request::Builder;
-use http::{HeaderMap, Request};
+use http::HeaderMap;
 
 use super::Pass;
 use crate::error::CopyError;
@@ -38,35 +38,36 @@ impl Pass {
         rule: &Rule,
     ) -> Result<HeaderMap, CopyError> {
         let link = &self.link;
-        let path = link.client.path(version.key.as_str());
+        let target = link.object(&version.key);
         let Some(object) = &version.object else {
-            let mut request = Request::delete(path);
+            let mut request = target.delete();
             if link.capabilities.is_native {
                 request = native::creation(request, version);
             }
             let response = link
                 .client
-                .call_once(request, 0, futures::stream::empty().boxed())
+                .upload(request, 0, futures::stream::empty().boxed())
                 .await?;
-            return Ok(response.into_parts().0.headers);
+            return Ok(response.headers);
         };
         let reader = link.source.open(object).await?;
-        let request = self.described(version, object, rule);
         if let Content::Parts { upload, parts } = &object.content {
+let request = self.described(target.create_upload(), version, object, rule);
             return self
                 .upload(request, version, &reader, (*upload, parts.len()))
                 .boxed()
                 .await;
         }
         let body = whole_body(version, &reader).await?;
-        self.put(request.method("PUT").uri(path), &reader, &body)
+        let request = self.described(target.put(), version, object, rule);
+self.put(request, &reader, &body)
             .await
     }
 
-    /// Starts a request with the headers of a new version.
-    fn described(&self, version: &Version, object: &ObjectVersion, rule: &Rule) -> Builder {
+    /// Adds the headers of a new version to the request that creates it.
+fn described(&self, request: Request,  version: &Version, object: &ObjectVersion, rule: &Rule) -> Request {
         let mut request =
-            headers::with_encryption(Request::builder(), object, rule, self.link.sse_s3);
+            headers::with_encryption(request, object, rule, self.link.sse_s3);
         if rule.destination.overrides_owner && self.link.sender.actor.is_some() {
             request = request.header("x-amz-acl", "bucket-owner-full-control");
         }
@@ -88,8 +89,7 @@ impl Pass {
                 version.id.with_foreign(None).to_string(),
             );
         }
-        headers::with_optional(
-            request,
+        request.optional_header(
             "x-amz-storage-class",
             class.map(StorageClass::name),
         )
@@ -97,7 +97,7 @@ impl Pass {
 
     async fn put(
         &self,
-        request: Builder,
+        request: Request,
         reader: &ObjectReader<'_>,
         body: &Body,
     ) -> Result<HeaderMap, CopyError> {
@@ -113,11 +113,11 @@ impl Pass {
         } else {
             body.etag.md5()
         };
-        let mut request = headers::with_md5(request, md5);
+        let mut request = request.content_md5(md5);
         if let Some(mut sealed) = headers::sealed(object) {
             sealed.checksum = body.checksum.as_ref().map(|sum| sum.checksum.clone());
             sealed.default_checksum.clone_from(&body.default_checksum);
-            request = headers::edited(request, |headers| sealed.write(headers));
+            request = request.edit_headers( |headers| sealed.write(headers));
         } else if let Some(ObjectChecksum { checksum, .. }) = &body.checksum
             && link.capabilities.is_native
         {
@@ -129,13 +129,13 @@ impl Pass {
         }
         let len = body.range.end - body.range.start;
         let stream = reader.stream(body.range.clone()).await?;
-        let response = link.client.call_once(request, len, stream).await?;
+        let response = link.client.upload(request, len, stream).await?;
         link.source
             .services
             .metrics
             .counter("cairn_replication_bytes_total", &[])
             .inc_by(len);
-        Ok(response.into_parts().0.headers)
+        Ok(response.headers)
     }
 }
 

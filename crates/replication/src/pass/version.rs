@@ -1,13 +1,11 @@
 //! Replication of one version: decides what the destination lacks, sends it, and records the result.
 
-use bytes::Bytes;
 use cairn_s3::replication::Rule;
 use cairn_types::id::VersionId;
 use cairn_types::name::ObjectKey;
 use cairn_types::replication::{CopyState, RecordedCopy};
 use cairn_types::time::Timestamp;
 use futures::FutureExt;
-use http::Request;
 
 use super::Pass;
 use crate::error::{CopyError, if_present};
@@ -113,11 +111,11 @@ impl Pass {
     ) -> Result<(), CopyError> {
         let attempt = || async {
             self.link.authorize(key, None).await?;
-            let mut request = Request::delete(self.link.target(key, remote_id));
+            let mut request = self.link.version(key, remote_id).delete();
             if self.link.capabilities.is_native {
                 request = native::identified(request, version);
             }
-            if_present(self.link.client.call(request, Bytes::new()).await)?;
+            if_present(self.link.client.send(request).await)?;
             Ok(())
         };
         let mut sent = attempt().await;

@@ -9,21 +9,16 @@ use std::sync::{Arc, MutexGuard};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use cairn_remote::HttpClient;
 use cairn_runtime::Mutex;
 use cairn_s3::replication::ReplicaHeaders;
+use cairn_s3_client::{ByteStream, Cause, Client, Request, Transport};
 use cairn_types::etag::ETag;
 use cairn_types::replication::Replica;
-use futures::FutureExt;
+use futures::future::BoxFuture;
+use futures::{StreamExt, TryStreamExt, stream};
 use http::request::Parts;
-use http::{HeaderMap, Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt, Full};
-use hyper::body::Incoming;
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
+use http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
 use md5::{Digest, Md5};
-use tokio::io::DuplexStream;
 
 /// Server with one bucket. Clones share it.
 #[derive(Clone)]
@@ -41,7 +36,7 @@ pub(crate) enum Make {
 /// Way in which requests fail.
 #[derive(Clone, Copy)]
 pub(crate) enum Fault {
-    /// Every connection is closed without a response.
+    /// Every request fails without a response.
     Down,
     /// Every request gets `RequestTimeTooSkewed`.
     WrongClock,
@@ -95,19 +90,17 @@ impl Peer {
         contents.versions.iter().cloned().map(property).collect()
     }
 
-    pub(crate) fn client(&self) -> HttpClient {
-        let peer = self.clone();
-        HttpClient::in_process(Arc::new(move |stream| peer.clone().serve(stream).boxed()))
+    pub(crate) fn client(&self) -> Client {
+        Client::new(Arc::new(self.clone())).for_background_work()
     }
 
-    async fn serve(self, stream: DuplexStream) {
-        let service = service_fn(|request: Request<Incoming>| async {
-            let (head, body) = request.into_parts();
-            let body = body.collect().await.map_err(io::Error::other)?.to_bytes();
-            let mut contents = self.contents();
-            let response = match (contents.fault, &head.method) {
-                (Some(Fault::Down), _) => return Err(io::Error::other("the server is down")),
-                (Some(Fault::WrongClock), _) => error(403, "RequestTimeTooSkewed"),
+    fn serve(&self, request: Request) -> Result<Response<Bytes>, Cause> {
+        let host = HeaderValue::from_static("peer");
+        let (head, body) = request.into_http(host)?.into_parts();
+        let mut contents = self.contents();
+        let mut response = match (contents.fault, &head.method) {
+            (Some(Fault::Down), _) => return Err(io::Error::other("the server is down").into()),
+(Some(Fault::WrongClock), _) => error(403, "RequestTimeTooSkewed"),
                 (Some(Fault::FailingPuts), &Method::PUT) => error(500, "InternalError"),
                 (Some(fault @ (Fault::Full | Fault::FullOnce)), &Method::PUT) => {
                     contents.fault = matches!(fault, Fault::Full).then_some(fault);
@@ -122,10 +115,29 @@ impl Peer {
                 }
                 _ => contents.respond(&head, body),
             };
-            Ok(response.map(Full::new))
-        });
-        let serving = http1::Builder::new().serve_connection(TokioIo::new(stream), service);
-        serving.await.ok();
+            if head.method == Method::HEAD {
+            response.body_mut().clear();
+        }
+        Ok(response)
+    }
+}
+
+impl Transport for Peer {
+    fn send(&self, request: Request, _: usize) -> BoxFuture<'_, Result<cairn_s3_client::Response, Cause>> {
+        Box::pin(async move { Ok(self.serve(request)?.into()) })
+    }
+
+    fn upload(&self, request: Request, len: u64, body: ByteStream, limit: usize) -> BoxFuture<'_, Result<cairn_s3_client::Response, Cause>> {
+        Box::pin(async move {
+            let body = body.try_collect::<Vec<_>>().await?.concat();
+            assert_eq!(body.len() as u64, len);
+            self.send(request.plain_body(body), limit).await
+        })
+    }
+
+    fn download(&self, request: Request) -> BoxFuture<'_, Result<Response<ByteStream>, Cause>> {
+        let streamed = |body| stream::iter([Ok(body)]).boxed();
+        Box::pin(async move { Ok(self.serve(request)?.map(streamed)) })
     }
 }
 

@@ -8,15 +8,14 @@ use cairn_client::{Buckets, MetaClient, Objects, Peers, ShardClient, TopologyCac
 use cairn_engine::Engine;
 use cairn_feed::{Handler, Runner};
 use cairn_keys::{Keys, KeysConfig};
-use cairn_policy::SecretKey;
-use cairn_remote::Credentials;
 use cairn_replication::{
-    Actor, CompareRequest, CopyError, Dependencies, DestinationStatus, LocalGateway, Remote,
-    Remotes, Replication, Rules, Sender, Transfer,
+    Actor, CompareRequest, CopyError, Dependencies, DestinationStatus, Remote,
+    Remotes, Replication, Rules, Sender, SenderRights, Transfer,
 };
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::{CpuPool, Metrics, Tasks};
 use cairn_s3::xml::replication::parse_replication;
+use cairn_s3_client::Client;
 use cairn_testkit::catalog_node::{CatalogNode, NODE, TimerClock, gateway, genesis};
 use cairn_types::id::VersionId;
 use cairn_types::name::{BucketName, ObjectKey};
@@ -32,7 +31,6 @@ use cairn_types::settings::{
 use cairn_types::tag::Tags;
 use cairn_types::version::NamedVersion;
 use futures::future::BoxFuture;
-use tokio::io::DuplexStream;
 
 use crate::peer::{Make, Peer, etag_of};
 
@@ -47,24 +45,19 @@ pub(crate) struct Site {
     replication: Replication,
 }
 
-/// Gateway that allows every copy, and closes every connection: no test has a destination in the same cluster.
-struct NoGateway;
+/// Rights that allow every copy.
+struct AllRights;
 
-impl LocalGateway for NoGateway {
+impl SenderRights for AllRights {
     fn revocation<'a>(&'a self, _: &'a Sender, _: Transfer<'a>) -> BoxFuture<'a, CopyError> {
         Box::pin(std::future::pending())
     }
 
-    fn serve_as(
-        self: Arc<Self>,
-        _: Sender,
-        _: SecretKey,
-        _: DuplexStream,
-    ) -> BoxFuture<'static, ()> {
-        Box::pin(async {})
-    }
+    fn client(self: Arc<Self>, _: Sender) -> Client {
+unreachable!("no test has a destination in the same cluster")
+}
 
-    fn authorize<'a>(
+fn authorize<'a>(
         &'a self,
         _: &'a Sender,
         _: Option<Transfer<'a>>,
@@ -84,10 +77,8 @@ impl Site {
         let buckets = Buckets::new(meta.clone());
         let peer = Peer::new(make);
         let remote = Remote {
-            http: peer.client(),
-            region: "us-east-1".to_owned(),
-            credentials: Credentials::fixed("key", SecretKey::new("secret")),
-            owners: Vec::new(),
+            client: peer.client(),
+owners: Vec::new(),
             sse_s3: None,
         };
         let remotes = Remotes::new([("peer".to_owned(), remote)].into());
@@ -95,7 +86,7 @@ impl Site {
             engine: engine_without_disks(&meta, &tasks, &metrics).await,
             keys: Keys::new(meta.clone(), None, KeysConfig::default(), &metrics),
             remotes: remotes.clone(),
-            local: Arc::new(NoGateway),
+            rights: Arc::new(AllRights),
             root_owner: OWNER.to_owned(),
             metrics,
         });

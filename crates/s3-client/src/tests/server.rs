@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use cairn_policy::SecretKey;
-use cairn_runtime::{SystemClock, Tasks};
+use cairn_remote::HttpClient;
+use cairn_runtime::Tasks;
 use http::request::Parts;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
@@ -16,7 +17,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::{Bucket, BucketConfig, Credentials, HttpClient};
+use crate::{Bucket, Credentials, Endpoint};
 
 pub(super) struct Server {
     pub(super) http: HttpClient,
@@ -30,8 +31,6 @@ pub(super) struct Contents {
     /// Bytes of the open upload of each key.
     pub(super) uploads: BTreeMap<String, Vec<u8>>,
     pub(super) connections: usize,
-    /// Whether the next request closes its connection without a response.
-    pub(super) hangs_up: bool,
     /// Body of a response with the status 200 that replaces the completion of uploads, or comes from STS.
     pub(super) false_completion: Option<&'static str>,
 }
@@ -50,14 +49,13 @@ impl Server {
                 tasks.spawn("serve", serve(stream, Arc::clone(&served)));
             }
         });
-        let config = BucketConfig {
-            bucket: "bucket".to_owned(),
-            prefix: String::new(),
+        let endpoint = Endpoint {
+http: http.clone(),
             region: "region".to_owned(),
             credentials: Credentials::fixed("key", SecretKey::new("secret")),
         };
         Self {
-            bucket: Bucket::new(http.clone(), config, SystemClock::shared()),
+            bucket: Bucket::new(endpoint.client(), "bucket".to_owned(), String::new()),
             http,
             contents,
         }
@@ -73,9 +71,6 @@ async fn serve(stream: TcpStream, contents: Arc<Mutex<Contents>>) {
         let (head, body) = request.into_parts();
         let body = body.collect().await.unwrap().to_bytes();
         let mut contents = contents.lock().unwrap();
-        if std::mem::take(&mut contents.hangs_up) {
-            return Err(std::io::Error::other("hang up"));
-        }
         let (status, body) = match contents.apply(&head, &body) {
             // As in a bucket of AWS with a default retention.
             _ if head.method == "PUT" && !head.headers.contains_key("content-md5") => {
@@ -86,7 +81,7 @@ async fn serve(stream: TcpStream, contents: Arc<Mutex<Contents>>) {
         };
         let response = Response::builder().status(status).header("etag", "\"1\"");
         let response = response.header("content-length", body.len());
-        Ok(response.body(Full::new(Bytes::from(body))).unwrap())
+        response.body(Full::new(Bytes::from(body)))
     });
     let serving = http1::Builder::new().serve_connection(TokioIo::new(stream), service);
     serving.await.ok();

@@ -5,7 +5,7 @@ use std::io;
 use bytes::Bytes;
 use cairn_client::{MutateError, RestoreAttempt};
 use cairn_engine::{DeclaredChecksums, RestoreError, Source, StageError, stored_bodies};
-use cairn_remote::Volumes;
+use cairn_s3_client::Volumes;
 use cairn_types::namespace::Refusal;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};

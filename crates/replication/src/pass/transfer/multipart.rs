@@ -2,24 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use cairn_s3::checksum;
-use cairn_s3::uri::encode;
-use cairn_s3::xml::Reply;
-use cairn_s3::xml::writer::XmlWriter;
+use cairn_s3_client::{Part, Request, Upload};
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use cairn_types::id::{UploadId, VersionId};
 use cairn_types::name::ObjectKey;
 use cairn_types::object::ObjectVersion;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use http::request::Builder;
-use http::{HeaderMap, Request};
+use http::HeaderMap;
 
 use super::{Body, Pass};
 use crate::error::{CopyError, if_present};
 use crate::headers;
-use crate::link::field;
 use crate::source::{ObjectReader, Version};
 use crate::state::OpenUpload;
 
@@ -33,23 +28,43 @@ const PART_PAGE_LEN: u32 = 1000;
 type StoredParts = BTreeMap<u16, String>;
 
 impl Pass {
-    /// Starts or continues the upload of a version. `creation` has the version's headers.
+    /// Starts or continues the upload of a version. `creation` would create the upload, with the version's headers.
     /// `source_upload` includes the number of parts, which an imported ETag may not show.
     pub(super) async fn upload(
         &self,
-        creation: Builder,
+        creation: Request,
         version: &Version,
         reader: &ObjectReader<'_>,
         source_upload: (UploadId, usize),
     ) -> Result<HeaderMap, CopyError> {
         let parts = self.source_parts(reader, source_upload).await?;
-        let (target, mut stored) = match self.resume(version).await? {
+        let (open, mut stored) = match self.resume(version).await? {
             Some(resumed) => resumed,
             None => (
                 self.begin(creation, reader.object).await?,
-                StoredParts::new(),
-            ),
+                StoredParts::new()),
         };
+        let upload = self.address_of(&open);
+        self.send_missing_parts(upload, reader, &parts, &mut stored).await?;
+        let has_checksums = self.declared_checksum(reader.object).is_some();
+        let request = upload.complete(&part_list(&parts, stored, has_checksums));
+        let request = headers::with_sealed_key(request, Some(reader.object));
+        let response = self.link.client.send(request).await?;
+        self.results()
+            .state
+            .uploads
+            .remove(&version.id.with_foreign(None).to_string());
+        Ok(response.headers)
+    }
+
+    /// Sends the parts that `stored` lacks, and adds their ETags to it. After a failure, no further part starts.
+    async fn send_missing_parts(
+        &self,
+        upload: Upload<'_>,
+        reader: &ObjectReader<'_>,
+        parts: &BTreeMap<u16, Body>,
+        stored: &mut StoredParts,
+    ) -> Result<(), CopyError> {
         let mut missing: Vec<_> = parts
             .iter()
             .rev()
@@ -62,7 +77,7 @@ impl Pass {
                 && sending.len() < PARALLEL_PARTS
                 && let Some((number, body)) = missing.pop()
             {
-                let request = Request::put(format!("{target}&partNumber={number}"));
+                let request = upload.put_part(*number);
                 sending.push(async move { (*number, self.put(request, reader, body).await) });
             }
             match sending.next().await {
@@ -78,35 +93,19 @@ impl Pass {
                     }
                 }
                 Some((_, Err(error))) => outcome = Err(error),
-                None => break outcome?,
-            }
-        }
-        let list = part_list(
-            &parts,
-            &stored,
-            self.declared_checksum(reader.object).is_some(),
-        );
-        let request = headers::with_sealed_key(Request::post(&target), Some(reader.object));
-        let response = self
-            .link
-            .client
-            .call_completion(request, list.into())
-            .await?;
-        self.results()
-            .state
-            .uploads
-            .remove(&version.id.with_foreign(None).to_string());
-        Ok(response.into_parts().0.headers)
-    }
+                None => return outcome,
+}
+}
+}
 
-    /// Aborts the uploads of versions that were deleted or given up meanwhile.
+/// Aborts the uploads of versions that were deleted or given up meanwhile.
     pub(in crate::pass) async fn abort_needless_uploads(&self) -> Result<(), CopyError> {
         let uploads = self.results().state.uploads.clone();
         for (version, upload) in uploads {
             if !self.is_needed(&version, &upload).await? {
                 self.results().state.uploads.remove(&version);
-                let request = Request::delete(self.upload_target(&upload));
-                if let Err(error) = if_present(self.link.client.call(request, Bytes::new()).await) {
+                let request = self.address_of(&upload).abort();
+                if let Err(error) = if_present(self.link.client.send(request).await) {
                     tracing::warn!(%error, destination = self.link.name, "failed to abort the upload of a replica");
                 }
             }
@@ -174,12 +173,12 @@ impl Pass {
         Ok(parts)
     }
 
-    /// Creates an upload, and returns its path and query.
+    /// Creates an upload, and notes it in the state of the destination.
     async fn begin(
         &self,
-        mut request: Builder,
+        mut request: Request,
         object: &ObjectVersion,
-    ) -> Result<String, CopyError> {
+    ) -> Result<OpenUpload, CopyError> {
         if let Some(declared) = self.declared_checksum(object) {
             let kind = match declared.kind {
                 ChecksumKind::FullObject => "FULL_OBJECT",
@@ -192,30 +191,19 @@ impl Pass {
                 )
                 .header("x-amz-checksum-type", kind);
         }
-        let client = &self.link.client;
-        let key = object.key.as_str().to_owned();
-        let request = request
-            .method("POST")
-            .uri(format!("{}?uploads", client.path(&key)));
-        let id = field(&client.call(request, Bytes::new()).await?, "UploadId");
-        let id =
-            id.ok_or_else(|| CopyError::Doubtful("the response has no upload id".to_owned()))?;
         let upload = OpenUpload {
-            key,
+            key: object.key.as_str().to_owned(),
             is_null: object.is_null,
-            id,
+            id: self.link.client.create_upload(request).await?,
         };
-        let target = self.upload_target(&upload);
-        self.results()
-            .state
-            .uploads
-            .insert(object.version.with_foreign(None).to_string(), upload);
-        Ok(target)
+        let version = object.version.with_foreign(None).to_string();
+        self.results().state.uploads.insert(version, upload.clone());
+        Ok(upload)
     }
 
-    /// Returns the path and query of the version's open upload with its parts, if there is one.
-    async fn resume(&self, version: &Version) -> Result<Option<(String, StoredParts)>, CopyError> {
-        let upload = self
+    /// Returns the version's open upload with its parts, if there is one.
+    async fn resume(&self, version: &Version) -> Result<Option<(OpenUpload, StoredParts)>, CopyError> {
+let upload = self
             .results()
             .state
             .uploads
@@ -224,25 +212,8 @@ impl Pass {
         let Some(upload) = upload.filter(|upload| upload.key == version.key.as_str()) else {
             return Ok(None);
         };
-        let target = self.upload_target(&upload);
-        let mut stored = StoredParts::new();
-        loop {
-            let known = stored.len();
-            let last = stored.keys().next_back().copied().unwrap_or(0);
-            let request = Request::get(format!("{target}&part-number-marker={last}"));
-            let Some(response) = if_present(self.link.client.call(request, Bytes::new()).await)?
-            else {
-                return Ok(None);
-            };
-            let page = Reply::parse(response.body()).document;
-            let [numbers, etags] = ["PartNumber", "ETag"].map(|name| page.find_all(&[name]));
-            stored.extend(std::iter::zip(numbers, etags).filter_map(|(number, etag)| {
-                Some((number.text().parse::<u16>().ok()?, etag.text().to_owned()))
-            }));
-            if stored.len() == known || page.find("IsTruncated") != Some("true") {
-                return Ok(Some((target, stored)));
-            }
-        }
+        let stored = self.link.client.stored_parts(self.address_of(&upload)).await;
+        Ok(if_present(stored)?.map(|stored| (upload, stored)))
     }
 
     /// Returns the version's checksum, unless the destination computes it unasked or is foreign.
@@ -254,12 +225,12 @@ impl Pass {
         checksum.filter(|whole| whole.checksum.algorithm() != ChecksumAlgorithm::DEFAULT)
     }
 
-    fn upload_target(&self, upload: &OpenUpload) -> String {
-        format!(
-            "{}?uploadId={}",
-            self.link.client.path(&upload.key),
-            encode(&upload.id)
-        )
+    fn address_of<'a>(&'a self, upload: &'a OpenUpload) -> Upload<'a> {
+        Upload {
+            bucket: &self.link.destination.bucket,
+            key: &upload.key,
+            id: &upload.id,
+        }
     }
 }
 
@@ -282,23 +253,14 @@ fn divide_checksum(whole: &Checksum, parts: &mut BTreeMap<u16, Body>) {
     }
 }
 
-fn part_list(parts: &BTreeMap<u16, Body>, stored: &StoredParts, has_checksums: bool) -> String {
-    let mut xml = XmlWriter::document();
-    xml.open_root("CompleteMultipartUpload");
-    for (number, body) in parts {
-        xml.open("Part");
-        xml.value("PartNumber", number);
-        xml.optional_text("ETag", stored.get(number).map(String::as_str));
-        if let Some(ObjectChecksum { checksum, .. }) = &body.checksum
-            && has_checksums
-        {
-            xml.text(
-                checksum::element_name(checksum.algorithm()),
-                &checksum::encode(checksum),
-            );
+fn part_list(parts: &BTreeMap<u16, Body>, mut stored: StoredParts, has_checksums: bool) -> Vec<Part> {
+    let describe = |(number, body): (&u16, &Body)| {
+        let sum = body.checksum.as_ref().filter(|_| has_checksums);
+        Part {
+            number: *number,
+            etag: stored.remove(number).unwrap_or_default(),
+            checksum: sum.map(|sum| (sum.checksum.algorithm(), checksum::encode(&sum.checksum))),
         }
-        xml.close("Part");
-    }
-    xml.close("CompleteMultipartUpload");
-    xml.finish()
+    };
+    parts.iter().map(describe).collect()
 }

@@ -2,12 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use cairn_engine::{DataCheck, LostBody};
 use cairn_s3::replication::Rule;
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::object::{Content, ObjectVersion};
-use http::Request;
 
 use super::{Body, Pass, whole_body};
 use crate::error::CopyError;
@@ -50,11 +48,11 @@ impl Pass {
             ) && lost.part == 0
                 && version.state.replica.is_none();
             let etag_key = reader.key.clone().filter(|_| is_masked_here);
-            let request = headers::edited(self.described(version, object, rule), |headers| {
+            let request = self.link.object(&version.key).put();
+let request = self.described(request, version, object, rule).edit_headers( |headers| {
                 RefillRequest::Replace { lost, etag_key }.write(headers);
             });
-            let path = self.link.client.path(version.key.as_str());
-            self.put(request.method("PUT").uri(path), &reader, &body)
+            self.put(request, &reader, &body)
                 .await?;
             next = self.find_loss(object, id, lost.position).await?;
         }
@@ -69,12 +67,12 @@ impl Pass {
         mut position: u64,
     ) -> Result<Option<LostBody>, CopyError> {
         loop {
-            let request = Request::head(self.link.target(&object.key, id));
-            let request = headers::edited(request, |headers| {
+            let request = self.link.version(&object.key, id).head();
+            let request = request.edit_headers( |headers| {
                 RefillRequest::Check(position).write(headers);
             });
-            let response = self.link.client.call(request, Bytes::new()).await?;
-            match refill::parse_result(response.headers()) {
+            let response = self.link.client.send(request).await?;
+            match refill::parse_result(&response.headers) {
                 Some(DataCheck::Readable) => return Ok(None),
                 Some(DataCheck::Lost(lost)) => return Ok(Some(lost)),
                 Some(DataCheck::Unfinished(next)) if next > position => position = next,

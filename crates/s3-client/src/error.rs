@@ -1,0 +1,189 @@
+//! Failures of requests, and whether a failed request may have had an effect.
+
+use std::{fmt, io};
+
+use cairn_s3::xml::Reply;
+use http::{Method, StatusCode};
+
+use crate::Response;
+
+/// Failure of a request. Its text and its source are those of its cause.
+#[derive(Debug)]
+pub struct Error {
+    /// Method of the request.
+    pub method: Method,
+    /// Failure of the last attempt.
+    pub cause: Cause,
+    /// Whether an earlier attempt has ended with an unknown outcome.
+    pub(crate) follows_unknown_outcome: bool,
+}
+
+/// Reason why one attempt has failed.
+#[derive(Debug, thiserror::Error)]
+pub enum Cause {
+    /// The request was not sent, because it would have applied to the bucket instead of an object.
+    #[error("the key is empty")]
+    EmptyKey,
+    /// The request was not sent, because a header or its length is not allowed in HTTP.
+    #[error("{0}")]
+    NotHttp(String),
+    /// The request was not sent, because there are no keys to sign it.
+    #[error(transparent)]
+    Credentials(io::Error),
+    /// The body of the gateway's response exceeds the client's limit.
+    #[error("the response is too long")]
+    TooLong,
+    /// The gateway's response is missing or incomplete.
+    #[error("the response was interrupted")]
+    Interrupted,
+    /// The client's timeout has passed.
+    #[error("no response in time")]
+    TimedOut,
+    /// The connection, or the stream of a body, has failed.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// The server has responded with an error.
+    #[error(transparent)]
+    Rejected(Box<Rejection>),
+    /// A successful response lacks a required part, which this sentence names.
+    #[error("{0}")]
+    Malformed(&'static str),
+}
+
+/// Effect of a failed request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outcome {
+    /// Nothing has changed.
+    Refused,
+    /// The change may have been made, or may still be made.
+    Unknown,
+}
+
+/// Error response of a server. A slow copy or completion reports its failure with the status 200.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("the server returned {} {code:.64}{}{message:.300}", .response.status, if .message.is_empty() { "" } else { ": " })]
+pub struct Rejection {
+    /// S3 error code; empty if the response has no body.
+    pub code: String,
+    /// Explanation by the server, on one line; may be empty.
+    pub message: String,
+    /// Whole response, for its headers and further elements.
+    pub response: Response,
+}
+
+impl Error {
+    /// Creates the error of a request that was attempted once.
+    pub const fn new(method: Method, cause: Cause) -> Self {
+        Self {
+            method,
+            cause,
+            follows_unknown_outcome: false,
+        }
+    }
+
+    /// Creates the error for a successful response that lacks a required part. `reason` is a whole sentence.
+    pub const fn malformed(method: Method, reason: &'static str) -> Self {
+        Self::new(method, Cause::Malformed(reason))
+    }
+
+    /// Returns the server's error response, if there was one.
+    pub fn rejection(&self) -> Option<&Rejection> {
+        match &self.cause {
+            Cause::Rejected(rejection) => Some(rejection),
+            _ => None,
+        }
+    }
+
+    /// Returns the status of the server's error response, if there was one.
+    pub fn status(&self) -> Option<StatusCode> {
+        self.rejection().map(Rejection::status)
+    }
+
+    /// Returns whether any attempt of the request may have changed something.
+    pub fn outcome(&self) -> Outcome {
+        let is_definite = match &self.cause {
+            Cause::EmptyKey | Cause::NotHttp(_) | Cause::Credentials(_) => true,
+            Cause::Rejected(rejection) => {
+                matches!(rejection.status().as_u16(), 300..=499 | 501)
+            }
+            Cause::TooLong
+            | Cause::Interrupted
+            | Cause::TimedOut
+            | Cause::Io(_)
+            | Cause::Malformed(_) => false,
+        };
+        if self.method.is_safe() || (is_definite && !self.follows_unknown_outcome) {
+            Outcome::Refused
+        } else {
+            Outcome::Unknown
+        }
+    }
+
+    /// Whether the object or the upload does not exist. For HEAD, the bucket may be missing too.
+    pub(crate) fn is_not_found(&self) -> bool {
+        self.rejection().is_some_and(|rejection| {
+            matches!(rejection.code.as_str(), "NoSuchKey" | "NoSuchUpload")
+                || (self.method == Method::HEAD && rejection.status() == StatusCode::NOT_FOUND)
+        })
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(&self.cause, f)
+    }
+}
+
+impl std::error::Error for Error {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        std::error::Error::source(&self.cause)
+    }
+}
+
+/// Keeps the text. The kind is `NotFound` if the object or the upload does not exist.
+impl From<Error> for io::Error {
+    fn from(error: Error) -> Self {
+        match error.cause {
+            Cause::Io(cause) | Cause::Credentials(cause) => cause,
+            _ if error.is_not_found() => Self::new(io::ErrorKind::NotFound, error),
+            _ => Self::other(error),
+        }
+    }
+}
+
+impl From<Rejection> for Cause {
+    fn from(rejection: Rejection) -> Self {
+        Self::Rejected(Box::new(rejection))
+    }
+}
+
+impl Rejection {
+    /// Reads code and message from a response, whose body may have any form.
+    pub fn new(response: Response) -> Self {
+        let body = Reply::parse(&response.body).document;
+        let message = body.find("Message").unwrap_or_default();
+        Self {
+            code: body.find("Code").unwrap_or_default().to_owned(),
+            message: message.replace(char::is_control, " "),
+            response,
+        }
+    }
+
+    /// Returns the status, which is 200 for a late failure.
+    pub const fn status(&self) -> StatusCode {
+        self.response.status
+    }
+
+    /// Whether the request has addressed a delete marker.
+    pub fn is_delete_marker(&self) -> bool {
+        self.response.is_delete_marker()
+    }
+}
+
+/// Converts the error for a missing object or upload to `None`.
+pub(crate) fn if_found<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
+    match result {
+        Err(error) if error.is_not_found() => Ok(None),
+        result => result.map(Some),
+    }
+}

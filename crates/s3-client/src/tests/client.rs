@@ -1,0 +1,160 @@
+//! Tests of retries, timeouts and walks against a transport with scripted responses.
+
+use std::collections::VecDeque;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_runtime::Mutex;
+use futures::future::BoxFuture;
+use futures::{StreamExt, TryStreamExt, stream};
+use http::{HeaderValue, Method, StatusCode};
+
+use crate::{
+    ByteStream, Cause, Client, Listing, ListingKind, Marker, Object, Outcome, Request, Response,
+    Retries, Transport, Walker,
+};
+
+const OBJECT: Object<'static> = Object::new("b", "k");
+
+/// Transport that returns prepared responses in order, and afterwards none.
+struct Script {
+    responses: Mutex<VecDeque<Response>>,
+    /// Path and query of each request so far.
+    targets: Mutex<Vec<String>>,
+}
+
+impl Script {
+    fn client(responses: impl IntoIterator<Item = Response>) -> (Arc<Self>, Client) {
+        let script = Arc::new(Self {
+            responses: Mutex::new(responses.into_iter().collect()),
+            targets: Mutex::new(Vec::new()),
+        });
+        let client = Client::new(Arc::<Self>::clone(&script));
+        (script, client)
+    }
+}
+
+impl Transport for Script {
+    fn send(&self, request: Request, _: usize) -> BoxFuture<'_, Result<Response, Cause>> {
+        let request = request.into_http(HeaderValue::from_static("host")).unwrap();
+        self.targets.lock().push(request.uri().to_string());
+        let response = self.responses.lock().pop_front();
+        Box::pin(async move {
+            match response {
+                Some(response) => Ok(response),
+                None => std::future::pending().await,
+            }
+        })
+    }
+
+    fn upload(
+        &self,
+        request: Request,
+        _: u64,
+        body: ByteStream,
+        limit: usize,
+    ) -> BoxFuture<'_, Result<Response, Cause>> {
+        Box::pin(async move {
+            body.count().await;
+            self.send(request, limit).await
+        })
+    }
+
+    /// Returns a body that never arrives.
+    fn download(&self, _: Request) -> BoxFuture<'_, Result<http::Response<ByteStream>, Cause>> {
+        Box::pin(async { Ok(http::Response::new(stream::pending().boxed())) })
+    }
+}
+
+fn response(status: u16, body: &'static str) -> Response {
+    Response {
+        status: StatusCode::from_u16(status).unwrap(),
+        body: body.into(),
+        ..Response::default()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn write_is_refused_only_if_no_attempt_can_have_had_an_effect() {
+    for (statuses, outcome) in [
+        (vec![403], Outcome::Refused),
+        (vec![501], Outcome::Refused),
+        (vec![500, 412], Outcome::Unknown),
+        (vec![503, 429, 500], Outcome::Unknown),
+    ] {
+        let (script, client) = Script::client(statuses.iter().map(|status| response(*status, "")));
+        let client = client.for_background_work();
+        let error = client.send(OBJECT.put()).await.unwrap_err();
+        assert_eq!(error.outcome(), outcome, "{statuses:?}");
+        assert_eq!(script.targets.lock().len(), statuses.len());
+    }
+}
+
+#[tokio::test]
+async fn error_with_the_status_200_fails_a_write_but_may_be_the_content_of_an_object() {
+    let late = || response(200, "<Error><Code>SlowDown</Code></Error>");
+    let (_, client) = Script::client([late(), late()]);
+    let error = client.send(OBJECT.put()).await.unwrap_err();
+    assert_eq!(error.rejection().unwrap().code, "SlowDown");
+    assert_eq!(error.outcome(), Outcome::Unknown);
+    assert!(client.send(OBJECT.get()).await.is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiting_for_rate_limits_repeats_no_other_failure() {
+    let mut limited = response(503, "");
+    let reason = HeaderValue::from_static("rate-limit");
+    limited.headers.insert("x-cairn-reason", reason);
+    let (script, client) = Script::client([limited.clone(), limited, response(503, "")]);
+    let client = client.with_retries(Retries::RateLimits);
+    assert!(client.send(OBJECT.put()).await.is_err());
+    assert_eq!(script.targets.lock().len(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn timeout_ends_a_stalled_transfer_but_not_a_slow_one() {
+    let (_, client) = Script::client([response(200, "")]);
+    let client = client.with_timeout(Duration::from_secs(10));
+    let slow = || {
+        let piece = |_| async {
+            tokio::time::sleep(Duration::from_secs(9)).await;
+            Ok::<_, io::Error>(Bytes::from_static(b"1"))
+        };
+        stream::iter(0..5).then(piece).boxed()
+    };
+    assert!(client.upload(OBJECT.put(), 5, slow()).await.is_ok());
+    let unanswered = client.upload(OBJECT.put(), 5, slow()).await.unwrap_err();
+    assert!(matches!(unanswered.cause, Cause::TimedOut));
+    let unanswered = client.send(OBJECT.request(Method::POST)).await.unwrap_err();
+    assert!(matches!(unanswered.cause, Cause::TimedOut));
+    let mut body = client.download(OBJECT.get()).await.unwrap().into_body();
+    let stalled = body.try_next().await.unwrap_err();
+    assert_eq!(stalled.kind(), io::ErrorKind::TimedOut);
+}
+
+#[tokio::test]
+async fn walker_continues_each_kind_of_listing_by_its_own_marker() {
+    let first = "<ListBucketResult><IsTruncated>true</IsTruncated><NextContinuationToken>t</NextContinuationToken>\
+        <Contents><Key>k</Key><Size>1</Size></Contents></ListBucketResult>";
+    let first_versions = "<IsTruncated>true</IsTruncated><NextKeyMarker>k</NextKeyMarker>\
+        <NextVersionIdMarker>v</NextVersionIdMarker>";
+    for (kind, first, continued) in [
+        (ListingKind::Objects, first, "&continuation-token=t"),
+        (ListingKind::ObjectsV1, first, "&marker=k"),
+        (
+            ListingKind::Versions,
+            first_versions,
+            "&key-marker=k&version-id-marker=v",
+        ),
+    ] {
+        let last = "<IsTruncated>false</IsTruncated>";
+        let (script, client) = Script::client([response(200, first), response(200, last)]);
+        let mut walker = Walker::new(&client, Listing::new("b", kind), Marker::default());
+        while walker.next_page().await.unwrap().is_some() {}
+        let targets = script.targets.lock();
+        assert_eq!(targets.len(), 2);
+        assert_eq!(targets[1], format!("{}{continued}", targets[0]));
+    }
+}
