@@ -86,7 +86,7 @@ pub struct Admin {
     pub outbound: Option<Arc<Outbound>>,
 }
 
-/// A gateway's clients of the receivers of events and replicas, its imports, its failed requests, and its IAM API.
+/// A gateway's clients of the receivers of events and replicas, its imports, its failed requests, and its APIs.
 pub struct Outbound {
     /// Targets of events.
     pub targets: Targets,
@@ -94,6 +94,10 @@ pub struct Outbound {
     pub replication: Replication,
     /// Commands for the import of buckets.
     pub imports: cairn_import::control::Control,
+    /// Client of the gateway, as the root user.
+    pub s3: cairn_s3_client::Client,
+    /// Canonical id of the root user.
+    pub root_id: String,
     /// Latest failed requests.
     pub failures: RecentFailures,
     /// Runs the actions of IAM.

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use cairn_meta::BackupStore;
-use cairn_remote::Bucket;
+use cairn_s3_client::Bucket;
 
 use bucket::BucketStore;
 use directory::DirectoryStore;

@@ -81,15 +81,23 @@ impl Caller {
     fn origin(&self) -> Origin {
         let address = |ip: Ipv4Addr| SocketAddr::from((ip, 0));
         match self {
-            Self::Root => Origin::direct(address(Ipv4Addr::LOCALHOST), Encryption::Tls(Some("1.3"))),
+            Self::Root => {
+                Origin::direct(address(Ipv4Addr::LOCALHOST), Encryption::Tls(Some("1.3")))
+            }
             Self::Browser(browser, _) => browser.origin,
-            Self::Replication(_) => Origin::direct(address(Ipv4Addr::UNSPECIFIED), Encryption::Tls(None)),
+            Self::Replication(_) => {
+                Origin::direct(address(Ipv4Addr::UNSPECIFIED), Encryption::Tls(None))
+            }
         }
     }
 }
 
 impl Transport for LocalTransport {
-    fn send(&self, request: Request, response_len_max: usize) -> BoxFuture<'_, Result<Response, Cause>> {
+    fn send(
+        &self,
+        request: Request,
+        response_len_max: usize,
+    ) -> BoxFuture<'_, Result<Response, Cause>> {
         Box::pin(async move {
             let service = request.signing_service();
             let (head, body) = request.into_http(self.caller.host())?.into_parts();
@@ -122,7 +130,10 @@ impl Transport for LocalTransport {
         })
     }
 
-    fn download(&self, request: Request) -> BoxFuture<'_, Result<http::Response<ByteStream>, Cause>> {
+    fn download(
+        &self,
+        request: Request,
+    ) -> BoxFuture<'_, Result<http::Response<ByteStream>, Cause>> {
         Box::pin(async move {
             let service = request.signing_service();
             let (head, body) = request.into_http(self.caller.host())?.into_parts();
@@ -159,7 +170,8 @@ impl LocalTransport {
         let body = gateway.request_body(DrainedBody::local(body), UnreadFlag::default());
         let source = ConnectionSource::of_client(self.caller.origin());
         // Boxed, so that the pipeline's large future is not part of each kind of request.
-        let serving: BoxFuture<'_, _> = Box::pin(gateway.serve(http::Request::from_parts(head, body), &source));
+        let serving: BoxFuture<'_, _> =
+            Box::pin(gateway.serve(http::Request::from_parts(head, body), &source));
         let response = serving.await.map_err(|_| Cause::Interrupted)?;
         Ok(response.map(|body| has_body.then_some(body)))
     }
@@ -175,7 +187,10 @@ impl LocalTransport {
             Caller::Root => {
                 head.extensions.insert(LocalCall);
                 let config = self.gateway.identities.service.config();
-                Ok(Some(permanent(&config.root_key, config.root.secret.clone())))
+                Ok(Some(permanent(
+                    &config.root_key,
+                    config.root.secret.clone(),
+                )))
             }
             Caller::Browser(browser, keys) => {
                 head.extensions.insert(LocalCall);
@@ -200,7 +215,10 @@ pub(crate) fn is_local(parts: &Parts) -> bool {
     parts.extensions.get::<LocalCall>().is_some()
 }
 
-async fn collect(response: http::Response<Option<ResponseBody>>, len_max: usize) -> Result<Response, Cause> {
+async fn collect(
+    response: http::Response<Option<ResponseBody>>,
+    len_max: usize,
+) -> Result<Response, Cause> {
     let (head, body) = response.into_parts();
     let body = match body {
         None => Bytes::new(),
@@ -271,7 +289,9 @@ impl Gateway {
         let body = self.request_body(DrainedBody::local(body.into()), UnreadFlag::default());
         let source = ConnectionSource::of_client(browser.origin);
         Box::pin(async move {
-            let served = self.serve(http::Request::from_parts(parts, body), &source).await;
+            let served = self
+                .serve(http::Request::from_parts(parts, body), &source)
+                .await;
             served.map_err(|_| CallError::Interrupted)
         })
     }

@@ -16,7 +16,7 @@ use http::{HeaderMap, Method};
 
 use crate::ImportError;
 use crate::error::status_of;
-use crate::source::{Source};
+use crate::source::Source;
 
 /// Maximum length of a document with tags or parts, in bytes.
 const DOCUMENT_LEN_MAX: usize = 4 << 20;
@@ -32,10 +32,7 @@ pub(crate) struct Attributes {
 
 impl Source {
     /// Requests the attributes of a listed object.
-    pub(crate) async fn describe(
-        &self,
-        version: &Version,
-    ) -> Result<Attributes, ImportError> {
+    pub(crate) async fn describe(&self, version: &Version) -> Result<Attributes, ImportError> {
         let headers = self
             .head(self.object(version).head())
             .await
@@ -97,9 +94,7 @@ impl Source {
 
     async fn tags(&self, version: &Version) -> Result<Tags, ImportError> {
         let request = self.object(version).setting(Method::GET, "tagging");
-let body = match self.download_whole(request)
-            .await
-        {
+        let body = match self.download_whole(request).await {
             Err(error) if status_of(&error) == Some(501) => return Ok(Tags::default()),
             result => result.map_err(ImportError::of_version)?.into_body(),
         };
@@ -144,10 +139,7 @@ pub(crate) async fn read_document(mut body: ByteStream) -> Result<Reply, ImportE
 }
 
 /// Checks that a response is about the listed version.
-pub(crate) fn check_identity(
-    version: &Version,
-    headers: &HeaderMap,
-) -> Result<(), ImportError> {
+pub(crate) fn check_identity(version: &Version, headers: &HeaderMap) -> Result<(), ImportError> {
     let has_id =
         text(headers, "x-amz-version-id").is_none_or(|id| id == "null" || id == version.id);
     let has_etag = text(headers, "etag").is_none_or(|etag| etag.trim_matches('"') == version.etag);

@@ -204,12 +204,8 @@ impl Control {
     /// Fails if the source is down, or if its response to `request` names this cluster's root user as the owner.
     /// Addresses cannot show that, because of proxies and load balancers.
     async fn require_foreign(&self, server: &Server, request: Request) -> Result<(), ImportError> {
-        match server.client().send(request)
-            .await
-        {
-            Ok(response)
-                if response.field("ID").as_ref() == Some(&self.root_id) =>
-            {
+        match server.client().send(request).await {
+            Ok(response) if response.field("ID").as_ref() == Some(&self.root_id) => {
                 refuse("the source is this cluster itself: give the URL of the other server")
             }
             Err(error) if error.rejection().is_none() => {
@@ -264,8 +260,7 @@ impl Control {
         let job = match stored::find(engine, &bucket).await? {
             Some(current) => {
                 let acl = Request::bucket(Method::GET, bucket.as_str()).flag("acl");
-self.require_foreign(server, acl)
-                    .await?;
+                self.require_foreign(server, acl).await?;
                 Job::of(&current.settings)?
             }
             None => None,

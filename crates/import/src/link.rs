@@ -80,9 +80,9 @@ impl Importer {
                 };
                 let known = clients.iter().find(|((other, _), _)| is_same(other));
                 if let Some((_, (known, _))) = known {
-server.endpoint.http = known.endpoint.http.clone();
-}
-let source = server.source(bucket.name.as_str());
+                    server.endpoint.http = known.endpoint.http.clone();
+                }
+                let source = server.source(bucket.name.as_str());
                 clients.entry(id).or_insert((server, source)).clone()
             };
             let encryption = settings

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_client::objects::ObjectPage;
 use cairn_client::versions::VersionPage;
-use cairn_s3_client::{Version};
+use cairn_s3_client::Version;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{
     ListObjects, ListVersions, ListedContent, ListedObject, ListedVersion,
@@ -16,8 +16,8 @@ use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, future, stream};
 
 use crate::page::{PAGE_LEN, Page, Window};
-use crate::source::{SHORT_PAGE_LEN};
-use crate::version::{SourceVersion};
+use crate::source::SHORT_PAGE_LEN;
+use crate::version::SourceVersion;
 use crate::walk::PARALLEL_KEYS;
 use crate::{ImportError, Link};
 

@@ -16,7 +16,7 @@ use http::HeaderMap;
 
 use crate::attributes::{Attributes, content_len, text};
 use crate::error::status_of;
-use crate::version::{SourceVersion};
+use crate::version::SourceVersion;
 use crate::{ImportError, Link};
 
 /// State of a version during an import.
@@ -171,9 +171,7 @@ impl Link {
             |segment: &str| !matches!(segment.trim(), "" | "." | "..") && !segment.contains('\\');
         if key.as_str().split('/').all(is_plain) {
             let object = Object::new(&self.source.bucket, key.as_str()).version(named.as_deref());
-match self.source.head(object.head())
-                .await
-            {
+            match self.source.head(object.head()).await {
                 Ok(headers) => {
                     if let Some(version) =
                         of_headers(key, &headers, named.is_none()).filter(is_wanted)

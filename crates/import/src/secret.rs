@@ -49,11 +49,11 @@ impl Source {
             .await
             .map_err(|error| ImportError::unavailable(&error))?;
         let endpoint = Endpoint {
-http: http.map_err(|error| ImportError::Refused(error.to_string()))?,
+            http: http.map_err(|error| ImportError::Refused(error.to_string()))?,
             region: self.region.clone(),
             credentials: Credentials::fixed(&self.access_key, SecretKey::new(&self.secret_key)),
-};
-Ok(Server { endpoint })
+        };
+        Ok(Server { endpoint })
     }
 
     /// Encrypts the secret with the cluster's identity key, which outlasts a rotation of the master key.

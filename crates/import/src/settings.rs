@@ -13,8 +13,6 @@ mod tests;
 mod translation;
 mod xml;
 
-
-
 use cairn_client::settings::BucketWithSettings;
 use cairn_client::{QueryError, SealedKeys};
 use cairn_engine::Engine;
@@ -156,7 +154,12 @@ async fn check_key(engine: &Engine, translation: &mut Translation<'_>) -> Result
 }
 
 /// Stores the document of a bucket's setting in this cluster, or without `setting` creates the bucket.
-async fn put(local: &Client, bucket: &BucketName, setting: Option<&str>, document: String) -> Result<(), ImportError> {
+async fn put(
+    local: &Client,
+    bucket: &BucketName,
+    setting: Option<&str>,
+    document: String,
+) -> Result<(), ImportError> {
     let mut request = Request::bucket(Method::PUT, bucket.as_str()).plain_body(document);
     let mut target = format!("/{bucket}");
     if let Some(setting) = setting {
@@ -172,7 +175,7 @@ async fn put(local: &Client, bucket: &BucketName, setting: Option<&str>, documen
     let cause = xml::hint(&rejection.response.headers).unwrap_or(&rejection.message);
     let reason = format!("this cluster rejects PUT {target}: {cause}");
     Err(match rejection.status().as_u16() {
-400..=405 | 501 => ImportError::Refused(reason),
+        400..=405 | 501 => ImportError::Refused(reason),
         _ => ImportError::Unavailable(reason),
     })
 }

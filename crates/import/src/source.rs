@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use cairn_runtime::Backoff;
 use cairn_s3_client::{
-    ByteStream, Cause, Client, Endpoint, Error as RequestError, Listing, ListingKind, Marker, Object, Page as SourcePage, Rejection, Request, Version,
+    ByteStream, Cause, Client, Endpoint, Error as RequestError, Listing, ListingKind, Marker,
+    Object, Page as SourcePage, Rejection, Request, Version,
 };
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use http::{HeaderMap, Method, Response};
@@ -33,14 +34,14 @@ pub(crate) const SHORT_PAGE_LEN: u32 = 16;
 /// S3 server from which buckets are imported.
 #[derive(Debug, Clone)]
 pub struct Server {
-pub(crate) endpoint: Endpoint,
+    pub(crate) endpoint: Endpoint,
 }
 
 /// Bucket at the source.
 #[derive(Clone)]
 pub(crate) struct Source {
     pub(crate) client: Client,
-pub(crate) bucket: String,
+    pub(crate) bucket: String,
     pub(crate) pacers: Arc<Pacers>,
     /// Whether the server turned out not to implement `ListObjectVersions`.
     lacks_versions: Arc<AtomicBool>,
@@ -54,7 +55,7 @@ impl Server {
     pub(crate) fn source(&self, name: &str) -> Source {
         Source {
             client: self.client(),
-bucket: name.to_owned(),
+            bucket: name.to_owned(),
             pacers: Arc::default(),
             lacks_versions: Arc::default(),
         }
@@ -63,18 +64,12 @@ bucket: name.to_owned(),
 
 impl Source {
     /// Lists current objects.
-    pub(crate) async fn objects(
-        &self,
-        window: Window<'_>,
-    ) -> Result<Page<Version>, ImportError> {
+    pub(crate) async fn objects(&self, window: Window<'_>) -> Result<Page<Version>, ImportError> {
         page_of(self.list(window, None).await?, window)
     }
 
     /// Lists versions and delete markers.
-    pub(crate) async fn versions(
-        &self,
-        window: Window<'_>,
-    ) -> Result<Page<Version>, ImportError> {
+    pub(crate) async fn versions(&self, window: Window<'_>) -> Result<Page<Version>, ImportError> {
         let mut listed = self.list(window, Some("")).await?;
         self.correct_etags(&mut listed).await?;
         let mut page = page_of(listed, window)?;
@@ -139,16 +134,23 @@ impl Source {
     }
 
     /// Like `download` for a request without a range, whose response is to show the checksum.
-    pub(crate) async fn download_whole(&self, request: Request) -> Result<Response<ByteStream>, RequestError> {
-        self.download(request.header("x-amz-checksum-mode", "ENABLED")).await
+    pub(crate) async fn download_whole(
+        &self,
+        request: Request,
+    ) -> Result<Response<ByteStream>, RequestError> {
+        self.download(request.header("x-amz-checksum-mode", "ENABLED"))
+            .await
     }
 
     /// Sends a request, again if the source is overloaded, and returns the response with a throttled body.
-    pub(crate) async fn download(&self, request: Request) -> Result<Response<ByteStream>, RequestError> {
+    pub(crate) async fn download(
+        &self,
+        request: Request,
+    ) -> Result<Response<ByteStream>, RequestError> {
         let mut backoff = BACKOFF;
         let mut attempts = 1..ATTEMPTS_MAX;
         let response = loop {
-self.pacers.requests.take(1).await;
+            self.pacers.requests.take(1).await;
             match self.client.download(request.clone()).await {
                 Err(error) if is_temporary(&error) && attempts.next().is_some() => {
                     tokio::time::sleep(backoff.next_delay()).await;
@@ -186,8 +188,7 @@ self.pacers.requests.take(1).await;
 
     async fn correct_etag(&self, row: &mut Version) -> Result<(), RequestError> {
         let null_version = Object::new(&self.bucket, &row.key).version(Some("null"));
-match self.head(null_version.head()).await
-        {
+        match self.head(null_version.head()).await {
             Ok(headers) => text(&headers, "etag")
                 .unwrap_or_default()
                 .trim_matches('"')
@@ -266,14 +267,19 @@ match self.head(null_version.head()).await
         };
         self.pacers.requests.take(1).await;
         if after_version.is_some() && !self.lacks_versions.load(Ordering::Relaxed) {
-            match self.client.list(&listing(ListingKind::Versions), &after).await {
-Err(error) if status_of(&error) == Some(501) => {
+            match self
+                .client
+                .list(&listing(ListingKind::Versions), &after)
+                .await
+            {
+                Err(error) if status_of(&error) == Some(501) => {
                     self.lacks_versions.store(true, Ordering::Relaxed);
                 }
                 result => return result,
             }
         }
-        self.client.list(&listing(ListingKind::ObjectsV1), &after)
+        self.client
+            .list(&listing(ListingKind::ObjectsV1), &after)
             .await
     }
 }
@@ -289,10 +295,7 @@ fn dated(version: Version) -> Result<Version, ImportError> {
     Ok(version)
 }
 
-fn page_of(
-    listed: SourcePage,
-    window: Window<'_>,
-) -> Result<Page<Version>, ImportError> {
+fn page_of(listed: SourcePage, window: Window<'_>) -> Result<Page<Version>, ImportError> {
     // MinIO appends the id of a cached listing, which would be outdated.
     let next = listed.next.map(|Marker { mut key, .. }| {
         key.truncate(key.rfind("[minio_cache:").unwrap_or(key.len()));

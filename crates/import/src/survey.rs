@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{is_temporary, status_of};
 use crate::page::Window;
-use crate::source::{Source};
-use crate::version::{SourceVersion};
+use crate::source::Source;
+use crate::version::SourceVersion;
 use crate::walk::PARALLEL_KEYS;
 use crate::{ImportError, Problem, Server, Tally};
 
@@ -123,10 +123,7 @@ impl Server {
 }
 
 /// Returns the status with which the source refuses a request.
-async fn rejection(
-    source: &Source,
-    request: Request,
-) -> Result<Option<u16>, ImportError> {
+async fn rejection(source: &Source, request: Request) -> Result<Option<u16>, ImportError> {
     match source.client.send(request).await {
         Err(error) if is_temporary(&error) => Err(error.into()),
         result => Ok(result.err().as_ref().and_then(status_of)),

@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use cairn_client::MutateError;
 use cairn_runtime::random;
-use cairn_s3_client::{Version};
+use cairn_s3_client::Version;
 use cairn_types::id::{Order, VersionId};
 use cairn_types::import::{ForeignId, ImportMutation};
 use cairn_types::name::ObjectKey;
@@ -63,8 +63,7 @@ impl Histories {
     /// Whether the source has changed an adopted key. A loss is no change: all that the source has is here, and
     /// either the source had lost the key at its adoption, or an operator has refused to follow the source's removals.
     fn has_conflict(&self, permit: &Permit) -> bool {
-        let is_copied =
-            |version: &Version| self.here.iter().any(|copy| version.matches(copy));
+        let is_copied = |version: &Version| self.here.iter().any(|copy| version.matches(copy));
         let has_lost = self.adoption == Some(fingerprint(&[])) || matches!(permit, Permit::Refused);
         self.adoption != Some(fingerprint(&self.source))
             && !(has_lost && self.source.iter().all(is_copied))

@@ -24,8 +24,8 @@ use futures::{StreamExt, TryStreamExt, stream};
 use tokio::sync::SemaphorePermit;
 
 use crate::attributes::{Attributes, check_identity, text};
-use crate::source::{Source};
-use crate::version::{SourceVersion};
+use crate::source::Source;
+use crate::version::SourceVersion;
 use crate::{ImportError, Link};
 
 /// Length from which a body counts as long.
@@ -72,8 +72,7 @@ impl Link {
 
         let _place = self.place_for(len).await;
         let request = self.source.object(version).get();
-let response = self.source.download_whole(request)
-            .await;
+        let response = self.source.download_whole(request).await;
         let (head, body) = response.map_err(ImportError::of_version)?.into_parts();
         let attributes = self.source.attributes(version, head.headers).await?;
         let (metadata, options) = self.prepare(&attributes, identity).await?;

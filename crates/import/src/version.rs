@@ -36,9 +36,9 @@ pub(crate) trait SourceVersion {
 }
 
 impl SourceVersion for Version {
-fn time(&self) -> Timestamp {
-self.modified.unwrap_or_default()
-}
+    fn time(&self) -> Timestamp {
+        self.modified.unwrap_or_default()
+    }
 
     fn name(&self) -> Option<ForeignId> {
         if matches!(self.id.as_str(), "" | "null") {
@@ -74,9 +74,9 @@ self.modified.unwrap_or_default()
             && self.len.map(|len| (len, self.stored_etag())) == content
     }
 
-fn covers(&self, copy: &ListedVersion) -> bool {
-self.name() == copy.version.foreign() && self.time() >= copy.last_modified
-}
+    fn covers(&self, copy: &ListedVersion) -> bool {
+        self.name() == copy.version.foreign() && self.time() >= copy.last_modified
+    }
 }
 
 /// Returns a hash of what listings show of a key's versions.
@@ -125,7 +125,7 @@ pub(crate) fn sort(history: &mut [Version]) {
 mod tests {
     use super::{Timestamp, Version, sort};
 
-#[test]
+    #[test]
     fn times_order_markers_that_are_listed_apart_but_not_a_trailing_null_version() {
         // A letter for a version, a marker or the null version, and a time.
         for (listed, expected) in [
@@ -137,7 +137,7 @@ mod tests {
             let version = |text: &str| Version {
                 key: text.to_owned(),
                 id: if text.starts_with('n') { "null" } else { text }.to_owned(),
-                
+
                 modified: Some(Timestamp::from_millis(text[1..].parse().unwrap())),
                 len: (!text.starts_with('m')).then_some(0),
                 ..Version::default()
@@ -148,5 +148,4 @@ mod tests {
             assert_eq!(keys.join(" "), expected);
         }
     }
-
-    }
+}

@@ -8,15 +8,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cairn_runtime::timer_now;
-use cairn_s3_client::{Version};
+use cairn_s3_client::Version;
 use cairn_types::namespace::data::ListedVersion;
 use futures::{FutureExt, StreamExt, future, stream};
 use serde::{Deserialize, Serialize};
 
 use crate::page::{PAGE_LEN, Page, Window};
 use crate::removal::Permit;
-use crate::version::{fingerprint};
 use crate::sync::{Depth, Histories};
+use crate::version::fingerprint;
 use crate::{ImportError, Link, Pass, Problem, Tally};
 
 /// Number of keys of a bucket that are handled at once.

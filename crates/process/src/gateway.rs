@@ -3,7 +3,6 @@
 
 mod minio;
 mod root_iam;
-mod root_s3;
 pub mod web_pages;
 pub mod websites;
 
@@ -21,8 +20,8 @@ use cairn_events::Notifier;
 use cairn_federation::Federation;
 use cairn_feed::{Handler, Runner};
 use cairn_gateway::{
-    ActiveStorageConfig, ConsoleOrigins, Gateway, GatewayConfig, Identities, OneServerOptions,
-    Signatures, TrustedProxies,
+    ActiveStorageConfig, Caller, ConsoleOrigins, Gateway, GatewayConfig, Identities,
+    OneServerOptions, Signatures, TrustedProxies,
 };
 use cairn_identity_api::IdentityApi;
 use cairn_identity_api::sts::Sts;
@@ -35,7 +34,6 @@ use cairn_s3::dialect::Dialect;
 use cairn_types::namespace::feed::ConsumerKind;
 
 use self::root_iam::RootIam;
-use self::root_s3::RootS3;
 use self::web_pages::WebPages;
 use crate::clients::remotes::Remotes;
 use crate::context::ProcessContext;
@@ -107,21 +105,20 @@ impl GatewayParts<'_> {
         let gateway =
             Arc::new(gateway.with_logs(self.audit.clone(), settings::access_logs(config)));
         gateway.watch_limits(tasks);
+        let s3 = gateway.client(Caller::Root);
+        let root_id = identities.config().root.identity.id.to_string();
         let imports = Control {
             importer,
-            local: Arc::new(RootS3 {
-                gateway: Arc::clone(&gateway),
-                identities: identities.clone(),
-                region: config.s3.region.clone(),
-                clock: Arc::clone(&self.context.clock),
-            }),
-            root_id: identities.config().root.identity.id.to_string(),
+            local: s3.clone(),
+            root_id: root_id.clone(),
         };
         let replication = self.start_consumers(&gateway, notifier, &imports, tasks);
         let outbound = Outbound {
             targets: self.remotes.targets.clone(),
             replication,
             imports,
+            s3,
+            root_id,
             failures: gateway.recent_failures(),
             iam: Box::new(RootIam {
                 identities: with_api(),
@@ -182,13 +179,13 @@ impl GatewayParts<'_> {
             engine: self.engine.clone(),
             keys: self.services.keys.clone(),
             remotes: self.remotes.replication.clone(),
-            local: Arc::<Gateway>::clone(gateway),
+            rights: Arc::<Gateway>::clone(gateway),
             root_owner: root.identity.id.to_string(),
             metrics: self.context.metrics.clone(),
         });
         let events = notifier.start(Arc::<Gateway>::clone(gateway), tasks);
         let logs = gateway.start_access_logs(tasks);
-        let passes = Worker::new(imports.importer.clone(), Arc::clone(&imports.local));
+        let passes = Worker::new(imports.importer.clone(), imports.local.clone());
         let handlers: [(_, Arc<dyn Handler>); 5] = [
             (ConsumerKind::Notification, events),
             (ConsumerKind::Replication, Arc::new(replication.clone())),

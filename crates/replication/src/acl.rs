@@ -76,9 +76,10 @@ impl Link {
         if ours == theirs {
             return unchanged(is_complete);
         }
-        let controls = Request::bucket(Method::GET, &self.destination.bucket).flag("ownershipControls");
+        let controls =
+            Request::bucket(Method::GET, &self.destination.bucket).flag("ownershipControls");
         if let Ok(controls) = self.client.send(controls).await
-            && controls.field( "ObjectOwnership").as_deref() == Some("BucketOwnerEnforced")
+            && controls.field("ObjectOwnership").as_deref() == Some("BucketOwnerEnforced")
         {
             return unchanged(is_private);
         }
@@ -104,7 +105,7 @@ impl Link {
         let compared = self.compare_acl(object, rule, id).await?;
         if let Some(document) = compared.update {
             let request = self.version(&object.key, id).setting(Method::PUT, "acl");
-match self.client.send(request.body(document)).await {
+            match self.client.send(request.body(document)).await {
                 Err(error) if lacks_acls(&error) => return Ok(false),
                 sent => if_present(sent)?,
             };
@@ -133,7 +134,7 @@ match self.client.send(request.body(document)).await {
 }
 
 fn lacks_acls(error: &RequestError) -> bool {
-error.rejection().is_some_and(|rejection| {
+    error.rejection().is_some_and(|rejection| {
         rejection.status() == 501 || rejection.code == "AccessControlListNotSupported"
     })
 }

@@ -278,7 +278,7 @@ impl Comparison<'_> {
         let prefix = &self.request.prefix;
         let listing = self.link.list(prefix, &after, LISTING_LEN).await?;
         if listing.next == Some(after) {
-return Err(CopyError::Unavailable(
+            return Err(CopyError::Unavailable(
                 "the listing of the destination does not advance".to_owned(),
             ));
         }

@@ -1,7 +1,5 @@
 //! Errors, and the decision whether a failed copy is retried.
 
-
-
 use cairn_client::{MutateError, QueryError};
 use cairn_engine::ReadError;
 use cairn_keys::KeyError;
@@ -58,8 +56,8 @@ pub enum CopyError {
 }
 
 impl From<RequestError> for CopyError {
-fn from(error: RequestError) -> Self {
-let Some(rejection) = error.rejection() else {
+    fn from(error: RequestError) -> Self {
+        let Some(rejection) = error.rejection() else {
             return Self::Doubtful(error_chain(&error));
         };
         let text = rejection.to_string();
@@ -143,9 +141,9 @@ pub(crate) fn if_present<T>(result: Result<T, RequestError>) -> Result<Option<T>
 #[cfg(test)]
 mod tests {
     use cairn_s3_client::Response;
-use http::Method;
+    use http::Method;
 
-use super::*;
+    use super::*;
 
     #[test]
     fn only_errors_about_one_version_are_final() {
@@ -156,7 +154,7 @@ use super::*;
                 ..Response::default()
             });
             CopyError::from(RequestError::new(Method::PUT, rejection.into()))
-};
+        };
         for (status, code) in [
             (403, "AccessDenied"),
             (400, "KeyTooLongError"),

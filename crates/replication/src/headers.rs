@@ -80,7 +80,9 @@ pub(crate) fn with_encryption(
 }
 
 pub(crate) fn with_kms(request: Request, key: Option<&str>) -> Request {
-    request.header(ENCRYPTION, "aws:kms").optional_header( "x-amz-server-side-encryption-aws-kms-key-id", key)
+    request
+        .header(ENCRYPTION, "aws:kms")
+        .optional_header("x-amz-server-side-encryption-aws-kms-key-id", key)
 }
 
 /// Returns the headers for a version with SSE-C, which travels as it is stored.

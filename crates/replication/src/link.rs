@@ -6,7 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_s3::replication::accepts_replicas;
-use cairn_s3_client::{Cause, Client, Error as RequestError, Listing, ListingKind, Marker, Object, Page, Rejection, Request, Response};
+use cairn_s3_client::{
+    Cause, Client, Error as RequestError, Listing, ListingKind, Marker, Object, Page, Rejection,
+    Request, Response,
+};
 use cairn_types::id::VersionId;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::ListedVersion;
@@ -54,7 +57,11 @@ pub(crate) struct Capabilities {
 
 impl Capabilities {
     /// Queries a destination. The error is `Refused` if the server works, but the bucket cannot take replicas.
-    pub(crate) async fn probe(client: &Client, bucket: &str, has_lock: bool) -> Result<Self, CopyError> {
+    pub(crate) async fn probe(
+        client: &Client,
+        bucket: &str,
+        has_lock: bool,
+    ) -> Result<Self, CopyError> {
         let get = |name| get_setting(client, bucket, name);
         let refused = |reason: &str| Err(CopyError::Refused(reason.to_owned()));
         let versioning = get("versioning").await.map_err(probe_error)?;
@@ -63,9 +70,7 @@ impl Capabilities {
         }
         let is_native = accepts_replicas(&versioning.headers);
         // Otherwise a version would arrive twice: now with a new id, and after the upgrade with its own.
-        if !is_native
-            && versioning.header("server") == Some("Cairn")
-        {
+        if !is_native && versioning.header("server") == Some("Cairn") {
             return refused("the destination needs an upgrade to metadata format 8");
         }
         let mut has_default_retention = false;
@@ -143,7 +148,7 @@ impl Link {
             object,
         };
         let rights = &self.source.services.rights;
-rights.authorize(&self.sender, Some(transfer)).await
+        rights.authorize(&self.sender, Some(transfer)).await
     }
 
     /// Runs the transfer of a version, and cancels it when the sender loses the right to it.
@@ -192,7 +197,12 @@ rights.authorize(&self.sender, Some(transfer)).await
     }
 
     /// Lists up to `limit` versions at the destination whose keys begin with `prefix`.
-    pub(crate) async fn list(&self, prefix: &str, after: &Marker, limit: u32) -> Result<Page, CopyError> {
+    pub(crate) async fn list(
+        &self,
+        prefix: &str,
+        after: &Marker,
+        limit: u32,
+    ) -> Result<Page, CopyError> {
         let listing = Listing {
             prefix: Some(prefix).filter(|prefix| !prefix.is_empty()),
             limit: Some(limit),
@@ -212,9 +222,7 @@ rights.authorize(&self.sender, Some(transfer)).await
         let is_marker =
             |rejection: &Rejection| rejection.status() == 405 || rejection.is_delete_marker();
         match self.client.send(request).await {
-            Err(error) if error.rejection().is_some_and(is_marker) => {
-                Ok(Some(HeaderMap::new()))
-            }
+            Err(error) if error.rejection().is_some_and(is_marker) => Ok(Some(HeaderMap::new())),
             result => Ok(if_present(result)?.map(|response| response.headers)),
         }
     }
@@ -295,7 +303,9 @@ async fn get_setting(client: &Client, bucket: &str, name: &str) -> Result<Respon
 }
 
 fn probe_error(error: RequestError) -> CopyError {
-let is_refusal = error.status().is_some_and(|status| matches!(status.as_u16(), 300..=405 | 501));
+    let is_refusal = error
+        .status()
+        .is_some_and(|status| matches!(status.as_u16(), 300..=405 | 501));
     let text = CopyError::from(error).to_string();
     if is_refusal {
         CopyError::Refused(text)

@@ -184,7 +184,13 @@ mod tests {
             Box::pin(std::future::pending())
         }
 
-        fn upload(&self, _: Request, _: u64, _: ByteStream, _: usize) -> BoxFuture<'_, Result<Response, Cause>> {
+        fn upload(
+            &self,
+            _: Request,
+            _: u64,
+            _: ByteStream,
+            _: usize,
+        ) -> BoxFuture<'_, Result<Response, Cause>> {
             Box::pin(std::future::pending())
         }
 

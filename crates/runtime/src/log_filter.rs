@@ -75,6 +75,7 @@ const RENAMED: &[(&str, &str)] = &[
     ("cairn_kms", "cairn_crypto"),
     ("cairn_logging", "cairn_request_log"),
     ("cairn_quota", "cairn_gateway::rate_limit::limiter"),
+    ("cairn_remote::bucket", "cairn_s3_client::bucket"),
 ];
 
 /// Converts a filter to the syntax of `EnvFilter`. Removes spaces, translates level names from other programs

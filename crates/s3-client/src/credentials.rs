@@ -194,23 +194,23 @@ fn keys_of([access_key, secret_key, token]: [Option<&str>; 3]) -> Option<Arc<Key
 
 /// Reads the profile `default` in a credentials file of the AWS CLI.
 fn keys_of_profile(file: &str) -> Option<Arc<Keys>> {
-let lines = file
-            .lines()
-            .map(str::trim)
-            .skip_while(|line| *line != "[default]");
-        let lines = lines.skip(1).take_while(|line| !line.starts_with('['));
-        let pairs = lines.filter_map(|line| line.split_once('='));
-        let names = [
-            "aws_access_key_id",
-            "aws_secret_access_key",
-            "aws_session_token",
-        ];
-        keys_of(names.map(|name| {
-let pair = pairs
-                .clone()
-                .find(|(key, _)| key.trim().eq_ignore_ascii_case(name));
-            pair.map(|(_, value)| text::unquote(value))
-}))
+    let lines = file
+        .lines()
+        .map(str::trim)
+        .skip_while(|line| *line != "[default]");
+    let lines = lines.skip(1).take_while(|line| !line.starts_with('['));
+    let pairs = lines.filter_map(|line| line.split_once('='));
+    let names = [
+        "aws_access_key_id",
+        "aws_secret_access_key",
+        "aws_session_token",
+    ];
+    keys_of(names.map(|name| {
+        let pair = pairs
+            .clone()
+            .find(|(key, _)| key.trim().eq_ignore_ascii_case(name));
+        pair.map(|(_, value)| text::unquote(value))
+    }))
 }
 
 async fn read(path: &Path) -> io::Result<String> {

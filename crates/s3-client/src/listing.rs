@@ -138,7 +138,11 @@ impl Client {
     ///
     /// # Errors
     /// As for [`Self::send`]; `Malformed` if the response is not a complete page.
-    pub fn list(&self, listing: &Listing<'_>, after: &Marker) -> BoxFuture<'_, Result<Page, Error>> {
+    pub fn list(
+        &self,
+        listing: &Listing<'_>,
+        after: &Marker,
+    ) -> BoxFuture<'_, Result<Page, Error>> {
         let request = listing.request(after);
         let kind = listing.kind;
         Box::pin(async move {

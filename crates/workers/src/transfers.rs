@@ -17,8 +17,8 @@ use std::sync::Arc;
 
 use cairn_client::{MetaClient, MutateError, QueryError, Schedule, TopologyCache};
 use cairn_engine::{Engine, ReadError, RecodeError, StageError};
-use cairn_s3_client::Bucket;
 use cairn_runtime::Metrics;
+use cairn_s3_client::Bucket;
 use cairn_types::id::{BucketId, GroupId, VersionId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::KeyAction;

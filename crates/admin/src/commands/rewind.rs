@@ -100,7 +100,7 @@ pub fn step<'a>(
 }
 
 pub(crate) async fn step_as_root(admin: &Admin, request: StepRequest) -> Result<Step, ChangeError> {
-    let root = RootCaller(&admin.outbound()?.imports);
+    let root = RootCaller(admin.outbound()?);
     step(admin, &root, request).await.map_err(|error| {
         if error.status.is_server_error() {
             ChangeError::Incomplete(error.message)

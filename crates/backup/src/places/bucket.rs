@@ -5,7 +5,7 @@ use std::io;
 
 use bytes::Bytes;
 use cairn_meta::BackupStore;
-use cairn_remote::Bucket;
+use cairn_s3_client::Bucket;
 
 pub(super) struct BucketStore(pub(super) Bucket);
 

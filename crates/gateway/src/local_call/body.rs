@@ -67,7 +67,10 @@ impl Body for LocalBody {
     type Data = Bytes;
     type Error = io::Error;
 
-    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
         let this = &mut *self;
         if this.unread_len == 0 {
             return Poll::Ready(None);
@@ -128,10 +131,19 @@ mod tests {
 
     #[tokio::test]
     async fn streamed_body_has_exactly_its_declared_length_or_fails() {
-        for (len, expected) in [(0, Some("")), (3, Some("abc")), (4, Some("abcd")), (5, None)] {
+        for (len, expected) in [
+            (0, Some("")),
+            (3, Some("abc")),
+            (4, Some("abcd")),
+            (5, None),
+        ] {
             let pieces = ["ab", "", "cd"].map(|piece| Ok(Bytes::from(piece)));
             let (body, failure) = LocalBody::streamed(stream::iter(pieces).boxed(), len);
-            let read = body.collect().await.ok().map(http_body_util::Collected::to_bytes);
+            let read = body
+                .collect()
+                .await
+                .ok()
+                .map(http_body_util::Collected::to_bytes);
             assert_eq!(read, expected.map(Bytes::from), "{len}");
             assert_eq!(failure.take().is_some(), expected.is_none());
         }

@@ -51,7 +51,7 @@ pub(super) async fn store(
 ) -> Result<(), ImportError> {
     let rules = std::mem::take(&mut translation.notifications);
     let bucket = translation.bucket;
-let put = |document| put(local, bucket, Some("notification"), document);
+    let put = |document| put(local, bucket, Some("notification"), document);
     let all = write_notification(&rules);
     if rules.is_empty() {
         return Ok(());
@@ -59,7 +59,7 @@ let put = |document| put(local, bucket, Some("notification"), document);
     let stored = if translation.is_stored(DocumentKind::Notification, &all) {
         Ok(())
     } else {
-        put( all).await
+        put(all).await
     };
     if !matches!(stored, Err(ImportError::Refused(_))) {
         translation.settled.insert(DocumentKind::Notification);
@@ -67,11 +67,7 @@ let put = |document| put(local, bucket, Some("notification"), document);
     }
     let mut accepted = Vec::new();
     for rule in &rules {
-        match put(
-            write_notification(accepted.iter().copied().chain([rule])),
-        )
-        .await
-        {
+        match put(write_notification(accepted.iter().copied().chain([rule]))).await {
             Ok(()) => {
                 accepted.push(rule);
                 translation.settled.insert(DocumentKind::Notification);

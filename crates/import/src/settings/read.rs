@@ -102,7 +102,7 @@ impl SourceSettings {
         stage: Stage,
     ) -> Result<Self, ImportError> {
         let client = server.client();
-let get = |name| client.send(Request::bucket(Method::GET, bucket.as_str()).flag(name));
+        let get = |name| client.send(Request::bucket(Method::GET, bucket.as_str()).flag(name));
         let mut rows = REQUESTS.to_vec();
         rows.retain(|row| row.0.is_read_at(stage));
         let results = join_all(rows.iter().map(|row| get(row.1))).await;
@@ -113,12 +113,12 @@ let get = |name| client.send(Request::bucket(Method::GET, bucket.as_str()).flag(
         let is_minio = readings.values().any(Reading::is_from_minio);
         if is_minio && Setting::Quota.is_read_at(stage) {
             let request = Request::new(Method::GET, "minio/admin/v3/get-bucket-quota".to_owned());
-let result = client.send(request.query("bucket", bucket)).await;
+            let result = client.send(request.query("bucket", bucket)).await;
             readings.insert(Setting::Quota, Reading::of(result, "")?);
         }
         if is_minio
             && let Some(Reading::Present(_, uploads)) = readings.get(&Setting::Uploads)
-            && are_elsewhere(&client, bucket,  uploads).await
+            && are_elsewhere(&client, bucket, uploads).await
         {
             readings.insert(Setting::Uploads, Reading::Absent);
         }
@@ -147,7 +147,8 @@ impl Reading {
     }
 
     fn of_error(error: RequestError) -> Result<Self, ImportError> {
-        let rejection = error.rejection()
+        let rejection = error
+            .rejection()
             .map(|rejection| (rejection.status().as_u16(), rejection.code.as_str()));
         match rejection {
             Some((501, _) | (_, "NotImplemented")) => Ok(Self::Unsupported),
@@ -179,8 +180,8 @@ async fn are_elsewhere(client: &Client, bucket: &BucketName, uploads: &Element) 
     }
     for key in keys {
         let request = Request::bucket(Method::GET, bucket.as_str()).flag("uploads");
-let result = client.send(request.query("prefix", key.text())).await;
-if !matches!(Reading::of(result, uploads.name()), Ok(Reading::Present(_, own)) if own.find("Key").is_none())
+        let result = client.send(request.query("prefix", key.text())).await;
+        if !matches!(Reading::of(result, uploads.name()), Ok(Reading::Present(_, own)) if own.find("Key").is_none())
         {
             return false;
         }

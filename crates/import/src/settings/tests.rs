@@ -1,7 +1,5 @@
 //! Tables of responses of a source, and of their translations.
 
-
-
 use cairn_lifecycle::Configuration;
 use cairn_policy::CanonicalId;
 use cairn_policy::acl::Acl;
@@ -157,15 +155,15 @@ fn response(text: &str, root: &str) -> Result<Response, RequestError> {
         });
         return Err(RequestError::new(Method::GET, rejection.into()));
     }
-let body = if root.is_empty() {
+    let body = if root.is_empty() {
         text.to_owned()
     } else {
         format!("<{root}>{text}</{root}>")
     };
     Ok(Response {
-body: body.into(),
-..Response::default()
-})
+        body: body.into(),
+        ..Response::default()
+    })
 }
 
 fn describe(translation: &Translation<'_>) -> String {

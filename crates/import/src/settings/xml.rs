@@ -30,7 +30,8 @@ pub(super) fn explain(error: &S3Error) -> String {
     };
     let response = error.to_response(&Method::PUT, context);
     // All errors of this code have the same message.
-    let hint = hint(response.headers()).filter(|_| error.code() == cairn_s3::code::Code::MalformedXML);
+    let hint =
+        hint(response.headers()).filter(|_| error.code() == cairn_s3::code::Code::MalformedXML);
     hint.unwrap_or(error.message())
         .trim_end_matches('.')
         .to_owned()
@@ -38,5 +39,5 @@ pub(super) fn explain(error: &S3Error) -> String {
 
 /// Returns the hint in an error response of this cluster.
 pub(super) fn hint(headers: &HeaderMap) -> Option<&str> {
-headers.get("x-cairn-hint")?.to_str().ok()
+    headers.get("x-cairn-hint")?.to_str().ok()
 }

@@ -20,8 +20,8 @@ use super::require;
 use crate::attributes::{Attributes, content_len, read_document, text};
 use crate::error::is_temporary;
 use crate::page::PAGE_LEN;
-use crate::source::{Source};
-use crate::version::{SourceVersion};
+use crate::source::Source;
+use crate::version::SourceVersion;
 use crate::{ImportError, Link};
 
 /// Number of unused part numbers after which the source is taken not to serve single parts.
@@ -292,7 +292,9 @@ impl Link {
 impl Source {
     /// Requests the parts of a version. Returns `None` unless the answers add up to a valid upload.
     async fn layout(&self, version: &Version) -> Result<Option<PartLayout>, ImportError> {
-        let request = self.object(version).setting(Method::GET, "attributes")
+        let request = self
+            .object(version)
+            .setting(Method::GET, "attributes")
             .header("x-amz-object-attributes", "ObjectParts")
             .header("x-amz-max-parts", PARTS_MAX);
         self.pacers.requests.take(1).await;
@@ -327,9 +329,7 @@ impl Source {
             }
 
             let request = self.object(version).head().query("partNumber", number);
-match self.head(request)
-                .await
-            {
+            match self.head(request).await {
                 Ok(headers) => parts.push((number, content_len(&headers).unwrap_or_default())),
                 Err(error) if is_temporary(&error) => return Err(error.into()),
                 Err(_) => {}
@@ -340,10 +340,7 @@ match self.head(request)
 }
 
 /// Converts numbers and lengths of parts, if they fit the version.
-fn layout_of(
-    version: &Version,
-    parts: impl IntoIterator<Item = (u16, u64)>,
-) -> Option<PartLayout> {
+fn layout_of(version: &Version, parts: impl IntoIterator<Item = (u16, u64)>) -> Option<PartLayout> {
     let count = usize::from(version.stored_etag().part_count());
     PartLayout::of_lengths(parts, count, version.len?)
 }

@@ -12,9 +12,10 @@ use cairn_backup::histories::{BackupContents, SharedPlaces};
 use cairn_config::{Config, RemoteBucket, Role};
 use cairn_keys::VaultConfig;
 use cairn_policy::SecretKey;
-use cairn_remote::{Bucket, BucketConfig, Credentials, HttpClient, Proxy, WebIdentity};
+use cairn_remote::{HttpClient, Proxy};
 use cairn_replication::Remote;
 use cairn_runtime::{Secret, SystemClock, text};
+use cairn_s3_client::{Bucket, Client, Credentials, Endpoint, WebIdentity};
 use cairn_targets::Targets;
 use http::Uri;
 
@@ -84,14 +85,8 @@ impl Remotes {
 /// Creates the client of a bucket.
 pub(crate) fn bucket(settings: &RemoteBucket) -> Result<Bucket> {
     let address = settings.address()?;
-    let (client, credentials) = s3_client(settings, address.endpoint)?;
-    let config = BucketConfig {
-        bucket: address.bucket,
-        prefix: address.prefix,
-        region: settings.region.clone(),
-        credentials,
-    };
-    Ok(Bucket::new(client, config, SystemClock::shared()))
+    let client = s3_client(settings, address.endpoint)?;
+    Ok(Bucket::new(client, address.bucket, address.prefix))
 }
 
 fn tiers(config: &Config) -> Result<BTreeMap<String, Bucket>> {
@@ -105,11 +100,8 @@ fn replication(config: &Config) -> Result<cairn_replication::Remotes> {
     let mut remotes = BTreeMap::new();
     for (name, section) in &config.remotes {
         let settings = &section.server;
-        let (http, credentials) = s3_client(settings, settings.server()?)?;
         let remote = Remote {
-            http,
-            region: settings.region.clone(),
-            credentials,
+            client: s3_client(settings, settings.server()?)?,
             owners: section.owners.clone(),
             sse_s3: match section.sse_s3.as_str() {
                 "always" => Some(true),
@@ -122,7 +114,7 @@ fn replication(config: &Config) -> Result<cairn_replication::Remotes> {
     Ok(cairn_replication::Remotes::new(remotes))
 }
 
-fn s3_client(settings: &RemoteBucket, endpoint: Uri) -> Result<(HttpClient, Credentials)> {
+fn s3_client(settings: &RemoteBucket, endpoint: Uri) -> Result<Client> {
     let section = &settings.section;
     let given = |file: &Path| (!file.as_os_str().is_empty()).then(|| file.to_owned());
     let read = |file: &Path, key: &str| {
@@ -159,7 +151,12 @@ fn s3_client(settings: &RemoteBucket, endpoint: Uri) -> Result<(HttpClient, Cred
         let secret_key = read(&settings.secret_key_file, "secret_key_file")?;
         Credentials::fixed(&settings.access_key, SecretKey::new(secret_key.as_str()))
     };
-    Ok((client_of(endpoint)?, credentials))
+    let server = Endpoint {
+        http: client_of(endpoint)?,
+        region: settings.region.clone(),
+        credentials,
+    };
+    Ok(server.client())
 }
 
 fn vault(config: &Config) -> Result<Option<VaultConfig>> {

@@ -55,9 +55,9 @@ impl Comparison<'_> {
             return differs(DifferenceKind::Lock, format!("the {name} differs"));
         }
         let copy = self.link.version(&object.key, id);
-let request = copy.setting(Method::GET, "tagging");
-let response = self.link.client.send(request).await?;
-let tags = parse_tagging(&response.body)
+        let request = copy.setting(Method::GET, "tagging");
+        let response = self.link.client.send(request).await?;
+        let tags = parse_tagging(&response.body)
             .ok()
             .and_then(|tags| Tags::of_object(tags).ok());
         if tags.as_ref() != Some(&object.settings.tags) {

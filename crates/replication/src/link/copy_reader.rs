@@ -103,7 +103,9 @@ impl<'a> CopyReader<'a> {
             bytes.extend_from_slice(&piece);
         }
         if bytes.len() as u64 != len {
-            return Err(RequestError::malformed(Method::GET, "the response has another length than the requested range",
+            return Err(RequestError::malformed(
+                Method::GET,
+                "the response has another length than the requested range",
             ));
         }
         Ok(bytes.freeze())

@@ -52,10 +52,7 @@ impl Pass {
     }
 
     async fn newest(&self, key: &ObjectKey) -> Result<Option<RemoteVersion>, CopyError> {
-        let page = self
-            .link
-            .list(key.as_str(), &Marker::default(), 1)
-            .await?;
+        let page = self.link.list(key.as_str(), &Marker::default(), 1).await?;
         Ok(page
             .versions
             .into_iter()

@@ -35,7 +35,7 @@ impl Pass {
         };
         let link = &self.link;
         let bucket = &link.destination.bucket;
-Capabilities::probe(&link.client, bucket, link.capabilities.has_lock).await?;
+        Capabilities::probe(&link.client, bucket, link.capabilities.has_lock).await?;
         // Rights may cover only a part of what the rule selects. The last copy shows such a part.
         let last_copy = self.results().state.last_copy.clone();
         if let Some(sample) = last_copy
@@ -105,11 +105,8 @@ Capabilities::probe(&link.client, bucket, link.capabilities.has_lock).await?;
         let body = futures::stream::iter([Ok(Bytes::from_static(b"?"))]).boxed();
         match link.client.upload(request, 1, body).await {
             Ok(stored) => {
-                if let Some(id) = stored.header( "x-amz-version-id")
-                    && let Err(error) = link
-                        .client
-                        .send(link.version(key, id).delete())
-                        .await
+                if let Some(id) = stored.header("x-amz-version-id")
+                    && let Err(error) = link.client.send(link.version(key, id).delete()).await
                 {
                     tracing::warn!(%error, destination = link.name, "failed to delete the object of a write check");
                 }

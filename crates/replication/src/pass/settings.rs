@@ -1,7 +1,5 @@
 //! Changes of the tags and the lock of an existing copy.
 
-
-
 use cairn_s3::xml::lock::{write_legal_hold, write_retention};
 use cairn_s3::xml::tagging::write_tagging;
 use cairn_s3_client::Request;
@@ -48,7 +46,8 @@ impl Pass {
         let copy = link.version(&version.key, id);
         let request = |name: &str| copy.setting(Method::PUT, name);
         let bypass = bypasses.then_some("true");
-        let bypassing = |request: Request| request.optional_header("x-amz-bypass-governance-retention", bypass);
+        let bypassing =
+            |request: Request| request.optional_header("x-amz-bypass-governance-retention", bypass);
         let tags = write_tagging(&settings.tags);
         if capabilities.is_native {
             let request = native::settings(
@@ -89,7 +88,7 @@ impl Pass {
     }
 
     async fn put_document(&self, request: Request, document: String) -> Result<(), CopyError> {
-if_present(self.link.client.send(request.body(document)).await)?;
-Ok(())
-}
+        if_present(self.link.client.send(request.body(document)).await)?;
+        Ok(())
+    }
 }

@@ -52,7 +52,7 @@ impl Pass {
         };
         let reader = link.source.open(object).await?;
         if let Content::Parts { upload, parts } = &object.content {
-let request = self.described(target.create_upload(), version, object, rule);
+            let request = self.described(target.create_upload(), version, object, rule);
             return self
                 .upload(request, version, &reader, (*upload, parts.len()))
                 .boxed()
@@ -60,14 +60,18 @@ let request = self.described(target.create_upload(), version, object, rule);
         }
         let body = whole_body(version, &reader).await?;
         let request = self.described(target.put(), version, object, rule);
-self.put(request, &reader, &body)
-            .await
+        self.put(request, &reader, &body).await
     }
 
     /// Adds the headers of a new version to the request that creates it.
-fn described(&self, request: Request,  version: &Version, object: &ObjectVersion, rule: &Rule) -> Request {
-        let mut request =
-            headers::with_encryption(request, object, rule, self.link.sse_s3);
+    fn described(
+        &self,
+        request: Request,
+        version: &Version,
+        object: &ObjectVersion,
+        rule: &Rule,
+    ) -> Request {
+        let mut request = headers::with_encryption(request, object, rule, self.link.sse_s3);
         if rule.destination.overrides_owner && self.link.sender.actor.is_some() {
             request = request.header("x-amz-acl", "bucket-owner-full-control");
         }
@@ -89,10 +93,7 @@ fn described(&self, request: Request,  version: &Version, object: &ObjectVersion
                 version.id.with_foreign(None).to_string(),
             );
         }
-        request.optional_header(
-            "x-amz-storage-class",
-            class.map(StorageClass::name),
-        )
+        request.optional_header("x-amz-storage-class", class.map(StorageClass::name))
     }
 
     async fn put(
@@ -117,7 +118,7 @@ fn described(&self, request: Request,  version: &Version, object: &ObjectVersion
         if let Some(mut sealed) = headers::sealed(object) {
             sealed.checksum = body.checksum.as_ref().map(|sum| sum.checksum.clone());
             sealed.default_checksum.clone_from(&body.default_checksum);
-            request = request.edit_headers( |headers| sealed.write(headers));
+            request = request.edit_headers(|headers| sealed.write(headers));
         } else if let Some(ObjectChecksum { checksum, .. }) = &body.checksum
             && link.capabilities.is_native
         {

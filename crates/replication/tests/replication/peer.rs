@@ -100,22 +100,22 @@ impl Peer {
         let mut contents = self.contents();
         let mut response = match (contents.fault, &head.method) {
             (Some(Fault::Down), _) => return Err(io::Error::other("the server is down").into()),
-(Some(Fault::WrongClock), _) => error(403, "RequestTimeTooSkewed"),
-                (Some(Fault::FailingPuts), &Method::PUT) => error(500, "InternalError"),
-                (Some(fault @ (Fault::Full | Fault::FullOnce)), &Method::PUT) => {
-                    contents.fault = matches!(fault, Fault::Full).then_some(fault);
-                    error(403, "AccessDenied")
-                }
-                _ if head
-                    .headers
-                    .get("content-md5")
-                    .is_some_and(|md5| *md5 != BASE64_STANDARD.encode(Md5::digest(&body))) =>
-                {
-                    error(400, "BadDigest")
-                }
-                _ => contents.respond(&head, body),
-            };
-            if head.method == Method::HEAD {
+            (Some(Fault::WrongClock), _) => error(403, "RequestTimeTooSkewed"),
+            (Some(Fault::FailingPuts), &Method::PUT) => error(500, "InternalError"),
+            (Some(fault @ (Fault::Full | Fault::FullOnce)), &Method::PUT) => {
+                contents.fault = matches!(fault, Fault::Full).then_some(fault);
+                error(403, "AccessDenied")
+            }
+            _ if head
+                .headers
+                .get("content-md5")
+                .is_some_and(|md5| *md5 != BASE64_STANDARD.encode(Md5::digest(&body))) =>
+            {
+                error(400, "BadDigest")
+            }
+            _ => contents.respond(&head, body),
+        };
+        if head.method == Method::HEAD {
             response.body_mut().clear();
         }
         Ok(response)
@@ -123,11 +123,21 @@ impl Peer {
 }
 
 impl Transport for Peer {
-    fn send(&self, request: Request, _: usize) -> BoxFuture<'_, Result<cairn_s3_client::Response, Cause>> {
+    fn send(
+        &self,
+        request: Request,
+        _: usize,
+    ) -> BoxFuture<'_, Result<cairn_s3_client::Response, Cause>> {
         Box::pin(async move { Ok(self.serve(request)?.into()) })
     }
 
-    fn upload(&self, request: Request, len: u64, body: ByteStream, limit: usize) -> BoxFuture<'_, Result<cairn_s3_client::Response, Cause>> {
+    fn upload(
+        &self,
+        request: Request,
+        len: u64,
+        body: ByteStream,
+        limit: usize,
+    ) -> BoxFuture<'_, Result<cairn_s3_client::Response, Cause>> {
         Box::pin(async move {
             let body = body.try_collect::<Vec<_>>().await?.concat();
             assert_eq!(body.len() as u64, len);

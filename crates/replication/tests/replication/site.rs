@@ -9,8 +9,8 @@ use cairn_engine::Engine;
 use cairn_feed::{Handler, Runner};
 use cairn_keys::{Keys, KeysConfig};
 use cairn_replication::{
-    Actor, CompareRequest, CopyError, Dependencies, DestinationStatus, Remote,
-    Remotes, Replication, Rules, Sender, SenderRights, Transfer,
+    Actor, CompareRequest, CopyError, Dependencies, DestinationStatus, Remote, Remotes,
+    Replication, Rules, Sender, SenderRights, Transfer,
 };
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::{CpuPool, Metrics, Tasks};
@@ -54,10 +54,10 @@ impl SenderRights for AllRights {
     }
 
     fn client(self: Arc<Self>, _: Sender) -> Client {
-unreachable!("no test has a destination in the same cluster")
-}
+        unreachable!("no test has a destination in the same cluster")
+    }
 
-fn authorize<'a>(
+    fn authorize<'a>(
         &'a self,
         _: &'a Sender,
         _: Option<Transfer<'a>>,
@@ -78,7 +78,7 @@ impl Site {
         let peer = Peer::new(make);
         let remote = Remote {
             client: peer.client(),
-owners: Vec::new(),
+            owners: Vec::new(),
             sse_s3: None,
         };
         let remotes = Remotes::new([("peer".to_owned(), remote)].into());

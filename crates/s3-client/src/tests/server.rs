@@ -50,7 +50,7 @@ impl Server {
             }
         });
         let endpoint = Endpoint {
-http: http.clone(),
+            http: http.clone(),
             region: "region".to_owned(),
             credentials: Credentials::fixed("key", SecretKey::new("secret")),
         };

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_engine::stored_bodies;
-use cairn_s3_client::{Bucket, Volumes};
 use cairn_runtime::{Backoff, Metrics, Mutex, threads};
+use cairn_s3_client::{Bucket, Volumes};
 use cairn_types::archive::RemoteCopy;
 use cairn_types::object::ObjectVersion;
 use sha2::{Digest, Sha256};

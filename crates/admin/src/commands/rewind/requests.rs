@@ -4,11 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use bytes::Bytes;
-use cairn_import::control::Control;
-use cairn_s3::uri::{encode_path, encode_query};
 use cairn_s3::xml::{Element, Reply};
 use futures::future::BoxFuture;
-use http::{Method, Request, Response, StatusCode};
+use http::{Method, Response, StatusCode};
 
 /// User whose rights a rewind has.
 pub trait Caller: Sync {
@@ -103,7 +101,7 @@ impl RewindError {
 }
 
 /// The root user, whose requests take the same way as those of imports.
-pub(super) struct RootCaller<'a>(pub(super) &'a Control);
+pub(super) struct RootCaller<'a>(pub(super) &'a crate::Outbound);
 
 impl Caller for RootCaller<'_> {
     fn id(&self) -> &str {
@@ -111,20 +109,28 @@ impl Caller for RootCaller<'_> {
     }
 
     fn send(&self, call: S3Call) -> BoxFuture<'_, Result<Response<Bytes>, RewindError>> {
-        let target = format!("/{}?{}", encode_path(&call.path), encode_query(call.query));
-        let mut request = Request::builder()
-            .method(call.method)
-            .uri(target.trim_end_matches('?'));
-        for (name, value) in call.headers {
-            request = request.header(name, value);
+        let mut request =
+            cairn_s3_client::Request::new(call.method, call.path).plain_body(call.body);
+        for (name, value) in call.query {
+            request = request.query(name, value);
         }
-        let request = request.body(call.body.into()).map_err(RewindError::refused);
+        for (name, value) in call.headers {
+            request = request.header(&name, value);
+        }
         Box::pin(async move {
-            self.0
-                .local
-                .call(request?)
+            let sent = self
+                .0
+                .s3
+                .send(request)
                 .await
-                .map_err(RewindError::unavailable)
+                .or_else(|error| match error.cause {
+                    cairn_s3_client::Cause::Rejected(rejection) => Ok(rejection.response),
+                    cause => Err(RewindError::unavailable(cause)),
+                })?;
+            let mut response = Response::new(sent.body);
+            *response.status_mut() = sent.status;
+            *response.headers_mut() = sent.headers;
+            Ok(response)
         })
     }
 }

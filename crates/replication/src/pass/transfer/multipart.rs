@@ -42,10 +42,12 @@ impl Pass {
             Some(resumed) => resumed,
             None => (
                 self.begin(creation, reader.object).await?,
-                StoredParts::new()),
+                StoredParts::new(),
+            ),
         };
         let upload = self.address_of(&open);
-        self.send_missing_parts(upload, reader, &parts, &mut stored).await?;
+        self.send_missing_parts(upload, reader, &parts, &mut stored)
+            .await?;
         let has_checksums = self.declared_checksum(reader.object).is_some();
         let request = upload.complete(&part_list(&parts, stored, has_checksums));
         let request = headers::with_sealed_key(request, Some(reader.object));
@@ -94,11 +96,11 @@ impl Pass {
                 }
                 Some((_, Err(error))) => outcome = Err(error),
                 None => return outcome,
-}
-}
-}
+            }
+        }
+    }
 
-/// Aborts the uploads of versions that were deleted or given up meanwhile.
+    /// Aborts the uploads of versions that were deleted or given up meanwhile.
     pub(in crate::pass) async fn abort_needless_uploads(&self) -> Result<(), CopyError> {
         let uploads = self.results().state.uploads.clone();
         for (version, upload) in uploads {
@@ -202,8 +204,11 @@ impl Pass {
     }
 
     /// Returns the version's open upload with its parts, if there is one.
-    async fn resume(&self, version: &Version) -> Result<Option<(OpenUpload, StoredParts)>, CopyError> {
-let upload = self
+    async fn resume(
+        &self,
+        version: &Version,
+    ) -> Result<Option<(OpenUpload, StoredParts)>, CopyError> {
+        let upload = self
             .results()
             .state
             .uploads
@@ -212,7 +217,11 @@ let upload = self
         let Some(upload) = upload.filter(|upload| upload.key == version.key.as_str()) else {
             return Ok(None);
         };
-        let stored = self.link.client.stored_parts(self.address_of(&upload)).await;
+        let stored = self
+            .link
+            .client
+            .stored_parts(self.address_of(&upload))
+            .await;
         Ok(if_present(stored)?.map(|stored| (upload, stored)))
     }
 
@@ -253,7 +262,11 @@ fn divide_checksum(whole: &Checksum, parts: &mut BTreeMap<u16, Body>) {
     }
 }
 
-fn part_list(parts: &BTreeMap<u16, Body>, mut stored: StoredParts, has_checksums: bool) -> Vec<Part> {
+fn part_list(
+    parts: &BTreeMap<u16, Body>,
+    mut stored: StoredParts,
+    has_checksums: bool,
+) -> Vec<Part> {
     let describe = |(number, body): (&u16, &Body)| {
         let sum = body.checksum.as_ref().filter(|_| has_checksums);
         Part {

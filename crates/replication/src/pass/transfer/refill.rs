@@ -49,11 +49,12 @@ impl Pass {
                 && version.state.replica.is_none();
             let etag_key = reader.key.clone().filter(|_| is_masked_here);
             let request = self.link.object(&version.key).put();
-let request = self.described(request, version, object, rule).edit_headers( |headers| {
-                RefillRequest::Replace { lost, etag_key }.write(headers);
-            });
-            self.put(request, &reader, &body)
-                .await?;
+            let request = self
+                .described(request, version, object, rule)
+                .edit_headers(|headers| {
+                    RefillRequest::Replace { lost, etag_key }.write(headers);
+                });
+            self.put(request, &reader, &body).await?;
             next = self.find_loss(object, id, lost.position).await?;
         }
         Ok(())
@@ -68,7 +69,7 @@ let request = self.described(request, version, object, rule).edit_headers( |head
     ) -> Result<Option<LostBody>, CopyError> {
         loop {
             let request = self.link.version(&object.key, id).head();
-            let request = request.edit_headers( |headers| {
+            let request = request.edit_headers(|headers| {
                 RefillRequest::Check(position).write(headers);
             });
             let response = self.link.client.send(request).await?;
