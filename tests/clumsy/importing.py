@@ -183,9 +183,13 @@ def delete_a_locked_version_at_the_source(importer: Importer) -> None:
     importer.shell.comment("the source lifts the legal hold of locked-0, and deletes that version")
     client.request("PUT", "locked-0", b"<LegalHold><Status>OFF</Status></LegalHold>", "legal-hold")
     importer.settle()
+    if importer.is_switched:
+        # A client's attempt to delete the copy has taken the key over, so both sides may count as changed.
+        importer.incomparable.add("locked-0")
     client.request("DELETE", "locked-0", subresource=version)
     importer.settle()
-    if not (report := importer.report())["kept"]:
+    report = importer.report()
+    if not report["kept"] and "locked-0" not in (problem["key"] for problem in report["problems"]):
         raise Violation("locked", f"the report does not name the version that was kept: {report}")
 
 

@@ -45,6 +45,9 @@ def mistype_a_directory(owner: Owner) -> None:
     directories = list(owner.machine.configuration.directories)
     index = owner.random.randrange(len(directories))
     disk = directories[index]
+    if str(disk) not in map(str, owner.machine.server.arguments):
+        # The server finds a disk of `add-disk` by itself, so nothing would distinguish the typo from a further disk.
+        return
     directories[index] = typo = owner.random.choice((disk.with_name("ciarn"), owner.root / "mtn/cairn", disk.parent))
     if start_once_with(owner, directories):
         if (typo / "disk").exists():
