@@ -220,20 +220,7 @@ pub(crate) async fn open(
     }
     let failure = FailureCell::new();
     let runtime = start_raft_runtime(&config).map_err(OpenError::Threads)?;
-    // The first histogram that openraft creates computes lookup tables of 26 MiB, which takes about as long
-    // as opening the database. Creating a histogram here lets both run at the same time.
-    let prepare_histograms = || drop(base2histogram::Histogram::<()>::new());
-    threads::spawn_blocking_on(&runtime.handle(), prepare_histograms);
-    let recovery = {
-        let config = config.clone();
-        let metrics = metrics.clone();
-        let failure = failure.clone();
-        let recovery = move || recover(&config, &metrics, &failure);
-        threads::spawn_blocking_on(&runtime.handle(), recovery)
-    };
-    let recovered = recovery
-        .await
-        .unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()))?;
+    let recovered = recover_on(&runtime.handle(), &config, metrics, &failure).await?;
     let pool = start_pool(POOL_THREADS)?;
     let request_pool = start_pool(REQUEST_THREADS)?;
     let activated = Arc::new(AtomicU32::new(1));
@@ -286,6 +273,25 @@ pub(crate) async fn open(
         return Err(error);
     }
     Ok(opened)
+}
+
+/// Runs `recover` on a blocking thread of the Raft runtime.
+async fn recover_on(
+    runtime: &tokio::runtime::Handle,
+    config: &MetaConfig,
+    metrics: &Metrics,
+    failure: &FailureCell,
+) -> Result<Recovered, OpenError> {
+    // The first histogram that openraft creates computes lookup tables of 26 MiB, which takes about as long
+    // as opening the database. Creating a histogram here lets both run at the same time.
+    let prepare_histograms = || drop(base2histogram::Histogram::<()>::new());
+    threads::spawn_blocking_on(runtime, prepare_histograms);
+    let config = config.clone();
+    let metrics = metrics.clone();
+    let failure = failure.clone();
+    threads::spawn_blocking_on(runtime, move || recover(&config, &metrics, &failure))
+        .await
+        .unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()))
 }
 
 fn start_pool(threads: usize) -> Result<CpuPool, OpenError> {

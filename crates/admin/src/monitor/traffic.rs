@@ -51,7 +51,7 @@ impl Traffic {
                 return Some(lower + width * u32::try_from(thousandths).ok()? / 1000);
             }
             lower = upper;
-            upper = upper * 2;
+            upper *= 2;
             faster = within;
         }
         None

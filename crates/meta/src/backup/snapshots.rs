@@ -342,7 +342,7 @@ impl Snapshotter {
             }
             let name = folder.rows(snapshot, group.id().get(), tables.part_count);
             let len = folder.write(&name, &std::mem::take(&mut part)).await?;
-            tables.part_count = tables.part_count + 1;
+            tables.part_count += 1;
             part_len = 0;
             *total_len += len;
             self.backup.count_written("snapshot", len);

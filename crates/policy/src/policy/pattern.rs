@@ -281,7 +281,7 @@ fn is_match(tokens: &[Token], text: &str, context: &dyn KeySource, case: Case) -
             None | Some(Token::Variable(_)) => None,
         };
         if let Some(remainder) = remainder {
-            next = next + 1;
+            next += 1;
             rest = remainder;
             continue;
         }

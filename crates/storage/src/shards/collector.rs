@@ -273,7 +273,7 @@ fn round_len(rows: &[GarbageRow]) -> usize {
                 .as_mut()
                 .is_some_and(|place| place.join(first, GAP_LEN_MAX))
         {
-            places = places + 1;
+            places += 1;
             place = Some(first);
         }
         cells <= ROUND_CELLS && places <= ROUND_PLACES

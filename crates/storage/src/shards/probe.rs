@@ -147,7 +147,7 @@ impl Core {
             operation()?;
             done += 1;
             let time = self.clock.monotonic().saturating_sub(start + elapsed);
-            elapsed = elapsed + time;
+            elapsed += time;
             shortest = shortest.min(time);
         }
         Ok((elapsed / done, shortest))

@@ -57,8 +57,8 @@ impl Array {
             let value = missing.unwrap_or_else(|| {
                 let steps = u16::try_from(pseudo_random(index) % 6_400).expect("below 6,400");
                 let value = 250.0 + f32::from(steps) / 64.0;
-                count = count + 1;
-                sum = sum + f64::from(value);
+                count += 1;
+                sum += f64::from(value);
                 min = min.min(value);
                 max = max.max(value);
                 value
