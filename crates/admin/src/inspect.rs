@@ -45,13 +45,14 @@ use crate::model::units::name_order;
 
 use backup::metadata::Backup;
 use buckets::denials::DenialSearch;
+pub use buckets::upload_search::search_abandoned_uploads;
 use disks::blob_counts::BlobCounter;
 use disks::inventory::{Inventory, NodeReport, SummaryMemo};
 use disks::report::StorageReport;
 pub use keys::master::KeyChecks;
 use metadata::query::{all_groups, chosen_voters, query_meta_nodes};
 use metadata::report::MetadataReport;
-pub use processes::self_checks::{AbandonedUploads, SelfChecks};
+pub use processes::self_checks::SelfChecks;
 use redundancy::placement_groups::MarginMemo;
 use redundancy::{census, survival};
 use writes::prediction::{self, WritesMemo};

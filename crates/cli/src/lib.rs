@@ -1,6 +1,6 @@
 //! The command line: its arguments, `cairn admin`, `cairn healthcheck`, and the manual pages.
 //!
-//! The commands that run a server or open its files are in the crate `server`.
+//! The commands that run a server or open its files are in the crates `machine`, `backup` and `server`.
 
 pub mod arguments;
 mod ca;

@@ -5,12 +5,11 @@ pub mod attempts;
 pub mod remotes;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::Result;
 use cairn_admin::master_key::ClusterKeyList;
 use cairn_client::{Buckets, MetaClient, Peers, ShardClient, TopologyCache};
-use cairn_config::{BUDGET_BYTES_MIN, Config};
+use cairn_config::Config;
 use cairn_engine::{Dependencies, Engine};
 use cairn_runtime::{CpuPool, Tasks, process};
 
@@ -71,7 +70,7 @@ impl Clients {
     /// When the threads cannot be started.
     pub fn engine(&self, config: &Config, tasks: &Tasks) -> Result<Engine> {
         let parts = self.engine_parts(process::cores(), tasks)?;
-        Ok(Engine::new(parts, engine_config(config)))
+        Ok(Engine::new(parts, settings::engine_config(config)))
     }
 
     /// Returns the parts of an engine that encodes and hashes on `threads` threads.
@@ -85,32 +84,5 @@ impl Clients {
             tasks: tasks.clone(),
             metrics: self.context.metrics.clone(),
         })
-    }
-}
-
-/// Returns the memory for object data in flight if `engine.budget_bytes` is 0. `memory_bytes` is the memory
-/// that the process can use.
-pub fn default_budget_bytes(memory_bytes: u64) -> u64 {
-    const BUDGET_BYTES_MAX: u64 = 512 * 1024 * 1024;
-    (memory_bytes / 4).clamp(BUDGET_BYTES_MIN, BUDGET_BYTES_MAX)
-}
-
-fn engine_config(config: &Config) -> cairn_engine::Config {
-    let budget_bytes = match config.engine.budget_bytes {
-        0 => default_budget_bytes(process::memory_bytes()),
-        bytes => bytes,
-    };
-    cairn_engine::Config {
-        inline_len_max: usize::try_from(config.engine.inline_limit_bytes)
-            .expect("checked: at most 65,536"),
-        narrow_len_max: config.engine.small_limit_bytes,
-        budget_bytes,
-        spool_directory: config.engine.spool_directory.clone(),
-        // A download pins its blobs after at most a third of the read grace, the time for which removed data
-        // stays readable. If the storage nodes report a shorter read grace, the engine uses a third of theirs.
-        pin_after: Duration::from_millis(config.storage.read_grace_ms / 3)
-            .min(cairn_engine::Config::default().pin_after),
-        reduce: settings::reduce_limits(config),
-        ..cairn_engine::Config::default()
     }
 }

@@ -12,7 +12,7 @@
 //! | [`keys`] | the master keys and their files, and the cluster keys at the start |
 //! | [`certificate`] | TLS certificates, and their reload |
 //! | [`clients`] | clients of the other roles and of servers outside the cluster |
-//! | [`nodes`] | settings and registration of metadata and storage nodes |
+//! | [`nodes`] | registration of nodes and their disks |
 //! | [`services`] | identities, keys and the admin API, with `cairn admin explain` |
 //! | [`gateway`] | the S3 gateway, with websites, web pages and the consumers of feeds |
 //! | [`workers`] | the background workers |

@@ -1,11 +1,9 @@
 //! Metrics that describe a process, its audit log, and its background checks of the cluster.
 
-mod abandoned_uploads;
-
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use cairn_admin::inspect::{Inspector, KeyChecks};
+use cairn_admin::inspect::{Inspector, KeyChecks, search_abandoned_uploads};
 use cairn_admin::master_key::UnusedKeys;
 use cairn_admin::status::ServerStatus;
 use cairn_admin::{Monitor, gauges};
@@ -147,7 +145,7 @@ impl<'a> MonitoredProcess<'a> {
     ) {
         let meta = clients.meta.clone();
         let topology = clients.topology.clone();
-        let searching = abandoned_uploads::keep_searching(meta, topology, monitor.self_checks());
+        let searching = search_abandoned_uploads(meta, topology, monitor.self_checks());
         tasks.spawn_essential("search abandoned uploads", searching);
         let key_files = secrets.key_files.clone();
         let checking = key_files.keep_checking(monitor.server(), monitor.self_checks());

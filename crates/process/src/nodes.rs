@@ -1,5 +1,4 @@
-//! Parts of a metadata or storage node that are the same in a cluster and in a single server.
+//! Registration of nodes and their disks in the root group, for the roles of a cluster and for a single server.
 
 pub mod disks;
 pub mod registration;
-pub mod settings;

@@ -3,7 +3,9 @@
 //! Where such a crate has defaults of its own, a test here compares them with the defaults of the settings.
 
 pub mod backup;
+mod engine;
 mod federation;
+mod nodes;
 
 use cairn_admin::listener::MetricsAccess;
 use cairn_admin::peer::Signer;
@@ -18,7 +20,10 @@ use cairn_runtime::trace::TraceError;
 use cairn_runtime::{SystemClock, process};
 use cairn_targets::Targets;
 
+pub use engine::default_budget_bytes;
+pub(crate) use engine::engine_config;
 pub use federation::federation;
+pub use nodes::{apply_storage_settings, meta_resources};
 
 /// Starts logging, without the logs of the brokers' client libraries, and logs the settings.
 ///

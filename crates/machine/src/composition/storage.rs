@@ -11,7 +11,7 @@ use cairn_process::keys::master_key::Secrets;
 use cairn_process::monitoring::SINGLE_SERVER;
 use cairn_process::nodes::disks::RegisteredStorage;
 use cairn_process::nodes::registration::wait_for_class_support;
-use cairn_process::nodes::settings::apply_storage_settings;
+use cairn_process::settings::apply_storage_settings;
 use cairn_process::system::paths::canonical;
 use cairn_rpc::identity::{COMPUTE_CALLERS, CallerCheck, CallerIdentity, Role, STORAGE_CALLERS};
 use cairn_rpc::in_process::{Listener, in_process};

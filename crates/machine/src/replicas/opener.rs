@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use cairn_config::Config;
 use cairn_meta::{BackupConfig, Dial, Frontiers, Meta, MetaConfig, OpenError, Resources};
 use cairn_process::context::ProcessContext;
-use cairn_process::nodes::settings::meta_resources;
+use cairn_process::settings::meta_resources;
 use cairn_rpc::in_process::{InProcess, Services, in_process};
 use cairn_runtime::{RwLock, Tasks, process};
 use cairn_types::id::NodeId;

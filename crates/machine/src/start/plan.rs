@@ -6,7 +6,6 @@ use anyhow::Result;
 use cairn_admin::SelfChecks;
 use cairn_cli::arguments::ServerArguments;
 use cairn_config::{Aliases, Config, Environment, RootKeys};
-use cairn_process::clients;
 use cairn_process::clients::remotes::Remotes;
 use cairn_process::keys::master_key::Secrets;
 use cairn_process::settings;
@@ -151,7 +150,7 @@ fn use_memory(config: &mut Config, directory: &Path) -> Memory {
         directory.clone_into(&mut config.engine.spool_directory);
     }
     if config.engine.budget_bytes == 0 {
-        config.engine.budget_bytes = clients::default_budget_bytes(memory.limit_bytes());
+        config.engine.budget_bytes = settings::default_budget_bytes(memory.limit_bytes());
     }
     tracing::info!("all data is kept in memory, and is lost when the server stops");
     memory

@@ -20,7 +20,7 @@ const OBSTACLE_LEN_MAX: usize = 400;
 pub struct SelfChecks(Arc<Mutex<CheckResults>>);
 
 /// Bytes in the parts of abandoned multipart uploads, by the name of their bucket.
-pub type AbandonedUploads = BTreeMap<String, u64>;
+pub(crate) type AbandonedUploads = BTreeMap<String, u64>;
 
 #[derive(Debug, Default)]
 struct CheckResults {
@@ -62,7 +62,7 @@ impl SelfChecks {
     }
 
     /// Records the result of a search for abandoned uploads.
-    pub fn set_abandoned_uploads(&self, uploads: AbandonedUploads) {
+    pub(crate) fn set_abandoned_uploads(&self, uploads: AbandonedUploads) {
         self.0.lock().abandoned_uploads = uploads;
     }
 

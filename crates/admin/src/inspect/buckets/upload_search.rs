@@ -4,7 +4,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_admin::inspect::{AbandonedUploads, SelfChecks};
 use cairn_client::{Buckets, MetaClient, QueryError, Schedule, TopologyCache, Uploads};
 use cairn_lifecycle::Configuration;
 use cairn_runtime::{millis, polling};
@@ -14,6 +13,9 @@ use cairn_types::namespace::data::{ListUploads, UploadKey};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::settings::DocumentKind;
 use cairn_types::time::Timestamp;
+use futures::future::BoxFuture;
+
+use crate::inspect::processes::self_checks::{AbandonedUploads, SelfChecks};
 
 /// Time without a new part after which an upload counts as abandoned.
 const IDLE_GRACE: Duration = Duration::from_hours(7 * 24);
@@ -36,23 +38,29 @@ const PAGE_LEN: u32 = 1000;
 /// Maximum number of uploads per bucket whose parts are read. With more, the reported size is too low.
 const MEASURED_UPLOADS_MAX: usize = 1000;
 
-/// Searches periodically, and passes the results to `checks`. Runs forever.
-pub(crate) async fn keep_searching(meta: MetaClient, topology: TopologyCache, checks: SelfChecks) {
-    polling::pause(START_GRACE).await;
-    loop {
-        let groups = topology.current().topology().data_groups.clone();
-        let mut pause = RECHECK_INTERVAL;
-        match Box::pin(search(&meta, &groups)).await {
-            Ok(uploads) => {
-                if uploads.is_empty() {
-                    pause = SEARCH_INTERVAL;
+/// Searches for abandoned multipart uploads periodically, and passes the results to `checks`. Runs forever.
+pub fn search_abandoned_uploads(
+    meta: MetaClient,
+    topology: TopologyCache,
+    checks: SelfChecks,
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        polling::pause(START_GRACE).await;
+        loop {
+            let groups = topology.current().topology().data_groups.clone();
+            let mut pause = RECHECK_INTERVAL;
+            match Box::pin(search(&meta, &groups)).await {
+                Ok(uploads) => {
+                    if uploads.is_empty() {
+                        pause = SEARCH_INTERVAL;
+                    }
+                    checks.set_abandoned_uploads(uploads);
                 }
-                checks.set_abandoned_uploads(uploads);
+                Err(error) => tracing::debug!(%error, "failed to search for abandoned uploads"),
             }
-            Err(error) => tracing::debug!(%error, "failed to search for abandoned uploads"),
+            polling::pause(pause).await;
         }
-        polling::pause(pause).await;
-    }
+    })
 }
 
 /// Visits the buckets that have open uploads. Without open uploads, this takes one query per group.
