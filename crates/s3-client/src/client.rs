@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_s3::xml::Reply;
+use cairn_s3::xml::{Element, Reply};
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use http::StatusCode;
@@ -183,6 +183,13 @@ impl Client {
             let opened = self.open(request).await;
             opened.map_err(|cause| Error::new(method, cause))
         })
+    }
+
+    /// Like [`Self::send`], but returns the root element of the response.
+    pub(crate) async fn document(&self, request: Request) -> Result<Element, Error> {
+        let method = request.method().clone();
+        let root = self.send(request).await?.root();
+        root.ok_or_else(|| Error::not_xml(method))
     }
 
     async fn open(&self, request: Request) -> Result<http::Response<ByteStream>, Cause> {

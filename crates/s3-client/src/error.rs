@@ -86,6 +86,10 @@ impl Error {
         Self::new(method, Cause::Malformed(reason))
     }
 
+    pub(crate) const fn not_xml(method: Method) -> Self {
+        Self::malformed(method, "the response is not XML")
+    }
+
     /// Returns the server's error response, if there was one.
     pub fn rejection(&self) -> Option<&Rejection> {
         match &self.cause {

@@ -4,39 +4,59 @@
 //! within its limits, and turns every failure into an [`Error`]. Below the client is a [`Transport`], which signs:
 //! HTTP to an [`Endpoint`], or the gateway of this process in the name of a caller.
 //!
-//! [`Bucket`] stores named objects under a prefix, and [`Volumes`] a stream of any length.
+//! [`Bucket`] stores named objects under a prefix, and [`Volumes`] a stream of any length. [`ObjectCopy`]
+//! copies an object within a server, and [`Presigner`] lets a browser send a request.
 
+mod acl;
 mod bucket;
 mod client;
+mod condition;
+mod copy;
 mod credentials;
+mod deletion;
 mod endpoint;
 mod error;
+mod head;
 mod keys;
 mod layout;
 mod listing;
+mod lock;
 mod multipart;
 mod object;
+mod presign;
 mod request;
 mod response;
+mod retrieval;
+mod service;
+mod tags;
 #[cfg(test)]
 mod tests;
 mod transport;
 mod version;
 mod volumes;
 
+pub use acl::{Acl, Grant};
 pub use bucket::Bucket;
 pub use cairn_remote::ByteStream;
 pub use client::{Client, Retries};
+pub use condition::Condition;
+pub use copy::{CopyProgress, ObjectCopy, Properties};
 pub use credentials::{Credentials, WebIdentity};
+pub use deletion::Undeleted;
 pub use endpoint::Endpoint;
 pub use error::{Cause, Error, Outcome, Rejection};
+pub use head::{Head, Storage, USER_METADATA_PREFIX, is_metadata};
 pub use keys::{Keys, UNSIGNED_PAYLOAD, payload_hash};
 pub use layout::{PART_LEN_MAX, PARTS_MAX, PartLayout, PartRange};
 pub use listing::{Listing, ListingKind, Marker, Page, Walker};
-pub use multipart::{Part, Upload};
+pub use lock::Retention;
+pub use multipart::{ListedUpload, Part, Upload, UploadMarker, UploadPage, UploadSize};
 pub use object::Object;
+pub use presign::{PresignError, Presigner};
 pub use request::Request;
 pub use response::Response;
+pub use service::BucketPage;
+pub use tags::Tags;
 pub use transport::Transport;
 pub use version::Version;
 pub use volumes::{VolumeReader, VolumeWriter, Volumes};

@@ -236,19 +236,19 @@ impl Page {
 
 /// Form of the keys in a page. Some servers ignore the request to encode them.
 #[derive(Clone, Copy)]
-enum KeyEncoding {
+pub(crate) enum KeyEncoding {
     Plain,
     Url,
 }
 
 impl KeyEncoding {
-    fn of(document: &Element) -> Self {
+    pub(crate) fn of(document: &Element) -> Self {
         document
             .find("EncodingType")
             .map_or(Self::Plain, |_| Self::Url)
     }
 
-    fn decode(self, key: &str) -> String {
+    pub(crate) fn decode(self, key: &str) -> String {
         match self {
             Self::Plain => key.to_owned(),
             Self::Url => percent_decode_str(&key.replace('+', " "))

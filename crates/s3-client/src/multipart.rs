@@ -1,5 +1,7 @@
 //! Requests of multipart uploads.
 
+mod unfinished;
+
 use std::collections::BTreeMap;
 
 use cairn_s3::checksum;
@@ -9,6 +11,7 @@ use cairn_types::checksum::ChecksumAlgorithm;
 use futures::future::BoxFuture;
 use http::Method;
 
+pub use self::unfinished::{ListedUpload, UploadMarker, UploadPage, UploadSize};
 use crate::{Client, Error, Request};
 
 /// Address of an open multipart upload.
