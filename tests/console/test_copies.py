@@ -83,6 +83,58 @@ def test_folder_is_renamed_and_its_file_moved_and_copied(page: Page, s3: Any, bu
     assert_kept(s3, other, f"in/{name}", b"plan")
 
 
+def put_in_parts(s3: Any, bucket: str, key: str, lengths: dict[int, int]) -> None:
+    address = {"Bucket": bucket, "Key": key}
+    # With SSE-KMS, every copy has another ETag.
+    attributes = ATTRIBUTES | {"ServerSideEncryption": "AES256"}
+    created = s3.create_multipart_upload(**address, **attributes, Tagging=TAGGING, ChecksumAlgorithm="SHA256")
+    address["UploadId"] = created["UploadId"]
+    parts = []
+    for number, length in lengths.items():
+        part = s3.upload_part(**address, PartNumber=number, Body=os.urandom(length), ChecksumAlgorithm="SHA256")
+        parts.append({"PartNumber": number, "ETag": part["ETag"], "ChecksumSHA256": part["ChecksumSHA256"]})
+    s3.complete_multipart_upload(**address, MultipartUpload={"Parts": parts})
+
+
+def description(s3: Any, bucket: str, key: str) -> dict[str, Any]:
+    address = {"Bucket": bucket, "Key": key}
+    head = s3.head_object(**address, ChecksumMode="ENABLED")
+    return {name: head[name] for name in ("ETag", "ChecksumSHA256", *ATTRIBUTES)} | {
+        "parts": s3.get_object_attributes(**address, ObjectAttributes=["ObjectParts"])["ObjectParts"]["Parts"],
+        "tags": s3.get_object_tagging(**address)["TagSet"],
+    }
+
+
+def test_copy_and_move_keep_parts_etag_and_checksum(server: Server, s3: Any, bucket: str) -> None:
+    other = unique("other")
+    s3.create_bucket(Bucket=other)
+    # The small object is copied within one step. The medium one shares its parts within the bucket, and takes
+    # several steps to another bucket.
+    layouts = {"medium": {1: 11 << 20, 2: 6 << 20}, "small": {2: 5 << 20, 7: 1}}
+    for name, lengths in layouts.items():
+        put_in_parts(s3, bucket, f"a/{name}", lengths)
+    originals = {name: description(s3, bucket, f"a/{name}") for name in layouts}
+    visitor = Visitor(server, server.root)
+
+    Job(visitor, f"bucket={bucket}&mode=copy", item="folder:a/", to=f"{bucket}/copies").finish()
+    Job(visitor, f"bucket={bucket}&mode=move", item="folder:a/", to=other).finish()
+
+    assert stored_keys(s3, bucket) == ["copies/a/medium", "copies/a/small"]
+    for name, original in originals.items():
+        assert description(s3, bucket, f"copies/a/{name}") == original
+        assert description(s3, other, f"a/{name}") == original
+
+
+def test_skipped_object_with_parts_leaves_no_upload(server: Server, s3: Any, bucket: str) -> None:
+    put_in_parts(s3, bucket, "old", {1: 1})
+    put_all(s3, bucket, ["taken"])
+    visitor = Visitor(server, server.root)
+    job = Job(visitor, f"bucket={bucket}&mode=rename", item="object:old", to="taken", existing="skip")
+    assert "exists at the destination" in job.finish().text
+    assert stored_keys(s3, bucket) == ["old", "taken"]
+    assert "Uploads" not in s3.list_multipart_uploads(Bucket=bucket)
+
+
 def test_public_destination_needs_consent(page: Page, s3: Any, bucket: str) -> None:
     put_all(s3, bucket, ["secret/plan"])
     grant = {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": f"arn:aws:s3:::{bucket}/www/*"}

@@ -13,6 +13,7 @@ use cairn_types::time::Timestamp;
 use http::Method;
 use http::request::Parts;
 
+pub(crate) use self::calls::URL_LIFETIME;
 use crate::error::sentence;
 use crate::link::Fields;
 use crate::notice::Notice;

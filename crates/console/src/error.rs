@@ -7,18 +7,19 @@ use cairn_admin::ChangeError;
 use cairn_client::QueryError;
 use cairn_gateway::ApiError;
 use cairn_identity::IdentityError;
-use http::{HeaderMap, StatusCode};
+use cairn_s3_client::{Cause, PresignError, Response};
+use http::StatusCode;
 
 use crate::response::header_text;
-use crate::{Document, S3Response, documents, text};
+use crate::{Document, documents, text};
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 documents! {
-    /// Error response of IAM, STS or SNS, or result of `DeleteObjects`.
+    /// Error response of IAM, STS or SNS.
     struct Failures { Error: Vec<Failure> }
     /// Error response of S3 or of MinIO's admin API, or one of `Failures`.
-    struct Failure { Code: String, Message: String, Key: String, ArgumentValue1: Option<String> }
+    struct Failure { Code: String, Message: String, ArgumentValue1: Option<String> }
 }
 
 /// Reason why a page or a change failed. `Display` prints the message.
@@ -27,7 +28,7 @@ pub(crate) struct PageError {
     status: StatusCode,
     message: String,
     code: String,
-    headers: Option<Box<HeaderMap>>,
+    is_delete_marker: bool,
 }
 
 impl PageError {
@@ -36,7 +37,7 @@ impl PageError {
             status,
             message: message.into(),
             code: String::new(),
-            headers: None,
+            is_delete_marker: false,
         }
     }
 
@@ -76,9 +77,28 @@ impl PageError {
         Self::new(StatusCode::GATEWAY_TIMEOUT, text::error::timeout())
     }
 
+    pub(crate) fn not_xml() -> Self {
+        Self::new(StatusCode::BAD_GATEWAY, text::error::not_xml())
+    }
+
+    /// Converts the failure of a request to the gateway, regardless of whether the request was a change.
+    pub(crate) fn of_cause(cause: Cause) -> Self {
+        match cause {
+            Cause::Rejected(rejection) => Self {
+                is_delete_marker: rejection.is_delete_marker(),
+                ..Self::of_response(&rejection.response)
+            },
+            Cause::EmptyKey => Self::invalid(text::error::empty_key()),
+            Cause::NotHttp(reason) => Self::invalid(text::error::not_http(reason)),
+            Cause::TooLong => Self::invalid(text::error::long_response()),
+            Cause::Malformed(_) => Self::not_xml(),
+            cause => Self::unavailable(cause),
+        }
+    }
+
     /// Converts an error response of S3, IAM, STS, SNS or MinIO's admin API.
-    pub(crate) fn of_response(response: S3Response) -> Self {
-        let document = response.xml().unwrap_or_default();
+    fn of_response(response: &Response) -> Self {
+        let document = response.root().unwrap_or_default();
         let nested = Failures::read_xml(&document).Error.pop();
         let error = match serde_json::from_slice::<serde_json::Value>(&response.body) {
             Ok(json) => Failure::read(&json),
@@ -100,7 +120,7 @@ impl PageError {
             (_, message) => message,
         };
         let details = [
-            response.header("x-cairn-hint"),
+            header_text(&response.headers, "x-cairn-hint"),
             error.ArgumentValue1.as_deref(),
         ];
         let details = details
@@ -112,10 +132,8 @@ impl PageError {
             .map(sentence)
             .collect();
         Self {
-            status,
-            message: sentences.join(" "),
             code: error.Code,
-            headers: Some(Box::new(response.headers)),
+            ..Self::new(status, sentences.join(" "))
         }
     }
 
@@ -147,9 +165,9 @@ impl PageError {
         &self.code
     }
 
-    /// Returns a header of the error response of S3.
-    pub(crate) fn header(&self, name: &str) -> Option<&str> {
-        header_text(self.headers.as_ref()?, name)
+    /// Whether the failed request of S3 has addressed a delete marker.
+    pub(crate) const fn is_delete_marker(&self) -> bool {
+        self.is_delete_marker
     }
 
     pub(crate) fn is_denied(&self) -> bool {
@@ -178,6 +196,21 @@ impl From<ChangeError> for PageError {
         match error {
             ChangeError::Unavailable(cause) => Self::unavailable(cause),
             error => Self::of_admin(cairn_admin::listener::status_of(&error), &error.to_string()),
+        }
+    }
+}
+
+impl From<cairn_s3_client::Error> for PageError {
+    fn from(error: cairn_s3_client::Error) -> Self {
+        Self::of_cause(error.cause).of_change(!error.method.is_safe())
+    }
+}
+
+impl From<PresignError> for PageError {
+    fn from(error: PresignError) -> Self {
+        match error {
+            PresignError::DotKey => Self::invalid(text::error::dot_key()),
+            PresignError::Invalid(cause) => Self::of_cause(cause),
         }
     }
 }

@@ -3,19 +3,20 @@
 
 use cairn_gateway::MinioAdminCall;
 use cairn_policy::Action;
+use cairn_s3_client::Request;
 use http::Method;
 use serde_json::Value;
 
-use crate::{Context, PageError, S3Request};
+use crate::{Context, PageError};
 
 /// Starts the call with this path below `/minio/admin/v3/`.
-pub(crate) fn request(method: Method, name: &str) -> S3Request {
-    S3Request::new(method, format!("minio/admin/v3/{name}")).extension(MinioAdminCall)
+pub(crate) fn request(method: Method, name: &str) -> Request {
+    Request::new(method, format!("minio/admin/v3/{name}")).extension(MinioAdminCall)
 }
 
 impl Context {
     /// Sends a `request`, and returns its JSON; `null` if the reply is empty.
-    pub(crate) async fn call_minio(&self, request: S3Request) -> Result<Value, PageError> {
+    pub(crate) async fn call_minio(&self, request: Request) -> Result<Value, PageError> {
         let response = self.s3(request).await?;
         Ok(serde_json::from_slice(&response.body).unwrap_or_default())
     }

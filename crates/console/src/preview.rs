@@ -8,14 +8,14 @@ mod parquet;
 mod pipe;
 
 use askama::Template;
+use cairn_s3_client::{Head, Request};
 use http::Method;
 
 pub use self::decoder::decode_parquet;
 pub use self::parquet::PARQUET_COMMAND;
 pub(crate) use self::parquet::parquet_slots;
 use crate::{
-    Context, Link, PageError, Response, Route, S3Request, URL_LIFETIME, format, response, routes,
-    text,
+    Context, Link, PageError, Response, Route, URL_LIFETIME, format, response, routes, text,
 };
 
 pub(crate) const ROUTES: &[Route] = routes![
@@ -114,23 +114,24 @@ impl View {
 /// Redirects to the object at the S3 address. If the URL is opened in a tab, only a PDF is displayed. Its type
 /// is part of the signature, so that this also holds if the object is replaced.
 async fn redirect_to_bytes(context: &Context) -> Result<Response, PageError> {
-    let stored = context.s3(object_request(context, Method::HEAD)?).await?;
-    let media_type = media_type(stored.header("content-type").unwrap_or_default());
-    let request = object_request(context, Method::GET)?.query("response-cache-control", "no-store");
+    let stored = Head::from(context.s3(object_request(context, Method::HEAD)?).await?);
+    let media_type = media_type(stored.content_type().unwrap_or_default());
+    let request =
+        object_request(context, Method::GET)?.response_header("cache-control", "no-store");
     let request = if View::of(&media_type) == Some(View::Pdf) {
         request
-            .query("response-content-type", media_type)
-            .query("response-content-disposition", "inline")
+            .response_header("content-type", &media_type)
+            .response_header("content-disposition", "inline")
     } else {
-        request.query("response-content-disposition", "attachment")
+        request.response_header("content-disposition", "attachment")
     };
-    let url = context.presign_for_script(&request, URL_LIFETIME)?;
+    let url = context.presign_for_script(request, URL_LIFETIME)?;
     Ok(response::redirect(url))
 }
 
 /// Builds a request for the version in the query.
-fn object_request(context: &Context, method: Method) -> Result<S3Request, PageError> {
-    let request = S3Request::object(method, &context.bucket()?, context.key()?.as_str());
+fn object_request(context: &Context, method: Method) -> Result<Request, PageError> {
+    let request = Request::object(method, context.bucket()?.as_str(), context.key()?.as_str());
     Ok(request.version(context.optional("version")))
 }
 

@@ -5,19 +5,15 @@
 use std::time::Duration;
 
 use askama::Template;
-use bytes::Bytes;
-use cairn_admin::rewind::{self, Action, Caller, Change, Rewind, RewindError, S3Call, StepRequest};
+use cairn_admin::rewind::{self, Action, Caller, Change, RequestTimeout, Rewind, StepRequest};
 use cairn_admin::units::Time;
 use cairn_types::time::Timestamp;
-use futures::future::BoxFuture;
-use http::Method;
 use serde::{Deserialize, Serialize};
 
 use crate::error::sentence;
 use crate::layout::{BucketTab, Layout};
 use crate::objects::Folder;
-use crate::s3::Signing;
-use crate::{Context, Link, PageError, Response, Route, S3Request, format, routes, text};
+use crate::{Context, Link, PageError, Response, Route, format, routes, text};
 
 pub(crate) const ROUTES: &[Route] = routes![
     GET "rewind" SignedIn => show | show_failure,
@@ -51,13 +47,6 @@ struct RewindPage<'a> {
     /// Value of the field for the time, in UTC.
     time: String,
     run: Option<Run>,
-}
-
-/// The person who is signed in.
-struct Person<'a> {
-    context: &'a Context,
-    id: &'a str,
-    signing: Signing<'a>,
 }
 
 /// Shows the form, or starts the preview. They share no page, where an edit would seem to apply to the preview.
@@ -146,7 +135,7 @@ impl Run {
     }
 
     async fn advance(&mut self, context: &Context) -> Result<(), PageError> {
-        let person = Person::of(context)?;
+        let person = person(context)?;
         let step = rewind::step(&context.services().admin, &person, self.request.clone()).await;
         let step = step.map_err(|error| PageError::new(error.status, sentence(&error.message)))?;
         for change in step.changes {
@@ -237,55 +226,13 @@ impl RewindPage<'_> {
     }
 }
 
-impl<'a> Person<'a> {
-    fn of(context: &'a Context) -> Result<Self, PageError> {
-        let session = context.session()?;
-        let signing = Signing {
-            key: session.key(),
-            secret: &session.signer.credential.secret,
-            region: context.region(),
-            now: context.now(),
-        };
-        Ok(Self {
-            context,
-            id: context.identity()?.id.as_str(),
-            signing,
-        })
-    }
-}
-
-impl Caller for Person<'_> {
-    fn id(&self) -> &str {
-        self.id
-    }
-
-    fn send(&self, call: S3Call) -> BoxFuture<'_, Result<http::Response<Bytes>, RewindError>> {
-        let is_copy = call.method == Method::PUT;
-        let mut request = S3Request::new(call.method, call.path);
-        for (name, value) in call.query {
-            request = request.query(name, value);
-        }
-        for (name, value) in call.headers {
-            request = request.header(&name, value);
-        }
-        if !call.body.is_empty() {
-            request = request.body(call.body);
-        }
-        Box::pin(async move {
-            let request = self
-                .signing
-                .sign(request, "s3")
-                .map_err(RewindError::refused)?;
-            let response = self.context.services().gateway.call(
-                &self.context.browser,
-                request,
-                RESPONSE_LEN_MAX,
-            );
-            match tokio::time::timeout(COPY_TIMEOUT, response).await {
-                Ok(response) => response.map_err(RewindError::unavailable),
-                Err(_) if is_copy => Err(RewindError::refused(text::rewind::slow_copy())),
-                Err(_) => Err(RewindError::unavailable(text::error::timeout())),
-            }
-        })
-    }
+fn person(context: &Context) -> Result<Caller, PageError> {
+    let timeout = RequestTimeout {
+        duration: COPY_TIMEOUT,
+        slow_copy: text::rewind::slow_copy(),
+        slow_request: text::error::timeout(),
+    };
+    let client = context.client()?.with_response_limit(RESPONSE_LEN_MAX);
+    let id = context.identity()?.id.as_str();
+    Ok(Caller::new(client, id, Some(timeout)))
 }

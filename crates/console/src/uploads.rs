@@ -3,10 +3,10 @@
 mod transfer;
 mod unfinished;
 
-use http::Method;
+use cairn_s3_client::Upload;
+use cairn_types::name::{BucketName, ObjectKey};
 
-pub(crate) use self::transfer::{CreatedUpload, MAX_PARTS, completion};
-use crate::{Context, PageError, Route, S3Request, routes, text};
+use crate::{Context, PageError, Route, routes, text};
 
 pub(crate) const ROUTES: &[Route] = routes![
     GET "uploads" SignedIn => unfinished::list,
@@ -18,11 +18,29 @@ pub(crate) const ROUTES: &[Route] = routes![
     POST "cancel-upload" SignedIn => transfer::cancel,
 ];
 
-/// Builds a request for the multipart upload in the query. The ID is required, because the same request
-/// without it would overwrite or delete the object.
-fn upload_request(context: &Context, method: Method) -> Result<S3Request, PageError> {
-    let request = S3Request::object(method, &context.bucket()?, context.key()?.as_str());
-    let id = context.optional("upload");
-    let id = id.ok_or_else(|| PageError::invalid(text::uploads::missing_id()))?;
-    Ok(request.query("uploadId", id))
+/// Multipart upload in the query of the request.
+struct NamedUpload<'a> {
+    bucket: BucketName,
+    key: ObjectKey,
+    id: &'a str,
+}
+
+impl<'a> NamedUpload<'a> {
+    /// The ID is required, because the same requests without it would overwrite or delete the object.
+    fn of(context: &'a Context) -> Result<Self, PageError> {
+        let missing = || PageError::invalid(text::uploads::missing_id());
+        Ok(Self {
+            bucket: context.bucket()?,
+            key: context.key()?,
+            id: context.optional("upload").ok_or_else(missing)?,
+        })
+    }
+
+    fn address(&self) -> Upload<'_> {
+        Upload {
+            bucket: self.bucket.as_str(),
+            key: self.key.as_str(),
+            id: self.id,
+        }
+    }
 }

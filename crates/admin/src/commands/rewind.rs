@@ -5,24 +5,24 @@
 //! S3 requests of the caller, so policies, quotas, events and replication apply.
 
 mod bucket;
-mod copy;
+mod caller;
+mod error;
 mod history;
 mod messages;
-mod requests;
+mod restore;
 mod version;
 
 use std::time::Duration;
 
 use cairn_types::name::BucketName;
 use futures::future::{BoxFuture, join_all};
-use http::Method;
 
 use self::bucket::Bucket;
+pub use self::caller::{Caller, RequestTimeout};
+pub use self::error::RewindError;
 use self::history::History;
 use self::messages::Upload;
 pub use self::messages::{Action, Change, Position, Rewind, Step, StepRequest, Totals};
-use self::requests::RootCaller;
-pub use self::requests::{Caller, RewindError, S3Call};
 use self::version::Description;
 use crate::commands::Admin;
 use crate::model::error::ChangeError;
@@ -62,7 +62,7 @@ enum Outcome {
 /// refusal that concerns one key is an `Action::Skip` instead.
 pub fn step<'a>(
     admin: &'a Admin,
-    caller: &'a dyn Caller,
+    caller: &'a Caller,
     request: StepRequest,
 ) -> BoxFuture<'a, Result<Step, RewindError>> {
     Box::pin(async move {
@@ -100,7 +100,8 @@ pub fn step<'a>(
 }
 
 pub(crate) async fn step_as_root(admin: &Admin, request: StepRequest) -> Result<Step, ChangeError> {
-    let root = RootCaller(admin.outbound()?);
+    let outbound = admin.outbound()?;
+    let root = Caller::new(outbound.s3.clone(), &outbound.root_id, None);
     step(admin, &root, request).await.map_err(|error| {
         if error.status.is_server_error() {
             ChangeError::Incomplete(error.message)
@@ -156,7 +157,7 @@ impl<'a> Pass<'a> {
     async fn finish(&mut self) {
         self.step.is_done = true;
         if let Some(upload) = self.step.position.upload.take() {
-            copy::abort(self.bucket, &upload).await;
+            restore::abort(self.bucket, &upload).await;
         }
     }
 }
@@ -219,7 +220,7 @@ async fn run_batch(
             outcome,
             Ok(Outcome::Unfinished(_) | Outcome::Changed(Action::Restore { .. }))
         ) {
-            unused_upload.take_if(|upload| copy::continues(upload, history));
+            unused_upload.take_if(|upload| restore::continues(upload, history));
         }
         match outcome {
             Ok(Outcome::Unchanged) => step.record(key, None),
@@ -238,7 +239,7 @@ async fn run_batch(
         }
     }
     if let Some(upload) = unused_upload {
-        copy::abort(bucket, &upload).await;
+        restore::abort(bucket, &upload).await;
     }
     Ok(())
 }
@@ -261,12 +262,12 @@ async fn rewind_key(
             if is_overtaken {
                 return Err(RewindError::overtaken());
             }
-            let deletion = bucket.object(Method::DELETE, &history.key);
-            bucket.send(history.unless_changed(deletion)).await?;
+            let deletion = bucket.object(&history.key).delete();
+            bucket.send(deletion.only_if(history.unchanged())).await?;
         }
         return Ok(Outcome::Changed(Action::Delete));
     };
-    let source = Description::read(bucket, &history.key, earlier).await?;
+    let source = Description::read(bucket, earlier).await?;
     if source.is_current(bucket, history).await? {
         return Ok(Outcome::Unchanged);
     }
@@ -274,22 +275,16 @@ async fn rewind_key(
         source.check_readable(bucket).await?;
     } else if is_overtaken {
         return Err(RewindError::overtaken());
-    } else if !earlier.has_parts() {
-        copy::whole(bucket, history, &source).await?;
-    } else if let Some(upload) = copy::in_parts(
-        bucket,
-        history,
-        &source,
-        position.upload.as_ref(),
-        BATCH_LEN_MAX,
-    )
-    .await?
-    {
-        return Ok(Outcome::Unfinished(upload));
+    } else {
+        let unfinished = position.upload.as_ref();
+        let copying = restore::copy(bucket, history, &source, unfinished, BATCH_LEN_MAX);
+        if let Some(upload) = copying.await? {
+            return Ok(Outcome::Unfinished(upload));
+        }
     }
     Ok(Outcome::Changed(Action::Restore {
         version: earlier.id.clone(),
-        modified_ms: earlier.modified_ms,
-        bytes: earlier.len,
+        modified_ms: history::modified_ms(earlier)?,
+        bytes: earlier.len.unwrap_or_default(),
     }))
 }

@@ -1,15 +1,14 @@
 //! Creation and deletion of a bucket.
 
 use askama::Template;
-use cairn_s3::xml::writer::XmlWriter;
+use cairn_s3_client::Request;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::data::Counters;
-use http::Method;
 
 use super::pins;
 use crate::layout::{BucketTab, Layout};
 use crate::objects::{Folder, Item, Rights};
-use crate::{Context, Link, PageError, Response, S3Request, text};
+use crate::{Context, Link, PageError, Response, text};
 
 #[derive(Template)]
 #[template(path = "buckets/delete.html")]
@@ -32,19 +31,16 @@ pub(super) async fn create(context: &Context) -> Result<Response, PageError> {
         Err(error) if error.is_not_found() => {}
         Err(error) => return Err(error),
     }
-    let mut request = S3Request::bucket(Method::PUT, &name);
     let mut command = context.aws("s3api create-bucket").option("--bucket", &name);
     let has_lock = context.is_checked("lock");
     if has_lock {
-        request = request.header("x-amz-bucket-object-lock-enabled", true);
         command = command.flag("--object-lock-enabled-for-bucket");
     }
-    context.s3(request).await?;
+    context
+        .s3(Request::create_bucket(name.as_str(), has_lock))
+        .await?;
     if context.is_checked("versioning") && !has_lock {
-        let enabled = XmlWriter::flat("VersioningConfiguration", &[("Status", "Enabled")]);
-        let request = S3Request::bucket(Method::PUT, &name)
-            .flag("versioning")
-            .body(enabled);
+        let request = Request::enable_versioning(name.as_str());
         context.s3(request).await.map_err(|error| {
             let message = text::buckets::versioning_failed(&name, &error);
             error.with_message(message)
@@ -82,7 +78,7 @@ pub(super) async fn review_deletion(context: &Context) -> Result<Response, PageE
 
 pub(super) async fn delete(context: &Context) -> Result<Response, PageError> {
     let name = context.bucket()?;
-    context.s3(S3Request::bucket(Method::DELETE, &name)).await?;
+    context.s3(Request::delete_bucket(name.as_str())).await?;
     let command = context.aws("s3api delete-bucket").option("--bucket", &name);
     let mut response = context.done(&Link::to(""), text::buckets::deleted(&name), command);
     pins::retain(context, &mut response, |pin| pin.bucket != name);

@@ -15,7 +15,7 @@ use crate::access::own;
 use crate::clients::Clients;
 use crate::layout::{Layout, Place};
 use crate::objects::{Folder, Rights};
-use crate::{Context, Link, PageError, Response, S3Request, documents, people, text};
+use crate::{Context, Link, PageError, Response, people, text};
 
 /// Buckets per page. Their details are queried concurrently.
 const PAGE_LEN: u32 = 50;
@@ -26,13 +26,6 @@ const CHOICES_MAX: u32 = 200;
 
 /// Name for which the permission to create buckets is checked, besides the names in the person's policies.
 const SAMPLE_NAME: &str = "new-bucket";
-
-documents! {
-    /// Result of `ListBuckets`.
-    struct BucketListing { Buckets: ListedBuckets, ContinuationToken: Option<String> }
-    struct ListedBuckets { Bucket: Vec<ListedBucket> }
-    struct ListedBucket { Name: String, CreationDate: Option<Timestamp> }
-}
 
 #[derive(Template)]
 #[template(path = "buckets/list.html")]
@@ -177,20 +170,16 @@ async fn usable_names(
     after: &str,
     len: u32,
 ) -> Result<Names, PageError> {
-    let request = S3Request::service()
-        .query("prefix", search)
-        .query("max-buckets", len)
-        .query("continuation-token", list_token::encode(None, after));
-    let response = context.s3(request).await?;
-    let page: BucketListing = response.read()?;
-    let entries = page.Buckets.Bucket.iter().map(|bucket| {
-        let name = BucketName::parse(&bucket.Name).map_err(PageError::internal)?;
-        Ok((name, bucket.CreationDate))
+    let token = list_token::encode(None, after);
+    let page = context.client()?.list_buckets(search, &token, len).await?;
+    let entries = page.buckets.iter().map(|(name, created)| {
+        let name = BucketName::parse(name).map_err(PageError::internal)?;
+        Ok((name, *created))
     });
     Ok(Names {
         entries: entries.collect::<Result<_, PageError>>()?,
-        is_truncated: page.ContinuationToken.is_some(),
-        is_partial: response.header("x-cairn-partial").is_some(),
+        is_truncated: page.is_truncated,
+        is_partial: page.is_partial,
     })
 }
 

@@ -4,81 +4,70 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_admin::listener::LocalCall;
-use cairn_gateway::{CallError, ORIGIN_PARAMETER, ResponseBody};
+use cairn_gateway::{Caller, ORIGIN_PARAMETER};
 use cairn_identity_api::Service;
 use cairn_request_log::RequestRecord;
 use cairn_s3::xml::Element;
-use http::{Method, Request};
-use http_body_util::BodyExt;
+use cairn_s3_client::{Client, Keys, Presigner, Request, Response};
+use http::{HeaderValue, Method};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::link::encode_query;
 use crate::route::Audience;
-use crate::s3::Signing;
-use crate::{Context, PageError, S3Request, S3Response, text};
+use crate::{Context, PageError};
 
 /// Maximum length of a response of the gateway, in bytes.
 const RESPONSE_LEN_MAX: usize = 16 << 20;
 
+/// Lifetime of the presigned URLs that pages use themselves.
+pub(crate) const URL_LIFETIME: Duration = Duration::from_mins(5);
+
 impl Context {
+    /// Returns a client of this process's gateway that signs as the person.
+    pub(crate) fn client(&self) -> Result<Client, PageError> {
+        Ok(self.client_with(Some(self.keys()?)))
+    }
+
     /// Sends a request through the gateway. Every response but a success is an error.
-    pub(crate) async fn s3(&self, request: S3Request) -> Result<S3Response, PageError> {
-        let request = self.signing()?.sign(request, "s3")?;
-        let is_change = !request.method().is_safe();
-        self.call(request)
-            .await
-            .map_err(|error| error.of_change(is_change))
+    pub(crate) async fn s3(&self, request: Request) -> Result<Response, PageError> {
+        Ok(self.client()?.send(request).await?)
     }
 
     /// Like `s3`, but returns `None` if the bucket lacks the object or the setting.
     pub(crate) async fn s3_optional(
         &self,
-        request: S3Request,
-    ) -> Result<Option<S3Response>, PageError> {
+        request: Request,
+    ) -> Result<Option<Response>, PageError> {
         match self.s3(request).await {
             Err(error) if error.is_not_found() && error.code() != "NoSuchBucket" => Ok(None),
             result => result.map(Some),
         }
     }
 
-    /// Like `s3` for a GET, but returns the unread body, which may have any length.
-    pub(crate) async fn s3_stream(&self, request: S3Request) -> Result<ResponseBody, PageError> {
-        let request = self.signing()?.sign(request, "s3")?;
-        let gateway = &self.services().gateway;
-        let response = gateway.call_streaming(&self.browser, request).await;
-        let (head, body) = response.map_err(PageError::unavailable)?.into_parts();
-        if head.status.is_success() {
-            return Ok(body);
-        }
-        let body = body.collect().await.map_err(PageError::unavailable)?;
-        Err(PageError::of_response(S3Response {
-            status: head.status,
-            headers: head.headers,
-            body: body.to_bytes(),
-        }))
-    }
-
     /// Returns a URL with which anybody can send the request, with its headers, as this person.
     pub(crate) fn presign(
         &self,
-        request: &S3Request,
+        request: Request,
         lifetime: Duration,
     ) -> Result<String, PageError> {
-        self.signing()?
-            .presign(request.clone(), &self.s3_url, lifetime)
+        let presigner = Presigner {
+            keys: &self.keys()?,
+            origin: self.s3_url.origin(),
+            region: self.region(),
+            now: self.now(),
+        };
+        Ok(presigner.url(request, lifetime)?)
     }
 
     /// Like `presign`, and lets the console's scripts use the URL whatever the bucket's CORS rules are.
     pub(crate) fn presign_for_script(
         &self,
-        request: &S3Request,
+        request: Request,
         lifetime: Duration,
     ) -> Result<String, PageError> {
-        let request = request
-            .clone()
-            .query(ORIGIN_PARAMETER, self.console_url.origin());
-        self.presign(&request, lifetime)
+        let request = request.query(ORIGIN_PARAMETER, self.console_url.origin());
+        self.presign(request, lifetime)
     }
 
     /// Calls an action of STS that needs no signature.
@@ -87,8 +76,10 @@ impl Context {
         action: &str,
         parameters: &[(&str, &str)],
     ) -> Result<Element, PageError> {
-        let request = action_request(Service::Sts, action, parameters).into_http()?;
-        action_result(action, &self.call(request).await?)
+        let request = action_request(Service::Sts, action, parameters);
+        let response = self.client_with(None).send(request).await;
+        let response = response.map_err(|error| PageError::of_cause(error.cause))?;
+        action_result(action, &response)
     }
 
     /// Sends a GET to the admin API. Needs an operator, unless the route's `Audience` allows the call.
@@ -107,16 +98,6 @@ impl Context {
         serde_json::from_str(&reply).map_err(PageError::internal)
     }
 
-    fn signing(&self) -> Result<Signing<'_>, PageError> {
-        let session = self.session()?;
-        Ok(Signing {
-            key: session.key(),
-            secret: &session.signer.credential.secret,
-            region: self.region(),
-            now: self.now(),
-        })
-    }
-
     /// Calls an action of IAM or SNS. Returns the element with its result, which is empty if there is none.
     pub(crate) async fn call_action(
         &self,
@@ -125,41 +106,31 @@ impl Context {
         parameters: &[(&str, &str)],
     ) -> Result<Element, PageError> {
         let request = action_request(service, action, parameters);
-        let response = self
-            .call(self.signing()?.sign(request, service.name())?)
-            .await;
+        let response = self.client()?.send(request).await;
         let is_read = ["Get", "List", "Simulate"]
             .iter()
             .any(|verb| action.starts_with(verb));
-        action_result(
-            action,
-            &response.map_err(|error| error.of_change(!is_read))?,
-        )
+        let response =
+            response.map_err(|error| PageError::of_cause(error.cause).of_change(!is_read))?;
+        action_result(action, &response)
     }
 
-    async fn call(&self, request: Request<Bytes>) -> Result<S3Response, PageError> {
-        // The body of a GET may be an object that only looks like an error.
-        let may_fail_late = request.method() != Method::GET;
-        let calling = self
-            .services()
-            .gateway
-            .call(&self.browser, request, RESPONSE_LEN_MAX);
-        let response = Box::pin(calling).await.map_err(|error| match error {
-            CallError::TooLong => PageError::invalid(text::error::long_response()),
-            CallError::Interrupted => PageError::unavailable(error),
-        })?;
-        let (head, body) = response.into_parts();
-        let response = S3Response {
-            status: head.status,
-            headers: head.headers,
-            body,
-        };
-        if !response.status.is_success()
-            || may_fail_late && response.xml().is_ok_and(|root| root.name() == "Error")
-        {
-            return Err(PageError::of_response(response));
-        }
-        Ok(response)
+    fn keys(&self) -> Result<Keys, PageError> {
+        let session = self.session()?;
+        let key = session.key();
+        let token = key.token.as_deref().map(HeaderValue::from_str).transpose();
+        Ok(Keys {
+            access_key: key.id.clone(),
+            secret_key: session.signer.credential.secret.clone(),
+            session_token: token.map_err(PageError::internal)?,
+        })
+    }
+
+    /// Without keys, the requests are not signed.
+    fn client_with(&self, keys: Option<Keys>) -> Client {
+        let caller = Caller::Browser(self.browser.clone(), keys);
+        let client = self.services().gateway.client(caller);
+        client.with_response_limit(RESPONSE_LEN_MAX)
     }
 
     async fn call_admin(&self, path: &str, body: Option<Bytes>) -> Result<String, PageError> {
@@ -184,20 +155,21 @@ impl Context {
     }
 }
 
-fn action_request(service: Service, action: &str, parameters: &[(&str, &str)]) -> S3Request {
+fn action_request(service: Service, action: &str, parameters: &[(&str, &str)]) -> Request {
     let fields = [
         &[("Action", action), ("Version", service.version())],
         parameters,
     ]
     .concat();
-    S3Request::new(Method::POST, String::new())
+    Request::new(Method::POST, String::new())
+        .signed_for(service.name())
         .header("content-type", "application/x-www-form-urlencoded")
         .body(encode_query(fields))
 }
 
-fn action_result(action: &str, response: &S3Response) -> Result<Element, PageError> {
+fn action_result(action: &str, response: &Response) -> Result<Element, PageError> {
     let name = format!("{action}Result");
-    let root = response.xml()?;
+    let root = response.root().ok_or_else(PageError::not_xml)?;
     let result = root.elements().iter().find(|child| child.name() == name);
     Ok(result.cloned().unwrap_or_default())
 }

@@ -12,27 +12,26 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_admin::listener::PageBody;
-use cairn_gateway::ResponseBody;
 use cairn_runtime::slots::{Slot, Slots};
+use cairn_s3_client::ByteStream;
 use cairn_types::name::BucketName;
 use flate2::Crc;
 use futures::future::try_join_all;
-use futures::stream;
-use http::{HeaderValue, Method, StatusCode, header};
+use futures::{TryFutureExt, TryStreamExt, stream};
+use http::{HeaderValue, StatusCode, header};
 use http_body_util::{BodyExt, StreamBody};
-use hyper::body::{Body, Frame};
+use hyper::body::Frame;
 use tokio::task::coop::consume_budget;
 
 use self::names::Names;
 use self::zip::Member;
-use super::head::Head;
 use super::item::Item;
 use super::links::attachment;
 use super::listing::{ENTRIES_MAX, Entry};
 use super::location::{Folder, Object};
 use super::rights::Rights;
 use super::selection::{self, Walk};
-use crate::{Context, PageError, Response, S3Request, format, response, text};
+use crate::{Context, PageError, Response, format, response, text};
 
 /// Limits on the objects of an archive and on the bytes of their keys, which stay in memory for its directory.
 const MEMBERS_MAX: usize = 100_000;
@@ -62,7 +61,7 @@ struct Download {
     context: Context,
     archive: Arc<Archive>,
     /// Rest of the current object, and the checksum of the bytes before.
-    reading: Option<(ResponseBody, Crc)>,
+    reading: Option<(ByteStream, Crc)>,
     /// CRC-32 of each finished member.
     checksums: Vec<u32>,
     /// Number of records that have been sent after the last member.
@@ -181,21 +180,18 @@ impl Download {
             });
         };
         let Some((body, crc)) = &mut self.reading else {
-            let body = open(&self.context, bucket, key).await;
-            let body = body.map_err(|error| io::Error::other(error.to_string()))?;
-            if body.size_hint().exact() != Some(member.len) {
+            let response = open(&self.context, bucket, key).await;
+            let response = response.map_err(|error| io::Error::other(error.to_string()))?;
+            let len = response.headers().get(header::CONTENT_LENGTH);
+            if len != Some(&HeaderValue::from(member.len)) {
                 return Err(io::Error::other(
                     "the object has changed since the download began",
                 ));
             }
-            self.reading = Some((body, Crc::new()));
+            self.reading = Some((response.into_body(), Crc::new()));
             return Ok(Some(member.header()));
         };
-        if let Some(frame) = body.frame().await {
-            let bytes = frame
-                .map_err(|error| io::Error::other(error.0))?
-                .into_data()
-                .unwrap_or_default();
+        if let Some(bytes) = body.try_next().await? {
             crc.update(&bytes);
             return Ok(Some(bytes));
         }
@@ -213,8 +209,10 @@ async fn open(
     context: &Context,
     bucket: &BucketName,
     key: &str,
-) -> Result<ResponseBody, PageError> {
-    let attempt = || context.s3_stream(S3Request::object(Method::GET, bucket, key));
+) -> Result<http::Response<ByteStream>, PageError> {
+    let client = context.client()?;
+    let object = cairn_s3_client::Object::new(bucket.as_str(), key);
+    let attempt = || client.download(object.get()).err_into::<PageError>();
     for _ in 1..ATTEMPTS_MAX {
         match attempt().await {
             Err(error) if error.status() == StatusCode::SERVICE_UNAVAILABLE => {}
@@ -233,7 +231,7 @@ async fn list(context: &Context, folder: &Folder, items: &[Item]) -> Result<Vec<
     while !walk.is_finished(items) {
         for mut entry in walk.next_batch(context, folder, items, ENTRIES_MAX).await? {
             if entry.size.is_none() {
-                let head = Head::of(context, &Object::new(&folder.bucket, &entry.key)?).await;
+                let head = Object::new(&folder.bucket, &entry.key)?.head(context).await;
                 let head = head.map_err(|error| unreadable(&entry.key, error))?;
                 entry.size = Some(head.size());
                 entry.modified = head.modified();
@@ -281,12 +279,12 @@ async fn check_readable(
 
 async fn probe(context: &Context, bucket: &BucketName, key: &str) -> Result<(), PageError> {
     let object = Object::new(bucket, key)?;
-    match Head::of(context, &object).await {
-        Ok(head) if head.is_archived(context, &object).await => Err(unreadable(
+    match object.head(context).await {
+        Ok(head) if object.is_archived(context, &head).await => Err(unreadable(
             key,
             PageError::conflict(text::object::archived()),
         )),
-        Ok(head) if head.get("x-amz-server-side-encryption") == Some("aws:kms") => {
+        Ok(head) if head.storage().encryption.as_deref() == Some("aws:kms") => {
             probe_kms_key(context, &object).await
         }
         // A failure of the server may have passed when the object is read.
@@ -297,8 +295,7 @@ async fn probe(context: &Context, bucket: &BucketName, key: &str) -> Result<(), 
 
 /// Reads the first byte of an object, because its headers need no permission on its KMS key.
 async fn probe_kms_key(context: &Context, object: &Object) -> Result<(), PageError> {
-    let first_byte = object.request(Method::GET).header("range", "bytes=0-0");
-    match context.s3(first_byte).await {
+    match context.s3(object.address().probe()).await {
         Err(error) if error.is_denied() => Err(unreadable(object.key.as_str(), error)),
         _ => Ok(()),
     }

@@ -1,14 +1,14 @@
 //! Tags and metadata of an object, which share one form of names and values.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use askama::Template;
-use cairn_s3::xml::tagging::{parse_tagging, write_tag_pairs};
-use http::{HeaderName, HeaderValue, Method};
+use cairn_s3_client::{Condition, Head, USER_METADATA_PREFIX, is_metadata};
+use http::{HeaderName, HeaderValue};
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
 
-use super::head::{Head, Pairs, STORED_HEADERS, USER_PREFIX};
+use super::head::{Facts, Pairs};
 use super::location::Object;
 use super::restore::Rewrite;
 use super::rights::Rights;
@@ -46,7 +46,7 @@ pub(super) fn metadata_editor<'a>(
         title: text::attributes::metadata(),
         hint: text::attributes::metadata_hint(),
         edit: may_edit.then_some(text::attributes::edit_metadata()),
-        stored: head.metadata(),
+        stored: head.decoded_metadata(),
     }
 }
 
@@ -73,13 +73,9 @@ pub(super) async fn tag_editor<'a>(
 
 /// Returns an object's tags; `None` if the person may not read them.
 pub(super) async fn tags(context: &Context, object: &Object) -> Result<Option<Pairs>, PageError> {
-    match context
-        .s3(object.request(Method::GET).flag("tagging"))
-        .await
-    {
-        Ok(response) => parse_tagging(&response.body)
-            .map(Some)
-            .map_err(PageError::internal),
+    let tags = context.client()?.tags(object.address()).await;
+    match tags.map_err(PageError::from) {
+        Ok(tags) => Ok(Some(tags)),
         Err(error) if error.is_denied() => Ok(None),
         Err(error) => Err(error),
     }
@@ -91,10 +87,7 @@ pub(super) async fn save_tags(context: &Context) -> Result<Response, PageError> 
         .await?
         .ok_or_else(PageError::denied)?;
     let pairs = submitted(context, &stored)?;
-    let document = write_tag_pairs(pairs.iter().copied());
-    context
-        .s3(object.request(Method::PUT).flag("tagging").body(document))
-        .await?;
+    context.s3(object.address().put_tags(&pairs)).await?;
     let set: Vec<_> = pairs
         .iter()
         .map(|(key, value)| json!({ "Key": key, "Value": value }))
@@ -108,44 +101,36 @@ pub(super) async fn save_tags(context: &Context) -> Result<Response, PageError> 
 /// Replaces the current object by a copy with other metadata.
 pub(super) async fn save_metadata(context: &Context) -> Result<Response, PageError> {
     let object = Object::of(context)?.at(None);
-    let head = Head::of(context, &object).await?;
-    let mut copy = Rewrite::new(context, &object, &head)?.with(
-        "x-amz-metadata-directive",
-        "--metadata-directive",
-        "REPLACE",
-    );
-    let mut names = BTreeSet::new();
+    let head = object.head(context).await?;
+    let copy = Rewrite::new(context, &object, &head)?;
+    let mut command = copy.command.option("--metadata-directive", "REPLACE");
+    let mut metadata = BTreeMap::new();
     let mut user_defined = Map::new();
-    for (name, value) in submitted(context, &head.metadata())? {
+    for (name, value) in submitted(context, &head.decoded_metadata())? {
         let header = header_name(name);
         if header.parse::<HeaderName>().is_err() || value.parse::<HeaderValue>().is_err() {
             return Err(PageError::invalid(text::attributes::invalid_header(
                 format::name(name),
             )));
         }
-        if let Some(name) = header.strip_prefix(USER_PREFIX) {
-            copy.request = copy.request.header(&header, value);
+        if let Some(name) = header.strip_prefix(USER_METADATA_PREFIX) {
             user_defined.insert(name.to_owned(), value.into());
         } else {
-            copy = copy.with(
-                &header,
-                &format!("--{}", header.trim_start_matches("x-amz-")),
-                value,
-            );
+            command = command.option(&format!("--{}", header.trim_start_matches("x-amz-")), value);
         }
-        if !names.insert(header) {
+        if metadata.insert(header, value.to_owned()).is_some() {
             return Err(PageError::invalid(text::attributes::repeated(name)));
         }
     }
     // The conditions keep the copy from replacing an object that is written in the meantime.
     let request = copy
         .request
-        .header("if-match", head.etag())
-        .header("x-amz-copy-source-if-match", head.etag());
+        .replacing_metadata()
+        .metadata(&metadata)
+        .only_if(Condition::Matches(head.etag()))
+        .only_if_source_matches(Some(head.etag()));
     context.s3(request).await?;
-    let command = copy
-        .command
-        .option("--metadata", Value::Object(user_defined));
+    let command = command.option("--metadata", Value::Object(user_defined));
     Ok(context.done(&object.page(), text::attributes::metadata_saved(), command))
 }
 
@@ -199,9 +184,9 @@ fn fingerprint(pairs: &Pairs) -> String {
 /// no row can change the meaning of the request.
 fn header_name(typed: &str) -> String {
     let name = typed.trim().to_ascii_lowercase();
-    if name.starts_with(USER_PREFIX) || STORED_HEADERS.contains(&name.as_str()) {
+    if is_metadata(&name) {
         name
     } else {
-        format!("{USER_PREFIX}{name}")
+        format!("{USER_METADATA_PREFIX}{name}")
     }
 }

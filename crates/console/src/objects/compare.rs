@@ -1,9 +1,10 @@
 //! Two versions of an object side by side.
 
 use askama::Template;
+use cairn_s3_client::Head;
 
 use super::attributes;
-use super::head::{Head, Pairs};
+use super::head::{Facts, Pairs};
 use super::location::Object;
 use crate::layout::{BucketTab, Layout};
 use crate::{Context, PageError, Response, format, text};
@@ -54,7 +55,7 @@ impl ComparePage<'_> {
 
 impl Side {
     async fn load(context: &Context, object: Object) -> Result<Self, PageError> {
-        let head = Head::of(context, &object).await?;
+        let head = object.head(context).await?;
         let tags = attributes::tags(context, &object)
             .await?
             .unwrap_or_default();
@@ -65,7 +66,7 @@ impl Side {
         facts.extend(head.digests());
         facts.extend(head.properties());
         facts.extend(
-            head.metadata()
+            head.decoded_metadata()
                 .into_iter()
                 .filter(|(name, _)| name != "content-type"),
         );

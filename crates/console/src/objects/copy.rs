@@ -3,6 +3,7 @@
 //! The server keeps no state between steps. The page of each step has the form for the next.
 
 mod object;
+mod parts;
 mod step;
 
 use askama::Template;
@@ -10,7 +11,7 @@ use cairn_types::name::BucketName;
 
 use self::step::Progress;
 use super::item::Item;
-use super::listing::{self, Cursor, ENTRIES_MAX, Entry, Listing};
+use super::listing::{self, Cursor, ENTRIES_MAX, Entry};
 use super::location::{Folder, Object, is_plain_path};
 use super::rights::Rights;
 use super::selection;
@@ -195,16 +196,9 @@ impl<'a> Sources<'a> {
     /// Returns the parent of `folder`, and the subfolders among its first entries.
     async fn places(&self, folder: &Folder) -> Vec<(String, String)> {
         let bucket = &folder.bucket;
-        let listing = Listing {
-            bucket,
-            prefix: &folder.prefix,
-            with_versions: false,
-            is_recursive: false,
-        };
+        let listing = listing::one_level(bucket, &folder.prefix, false);
         // A destination that cannot be listed can still be typed.
-        let page = listing
-            .page(self.context, &Cursor::default(), ENTRIES_MAX)
-            .await;
+        let page = listing::page(self.context, &listing, &Cursor::default(), ENTRIES_MAX).await;
         let parent = folder.prefix.strip_suffix('/').map(|path| {
             (
                 text::copy::parent().to_owned(),

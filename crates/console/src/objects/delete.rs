@@ -5,16 +5,16 @@
 mod step;
 
 use askama::Template;
+use cairn_s3_client::{ListingKind, Undeleted};
 use http::StatusCode;
 
 use self::step::Progress;
 use super::item::Item;
-use super::listing::{Cursor, ENTRIES_MAX};
+use super::listing::{self, Cursor, ENTRIES_MAX};
 use super::location::{Folder, Object};
 use super::lock::{BYPASS_ACTION, BYPASS_FLAG};
 use super::rights::Rights;
 use super::selection;
-use crate::error::Failure;
 use crate::layout::{BucketTab, Layout};
 use crate::{Command, Context, Link, PageError, Response, format, text};
 
@@ -45,7 +45,7 @@ struct ProgressPage<'a> {
     deletion: &'a Deletion<'a>,
     summary: String,
     /// Refusals of the latest step.
-    refusals: Vec<Failure>,
+    refusals: Vec<Undeleted>,
     next: Option<Link>,
 }
 
@@ -177,16 +177,14 @@ impl<'a> Deletion<'a> {
                 .map(text::versions::named)
                 .unwrap_or_default());
         };
-        let page = listing
-            .page(self.context, &Cursor::default(), ENTRIES_MAX)
-            .await?;
+        let page = listing::page(self.context, &listing, &Cursor::default(), ENTRIES_MAX).await?;
         let size = format::size(
             page.entries
                 .iter()
                 .filter_map(|entry| entry.size)
                 .sum::<u64>(),
         );
-        let amount = if listing.with_versions {
+        let amount = if listing.kind == ListingKind::Versions {
             text::deletion::versions(page.entries.len(), size)
         } else {
             text::deletion::objects(page.entries.len(), size)

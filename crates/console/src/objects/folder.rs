@@ -1,10 +1,11 @@
 //! The page of a folder. The parameter `prefix` is the folder followed by the search text.
 
 use askama::Template;
-use http::{Method, StatusCode};
+use cairn_s3_client::Condition;
+use http::StatusCode;
 
 use super::item::Item;
-use super::listing::{Cursor, ENTRIES_MAX, Entry, EntryPage, Listing};
+use super::listing::{self, Cursor, ENTRIES_MAX, Entry, EntryPage};
 use super::location::{Folder, Object, is_plain_path};
 use super::order::{Order, SORTED_MAX};
 use super::rights::Rights;
@@ -105,7 +106,7 @@ pub(super) async fn create(context: &Context) -> Result<Response, PageError> {
         return Err(PageError::invalid(text::objects::invalid_folder()));
     }
     let object = Object::new(&parent.bucket, &format!("{}{name}/", parent.prefix))?;
-    let request = object.request(Method::PUT).header("if-none-match", "*");
+    let request = object.address().put().only_if(Condition::Absent);
     context
         .s3(request)
         .await
@@ -123,12 +124,11 @@ pub(super) async fn create(context: &Context) -> Result<Response, PageError> {
 
 /// Returns the entries after the cursor. Resets the order of a folder that is too large to sort.
 async fn list(context: &Context, folder: &mut Folder, len: usize) -> Result<EntryPage, PageError> {
-    let listing = Listing {
-        bucket: &folder.bucket,
-        prefix: context.query("prefix"),
-        with_versions: folder.with_versions,
-        is_recursive: false,
-    };
+    let listing = listing::one_level(
+        &folder.bucket,
+        context.query("prefix"),
+        folder.with_versions,
+    );
     let after = Cursor::of(context);
     if folder.order != Order::Name
         && let Some(page) = folder.order.page(context, &listing, &after, len).await?
@@ -136,7 +136,7 @@ async fn list(context: &Context, folder: &mut Folder, len: usize) -> Result<Entr
         return Ok(page);
     }
     folder.order = Order::Name;
-    listing.page(context, &after, len).await
+    listing::page(context, &listing, &after, len).await
 }
 
 fn rows<'a>(folder: &'a Folder, rights: &'a Rights<'a>, entries: Vec<Entry>) -> Vec<Row<'a>> {

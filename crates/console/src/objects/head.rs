@@ -1,29 +1,14 @@
-//! Properties of an object, from `HeadObject`.
+//! Looks up an object with `HeadObject`, and shows its properties.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use cairn_s3::date::parse_http_date;
 use cairn_s3::encoded_word;
-use cairn_types::time::Timestamp;
-use http::{HeaderMap, Method, StatusCode};
+use cairn_s3_client::{Head, USER_METADATA_PREFIX};
+use http::StatusCode;
 
 use super::location::Object;
 use crate::preview::Preview;
-use crate::{Context, PageError, response, text};
-
-/// Start of the header names of user-defined metadata.
-pub(super) const USER_PREFIX: &str = "x-amz-meta-";
-pub(super) const REDIRECT_HEADER: &str = "x-amz-website-redirect-location";
-/// Headers that are stored with an object, besides user-defined metadata.
-pub(super) const STORED_HEADERS: [&str; 7] = [
-    "content-type",
-    "cache-control",
-    "content-disposition",
-    "content-encoding",
-    "content-language",
-    "expires",
-    REDIRECT_HEADER,
-];
+use crate::{Context, PageError, text};
 
 /// Names and values of tags, metadata or other properties.
 pub(super) type Pairs = Vec<(String, String)>;
@@ -38,8 +23,20 @@ pub(super) enum Lookup {
     Denied,
 }
 
-/// Response headers of `HeadObject`.
-pub(super) struct Head(HeaderMap);
+/// Properties of an object in the form in which pages show them.
+pub(super) trait Facts {
+    /// Returns the checksum and the ETag with their labels. A checksum of the whole object is also given in
+    /// hexadecimal, as tools like `sha256sum` print it.
+    fn digests(&self) -> Pairs;
+
+    /// Returns the type and the way in which the object is stored, with their labels.
+    fn properties(&self) -> Pairs;
+
+    /// Returns the stored headers and the user-defined metadata as they were written, sorted by header name.
+    fn decoded_metadata(&self) -> Pairs;
+
+    fn preview(&self, object: &Object) -> Preview;
+}
 
 impl Lookup {
     pub(super) async fn of(context: &Context, object: &Object) -> Result<Self, PageError> {
@@ -47,15 +44,11 @@ impl Lookup {
         if object.key.as_str().contains(['\0', '\u{fffe}', '\u{ffff}']) {
             return Ok(Self::Missing);
         }
-        let request = object
-            .request(Method::HEAD)
-            .header("x-amz-checksum-mode", "ENABLED");
-        match context.s3(request).await {
-            Ok(response) => Ok(Self::Readable(Head(response.headers))),
+        let head = context.client()?.head(object.address()).await;
+        match head.map_err(PageError::from) {
+            Ok(head) => Ok(Self::Readable(head)),
             Err(error) if error.is_denied() => Ok(Self::Denied),
-            Err(error) if error.header("x-amz-delete-marker") == Some("true") => {
-                Ok(Self::DeleteMarker)
-            }
+            Err(error) if error.is_delete_marker() => Ok(Self::DeleteMarker),
             Err(error) if error.is_not_found() => Ok(Self::Missing),
             Err(error) if error.status() == StatusCode::BAD_REQUEST => Ok(Self::CustomerKey),
             Err(error) => Err(error),
@@ -74,72 +67,32 @@ impl Lookup {
     }
 }
 
-impl Head {
-    pub(super) async fn of(context: &Context, object: &Object) -> Result<Self, PageError> {
-        Lookup::of(context, object).await?.into_head()
-    }
-
-    pub(super) fn get(&self, name: &str) -> Option<&str> {
-        response::header_text(&self.0, name)
-    }
-
-    pub(super) fn size(&self) -> u64 {
-        self.get("content-length")
-            .and_then(|len| len.parse().ok())
-            .unwrap_or_default()
-    }
-
-    pub(super) fn modified(&self) -> Option<Timestamp> {
-        self.get("last-modified").and_then(parse_http_date)
-    }
-
-    pub(super) fn version(&self) -> Option<&str> {
-        self.get("x-amz-version-id")
-    }
-
-    pub(super) fn etag(&self) -> &str {
-        self.get("etag").unwrap_or_default()
-    }
-
-    /// Returns the time at which a lifecycle rule deletes the object.
-    pub(super) fn expiry(&self) -> Option<Timestamp> {
-        parse_http_date(self.get("x-amz-expiration")?.split('"').nth(1)?)
+impl Object {
+    /// Returns the properties, or an error that names the reason why there are none.
+    pub(super) async fn head(&self, context: &Context) -> Result<Head, PageError> {
+        Lookup::of(context, self).await?.into_head()
     }
 
     /// Whether the bytes are in a cold tier. No header shows that, so the first byte is requested.
-    pub(super) async fn is_archived(&self, context: &Context, object: &Object) -> bool {
-        let first_byte = object.request(Method::GET).header("range", "bytes=0-0");
-        self.get("x-amz-storage-class").is_some()
+    pub(super) async fn is_archived(&self, context: &Context, head: &Head) -> bool {
+        head.storage().class.is_some()
             && context
-                .s3(first_byte)
+                .s3(self.address().probe())
                 .await
                 .is_err_and(|error| error.code() == "InvalidObjectState")
     }
+}
 
-    pub(super) fn is_being_retrieved(&self) -> bool {
-        self.get("x-amz-restore") == Some("ongoing-request=\"true\"")
-    }
-
-    /// Returns the checksum and the ETag with their labels. A checksum of the whole object is also given in
-    /// hexadecimal, as tools like `sha256sum` print it.
-    pub(super) fn digests(&self) -> Pairs {
+impl Facts for Head {
+    fn digests(&self) -> Pairs {
         let mut digests = Pairs::new();
-        let checksum = self.0.iter().find_map(|(name, value)| {
-            let algorithm = name
-                .as_str()
-                .strip_prefix("x-amz-checksum-")
-                .filter(|rest| *rest != "type")?;
-            Some((algorithm.to_ascii_uppercase(), value.to_str().ok()?))
-        });
-        if let Some((algorithm, value)) = checksum {
+        if let Some((algorithm, value)) = self.checksum() {
+            let algorithm = algorithm.name();
             if let Ok(bytes) = STANDARD.decode(value) {
-                digests.push((text::object::checksum(&algorithm), value.to_owned()));
-                digests.push((text::object::checksum_hex(&algorithm), hex::encode(bytes)));
+                digests.push((text::object::checksum(algorithm), value.to_owned()));
+                digests.push((text::object::checksum_hex(algorithm), hex::encode(bytes)));
             } else {
-                digests.push((
-                    text::object::checksum_of_parts(&algorithm),
-                    value.to_owned(),
-                ));
+                digests.push((text::object::checksum_of_parts(algorithm), value.to_owned()));
             }
         }
         digests.push((
@@ -149,51 +102,40 @@ impl Head {
         digests
     }
 
-    /// Returns the type and the way in which the object is stored, with their labels.
-    pub(super) fn properties(&self) -> Pairs {
-        let encryption = match self.get("x-amz-server-side-encryption") {
+    fn properties(&self) -> Pairs {
+        let storage = self.storage();
+        let encryption = match storage.encryption.as_deref() {
             None => text::object::unencrypted(),
             Some("AES256") => "SSE-S3",
             Some(_) => "SSE-KMS",
         };
         [
-            (text::object::content_type(), self.get("content-type")),
+            (text::object::content_type(), self.content_type()),
             (
                 text::object::storage_class(),
-                self.get("x-amz-storage-class").or(Some("STANDARD")),
+                storage.class.as_deref().or(Some("STANDARD")),
             ),
             (text::object::encryption(), Some(encryption)),
-            (
-                text::object::kms_key(),
-                self.get("x-amz-server-side-encryption-aws-kms-key-id"),
-            ),
-            (
-                text::object::replication(),
-                self.get("x-amz-replication-status"),
-            ),
+            (text::object::kms_key(), storage.kms_key.as_deref()),
+            (text::object::replication(), self.replication_status()),
         ]
         .into_iter()
         .filter_map(|(label, value)| Some((label.to_owned(), value?.to_owned())))
         .collect()
     }
 
-    /// Returns the stored headers and the user-defined metadata, sorted by header name.
-    pub(super) fn metadata(&self) -> Pairs {
-        let pairs = self.0.iter().filter_map(|(name, value)| {
-            let value = match name.as_str() {
-                name if name.starts_with(USER_PREFIX) => decode_metadata(value.as_bytes()),
-                name if STORED_HEADERS.contains(&name) => self.get(name)?.to_owned(),
-                _ => return None,
-            };
-            Some((name.to_string(), value))
-        });
-        let mut pairs: Pairs = pairs.collect();
-        pairs.sort();
+    fn decoded_metadata(&self) -> Pairs {
+        let mut pairs: Pairs = self.metadata().into_iter().collect();
+        for (name, value) in &mut pairs {
+            if name.starts_with(USER_METADATA_PREFIX) {
+                *value = decode_metadata(value);
+            }
+        }
         pairs
     }
 
-    pub(super) fn preview(&self, object: &Object) -> Preview {
-        let content_type = self.get("content-type").unwrap_or_default();
+    fn preview(&self, object: &Object) -> Preview {
+        let content_type = self.content_type().unwrap_or_default();
         Preview::new(
             object.bucket.as_str(),
             object.key.as_str(),
@@ -204,11 +146,8 @@ impl Head {
     }
 }
 
-/// Reverses `HeaderEncoding::encode` of both dialects.
-fn decode_metadata(value: &[u8]) -> String {
-    let Ok(text) = std::str::from_utf8(value) else {
-        return value.iter().copied().map(char::from).collect();
-    };
+/// Reverses the encoded words of `HeaderEncoding::encode`.
+fn decode_metadata(text: &str) -> String {
     encoded_word::decode(text)
         // Any other encoded word was stored in that form by a client.
         .filter(|decoded| {
@@ -220,6 +159,7 @@ fn decode_metadata(value: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use cairn_s3::dialect::HeaderEncoding;
+    use cairn_s3_client::Response;
 
     use super::*;
 
@@ -227,7 +167,10 @@ mod tests {
     fn metadata_is_decoded_to_the_stored_text() {
         for encoding in [HeaderEncoding::EncodedWord, HeaderEncoding::Latin1] {
             for stored in ["", "plain", "Zürich", "東京", "=?UTF-8?B?w7wK?="] {
-                assert_eq!(decode_metadata(&encoding.encode(stored)), stored);
+                let mut response = Response::default();
+                let value = encoding.encode(stored).try_into().unwrap();
+                response.headers.insert("x-amz-meta-a", value);
+                assert_eq!(Head::from(response).decoded_metadata()[0].1, stored);
             }
         }
     }

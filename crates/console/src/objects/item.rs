@@ -2,9 +2,10 @@
 
 use std::fmt;
 
+use cairn_s3_client::Listing;
 use cairn_types::name::BucketName;
 
-use super::listing::Listing;
+use super::listing;
 use crate::link::{decode, encode_path};
 
 /// Object, version or folder that is selected for an action.
@@ -61,12 +62,7 @@ impl Item {
         else {
             return None;
         };
-        Some(Listing {
-            bucket,
-            prefix,
-            with_versions: *with_versions,
-            is_recursive: true,
-        })
+        Some(listing::all_levels(bucket, prefix, *with_versions))
     }
 
     /// Whether the deletion removes versions, and so cannot be undone in any bucket.

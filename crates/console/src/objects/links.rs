@@ -4,9 +4,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use cairn_types::time::Timestamp;
-use http::{Method, Uri};
+use http::Uri;
 
-use super::head::Head;
 use super::location::Object;
 use super::object;
 use crate::response::redirect;
@@ -28,12 +27,13 @@ pub(super) struct ShareLink {
 pub(super) async fn download(context: &Context) -> Result<Response, PageError> {
     let object = Object::of(context)?;
     // Without this check, the browser would show an error as S3's XML.
-    Head::of(context, &object).await?;
+    object.head(context).await?;
     let disposition = attachment(&object.label());
     let request = object
-        .request(Method::GET)
-        .query("response-content-disposition", disposition);
-    Ok(redirect(context.presign(&request, URL_LIFETIME)?))
+        .address()
+        .get()
+        .response_header("content-disposition", &disposition);
+    Ok(redirect(context.presign(request, URL_LIFETIME)?))
 }
 
 /// Returns the `Content-Disposition` that saves a response under a name.
@@ -44,7 +44,7 @@ pub(super) fn attachment(name: &str) -> String {
 /// Shows the object's page with a new link. There is no redirect, so that no URL or cookie holds the signature.
 pub(super) async fn share(context: &Context) -> Result<Response, PageError> {
     let object = Object::of(context)?;
-    Head::of(context, &object).await?;
+    object.head(context).await?;
     let seconds = context
         .field("seconds")
         .parse()
@@ -58,7 +58,7 @@ pub(super) async fn share(context: &Context) -> Result<Response, PageError> {
         .arg(object.uri())
         .option("--expires-in", seconds);
     let link = ShareLink {
-        url: context.presign(&object.request(Method::GET), Duration::from_secs(seconds))?,
+        url: context.presign(object.address().get(), Duration::from_secs(seconds))?,
         end: earlier_end.unwrap_or(chosen_end),
         is_shortened: earlier_end.is_some(),
         command: object.version.is_none().then_some(command),

@@ -1,40 +1,17 @@
-//! Pages of `ListObjectsV2` and `ListObjectVersions` in one form.
+//! Rows of the pages that list objects, versions and folders, and the cursor from one page to the next.
 
 use cairn_s3::list_token;
-use cairn_s3::xml::Element;
+use cairn_s3_client::{Listing, ListingKind, Marker, Version};
 use cairn_types::name::BucketName;
 use cairn_types::time::Timestamp;
-use http::Method;
 use serde::{Deserialize, Serialize};
 
 use super::item::Item;
 use super::location::{Folder, Object};
-use crate::link::decode;
-use crate::{Context, Document, Link, PageError, S3Request, documents};
+use crate::{Context, Link, PageError};
 
 /// Maximum number of entries in a listing or in a request to delete, as in S3.
 pub(super) const ENTRIES_MAX: usize = 1000;
-
-documents! {
-    /// Part of a result that leads to the next page.
-    struct Continuation {
-        IsTruncated: bool, NextContinuationToken: Option<String>, NextKeyMarker: String, NextVersionIdMarker: String,
-    }
-    /// Entry as S3 lists it. A folder has only `Prefix`, and the other entries lack it.
-    struct ListedEntry {
-        Key: String, Prefix: Option<String>, VersionId: Option<String>, IsLatest: Option<bool>,
-        Size: Option<u64>, LastModified: Option<Timestamp>,
-    }
-}
-
-/// Selection of keys to list.
-pub(super) struct Listing<'a> {
-    pub(super) bucket: &'a BucketName,
-    pub(super) prefix: &'a str,
-    pub(super) with_versions: bool,
-    /// Whether the keys of subfolders are listed, and not the subfolders.
-    pub(super) is_recursive: bool,
-}
 
 /// Position after which a listing continues. The default is the start.
 #[derive(Default, Serialize, Deserialize)]
@@ -69,52 +46,62 @@ enum EntryKind {
     Folder,
 }
 
-impl Listing<'_> {
-    pub(super) async fn page(
-        &self,
-        context: &Context,
-        after: &Cursor,
-        len: usize,
-    ) -> Result<EntryPage, PageError> {
-        let mut request = S3Request::bucket(Method::GET, self.bucket)
-            .query("prefix", self.prefix)
-            .query("max-keys", len)
-            .query("encoding-type", "url");
-        if !self.is_recursive {
-            request = request.query("delimiter", "/");
-        }
-        request = if self.with_versions {
-            request
-                .flag("versions")
-                .query("key-marker", &after.key)
-                .query("version-id-marker", &after.version)
-        } else {
-            request
-                .query("list-type", 2)
-                .query("start-after", &after.key)
-        };
-        let result = context.s3(request).await?.xml()?;
-        let entries = result
-            .elements()
-            .iter()
-            .filter_map(|child| Entry::parse(child).transpose());
-        let mut entries = entries.collect::<Result<Vec<_>, _>>()?;
-        entries.sort_by(|left, right| left.key.cmp(&right.key));
-        let result = Continuation::read_xml(&result);
-        let key = match &result.NextContinuationToken {
-            Some(token) => {
-                list_token::decode(Some(self.bucket), token).map_err(PageError::internal)?
-            }
-            None => decode(&result.NextKeyMarker)?,
-        };
-        let version = result.NextVersionIdMarker;
-        let next = result.IsTruncated.then_some(Cursor {
-            key,
-            version,
-            rank: None,
-        });
-        Ok(EntryPage { entries, next })
+/// Selects the keys that begin with `prefix`, with subfolders in place of the keys that have a further slash.
+pub(super) fn one_level<'a>(
+    bucket: &'a BucketName,
+    prefix: &'a str,
+    with_versions: bool,
+) -> Listing<'a> {
+    Listing {
+        delimiter: "/",
+        ..all_levels(bucket, prefix, with_versions)
     }
+}
+
+/// Selects all keys that begin with `prefix`.
+pub(super) fn all_levels<'a>(
+    bucket: &'a BucketName,
+    prefix: &'a str,
+    with_versions: bool,
+) -> Listing<'a> {
+    let kind = if with_versions {
+        ListingKind::Versions
+    } else {
+        ListingKind::Objects
+    };
+    Listing {
+        prefix: Some(prefix),
+        ..Listing::new(bucket.as_str(), kind)
+    }
+}
+
+/// Returns up to `len` entries after a cursor.
+pub(super) async fn page(
+    context: &Context,
+    listing: &Listing<'_>,
+    after: &Cursor,
+    len: usize,
+) -> Result<EntryPage, PageError> {
+    let listing = Listing {
+        limit: u32::try_from(len).ok(),
+        ..*listing
+    };
+    let marker = Marker {
+        version: after.version.clone(),
+        ..Marker::after(&after.key)
+    };
+    let page = context.client()?.list(&listing, &marker).await?;
+    let versions = page.versions.into_iter();
+    let mut entries: Vec<_> = versions
+        .map(|version| Entry::of_version(version, listing.kind))
+        .chain(page.prefixes.into_iter().map(Entry::of_folder))
+        .collect();
+    entries.sort_by(|left, right| left.key.cmp(&right.key));
+    let next = page.next.map(|next| Cursor::of_marker(next, &listing));
+    Ok(EntryPage {
+        entries,
+        next: next.transpose()?,
+    })
 }
 
 /// Returns the first current object or folder whose name begins with `prefix`. Returns `None` also if the person
@@ -124,13 +111,8 @@ pub(super) async fn first(
     bucket: &BucketName,
     prefix: &str,
 ) -> Result<Option<Entry>, PageError> {
-    let listing = Listing {
-        bucket,
-        prefix,
-        with_versions: false,
-        is_recursive: false,
-    };
-    match listing.page(context, &Cursor::default(), 1).await {
+    let listing = one_level(bucket, prefix, false);
+    match page(context, &listing, &Cursor::default(), 1).await {
         Ok(mut page) => Ok(page.entries.pop()),
         Err(error) if error.is_denied() => Ok(None),
         Err(error) => Err(error),
@@ -145,14 +127,9 @@ pub(super) async fn versions(
     len: usize,
 ) -> Result<EntryPage, PageError> {
     let key = object.key.as_str();
-    let listing = Listing {
-        bucket: &object.bucket,
-        prefix: key,
-        with_versions: true,
-        is_recursive: false,
-    };
+    let listing = one_level(&object.bucket, key, true);
     // The additional entry shows whether the listing continues with this key or with a longer one.
-    let mut entries = listing.page(context, after, len + 1).await?.entries;
+    let mut entries = page(context, &listing, after, len + 1).await?.entries;
     entries.retain(|entry| entry.key == key);
     let has_more = entries.len() > len;
     entries.truncate(len);
@@ -173,6 +150,21 @@ impl Cursor {
             key: key.to_owned(),
             ..Self::default()
         }
+    }
+
+    /// Converts the start of the next page. A cursor holds a key, so the gateway's token is decoded.
+    fn of_marker(marker: Marker, listing: &Listing<'_>) -> Result<Self, PageError> {
+        let key = if listing.kind == ListingKind::Objects {
+            let bucket = BucketName::parse(listing.bucket).map_err(PageError::internal)?;
+            list_token::decode(Some(&bucket), &marker.token).map_err(PageError::internal)?
+        } else {
+            marker.key
+        };
+        Ok(Self {
+            key,
+            version: marker.version,
+            rank: None,
+        })
     }
 
     /// Returns the cursor in the query of the request.
@@ -231,22 +223,28 @@ impl Entry {
         }
     }
 
-    /// Parses a child of the result; `None` if the child is no entry.
-    fn parse(element: &Element) -> Result<Option<Self>, PageError> {
-        let kind = match element.name() {
-            "Contents" | "Version" => EntryKind::Object,
-            "DeleteMarker" => EntryKind::DeleteMarker,
-            "CommonPrefixes" => EntryKind::Folder,
-            _ => return Ok(None),
-        };
-        let listed = ListedEntry::read_xml(element);
-        Ok(Some(Self {
-            key: decode(&listed.Prefix.unwrap_or(listed.Key))?,
-            version: listed.VersionId,
-            size: listed.Size,
-            modified: listed.LastModified,
-            is_latest: listed.IsLatest.unwrap_or(true),
-            kind,
-        }))
+    fn of_version(version: Version, listed_by: ListingKind) -> Self {
+        Self {
+            key: version.key,
+            version: (listed_by == ListingKind::Versions).then_some(version.id),
+            size: version.len,
+            modified: version.modified,
+            is_latest: version.is_latest,
+            kind: match version.len {
+                Some(_) => EntryKind::Object,
+                None => EntryKind::DeleteMarker,
+            },
+        }
+    }
+
+    const fn of_folder(prefix: String) -> Self {
+        Self {
+            key: prefix,
+            version: None,
+            size: None,
+            modified: None,
+            is_latest: true,
+            kind: EntryKind::Folder,
+        }
     }
 }

@@ -2,10 +2,9 @@
 
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::version::NamedVersion;
-use http::Method;
 
 use super::order::Order;
-use crate::{Command, Context, Link, PageError, S3Request, format, text};
+use crate::{Command, Context, Link, PageError, format, text};
 
 /// View of the keys below a prefix.
 #[derive(Clone)]
@@ -163,8 +162,10 @@ impl Object {
             .with_optional("version", self.version.as_deref())
     }
 
-    pub(super) fn request(&self, method: Method) -> S3Request {
-        S3Request::object(method, &self.bucket, self.key.as_str()).version(self.version.as_deref())
+    /// Returns the address from which requests are built.
+    pub(super) fn address(&self) -> cairn_s3_client::Object<'_> {
+        cairn_s3_client::Object::new(self.bucket.as_str(), self.key.as_str())
+            .version(self.version.as_deref())
     }
 
     /// Starts the command `aws s3api OPERATION` for this object.

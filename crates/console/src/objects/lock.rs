@@ -2,18 +2,15 @@
 
 use askama::Template;
 use cairn_s3::date::{format_iso8601, parse_iso8601};
-use cairn_s3::xml::writer::XmlWriter;
+use cairn_s3_client::{Head, Retention};
 use cairn_types::time::Timestamp;
-use http::Method;
 use serde_json::json;
 
-use super::head::Head;
 use super::location::Object;
 use super::rights::Rights;
 use crate::{Context, PageError, Response, format, text};
 
 pub(super) const BYPASS_ACTION: &str = "s3:BypassGovernanceRetention";
-pub(super) const BYPASS_HEADER: &str = "x-amz-bypass-governance-retention";
 pub(super) const BYPASS_FLAG: &str = "--bypass-governance-retention";
 
 #[derive(Template)]
@@ -38,21 +35,18 @@ impl<'a> LockCard<'a> {
         object: &'a Object,
         head: &Head,
     ) -> Option<Self> {
-        let until = head
-            .get("x-amz-object-lock-retain-until-date")
-            .and_then(parse_iso8601);
-        let until = until.filter(|until| *until > context.now());
+        let until = head.retained_until().filter(|until| *until > context.now());
         Some(Self {
             context,
             object,
             rights,
             version: head.version().filter(|_| rights.has_lock())?.to_owned(),
             mode: until
-                .and(head.get("x-amz-object-lock-mode"))
+                .and(head.retention_mode())
                 .unwrap_or_default()
                 .to_owned(),
             until,
-            is_held: head.get("x-amz-object-lock-legal-hold") == Some("ON"),
+            is_held: head.has_legal_hold(),
         })
         .filter(|card| card.may("s3:GetObjectRetention") && card.may("s3:GetObjectLegalHold"))
     }
@@ -77,27 +71,30 @@ impl<'a> LockCard<'a> {
 pub(super) async fn save_retention(context: &Context) -> Result<Response, PageError> {
     let object = Object::of(context)?;
     let version = object.at(Object::version_in(context.field("version"))?);
-    let mut document = XmlWriter::flat("Retention", &[]);
+    let mut retention = None;
     let mut argument = json!({});
     let mut notice = text::retention::retention_removed().to_owned();
     let mode = context.field("mode");
+    let until = format!("{}T23:59:59Z", context.field("until").trim());
     if mode != "NONE" {
-        let until = format!("{}T23:59:59Z", context.field("until").trim());
         let end = parse_iso8601(&until).filter(|end| *end > context.now());
         let end = end.ok_or_else(|| PageError::invalid(text::retention::invalid_date()))?;
-        document = XmlWriter::flat("Retention", &[("Mode", mode), ("RetainUntilDate", &until)]);
+        retention = Some(Retention {
+            mode,
+            until: &until,
+        });
         argument = json!({ "Mode": mode, "RetainUntilDate": until });
         notice = text::retention::retention_saved(format::time(end));
     }
-    let mut request = version
-        .request(Method::PUT)
-        .flag("retention")
-        .body(document);
+    let bypasses = context.is_checked("bypass");
+    let request = version
+        .address()
+        .put_retention(retention)
+        .bypassing_governance(bypasses);
     let mut command = version
         .command(context, "put-object-retention")
         .option("--retention", argument);
-    if context.is_checked("bypass") {
-        request = request.header(BYPASS_HEADER, true);
+    if bypasses {
         command = command.flag(BYPASS_FLAG);
     }
     context.s3(request).await?;
@@ -108,13 +105,7 @@ pub(super) async fn save_legal_hold(context: &Context) -> Result<Response, PageE
     let object = Object::of(context)?;
     let version = object.at(Object::version_in(context.field("version"))?);
     let status = context.field("status");
-    let document = XmlWriter::flat("LegalHold", &[("Status", status)]);
-    context
-        .s3(version
-            .request(Method::PUT)
-            .flag("legal-hold")
-            .body(document))
-        .await?;
+    context.s3(version.address().put_legal_hold(status)).await?;
     let notice = if status == "ON" {
         text::retention::hold_placed()
     } else {

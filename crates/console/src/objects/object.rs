@@ -1,16 +1,17 @@
 //! The page of an object or version.
 
 use askama::Template;
+use cairn_s3_client::{Head, PART_LEN_MAX};
 
 use super::attributes::{self, Editor};
-use super::head::{Head, Lookup};
+use super::head::{Facts, Lookup};
 use super::item::Item;
 use super::links::{self, ShareLink};
 use super::listing::{self, Cursor, Entry, EntryPage};
 use super::location::{Folder, Object};
 use super::lock::LockCard;
 use super::order::{Neighbors, Order};
-use super::restore::{self, COPY_LEN_MAX};
+use super::restore;
 use super::rights::Rights;
 use crate::layout::{BucketTab, Layout};
 use crate::{Context, Link, PageError, Response, text};
@@ -110,10 +111,10 @@ impl<'a> Contents<'a> {
         object: &'a Object,
         head: Head,
     ) -> Result<Self, PageError> {
-        let is_archived = head.is_archived(context, object).await;
+        let is_archived = object.is_archived(context, &head).await;
         let may_rewrite = object.version.is_none()
             && !is_archived
-            && head.size() <= COPY_LEN_MAX
+            && head.size() <= PART_LEN_MAX
             && rights.on_key("s3:PutObject", object.key.as_str(), None);
         let mut editors = vec![attributes::metadata_editor(
             context,

@@ -1,9 +1,10 @@
 //! Orders of a folder, and the neighbors of an object. S3 lists only forwards and by name, so both read the folder
 //! from its start.
 
+use cairn_s3_client::Listing;
 use cairn_types::time::Timestamp;
 
-use super::listing::{Cursor, ENTRIES_MAX, Entry, EntryPage, Listing};
+use super::listing::{self, Cursor, ENTRIES_MAX, Entry, EntryPage};
 use super::location::Object;
 use crate::{Context, Link, PageError, text};
 
@@ -129,19 +130,13 @@ impl Neighbors {
         let folder = object.folder();
         let key = object.key.as_str();
         let mut order = Order::of(context);
-        let listing = Listing {
-            bucket: &object.bucket,
-            prefix: &folder.prefix,
-            with_versions: false,
-            is_recursive: false,
-        };
+        let listing = listing::one_level(&object.bucket, &folder.prefix, false);
         let EntryPage { mut entries, next } =
             read(context, &listing, (order == Order::Name).then_some(key)).await?;
         if let Some(end) = next {
             order = Order::Name;
             if end.key.as_str() <= key {
-                entries = listing
-                    .page(context, &Cursor::after(key), ENTRIES_MAX)
+                entries = listing::page(context, &listing, &Cursor::after(key), ENTRIES_MAX)
                     .await?
                     .entries;
             }
@@ -176,7 +171,7 @@ async fn read(
     while entries.len() < SORTED_MAX
         && let Some(cursor) = &next
     {
-        let page = listing.page(context, cursor, ENTRIES_MAX).await?;
+        let page = listing::page(context, listing, cursor, ENTRIES_MAX).await?;
         let last = page.entries.iter().rfind(|entry| !entry.is_folder());
         let has_passed = last
             .zip(until)

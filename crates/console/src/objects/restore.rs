@@ -1,39 +1,26 @@
 //! Ways to get an object back: from an earlier version, from behind delete markers, and from a cold tier.
 
-use cairn_s3::xml::writer::XmlWriter;
-use http::Method;
+use cairn_s3_client::{Condition, Head, PART_LEN_MAX, Request, Storage};
 
-use super::head::{Head, REDIRECT_HEADER};
 use super::listing::{self, Cursor};
 use super::location::Object;
-use crate::{Command, Context, PageError, Response, S3Request, link, text};
+use crate::{Command, Context, PageError, Response, text};
 
-/// Maximum length of the source of `CopyObject`.
-pub(super) const COPY_LEN_MAX: u64 = 5 << 30;
 /// Number of a key's newest versions among which `undelete` must find one that is no delete marker.
 const UNDELETE_DEPTH: usize = 100;
 /// Days for which an object from a cold tier stays readable.
 pub(super) const RETRIEVAL_DAYS: u32 = 7;
-/// Headers for the storage class and the encryption, with their options in the AWS CLI.
-pub(super) const STORAGE_HEADERS: [(&str, &str); 3] = [
-    ("x-amz-storage-class", "--storage-class"),
-    ("x-amz-server-side-encryption", "--server-side-encryption"),
-    (
-        "x-amz-server-side-encryption-aws-kms-key-id",
-        "--ssekms-key-id",
-    ),
-];
 
 /// `CopyObject` of a version onto its own key, with the equivalent command line.
 pub(super) struct Rewrite {
-    pub(super) request: S3Request,
+    pub(super) request: Request,
     pub(super) command: Command,
 }
 
 impl Rewrite {
     /// Prepares a copy with the storage class and the encryption of its source, which S3 does not take over.
     pub(super) fn new(context: &Context, source: &Object, head: &Head) -> Result<Self, PageError> {
-        if head.size() > COPY_LEN_MAX {
+        if head.size() > PART_LEN_MAX {
             return Err(PageError::invalid(text::versions::too_large()));
         }
         let path = format!("{}/{}", source.bucket, source.key.as_str());
@@ -43,38 +30,38 @@ impl Rewrite {
             .map(|id| format!("?versionId={id}"))
             .unwrap_or_default();
         let target = source.at(None);
-        let mut copy = Self {
-            request: target
-                .request(Method::PUT)
-                .header("x-amz-copy-source", link::encode_path(&path) + &query),
-            command: target
-                .command(context, "copy-object")
-                .option("--copy-source", path + &query),
+        let storage = Storage {
+            has_bucket_key: None,
+            ..head.storage()
         };
-        for (header, option) in STORAGE_HEADERS {
-            if let Some(value) = head.get(header) {
-                copy = copy.with(header, option, value);
+        let request = target.address().put().copy_source(source.address());
+        let mut command = target
+            .command(context, "copy-object")
+            .option("--copy-source", path + &query);
+        for (option, value) in [
+            ("--storage-class", &storage.class),
+            ("--server-side-encryption", &storage.encryption),
+            ("--ssekms-key-id", &storage.kms_key),
+        ] {
+            if let Some(value) = value {
+                command = command.option(option, value);
             }
         }
-        Ok(copy)
-    }
-
-    /// Adds a header to the request, and the corresponding option to the command.
-    pub(super) fn with(self, header: &str, option: &str, value: &str) -> Self {
-        Self {
-            request: self.request.header(header, value),
-            command: self.command.option(option, value),
-        }
+        Ok(Self {
+            request: request.storage(&storage),
+            command,
+        })
     }
 
     /// Prepares a copy that also keeps all metadata.
     async fn unchanged(context: &Context, source: &Object) -> Result<Self, PageError> {
-        let head = Head::of(context, source).await?;
-        let copy = Self::new(context, source, &head)?;
-        Ok(match head.get(REDIRECT_HEADER) {
-            Some(location) => copy.with(REDIRECT_HEADER, "--website-redirect-location", location),
-            None => copy,
-        })
+        let head = source.head(context).await?;
+        let mut copy = Self::new(context, source, &head)?;
+        copy.request = copy.request.redirect(head.redirect());
+        if let Some(location) = head.redirect() {
+            copy.command = copy.command.option("--website-redirect-location", location);
+        }
+        Ok(copy)
     }
 }
 
@@ -115,15 +102,13 @@ pub(super) async fn undelete(context: &Context) -> Result<Response, PageError> {
         .any(|marker| marker.version.as_deref() == Some("null"))
     {
         let copy = Rewrite::unchanged(context, &hidden).await?;
-        context
-            .s3(copy.request.header("if-none-match", "*"))
-            .await?;
+        context.s3(copy.request.only_if(Condition::Absent)).await?;
         return Ok(context.done(&object.page(), notice, copy.command));
     }
     let mut commands = Vec::new();
     for entry in &entries {
         let marker = object.at(entry.version.as_deref());
-        context.s3(marker.request(Method::DELETE)).await?;
+        context.s3(marker.address().delete()).await?;
         commands.push(marker.command(context, "delete-object"));
     }
     Ok(context.done(
@@ -136,9 +121,8 @@ pub(super) async fn undelete(context: &Context) -> Result<Response, PageError> {
 /// Requests a readable copy of an object in a cold tier.
 pub(super) async fn retrieve(context: &Context) -> Result<Response, PageError> {
     let object = Object::of(context)?;
-    let document = XmlWriter::flat("RestoreRequest", &[("Days", &RETRIEVAL_DAYS.to_string())]);
     context
-        .s3(object.request(Method::POST).flag("restore").body(document))
+        .s3(object.address().retrieve(RETRIEVAL_DAYS))
         .await?;
     let command = object
         .command(context, "restore-object")

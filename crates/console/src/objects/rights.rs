@@ -9,6 +9,7 @@ use cairn_policy::context::Context as Conditions;
 use cairn_policy::{Action, Identity, Resource};
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::data::Counters;
+use cairn_types::settings::DocumentKind;
 use cairn_types::version::Versioning;
 use serde_json::Value;
 
@@ -60,6 +61,11 @@ impl<'a> Rights<'a> {
     /// Whether a write or deletion keeps the current version.
     pub(crate) fn keeps_versions(&self) -> bool {
         self.bucket.settings().versioning == Some(Versioning::Enabled)
+    }
+
+    pub(super) fn has_default_encryption(&self) -> bool {
+        let documents = &self.bucket.settings().documents;
+        documents.contains_key(&DocumentKind::Encryption)
     }
 
     pub(crate) fn has_lock(&self) -> bool {

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::item::Item;
-use super::listing::{Cursor, ENTRIES_MAX, Entry};
+use super::listing::{self, Cursor, ENTRIES_MAX, Entry};
 use super::location::Folder;
 use crate::{Context, PageError, format, text};
 
@@ -58,9 +58,8 @@ impl Walk {
         {
             let next = if let Some(listing) = item.contents(&folder.bucket) {
                 listings += 1;
-                let page = listing
-                    .page(context, &self.cursor, len - batch.len())
-                    .await?;
+                let page =
+                    listing::page(context, &listing, &self.cursor, len - batch.len()).await?;
                 batch.extend(page.entries);
                 page.next
             } else {

@@ -5,6 +5,7 @@ use cairn_identity::{
 };
 use cairn_minio::mapping;
 use cairn_s3::date::format_iso8601;
+use cairn_s3_client::Request;
 use cairn_types::time::Timestamp;
 use http::Method;
 use serde_json::{Value, json};
@@ -12,7 +13,7 @@ use serde_json::{Value, json};
 use super::call::Call;
 use super::kind::{Kind, check_name};
 use crate::minio::request;
-use crate::{Context, Document, PageError, S3Request, documents, link, text};
+use crate::{Context, Document, PageError, documents, link, text};
 
 const ATTACH: &str = "idp/builtin/policy/attach";
 const DETACH: &str = "idp/builtin/policy/detach";
@@ -138,7 +139,7 @@ fn check_names(call: &Call, directory: &Directory) -> Result<(), PageError> {
     }
 }
 
-fn with_arguments(request: S3Request, name: &str, call: &Call) -> Result<S3Request, PageError> {
+fn with_arguments(request: Request, name: &str, call: &Call) -> Result<Request, PageError> {
     let user = call.parameter("UserName");
     let group = call.parameter("GroupName");
     let key = call.parameter("AccessKeyId");

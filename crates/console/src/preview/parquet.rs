@@ -7,6 +7,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use cairn_runtime::slots::Slots;
+use cairn_s3_client::{Condition, Head, Request};
 use http::{Method, StatusCode};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, Command};
@@ -14,7 +15,7 @@ use tokio::time::timeout;
 
 use super::object_request;
 use super::pipe::{MAX_READ_LEN, Message, Table};
-use crate::{Context, PageError, Response, S3Request, format, response, text};
+use crate::{Context, PageError, Response, format, response, text};
 
 /// Subcommand with which the running program must call [`decode_parquet`](crate::decode_parquet).
 pub const PARQUET_COMMAND: &str = "parquet-head";
@@ -33,11 +34,9 @@ pub(crate) fn parquet_slots() -> Slots {
 }
 
 pub(super) async fn head(context: &Context) -> Result<Response, PageError> {
-    let stored = context.s3(object_request(context, Method::HEAD)?).await?;
-    let len = stored.header("content-length").unwrap_or_default();
-    let len = len.parse::<u64>().map_err(PageError::internal)?;
-    let etag = stored.header("etag").unwrap_or_default();
-    let request = object_request(context, Method::GET)?.header("if-match", etag);
+    let stored = Head::from(context.s3(object_request(context, Method::HEAD)?).await?);
+    let len = stored.size();
+    let request = object_request(context, Method::GET)?.only_if(Condition::Matches(stored.etag()));
 
     let claimant = context.session()?.signer.claimant();
     let waiting = context.state().parquet_slots.take(&claimant);
@@ -73,7 +72,7 @@ fn start_decoder() -> std::io::Result<Child> {
 async fn serve(
     context: &Context,
     decoder: &mut Child,
-    request: &S3Request,
+    request: &Request,
     object_len: u64,
 ) -> Result<Table, PageError> {
     let mut input = decoder.stdin.take().expect("started with a pipe");
@@ -94,8 +93,11 @@ async fn serve(
             }
             Message::Read { offset, len } if (1..=MAX_READ_LEN.min(budget)).contains(&len) => {
                 budget -= len;
-                let range = format!("bytes={offset}-{}", offset.saturating_add(len - 1));
-                let read = context.s3(request.clone().header("range", range)).await?;
+                // A range at the end of all offsets must not become empty.
+                let start = offset.min(u64::MAX - len);
+                let read = context
+                    .s3(request.clone().range(start..start + len))
+                    .await?;
                 input
                     .write_all(&read.body)
                     .await

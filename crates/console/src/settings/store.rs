@@ -5,6 +5,7 @@ use cairn_policy::Resource;
 use cairn_s3::operations::Operation;
 use cairn_s3::xml::Reply;
 use cairn_s3::xml::lifecycle::MINIMUM_SIZE_HEADER;
+use cairn_s3_client::Request;
 use cairn_types::id::Epoch;
 use cairn_types::name::BucketName;
 use http::{Method, StatusCode};
@@ -14,7 +15,7 @@ use sha2::{Digest, Sha256};
 use super::{quota, xml_mapping};
 use crate::access::policy;
 use crate::command::hyphenated;
-use crate::{Command, Context, PageError, S3Request, format, text};
+use crate::{Command, Context, PageError, format, text};
 
 /// Maximum number of values in a typed document, which bounds its memory. It leaves 50 for each lifecycle rule.
 const VALUES_MAX: usize = 50_000;
@@ -117,11 +118,11 @@ impl Store {
             stored.document = quota::document(rights.settings().quota);
             return Ok(stored);
         };
-        let request = S3Request::bucket(Method::GET, bucket).flag(names.parameter);
+        let request = Request::bucket(Method::GET, bucket.as_str()).flag(names.parameter);
         if let Some(response) = context.s3_optional(request).await? {
             stored.minimum_size = response.header(MINIMUM_SIZE_HEADER).map(str::to_owned);
             stored.document = match names.root {
-                Some(_) => xml_mapping::to_json(&response.xml()?),
+                Some(_) => xml_mapping::to_json(&response.root().ok_or_else(PageError::not_xml)?),
                 None => serde_json::from_slice(&response.body).map_err(PageError::internal)?,
             };
         }
@@ -191,8 +192,8 @@ impl Subresource {
         self.delete.filter(|_| document.is_null())
     }
 
-    fn request(&self, stored: &Stored, document: &Value) -> Result<S3Request, PageError> {
-        let request = |method| S3Request::bucket(method, &stored.bucket).flag(self.parameter);
+    fn request(&self, stored: &Stored, document: &Value) -> Result<Request, PageError> {
+        let request = |method| Request::bucket(method, stored.bucket.as_str()).flag(self.parameter);
         if self.deletion(document).is_some() {
             return Ok(request(Method::DELETE));
         }

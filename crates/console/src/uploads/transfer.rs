@@ -6,23 +6,12 @@
 use std::collections::BTreeMap;
 
 use cairn_policy::Resource;
-use cairn_s3::xml::writer::XmlWriter;
-use http::Method;
+use cairn_s3_client::{Condition, Listing, ListingKind, Marker, Object, PARTS_MAX, Part};
+use cairn_types::checksum::ChecksumAlgorithm;
 use serde_json::json;
 
-use super::upload_request;
-use crate::{Context, PageError, Response, S3Request, URL_LIFETIME, documents, link, response};
-
-/// Highest part number that S3 accepts.
-pub(crate) const MAX_PARTS: u16 = 10_000;
-
-documents! {
-    /// Result of `CreateMultipartUpload`.
-    struct CreatedUpload { UploadId: String }
-    /// Result of `ListObjectsV2` with at most one entry.
-    struct FirstObject { Contents: ListedObject }
-    struct ListedObject { Key: String }
-}
+use super::NamedUpload;
+use crate::{Context, PageError, Response, URL_LIFETIME, response};
 
 /// Checks whether the upload would replace an object, and creates a multipart upload if one is requested.
 pub(super) async fn start(context: &Context) -> Result<Response, PageError> {
@@ -36,11 +25,11 @@ pub(super) async fn start(context: &Context) -> Result<Response, PageError> {
     if !context.is_checked("multipart") {
         return Ok(response::json(&json!({})));
     }
-    let request = S3Request::object(Method::POST, &bucket, key.as_str())
-        .flag("uploads")
+    let request = Object::new(bucket.as_str(), key.as_str())
+        .create_upload()
         .header("content-type", content_type(context));
-    let created: CreatedUpload = context.s3(request).await?.read()?;
-    Ok(response::json(&json!({ "upload": created.UploadId })))
+    let id = context.client()?.create_upload(request).await?;
+    Ok(response::json(&json!({ "upload": id })))
 }
 
 /// Presigns the upload of one part, or of a whole small file. The signature covers the checksum.
@@ -51,70 +40,65 @@ pub(super) async fn sign(context: &Context) -> Result<Response, PageError> {
     context.require("s3:PutObject", object).await?;
     let mut headers = BTreeMap::from([("x-amz-checksum-crc32", context.field("checksum"))]);
     let mut request = if context.is_checked("multipart") {
-        upload_request(context, Method::PUT)?.query("partNumber", context.field("part"))
+        // S3 rejects the number 0, like any other invalid one.
+        let number = context.field("part").parse().unwrap_or(0);
+        NamedUpload::of(context)?.address().put_part(number)
     } else {
         headers.insert("content-type", content_type(context));
-        let request = S3Request::object(Method::PUT, &bucket, key.as_str());
-        // To a conditional header, browsers add `Cache-Control`, which S3 would store with the object.
-        match condition(context) {
-            Some((name, value)) => request.query(name, value),
-            None => request,
+        let request = Object::new(bucket.as_str(), key.as_str()).put();
+        if context.is_checked("replace") {
+            request
+        } else {
+            request.only_if_absent_by_query()
         }
     };
     for (name, value) in &headers {
         request = request.header(name, value);
     }
-    let url = context.presign_for_script(&request, URL_LIFETIME)?;
+    let url = context.presign_for_script(request, URL_LIFETIME)?;
     Ok(response::json(&json!({ "url": url, "headers": headers })))
 }
 
 /// Joins the parts. S3 compares their ETags and their total length with the values from the browser.
 pub(super) async fn complete(context: &Context) -> Result<Response, PageError> {
-    let mut request = upload_request(context, Method::POST)?
-        .header("x-amz-mp-object-size", context.field("size"))
-        .body(completion(context.field("etags").split(',')));
-    if let Some((name, value)) = condition(context) {
-        request = request.header(name, value);
-    }
+    let etags = context.field("etags").split(',');
+    let parts: Vec<_> = (1..=PARTS_MAX)
+        .zip(etags)
+        .map(|(number, etag)| Part {
+            number,
+            etag: etag.to_owned(),
+            checksum: None,
+        })
+        .collect();
+    let condition = if context.is_checked("replace") {
+        Condition::Always
+    } else {
+        Condition::Absent
+    };
+    let request = NamedUpload::of(context)?.address().complete(&parts);
+    let request = request
+        .only_if_len(context.field("size"))
+        .only_if(condition);
     context.s3(request).await?;
     Ok(response::json(&json!({})))
 }
 
-/// Returns the document of `CompleteMultipartUpload` for parts that are numbered from 1.
-pub(crate) fn completion<'a>(etags: impl Iterator<Item = &'a str>) -> String {
-    let mut document = XmlWriter::fragment();
-    document.open("CompleteMultipartUpload");
-    for (number, etag) in (1..=MAX_PARTS).zip(etags) {
-        document.group(
-            "Part",
-            &[("PartNumber", &number.to_string()), ("ETag", etag)],
-        );
-    }
-    document.close("CompleteMultipartUpload");
-    document.finish()
-}
-
 /// Reports whether the object has the length and the checksum of a small file.
 pub(super) async fn compare(context: &Context) -> Result<Response, PageError> {
-    let request = S3Request::object(Method::HEAD, &context.bucket()?, context.key()?.as_str());
-    let stored = context
-        .s3(request.header("x-amz-checksum-mode", "ENABLED"))
-        .await?;
-    let is_equal = stored.header("content-length") == Some(context.field("size"))
-        && stored.header("x-amz-checksum-crc32") == Some(context.field("checksum"));
+    let bucket = context.bucket()?;
+    let key = context.key()?;
+    let object = Object::new(bucket.as_str(), key.as_str());
+    let stored = context.client()?.head(object).await?;
+    let is_equal = stored.size().to_string() == context.field("size")
+        && stored.checksum() == Some((ChecksumAlgorithm::Crc32, context.field("checksum")));
     Ok(response::json(&json!({ "isEqual": is_equal })))
 }
 
 /// Aborts the upload unless it has already ended.
 pub(super) async fn cancel(context: &Context) -> Result<Response, PageError> {
-    let request = upload_request(context, Method::DELETE)?;
+    let request = NamedUpload::of(context)?.address().abort();
     context.s3_optional(request).await?;
     Ok(response::json(&json!({})))
-}
-
-/// Returns the header that protects an existing object, unless the person has chosen to replace it.
-fn condition(context: &Context) -> Option<(&'static str, &'static str)> {
-    (!context.is_checked("replace")).then_some(("if-none-match", "*"))
 }
 
 /// Returns whether the person can see an object with the key of the upload. `HeadObject` would count as a
@@ -125,14 +109,17 @@ async fn is_listed(context: &Context) -> Result<bool, PageError> {
     if !context.may_list(&bucket, key.as_str()).await {
         return Ok(false);
     }
-    let request = S3Request::bucket(Method::GET, &bucket)
-        .query("list-type", 2)
-        .query("encoding-type", "url")
-        .query("prefix", key.as_str())
-        .query("delimiter", "/")
-        .query("max-keys", 1);
-    let listing: FirstObject = context.s3(request).await?.read()?;
-    Ok(link::decode(&listing.Contents.Key)? == key.as_str())
+    let listing = Listing {
+        prefix: Some(key.as_str()),
+        delimiter: "/",
+        limit: Some(1),
+        ..Listing::new(bucket.as_str(), ListingKind::Objects)
+    };
+    let page = context.client()?.list(&listing, &Marker::default()).await?;
+    Ok(page
+        .versions
+        .iter()
+        .any(|listed| listed.key == key.as_str()))
 }
 
 /// Returns the type that the browser reported, except for formats that browsers report wrongly or not at all.

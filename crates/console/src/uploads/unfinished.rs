@@ -2,29 +2,17 @@
 
 use askama::Template;
 use cairn_policy::Resource;
+use cairn_s3_client::{ListedUpload, UploadMarker, UploadSize};
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::time::Timestamp;
 use futures::future::try_join_all;
-use http::Method;
 
-use super::upload_request;
+use super::NamedUpload;
 use crate::layout::{BucketTab, Layout};
-use crate::{Context, Link, PageError, Response, S3Request, documents, format, link, text};
+use crate::{Context, Link, PageError, Response, format, text};
 
 /// Uploads on one page. Each costs one `ListParts`.
-const PAGE_LEN: usize = 25;
-
-documents! {
-    /// Result of `ListMultipartUploads`.
-    struct UploadListing {
-        Upload: Vec<ListedUpload>, IsTruncated: bool, NextKeyMarker: String, NextUploadIdMarker: String,
-    }
-    struct ListedUpload { Key: String, UploadId: String, Initiated: Option<Timestamp>, Initiator: Initiator }
-    struct Initiator { DisplayName: String }
-    /// Result of `ListParts`.
-    struct PartListing { Part: Vec<ListedPart>, IsTruncated: bool }
-    struct ListedPart { Size: Option<u64> }
-}
+const PAGE_LEN: u32 = 25;
 
 #[derive(Template)]
 #[template(path = "uploads/unfinished.html")]
@@ -40,38 +28,32 @@ struct Upload {
     started: Option<Timestamp>,
     initiator: String,
     /// `None` if the parts cannot be listed.
-    stored: Option<StoredParts>,
+    stored: Option<UploadSize>,
     abort: Option<Link>,
-}
-
-/// Sum over the first page of an upload's parts.
-struct StoredParts {
-    len: u64,
-    has_more: bool,
 }
 
 pub(super) async fn list(context: &Context) -> Result<Response, PageError> {
     let bucket = context.bucket()?;
-    let mut request = S3Request::bucket(Method::GET, &bucket)
-        .flag("uploads")
-        .query("encoding-type", "url")
-        .query("max-uploads", PAGE_LEN);
-    for name in ["key-marker", "upload-id-marker"] {
-        if let Some(marker) = context.optional(name) {
-            request = request.query(name, marker);
-        }
-    }
-    let listing: UploadListing = context.s3(request).await?.read()?;
-    let rows = listing.Upload.into_iter();
+    let after = UploadMarker {
+        key: context.query("key-marker").to_owned(),
+        id: context.query("upload-id-marker").to_owned(),
+    };
+    let client = context.client()?;
+    let listed = client
+        .list_uploads(bucket.as_str(), &after, PAGE_LEN)
+        .await?;
+    let rows = listed.uploads.into_iter();
     let uploads = try_join_all(rows.map(|row| describe(context, &bucket, row)));
-    let next = first_page(&bucket)
-        .with("key-marker", link::decode(&listing.NextKeyMarker)?)
-        .with("upload-id-marker", listing.NextUploadIdMarker);
+    let next = listed.next.map(|next| {
+        first_page(&bucket)
+            .with("key-marker", next.key)
+            .with("upload-id-marker", next.id)
+    });
     let page = UnfinishedPage {
         context,
         uploads: uploads.await?,
         first: context.optional("key-marker").map(|_| first_page(&bucket)),
-        next: listing.IsTruncated.then_some(next),
+        next,
     };
     let layout = Layout::bucket(&bucket, BucketTab::Uploads, text::uploads::title());
     layout.render(context, &page).await
@@ -80,7 +62,8 @@ pub(super) async fn list(context: &Context) -> Result<Response, PageError> {
 pub(super) async fn abort(context: &Context) -> Result<Response, PageError> {
     let bucket = context.bucket()?;
     let key = context.key()?;
-    context.s3(upload_request(context, Method::DELETE)?).await?;
+    let request = NamedUpload::of(context)?.address().abort();
+    context.s3(request).await?;
     let command = context
         .aws("s3api abort-multipart-upload")
         .option("--bucket", &bucket)
@@ -99,13 +82,18 @@ async fn describe(
     bucket: &BucketName,
     row: ListedUpload,
 ) -> Result<Upload, PageError> {
-    let key = link::decode(&row.Key)?;
-    let id = &row.UploadId;
+    let key = row.key;
+    let id = &row.id;
     let parsed = ObjectKey::parse(&key).map_err(PageError::internal)?;
     let object = Resource::Object(bucket, &parsed);
     let stored = if context.may("s3:ListMultipartUploadParts", object).await {
-        let request = S3Request::object(Method::GET, bucket, &key).query("uploadId", id);
-        stored_parts(context, request).await
+        let upload = cairn_s3_client::Upload {
+            bucket: bucket.as_str(),
+            key: &key,
+            id,
+        };
+        // The upload may just have ended, or need the key of its SSE-C encryption.
+        context.client()?.upload_size(upload).await.ok()
     } else {
         None
     };
@@ -116,18 +104,9 @@ async fn describe(
         .with("upload", id);
     Ok(Upload {
         key,
-        started: row.Initiated,
-        initiator: row.Initiator.DisplayName,
+        started: row.started,
+        initiator: row.initiator,
         stored,
         abort: may_abort.then_some(abort),
-    })
-}
-
-/// Returns `None` on errors: the upload may just have ended, or need the key of its SSE-C encryption.
-async fn stored_parts(context: &Context, request: S3Request) -> Option<StoredParts> {
-    let parts: PartListing = context.s3(request).await.ok()?.read().ok()?;
-    Some(StoredParts {
-        len: parts.Part.iter().filter_map(|part| part.Size).sum(),
-        has_more: parts.IsTruncated,
     })
 }

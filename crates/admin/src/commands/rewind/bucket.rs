@@ -1,28 +1,20 @@
 //! Access to the bucket of a rewind.
 
-use std::time::Duration;
-
-use bytes::Bytes;
 use cairn_client::settings::BucketWithSettings;
 use cairn_policy::ownership::Ownership;
 use cairn_s3::xml::ownership_controls::parse_ownership_controls;
+use cairn_s3_client::{Listing, ListingKind, Marker, Object, Request};
 use cairn_types::name::BucketName;
 use cairn_types::settings::DocumentKind;
 use cairn_types::version::Versioning;
-use http::{Method, Response};
 
-use super::requests::{Caller, RewindError, S3Call, document};
+use super::caller::Caller;
+use super::error::RewindError;
 use crate::buckets::BucketAdmin;
-
-/// Pause before a request that has met a rate limit is sent again.
-const THROTTLE_INTERVAL: Duration = Duration::from_millis(500);
-
-/// Maximum number of such pauses for one request. A whole batch gets through at one request per second.
-const THROTTLE_PAUSES_MAX: usize = 400;
 
 /// Bucket with versioning enabled, as one caller reaches it.
 pub(super) struct Bucket<'a> {
-    pub(super) caller: &'a dyn Caller,
+    pub(super) caller: &'a Caller,
     pub(super) name: BucketName,
     /// Canonical id of the bucket's owner; `None` if ACLs are disabled.
     pub(super) acl_owner: Option<String>,
@@ -33,7 +25,7 @@ pub(super) struct Bucket<'a> {
 impl<'a> Bucket<'a> {
     pub(super) async fn open(
         records: &'a BucketAdmin,
-        caller: &'a dyn Caller,
+        caller: &'a Caller,
         name: BucketName,
         prefix: &str,
     ) -> Result<Self, RewindError> {
@@ -45,8 +37,12 @@ impl<'a> Bucket<'a> {
             records,
         };
         // Authorizes the caller before an error can reveal a setting.
-        bucket
-            .send(bucket.versions(prefix).query("max-keys", 1))
+        let listing = Listing {
+            limit: Some(1),
+            ..bucket.versions(prefix)
+        };
+        caller
+            .call(caller.client.list(&listing, &Marker::default()))
             .await?;
         let record = bucket.check_versioning().await?;
         let controls = record
@@ -82,43 +78,20 @@ impl<'a> Bucket<'a> {
         }
     }
 
-    pub(super) fn versions(&self, prefix: &str) -> S3Call {
-        let call = S3Call {
-            path: self.name.to_string(),
-            ..S3Call::default()
-        };
-        call.query("versions", "")
-            .query("prefix", prefix)
-            .query("encoding-type", "url")
-    }
-
-    pub(super) fn object(&self, method: Method, key: &str) -> S3Call {
-        S3Call {
-            method,
-            path: format!("{}/{key}", self.name),
-            ..S3Call::default()
+    pub(super) fn versions<'b>(&'b self, prefix: &'b str) -> Listing<'b> {
+        Listing {
+            prefix: Some(prefix),
+            ..Listing::new(self.name.as_str(), ListingKind::Versions)
         }
     }
 
-    /// Sends a request, and waits for rate limits. Every response but a success is an error.
-    pub(super) async fn send(&self, call: S3Call) -> Result<Response<Bytes>, RewindError> {
-        let mut response = self.caller.send(call.clone()).await?;
-        for _ in 0..THROTTLE_PAUSES_MAX {
-            if response
-                .headers()
-                .get("x-cairn-reason")
-                .is_none_or(|reason| reason != "rate-limit")
-            {
-                break;
-            }
-            tokio::time::sleep(THROTTLE_INTERVAL).await;
-            response = self.caller.send(call.clone()).await?;
-        }
-        if !response.status().is_success()
-            || !call.method.is_safe() && document(&response).name() == "Error"
-        {
-            return Err(RewindError::of_response(&response));
-        }
-        Ok(response)
+    pub(super) fn object<'b>(&'b self, key: &'b str) -> Object<'b> {
+        Object::new(self.name.as_str(), key)
+    }
+
+    /// Sends a request of which only the success matters.
+    pub(super) async fn send(&self, request: Request) -> Result<(), RewindError> {
+        let caller = self.caller;
+        caller.call(caller.client.send(request)).await.map(drop)
     }
 }

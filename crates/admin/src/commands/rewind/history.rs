@@ -1,24 +1,10 @@
 //! Finds the current and the earlier version of each key in the listing of versions.
 
-use cairn_s3::date::parse_iso8601;
-use cairn_s3::xml::Element;
-use percent_encoding::percent_decode_str;
+use cairn_s3_client::{Condition, Marker, Version, Walker};
 
 use super::bucket::Bucket;
+use super::error::RewindError;
 use super::messages::Rewind;
-use super::requests::{RewindError, S3Call, document, malformed, required};
-
-/// Maximum length of the source of `CopyObject`.
-const COPY_LEN_MAX: u64 = 5 << 30;
-
-/// Version that is not a delete marker.
-#[derive(Clone, PartialEq, Eq)]
-pub(super) struct Version {
-    pub(super) id: String,
-    pub(super) etag: String,
-    pub(super) len: u64,
-    pub(super) modified_ms: u64,
-}
 
 /// State of a key now, and at the time of the rewind. `None` stands for a delete marker or for no version.
 pub(super) struct History {
@@ -35,13 +21,6 @@ pub(super) struct Page {
     pub(super) is_last: bool,
 }
 
-impl Version {
-    /// Whether a copy needs a multipart upload, for its size or to get the same ETag.
-    pub(super) fn has_parts(&self) -> bool {
-        self.etag.contains('-') || self.len > COPY_LEN_MAX
-    }
-}
-
 impl History {
     pub(super) fn is_untouched(&self) -> bool {
         self.current == self.earlier
@@ -52,14 +31,15 @@ impl History {
         self.earlier
             .as_ref()
             .filter(|_| !self.is_untouched())
-            .map_or(0, |version| version.len)
+            .and_then(|version| version.len)
+            .unwrap_or_default()
     }
 
-    /// Makes a write fail if somebody has changed the content since the listing.
-    pub(super) fn unless_changed(&self, write: S3Call) -> S3Call {
+    /// Returns the condition that makes a write fail if somebody has changed the content since the listing.
+    pub(super) fn unchanged(&self) -> Condition<'_> {
         match &self.current {
-            Some(current) => write.header("if-match", &current.etag),
-            None => write.header("if-none-match", "*"),
+            Some(current) => Condition::Matches(&current.etag),
+            None => Condition::Absent,
         }
     }
 }
@@ -72,64 +52,42 @@ pub(super) async fn page(
     rewind: &Rewind,
     after: &str,
 ) -> Result<Page, RewindError> {
-    let listing = |after: &str| bucket.versions(&rewind.prefix).query("key-marker", after);
-    let mut request = listing(after);
+    let caller = bucket.caller;
+    let listing = bucket.versions(&rewind.prefix);
+    let mut walker = Walker::new(&caller.client, listing, Marker::after(after));
     let mut histories: Vec<History> = Vec::new();
     // Key of which only later versions have been seen so far. The newest version of a key is listed first.
     let mut open: Option<History> = None;
-    loop {
-        let listed = document(&bucket.send(request).await?);
-        for row in listed.find_all(&["Version", "DeleteMarker"]) {
-            let key = decoded(row, "Key")?;
+    while histories.is_empty()
+        && let Some(listed) = caller.call(walker.next_page()).await?
+    {
+        for version in listed.versions {
+            let key = version.key.clone();
             histories.extend(open.take_if(|history| history.key != key));
             if histories.last().is_some_and(|history| history.key == key) {
                 continue;
             }
-            let (changed_ms, version) = read_row(row)?;
+            let changed_ms = modified_ms(&version)?;
+            let unless_marker = Some(version).filter(|version| version.len.is_some());
             let history = open.get_or_insert_with(|| History {
                 key,
-                current: version.clone(),
+                current: unless_marker.clone(),
                 earlier: None,
                 changed_ms,
             });
             if changed_ms / 1000 <= rewind.time_ms / 1000 {
-                history.earlier = version;
+                history.earlier = unless_marker;
                 histories.extend(open.take());
             }
         }
-        let is_last = required(&listed, "IsTruncated")? == "false";
-        if is_last || !histories.is_empty() {
-            histories.extend(open.filter(|_| is_last));
-            return Ok(Page { histories, is_last });
-        }
-        request = listing(&decoded(&listed, "NextKeyMarker")?);
-        if let Some(version) = listed.find("NextVersionIdMarker") {
-            request = request.query("version-id-marker", version);
-        }
     }
+    let is_last = walker.is_finished();
+    histories.extend(open.filter(|_| is_last));
+    Ok(Page { histories, is_last })
 }
 
-/// Returns the time of a row, and its version unless it is a delete marker.
-fn read_row(row: &Element) -> Result<(u64, Option<Version>), RewindError> {
-    let modified = row.find("LastModified").and_then(parse_iso8601);
-    let modified_ms = modified
-        .ok_or_else(|| malformed("LastModified"))?
-        .as_millis();
-    if row.name() == "DeleteMarker" {
-        return Ok((modified_ms, None));
-    }
-    let version = Version {
-        id: required(row, "VersionId")?.to_owned(),
-        etag: required(row, "ETag")?.to_owned(),
-        len: required(row, "Size")?
-            .parse()
-            .map_err(|_| malformed("Size"))?,
-        modified_ms,
-    };
-    Ok((modified_ms, Some(version)))
-}
-
-fn decoded(parent: &Element, name: &str) -> Result<String, RewindError> {
-    let bytes = percent_decode_str(&required(parent, name)?.replace('+', " ")).collect();
-    String::from_utf8(bytes).map_err(|_| malformed(name))
+/// Returns the time at which a version was written, in milliseconds since 1970.
+pub(super) fn modified_ms(version: &Version) -> Result<u64, RewindError> {
+    let missing = || RewindError::refused("the gateway's response has no valid LastModified");
+    Ok(version.modified.ok_or_else(missing)?.as_millis())
 }

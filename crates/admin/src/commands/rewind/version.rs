@@ -1,139 +1,64 @@
-//! Properties of a version that a copy takes over, and the comparison of two versions.
+//! Properties that a rewind restores, and the comparison of two versions.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use cairn_s3::uri::{encode, encode_path, encode_query};
-use http::{HeaderValue, Method, StatusCode};
+use cairn_s3_client::{Acl, Grant, Head, Object, Properties, Tags, Version};
+use http::StatusCode;
 
 use super::bucket::Bucket;
-use super::history::{History, Version};
-use super::requests::{RewindError, S3Call, document, required};
-
-pub(super) const CHECKSUM_TYPE: &str = "x-amz-checksum-type";
-const ENCRYPTION: &str = "x-amz-server-side-encryption";
-const KMS_KEY: &str = "x-amz-server-side-encryption-aws-kms-key-id";
-const REDIRECT: &str = "x-amz-website-redirect-location";
-const STORAGE_CLASS: &str = "x-amz-storage-class";
-
-/// Stored headers besides the user's metadata.
-const STORED_HEADERS: [&str; 7] = [
-    "cache-control",
-    "content-disposition",
-    "content-encoding",
-    "content-language",
-    "content-type",
-    "expires",
-    REDIRECT,
-];
-
-type Headers = BTreeMap<String, String>;
+use super::error::RewindError;
+use super::history::History;
 
 /// Version with its properties, as far as the caller may read them.
 pub(super) struct Description<'a> {
-    pub(super) key: &'a str,
     pub(super) version: &'a Version,
-    /// Value for `x-amz-tagging`.
-    pub(super) tags: Option<String>,
-    /// Response to `HeadObject`.
-    head: Headers,
-    /// Headers that give a new object the same grants.
-    acl: Headers,
+    pub(super) object: Object<'a>,
+    head: Head,
+    /// Sorted by key.
+    tags: Tags,
+    /// ACL that gives a new object the same grants.
+    acl: Acl,
 }
 
 impl<'a> Description<'a> {
     pub(super) async fn read(
-        bucket: &Bucket<'_>,
-        key: &'a str,
+        bucket: &'a Bucket<'_>,
         version: &'a Version,
     ) -> Result<Self, RewindError> {
-        let mut described = Self {
-            key,
-            version,
-            tags: None,
-            head: Headers::new(),
-            acl: Headers::new(),
+        let caller = bucket.caller;
+        let object = bucket.object(&version.key).version(Some(&version.id));
+        let head = caller.call(caller.client.head(object)).await;
+        let head = head.map_err(explain_head)?;
+        let mut tags = Tags::new();
+        if head.has_tags() {
+            tags = caller.call(caller.client.tags(object)).await?;
+            tags.sort();
+        }
+        let acl = match &bucket.acl_owner {
+            Some(owner) => read_acl(bucket, owner, object).await?,
+            None => Acl::Private,
         };
-        let head = described
-            .request(bucket, Method::HEAD)
-            .header("x-amz-checksum-mode", "ENABLED");
-        let head = bucket.send(head).await.map_err(explain_head)?;
-        described.head = head
-            .headers()
-            .iter()
-            .map(|(name, value)| (name.to_string(), header_text(value)))
-            .collect();
-        let get = described.request(bucket, Method::GET);
-        if described.header("x-amz-tagging-count").is_some() {
-            let tagging = document(&bucket.send(get.clone().query("tagging", "")).await?);
-            let tags = tagging.find_all(&["Tag"]).into_iter();
-            let tags = tags.map(|tag| {
-                (
-                    tag.find("Key").unwrap_or_default(),
-                    tag.find("Value").unwrap_or_default(),
-                )
-            });
-            described.tags = Some(encode_query(tags));
-        }
-        if let Some(owner) = &bucket.acl_owner {
-            described.acl = read_acl(bucket, owner, get.query("acl", "")).await?;
-        }
-        Ok(described)
-    }
-
-    pub(super) fn request(&self, bucket: &Bucket<'_>, method: Method) -> S3Call {
-        bucket
-            .object(method, self.key)
-            .query("versionId", &self.version.id)
-    }
-
-    /// Starts a request that copies from this version to its own key.
-    pub(super) fn copy(&self, bucket: &Bucket<'_>) -> S3Call {
-        let call = bucket.object(Method::PUT, self.key);
-        let source = format!(
-            "{}?versionId={}",
-            encode_path(&call.path),
-            encode(&self.version.id)
-        );
-        call.header("x-amz-copy-source", source)
-    }
-
-    pub(super) fn header(&self, name: &str) -> Option<&str> {
-        self.head.get(name).map(String::as_str)
-    }
-
-    pub(super) fn metadata(&self) -> Headers {
-        let mut stored = self.head.clone();
-        stored.retain(|name, _| {
-            name.starts_with("x-amz-meta-") || STORED_HEADERS.contains(&name.as_str())
-        });
-        stored
-    }
-
-    /// Returns the algorithm in upper case, and the value.
-    pub(super) fn checksum(&self) -> Option<(String, &str)> {
-        let mut headers = self.head.iter().filter(|(name, _)| *name != CHECKSUM_TYPE);
-        headers.find_map(|(name, value)| {
-            Some((
-                name.strip_prefix("x-amz-checksum-")?.to_ascii_uppercase(),
-                value.as_str(),
-            ))
+        Ok(Self {
+            version,
+            object,
+            head,
+            tags,
+            acl,
         })
     }
 
-    /// Adds the properties that `CopyObject` does not take from its source.
-    pub(super) fn with_settings(&self, mut write: S3Call) -> S3Call {
-        // The copy of a retrieved version must stay readable.
-        let class = self
-            .header("x-amz-restore")
-            .is_none()
-            .then_some(STORAGE_CLASS);
-        for name in [ENCRYPTION, KMS_KEY, REDIRECT].into_iter().chain(class) {
-            if let Some(value) = self.header(name) {
-                write = write.header(name, value);
-            }
+    /// Returns the properties that a copy of the version gets.
+    pub(super) fn properties(&self) -> Properties {
+        let mut properties = Properties::of(&self.head);
+        properties.tags.clone_from(&self.tags);
+        properties.acl.clone_from(&self.acl);
+        // Of the encryption, only the form and the KMS key are restored.
+        properties.storage.has_bucket_key = None;
+        if self.head.has_retrieval() {
+            // The copy of a retrieved version must stay readable.
+            properties.storage.class = None;
         }
-        write.headers.extend(self.acl.clone());
-        write
+        properties
     }
 
     /// Whether the key's current version is equal to a copy of this one. Storage classes are not compared, because
@@ -150,87 +75,59 @@ impl<'a> Description<'a> {
         else {
             return Ok(false);
         };
-        let current = match Description::read(bucket, self.key, current).await {
+        let current = match Description::read(bucket, current).await {
             Err(error) if error.status.is_client_error() => return Ok(false),
             result => result?,
         };
+        let storage = self.head.storage();
+        let current_kms_key = current.head.storage().kms_key;
         // With SSE-KMS, each copy has another ETag.
         let has_same_content = current.version.etag == self.version.etag
-            || current.header(KMS_KEY).is_some()
-                && self.checksum().is_some()
-                && current.checksum() == self.checksum();
+            || current_kms_key.is_some()
+                && self.head.checksum().is_some()
+                && current.head.checksum() == self.head.checksum();
         // The copy of a version that names no encryption gets the bucket's default.
-        let has_same_key = self.header(ENCRYPTION).is_none() && bucket.has_default_encryption
-            || current.header(KMS_KEY) == self.header(KMS_KEY);
+        let has_same_key = storage.encryption.is_none() && bucket.has_default_encryption
+            || current_kms_key == storage.kms_key;
         Ok(has_same_content
             && has_same_key
-            && current.metadata() == self.metadata()
+            && current.head.metadata() == self.head.metadata()
             && current.tags == self.tags
             && current.acl == self.acl)
     }
 
     /// Fails if the version is archived or its KMS key is unusable, which only a read reveals.
     pub(super) async fn check_readable(&self, bucket: &Bucket<'_>) -> Result<(), RewindError> {
-        if self.version.len > 0
-            && self
-                .header(STORAGE_CLASS)
-                .or(self.header(KMS_KEY))
-                .is_some()
-        {
-            bucket
-                .send(
-                    self.request(bucket, Method::GET)
-                        .header("range", "bytes=0-0"),
-                )
-                .await?;
+        let storage = self.head.storage();
+        if self.head.size() > 0 && (storage.class.is_some() || storage.kms_key.is_some()) {
+            bucket.send(self.object.probe()).await?;
         }
         Ok(())
     }
 }
 
-/// Returns the headers for the grants of a version and full control for the caller, who will own the copy. Returns no
-/// headers if nobody else has a grant, or if the caller may not read the ACL.
+/// Returns the grants of a version and full control for the caller, who will own the copy. The ACL is private if
+/// nobody else has a grant, or if the caller may not read the grants.
 async fn read_acl(
     bucket: &Bucket<'_>,
     bucket_owner: &str,
-    request: S3Call,
-) -> Result<Headers, RewindError> {
-    let acl = match bucket.send(request).await {
-        Err(error) if error.status == StatusCode::FORBIDDEN => return Ok(Headers::new()),
-        result => document(&result?),
+    version: Object<'_>,
+) -> Result<Acl, RewindError> {
+    let caller = bucket.caller;
+    let mut grants = match caller.call(caller.client.grants(version)).await {
+        Err(error) if error.status == StatusCode::FORBIDDEN => return Ok(Acl::Private),
+        result => result?,
     };
-    let full_control = |id: &str| ("FULL_CONTROL", format!("id=\"{id}\""));
-    let mut grants = BTreeSet::from([full_control(bucket.caller.id())]);
-    for grant in acl.find_all(&["Grant"]) {
-        let grantee = match grant.find("URI") {
-            Some(group) => format!("uri=\"{group}\""),
-            None => format!("id=\"{}\"", required(grant, "ID")?),
-        };
-        grants.insert((required(grant, "Permission")?, grantee));
-    }
-    let mut headers = Headers::new();
-    if grants.len() == 1 {
-        return Ok(headers);
-    }
-    if grants == BTreeSet::from([bucket.caller.id(), bucket_owner].map(full_control)) {
-        // Unlike the same grants, this also passes on the ownership under `BucketOwnerPreferred`.
-        headers.insert(
-            "x-amz-acl".to_owned(),
-            "bucket-owner-full-control".to_owned(),
-        );
-        return Ok(headers);
-    }
-    for (permission, grantee) in grants {
-        let name = format!(
-            "x-amz-grant-{}",
-            permission.to_ascii_lowercase().replace('_', "-")
-        );
-        headers
-            .entry(name)
-            .and_modify(|list| list.extend([", ", &grantee]))
-            .or_insert(grantee);
-    }
-    Ok(headers)
+    grants.insert(Grant::full_control(&caller.id));
+    let of_both_owners =
+        BTreeSet::from([caller.id.as_str(), bucket_owner].map(Grant::full_control));
+    Ok(if grants.len() == 1 {
+        Acl::Private
+    } else if grants == of_both_owners {
+        Acl::BucketOwnerFullControl
+    } else {
+        Acl::Grants(grants)
+    })
 }
 
 /// Adds the message that the response to a HEAD request lacks.
@@ -245,11 +142,4 @@ fn explain_head(error: RewindError) -> RewindError {
         StatusCode::NOT_FOUND => "the earlier version has just been removed",
         _ => return error,
     })
-}
-
-/// Decodes UTF-8, or else ISO 8859-1, in which the dialect `ceph` returns metadata.
-fn header_text(value: &HeaderValue) -> String {
-    let bytes = value.as_bytes();
-    String::from_utf8(bytes.to_vec())
-        .unwrap_or_else(|_| bytes.iter().copied().map(char::from).collect())
 }

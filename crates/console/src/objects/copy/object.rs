@@ -3,209 +3,161 @@
 //! The order protects the data: the copy is conditional on the source's ETag and on a free target. Only after its
 //! success is the source read again, compared, and deleted on the condition of the same ETag.
 
-use http::Method;
+use cairn_s3_client::{Client, Condition, Head, ObjectCopy, PART_LEN_MAX, Properties};
+use http::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
+use super::parts::PartCopy;
 use super::{Job, Mode};
 use crate::objects::attributes;
-use crate::objects::head::{Head, Pairs, REDIRECT_HEADER};
+use crate::objects::head::Facts;
 use crate::objects::location::Object;
-use crate::objects::restore::{COPY_LEN_MAX, STORAGE_HEADERS};
-use crate::uploads::{CreatedUpload, MAX_PARTS, completion};
-use crate::{Context, PageError, S3Request, documents, link, text};
+use crate::{Context, PageError, text};
+
+/// Maximum length of an object that is copied within one step, even in parts. Up to this length, the gateway's
+/// `CopyObject` never shares the parts of its source.
+pub(super) const SMALL_LEN_MAX: u64 = 16 << 20;
 
 /// Maximum length that one request copies. At 5 MiB/s, it still ends within the time for a page.
-const WHOLE_LEN_MAX: u64 = 256 << 20;
-const PART_LEN_MIN: u64 = 64 << 20;
-const BUCKET_KEY_HEADER: &str = "x-amz-server-side-encryption-bucket-key-enabled";
-
-documents! {
-    /// Result of `UploadPartCopy`.
-    struct CopiedPart { ETag: String }
-}
+const REQUEST_LEN_MAX: u64 = 256 << 20;
 
 pub(super) enum Outcome {
     Done,
     /// The object exceeds the caller's limit, and is untouched.
     Deferred,
-    InParts(PartCopy),
-}
-
-/// Multipart upload that copies a large object over several steps.
-#[derive(Serialize, Deserialize)]
-pub(super) struct PartCopy {
-    /// Key of the source.
-    pub(super) key: String,
-    pub(super) len: u64,
-    pub(super) copied_len: u64,
-    original: Fingerprint,
-    upload: String,
-    etags: Vec<String>,
+    InParts(Box<PartCopy>),
 }
 
 /// State of a source, by which a change is detected.
-#[derive(PartialEq, Serialize, Deserialize)]
-struct Fingerprint {
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct Fingerprint {
     etag: String,
     /// Hash of version, time, metadata and tags.
     attributes: String,
 }
 
 /// Source and target of one object.
-struct ObjectCopy<'a> {
+struct Transfer<'a> {
     job: &'a Job<'a>,
     context: &'a Context,
+    client: Client,
     source: Object,
     target: Object,
 }
 
 /// Copies or moves an object of up to `len_max` bytes, or begins to do so in parts.
 pub(super) async fn copy(job: &Job<'_>, key: &str, len_max: u64) -> Result<Outcome, PageError> {
-    let copy = ObjectCopy::new(job, key)?;
-    let context = copy.context;
-    let source = &copy.source;
-    let head = Head::of(context, source).await?;
+    let transfer = Transfer::new(job, key)?;
+    let head = transfer.source.head(transfer.context).await?;
     if head.size() > len_max {
         return Ok(Outcome::Deferred);
     }
     if job.sources.mode != Mode::Copy && !job.sources.rights.on_key("s3:DeleteObject", key, None) {
         return Err(PageError::denied().with_message(text::copy::undeletable()));
     }
-    let original = copy.fingerprint(&head).await?;
-    if head.size() > WHOLE_LEN_MAX {
-        match attributes::tags(context, source).await? {
-            Some(tags) => {
-                return copy
-                    .begin(&head, tags, original)
-                    .await
-                    .map(Outcome::InParts);
+    let original = transfer.fingerprint(&head).await?;
+    let copy = transfer.copy_of(&original);
+    let copied = match transfer.properties_for_parts(&head).await? {
+        None => copy.whole(&Properties::of(&head)).await,
+        Some(properties) if head.size() <= SMALL_LEN_MAX => {
+            copy.in_parts(&properties, None, u64::MAX).await.map(drop)
+        }
+        Some(properties) => {
+            // The condition of the completion would fail only after all bytes are copied.
+            if !job.replaces() && transfer.has_target().await {
+                return Err(PageError::conflict(text::copy::exists()));
             }
-            // `CopyObject` needs the permission only if there are tags.
-            None if head.size() <= COPY_LEN_MAX => {}
-            None => return Err(PageError::denied().with_message(text::copy::unreadable_tags())),
+            let progress = copy.begin(&properties).await?;
+            let parts = PartCopy::new(key, original, progress);
+            return Ok(Outcome::InParts(Box::new(parts)));
         }
-    }
-    let request = copy.protect_target(stored_like(&head, copy.request(&original)));
-    if let Err(error) = context.s3(request).await {
+    };
+    if let Err(error) = copied.map_err(PageError::from) {
         // Two folders merge, although each has an empty object that represents it.
-        let is_merged =
-            key.ends_with('/') && head.size() == 0 && is_unmet(&error) && copy.has_target().await;
+        let is_merged = key.ends_with('/')
+            && head.size() == 0
+            && is_unmet(&error)
+            && transfer.has_target().await;
         if !is_merged {
-            return Err(copy.explain(error, &original).await);
+            return Err(transfer.explain(error, &original).await);
         }
     }
-    copy.finish(&original).await?;
+    transfer.finish(&original).await?;
     Ok(Outcome::Done)
 }
 
-impl PartCopy {
-    /// Copies the next part. After the last one, finishes the object and returns `true`.
-    pub(super) async fn advance(&mut self, job: &Job<'_>) -> Result<bool, PageError> {
-        let copy = ObjectCopy::new(job, &self.key)?;
-        if let Err(error) = self.add_part(&copy).await {
-            return Err(copy.explain(error, &self.original).await);
-        }
-        if self.copied_len == self.len {
-            copy.finish(&self.original).await?;
-        }
-        Ok(self.copied_len == self.len)
+/// Continues a copy in parts. After the last part, finishes the object and returns `true`.
+pub(super) async fn copy_next_part(job: &Job<'_>, parts: &mut PartCopy) -> Result<bool, PageError> {
+    let transfer = Transfer::new(job, &parts.key)?;
+    let original = parts.original.clone();
+    let mut progress = parts.progress();
+    let is_complete = match transfer.copy_of(&original).copy_part(&mut progress).await {
+        Ok(is_complete) => is_complete,
+        Err(error) => return Err(transfer.explain(error.into(), &original).await),
+    };
+    if is_complete {
+        transfer.finish(&original).await?;
     }
-
-    /// Removes the parts. If that fails, they remain among the bucket's unfinished uploads.
-    pub(super) async fn abort(&self, job: &Job<'_>) {
-        if let Ok(target) = job.target(&self.key) {
-            let request = target
-                .request(Method::DELETE)
-                .query("uploadId", &self.upload);
-            let _ = job.sources.context.s3(request).await;
-        }
-    }
-
-    async fn add_part(&mut self, copy: &ObjectCopy<'_>) -> Result<(), PageError> {
-        let part_len = self.len.div_ceil(MAX_PARTS.into()).max(PART_LEN_MIN);
-        let end = self.len.min(self.copied_len + part_len);
-        let request = copy
-            .request(&self.original)
-            .query("uploadId", &self.upload)
-            .query("partNumber", self.etags.len() + 1)
-            .header(
-                "x-amz-copy-source-range",
-                format!("bytes={}-{}", self.copied_len, end - 1),
-            );
-        let part: CopiedPart = copy.context.s3(request).await?.read()?;
-        self.etags.push(part.ETag);
-        self.copied_len = end;
-        if end == self.len {
-            let request = copy
-                .target
-                .request(Method::POST)
-                .query("uploadId", &self.upload)
-                .header("x-amz-mp-object-size", self.len)
-                .body(completion(self.etags.iter().map(String::as_str)));
-            copy.context.s3(copy.protect_target(request)).await?;
-        }
-        Ok(())
-    }
+    *parts = PartCopy::new(&parts.key, original, progress);
+    Ok(is_complete)
 }
 
-impl<'a> ObjectCopy<'a> {
+impl<'a> Transfer<'a> {
     fn new(job: &'a Job<'a>, key: &str) -> Result<Self, PageError> {
+        let context = job.sources.context;
         Ok(Self {
             job,
-            context: job.sources.context,
+            context,
+            client: context.client()?,
             source: Object::new(&job.sources.folder.bucket, key)?,
             target: job.target(key)?,
         })
     }
 
-    fn request(&self, original: &Fingerprint) -> S3Request {
-        let path = format!("{}/{}", self.source.bucket, self.source.key.as_str());
-        self.target
-            .request(Method::PUT)
-            .header("x-amz-copy-source", link::encode_path(&path))
-            .header("x-amz-copy-source-if-match", &original.etag)
+    fn copy_of<'b>(&'b self, original: &'b Fingerprint) -> ObjectCopy<'b> {
+        ObjectCopy {
+            client: &self.client,
+            source: self.source.address(),
+            source_etag: Some(&original.etag),
+            target: self.target.address(),
+            condition: if self.job.replaces() {
+                Condition::Always
+            } else {
+                Condition::Absent
+            },
+            part_len_max: REQUEST_LEN_MAX,
+        }
     }
 
-    fn protect_target(&self, request: S3Request) -> S3Request {
-        if self.job.replaces() {
-            request
-        } else {
-            request.header("if-none-match", "*")
+    /// Returns the properties for a copy in parts; `None` if the object is to be copied with one request.
+    async fn properties_for_parts(&self, head: &Head) -> Result<Option<Properties>, PageError> {
+        let loses_parts = head.has_parts() && !self.shares_parts(head);
+        if head.size() <= REQUEST_LEN_MAX && !loses_parts {
+            return Ok(None);
         }
+        match attributes::tags(self.context, &self.source).await? {
+            Some(tags) => {
+                let mut properties = Properties::of(head);
+                properties.tags = tags;
+                Ok(Some(properties))
+            }
+            // `CopyObject` needs the permission only if there are tags.
+            None if head.size() <= PART_LEN_MAX => Ok(None),
+            None => Err(PageError::denied().with_message(text::copy::unreadable_tags())),
+        }
+    }
+
+    /// Whether `CopyObject` normally shares the stored parts with the source, which takes neither time nor space.
+    fn shares_parts(&self, head: &Head) -> bool {
+        let gets_encrypted =
+            head.storage().encryption.is_none() && self.job.sources.rights.has_default_encryption();
+        self.target.bucket == self.source.bucket && head.size() > SMALL_LEN_MAX && !gets_encrypted
     }
 
     async fn has_target(&self) -> bool {
-        Head::of(self.context, &self.target).await.is_ok()
-    }
-
-    async fn begin(
-        &self,
-        head: &Head,
-        tags: Pairs,
-        original: Fingerprint,
-    ) -> Result<PartCopy, PageError> {
-        // The condition of the completion would fail only after all bytes are copied.
-        if !self.job.replaces() && self.has_target().await {
-            return Err(PageError::conflict(text::copy::exists()));
-        }
-        let mut request = stored_like(head, self.target.request(Method::POST).flag("uploads"));
-        for (name, value) in head.metadata() {
-            request = request.header(&name, value);
-        }
-        if !tags.is_empty() {
-            request = request.header("x-amz-tagging", link::encode_query(tags));
-        }
-        let created: CreatedUpload = self.context.s3(request).await?.read()?;
-        Ok(PartCopy {
-            key: self.source.key.as_str().to_owned(),
-            len: head.size(),
-            copied_len: 0,
-            original,
-            upload: created.UploadId,
-            etags: Vec::new(),
-        })
+        self.target.head(self.context).await.is_ok()
     }
 
     /// Deletes the source of a move. The copy must have succeeded.
@@ -215,10 +167,8 @@ impl<'a> ObjectCopy<'a> {
         }
         let deletion = async {
             self.check_source(original).await?;
-            let request = self
-                .source
-                .request(Method::DELETE)
-                .header("if-match", &original.etag);
+            let request = self.source.address().delete();
+            let request = request.only_if(Condition::Matches(&original.etag));
             self.context.s3(request).await
         };
         deletion.await.map(drop).map_err(|error| {
@@ -228,14 +178,15 @@ impl<'a> ObjectCopy<'a> {
     }
 
     async fn fingerprint(&self, head: &Head) -> Result<Fingerprint, PageError> {
-        let tags = match head.get("x-amz-tagging-count") {
-            Some(_) => attributes::tags(self.context, &self.source).await?,
-            None => None,
+        let tags = if head.has_tags() {
+            attributes::tags(self.context, &self.source).await?
+        } else {
+            None
         };
         let attributes = json!([
             head.version(),
-            head.get("last-modified"),
-            head.metadata(),
+            head.header("last-modified"),
+            head.decoded_metadata(),
             tags
         ]);
         Ok(Fingerprint {
@@ -245,7 +196,7 @@ impl<'a> ObjectCopy<'a> {
     }
 
     async fn check_source(&self, original: &Fingerprint) -> Result<(), PageError> {
-        let head = Head::of(self.context, &self.source).await?;
+        let head = self.source.head(self.context).await?;
         (self.fingerprint(&head).await? == *original)
             .then_some(())
             .ok_or_else(changed)
@@ -261,22 +212,13 @@ impl<'a> ObjectCopy<'a> {
     }
 }
 
-/// Adds the properties that no copy takes over by itself.
-fn stored_like(head: &Head, mut request: S3Request) -> S3Request {
-    let names = STORAGE_HEADERS.into_iter().map(|(name, _)| name);
-    for name in names.chain([BUCKET_KEY_HEADER, REDIRECT_HEADER]) {
-        if let Some(value) = head.get(name) {
-            request = request.header(name, value);
-        }
-    }
-    request
-}
-
 fn is_unmet(error: &PageError) -> bool {
-    matches!(
-        error.code(),
-        "PreconditionFailed" | "ConditionalRequestConflict"
-    )
+    // The response to a HEAD request has no code, and a late failure of a copy has no status of its own.
+    error.status() == StatusCode::PRECONDITION_FAILED
+        || matches!(
+            error.code(),
+            "PreconditionFailed" | "ConditionalRequestConflict"
+        )
 }
 
 fn changed() -> PageError {

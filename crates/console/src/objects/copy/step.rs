@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use cairn_admin::steps::{self, TimeLimit, Work};
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 
-use super::object::{self, Outcome, PartCopy};
+use super::object::{self, Outcome, SMALL_LEN_MAX};
+use super::parts::PartCopy;
 use super::{Job, Sources};
 use crate::objects::listing::ENTRIES_MAX;
 use crate::objects::selection::Walk;
@@ -13,9 +15,8 @@ use crate::{Context, PageError, text};
 
 /// Time after which a step begins no further work, and reports its progress.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
-/// Objects that are copied at the same time, and the maximum length of each.
+/// Number of small objects that are copied at the same time.
 const BATCH_LEN: usize = 16;
-const BATCHED_LEN_MAX: u64 = 16 << 20;
 /// Maximum number of objects that are counted in advance.
 const COUNTED_MAX: usize = 20_000;
 /// Maximum number of failures that a page names.
@@ -37,6 +38,15 @@ pub(super) struct Progress {
     /// Whether the server has failed in this step, so that the next one waits for the person.
     #[serde(skip)]
     pub(super) is_paused: bool,
+}
+
+/// Work of one request.
+struct Step<'a> {
+    job: &'a Job<'a>,
+    progress: &'a mut Progress,
+    /// Whether the latest batch has begun a copy in parts. The browser gets the upload's id before there are parts, so
+    /// that stopping can remove them.
+    has_begun_upload: bool,
 }
 
 impl Progress {
@@ -84,46 +94,50 @@ impl Progress {
 
     /// Works for about `REPORT_INTERVAL`. After an error, the step can be repeated from its old state.
     pub(super) async fn advance(&mut self, job: &Job<'_>) -> Result<(), PageError> {
+        let clock = &job.sources.context.services().clock;
+        let mut step = Step {
+            job,
+            progress: self,
+            has_begun_upload: false,
+        };
+        steps::run(&mut step, TimeLimit::start(&**clock, REPORT_INTERVAL)).await
+    }
+
+    async fn copy_next_part(
+        &mut self,
+        job: &Job<'_>,
+        mut parts: PartCopy,
+    ) -> Result<(), PageError> {
+        match object::copy_next_part(job, &mut parts).await {
+            Ok(false) => self.parts = Some(parts),
+            Ok(true) => self.done += 1,
+            Err(error) if error.status().is_server_error() => return Err(error),
+            Err(error) => {
+                parts.abort(job).await;
+                self.record(parts.key, Err(error));
+            }
+        }
+        Ok(())
+    }
+
+    /// Copies the small objects among the next ones, and defers the others.
+    async fn copy_batch(&mut self, job: &Job<'_>) -> Result<(), PageError> {
         let Sources {
             context,
             folder,
             items,
             ..
         } = job.sources;
-        let end = context
-            .now()
-            .plus_millis(cairn_runtime::millis(REPORT_INTERVAL));
-        while !self.is_finished(job.sources) && !self.is_paused && context.now() < end {
-            if let Some(mut parts) = self.parts.take() {
-                match parts.advance(job).await {
-                    Ok(false) => self.parts = Some(parts),
-                    Ok(true) => self.done += 1,
-                    Err(error) if error.status().is_server_error() => return Err(error),
-                    Err(error) => {
-                        parts.abort(job).await;
-                        self.record(parts.key, Err(error));
-                    }
-                }
-            } else if let Some(key) = self.deferred.pop() {
-                let outcome = object::copy(job, &key, u64::MAX).await;
-                self.record(key, outcome);
-                if self.parts.is_some() {
-                    // The browser gets the upload's id before there are parts, so that stopping can remove them.
-                    break;
-                }
-            } else {
-                let batch = self
-                    .walk
-                    .next_batch(context, folder, items, BATCH_LEN)
-                    .await?;
-                let copies = batch
-                    .iter()
-                    .map(|entry| object::copy(job, &entry.key, BATCHED_LEN_MAX));
-                let outcomes = join_all(copies).await;
-                for (entry, outcome) in batch.into_iter().zip(outcomes) {
-                    self.record(entry.key, outcome);
-                }
-            }
+        let batch = self
+            .walk
+            .next_batch(context, folder, items, BATCH_LEN)
+            .await?;
+        let copies = batch
+            .iter()
+            .map(|entry| object::copy(job, &entry.key, SMALL_LEN_MAX));
+        let outcomes = join_all(copies).await;
+        for (entry, outcome) in batch.into_iter().zip(outcomes) {
+            self.record(entry.key, outcome);
         }
         Ok(())
     }
@@ -132,7 +146,7 @@ impl Progress {
         match outcome {
             Ok(Outcome::Done) => self.done += 1,
             Ok(Outcome::Deferred) => self.deferred.push(key),
-            Ok(Outcome::InParts(parts)) => self.parts = Some(parts),
+            Ok(Outcome::InParts(parts)) => self.parts = Some(*parts),
             Err(error) => {
                 self.failed += 1;
                 self.is_paused |= error.status().is_server_error();
@@ -142,6 +156,32 @@ impl Progress {
                 self.failures.push((key, error.to_string()));
             }
         }
+    }
+}
+
+impl Work for Step<'_> {
+    type Error = PageError;
+
+    async fn advance(&mut self) -> Result<(), PageError> {
+        let progress = &mut *self.progress;
+        if let Some(parts) = progress.parts.take() {
+            progress.copy_next_part(self.job, parts).await
+        } else if let Some(key) = progress.deferred.pop() {
+            let outcome = object::copy(self.job, &key, u64::MAX).await;
+            progress.record(key, outcome);
+            self.has_begun_upload = progress.parts.is_some();
+            Ok(())
+        } else {
+            progress.copy_batch(self.job).await
+        }
+    }
+
+    fn is_finished(&self) -> bool {
+        self.progress.is_finished(self.job.sources)
+    }
+
+    fn is_full(&self) -> bool {
+        self.progress.is_paused || self.has_begun_upload
     }
 }
 

@@ -1,14 +1,11 @@
 //! One step of a deletion, with a bounded amount of work.
 
-use cairn_s3::xml::writer::XmlWriter;
-use http::Method;
+use cairn_s3_client::{Request, Undeleted};
 
 use super::Deletion;
-use crate::error::{Failure, Failures};
 use crate::objects::listing::{Cursor, ENTRIES_MAX, Entry};
-use crate::objects::lock::BYPASS_HEADER;
 use crate::objects::selection::Walk;
-use crate::{Context, Link, PageError, S3Request, text};
+use crate::{Context, Link, PageError, text};
 
 /// State of a deletion, which travels in the query of the next step.
 pub(super) struct Progress {
@@ -47,7 +44,7 @@ impl Progress {
     pub(super) async fn advance(
         &mut self,
         deletion: &Deletion<'_>,
-    ) -> Result<Vec<Failure>, PageError> {
+    ) -> Result<Vec<Undeleted>, PageError> {
         let batch = self
             .walk
             .next_batch(
@@ -67,25 +64,11 @@ impl Progress {
     }
 }
 
-async fn delete(deletion: &Deletion<'_>, entries: &[Entry]) -> Result<Vec<Failure>, PageError> {
-    let mut document = XmlWriter::with_root("Delete");
-    document.text("Quiet", "true");
-    for entry in entries {
-        document.open("Object");
-        document.text("Key", &entry.key);
-        document.optional_text("VersionId", entry.version.as_deref());
-        document.close("Object");
-    }
-    let mut request = S3Request::bucket(Method::POST, &deletion.folder.bucket)
-        .flag("delete")
-        .body(document.finish());
-    if deletion.bypasses_governance() {
-        request = request.header(BYPASS_HEADER, true);
-    }
-    Ok(deletion
-        .context
-        .s3(request)
-        .await?
-        .read::<Failures>()?
-        .Error)
+async fn delete(deletion: &Deletion<'_>, entries: &[Entry]) -> Result<Vec<Undeleted>, PageError> {
+    let objects = entries
+        .iter()
+        .map(|entry| (entry.key.as_str(), entry.version.as_deref()));
+    let request = Request::delete_objects(deletion.folder.bucket.as_str(), objects)
+        .bypassing_governance(deletion.bypasses_governance());
+    Ok(deletion.context.client()?.delete_objects(request).await?)
 }
