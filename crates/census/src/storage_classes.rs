@@ -10,7 +10,7 @@ use cairn_types::cluster::{Profile, is_node_name};
 use cairn_types::id::PoolId;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::namespace::{LIFECYCLE_VERSION, Refusal, RootMutation};
-use cairn_types::storage_class::{ClassTarget, StorageClass};
+use cairn_types::storage_class::{ClassTarget, StorageClass, disk_class_name};
 use futures::TryStreamExt;
 use futures::future::try_join_all;
 

@@ -20,7 +20,7 @@ use crate::target::first_batch;
 use crate::{Message, OpenError, Target, Targets};
 
 /// Parses `key=value key=value`.
-fn settings(typed: &str) -> TargetSettings {
+pub(crate) fn settings(typed: &str) -> TargetSettings {
     let mut settings = TargetSettings::default();
     for pair in typed.split_whitespace() {
         let (key, value) = pair.split_once('=').unwrap();
