@@ -6,7 +6,8 @@
 //! request.
 //!
 //! `active_storage` is a second API, which computes on the arrays in objects. `query_api` serves IAM and STS.
-//! `local_call` serves the console, on behalf of a `browser`. `minio` is the entry to MinIO's own APIs.
+//! `local_call` is the one door for S3 clients in this process: the console on behalf of a `browser`, the root user,
+//! and the replication with its `replication_rights`. `minio` is the entry to MinIO's own APIs.
 //! `website` serves buckets as static websites, on listeners of their own.
 //!
 //! `non_s3_paths` serves health checks and test controls. `one_server` has the options of `cairn serve` and

@@ -1,5 +1,6 @@
 //! Tables of responses of a source, and of their translations.
 
+use bytes::Bytes;
 use cairn_lifecycle::Configuration;
 use cairn_policy::CanonicalId;
 use cairn_policy::acl::Acl;

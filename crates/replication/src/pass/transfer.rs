@@ -76,7 +76,7 @@ impl Pass {
             request = request.header("x-amz-acl", "bucket-owner-full-control");
         }
         for (name, value) in headers::stored(&object.headers) {
-            request = request.header(name, value);
+            request = request.header(&name, value);
         }
         request = headers::with_settings(
             request,
