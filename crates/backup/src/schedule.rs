@@ -12,7 +12,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use cairn_admin::status::{FullBackup, ServerStatus};
+use cairn_admin::status::{BackupActivity, FullBackup, ServerStatus};
 use cairn_census::history::History;
 use cairn_client::{Buckets, MetaClient, WorkRecords};
 use cairn_crypto::KeyRing;
@@ -244,7 +244,7 @@ impl Schedule {
         let mut saving = self.origin.save(archive, trial, Box::pin(flush));
         let mut point = loop {
             self.site.update(|backup| {
-                backup.activity = Some("snapshot".to_owned());
+                backup.activity = Some(BackupActivity::Snapshot.into());
                 backup.sent_bytes = archive.written_bytes();
                 backup.activity_bytes = backup.sent_bytes;
                 backup.activity_total_bytes = self.origin.activity.planned_bytes();

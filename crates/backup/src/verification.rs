@@ -5,6 +5,7 @@ mod checks;
 use std::time::Duration;
 
 use anyhow::Result;
+use cairn_admin::status::BackupActivity;
 use cairn_meta::RestoreTarget;
 use cairn_runtime::millis;
 
@@ -93,7 +94,7 @@ impl Verification<'_> {
         let mut recorded_at = self.site.clock.monotonic();
         let mut outcome = Ok(());
         self.site.update(|backup| {
-            backup.activity = Some("verify".to_owned());
+            backup.activity = Some(BackupActivity::Verify.into());
             backup.activity_bytes = 0;
             backup.activity_total_bytes = volumes.iter().map(|(_, len)| len).sum();
         });

@@ -38,7 +38,7 @@ impl Backups<'_> {
                 key.state = MasterKeyState::Needed;
                 key.note = format!("keep it: {reason}");
             } else if let Some(full) = self.full
-                && full.older_master_keys.contains(&key.id.to_string())
+                && full.older_master_keys.contains(&key.id)
             {
                 key.note = format!(
                     "move it to your safe place: older backups at {} still need it",
@@ -54,14 +54,14 @@ impl Backups<'_> {
         let Some(full) = self.full else {
             return Vec::new();
         };
-        let is_lacking = |id: &&String| keys.iter().all(|key| key.id.to_string() != **id);
+        let is_lacking = |id: &&KeyId| keys.iter().all(|key| key.id != **id);
         let findings = full.master_keys.iter().filter(is_lacking).map(|id| {
             let message = format!(
                 "the newest backup at {} needs master key {id}, which the key file lacks: add that key as the last line, \
                  or run `cairn admin backup now --wait`",
                 full.location
             );
-            FindingKind::BackupStale.about(id, message)
+            FindingKind::BackupStale.about(id.to_string(), message)
         });
         findings.collect()
     }
@@ -69,7 +69,7 @@ impl Backups<'_> {
     /// Returns the reason why a backup needs a key that has sealed no secret since `since_ms`.
     fn need_for(&self, id: KeyId, since_ms: u64) -> Option<String> {
         if let Some(full) = self.full
-            && (full.master_keys.is_empty() || full.master_keys.contains(&id.to_string()))
+            && (full.master_keys.is_empty() || full.master_keys.contains(&id))
         {
             return Some(format!(
                 "no backup at {} works without it yet",
@@ -120,8 +120,8 @@ mod tests {
 
     fn full(newest: &[KeyId], older: &[KeyId]) -> FullBackup {
         FullBackup {
-            master_keys: newest.iter().map(KeyId::to_string).collect(),
-            older_master_keys: older.iter().map(KeyId::to_string).collect(),
+            master_keys: newest.to_vec(),
+            older_master_keys: older.to_vec(),
             ..FullBackup::default()
         }
     }

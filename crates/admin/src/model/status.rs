@@ -29,7 +29,7 @@ use super::json;
 pub use disks::{DiskStatus, PoolStatus, ServiceState, Sharing};
 pub use feeds::{ConsumerStatus, FeedsSummary};
 pub use finding::{Finding, FindingKind};
-pub use full_backup::FullBackup;
+pub use full_backup::{BackupActivity, FullBackup};
 pub use keys::{EncryptionStatus, MasterKeyState, MasterKeyStatus};
 pub use metadata::{GroupBacklog, GroupStatus, MetaDiskStatus, ReplicaStatus};
 pub use nodes::{NodeRole, NodeState, NodeStatus};

@@ -8,6 +8,7 @@ use std::time::Duration;
 use cairn_admin::Medium;
 use cairn_admin::status::FullBackup;
 use cairn_admin::units::Time;
+use cairn_crypto::KeyId;
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{error_chain, polling, threads};
 use tokio::sync::Mutex;
@@ -336,14 +337,18 @@ impl Lookout {
         if point.is_some() || backup.defect.is_none() {
             let needed = point.map(Point::master_keys).unwrap_or_default();
             let lost = dependencies::lost_keys(&memory.present, &self.site.keys);
-            backup.master_keys = needed.difference(&lost).cloned().collect();
+            backup.master_keys = key_ids(needed.difference(&lost));
         }
         let older: BTreeSet<_> = memory.older_keys.values().flatten().collect();
-        let older = older
-            .into_iter()
-            .filter(|id| !backup.master_keys.contains(id));
-        backup.older_master_keys = older.cloned().collect();
+        let mut older = key_ids(older.into_iter());
+        older.retain(|id| !backup.master_keys.contains(id));
+        backup.older_master_keys = older;
     }
+}
+
+/// Reads the ids of master keys, which points store as text.
+fn key_ids<'a>(stored: impl Iterator<Item = &'a String>) -> Vec<KeyId> {
+    stored.filter_map(|text| KeyId::parse(text)).collect()
 }
 
 /// Compares the files of a point with the place. The inner error describes a defect.

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use cairn_admin::backup::{Backup, BackupRequest, NO_BACKUP, REQUEST_PATH, STATUS_PATH};
+use cairn_admin::status::BackupActivity;
 use cairn_admin::units::{Size, span};
 use clap::{Args, Subcommand};
 
@@ -162,8 +163,8 @@ fn activity_text(backup: &Backup) -> Option<String> {
         0 => format!("{done} so far"),
         total => format!("{done} of {}", Size(total)),
     };
-    Some(match backup.activity.as_deref()? {
-        "snapshot" => format!("writing a snapshot, {amount}"),
-        _ => format!("verifying, {amount}"),
+    Some(match backup.activity.as_ref()?.known() {
+        Some(BackupActivity::Snapshot) => format!("writing a snapshot, {amount}"),
+        Some(BackupActivity::Verify) | None => format!("verifying, {amount}"),
     })
 }

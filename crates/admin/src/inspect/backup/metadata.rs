@@ -1,10 +1,12 @@
 //! State of the metadata's backup, combined from the views of the metadata nodes.
 
 use cairn_client::meta::MetaBackup;
+use cairn_types::word::Extensible;
 use serde::{Deserialize, Serialize};
 
 use crate::inspect::metadata::report::{MetaNodeReport, MetadataReport};
-use crate::model::status::{BackupSummary, Finding, FindingKind};
+use crate::model::json;
+use crate::model::status::{BackupActivity, BackupSummary, Finding, FindingKind};
 use crate::model::units::{Size, span};
 
 /// The backup is stale when it lags by this many milliseconds more than three intervals.
@@ -49,8 +51,9 @@ pub struct Backup {
     pub snapshot_bytes: u64,
     /// Time of the last successful trial restore of the newest snapshot.
     pub verified_ms: Option<u64>,
-    /// Work in progress: `snapshot` or `verify`.
-    pub activity: Option<String>,
+    /// Work in progress.
+    #[serde(default, with = "json")]
+    pub activity: Option<Extensible<BackupActivity>>,
     /// Bytes that the work in progress has written or read.
     pub activity_bytes: u64,
     /// Estimate of the bytes of all of the work in progress; 0 if there is none.
@@ -111,7 +114,7 @@ impl Backup {
             snapshot_ms: time(view.snapshot_ms),
             snapshot_bytes: view.snapshot_bytes,
             verified_ms: time(view.verified_ms),
-            activity: text(&view.activity),
+            activity: text(&view.activity).map(|word| Extensible::from_word(&word)),
             activity_bytes: view.done_bytes,
             activity_total_bytes: 0,
             mended_ms: None,

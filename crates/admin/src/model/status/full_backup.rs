@@ -1,7 +1,10 @@
 //! State of a single server's backup of everything.
 
+use cairn_crypto::KeyId;
+use cairn_types::word::Extensible;
 use serde::{Deserialize, Serialize};
 
+use crate::model::json;
 use crate::model::medium::Medium;
 use crate::model::units::{counted, listed};
 
@@ -24,16 +27,18 @@ pub struct FullBackup {
     pub restorable_ms: Option<u64>,
     /// Reason why the newest point cannot be restored.
     pub defect: Option<String>,
-    /// Whether that reason is the place itself, which fails or is not mounted.
+    /// Whether the defect is the place itself, which fails or is not mounted.
     pub is_unreachable: bool,
     /// Time of the last point that has replaced a damaged one, while earlier points are kept.
     pub mended_ms: Option<u64>,
     /// Bytes that a restore of the newest point needs.
     pub len_bytes: u64,
-    /// Ids of the master keys that a restore of that point needs.
-    pub master_keys: Vec<String>,
+    /// Ids of the master keys that a restore of the newest point needs.
+    #[serde(with = "json")]
+    pub master_keys: Vec<KeyId>,
     /// Ids of the master keys that only older points need.
-    pub older_master_keys: Vec<String>,
+    #[serde(with = "json")]
+    pub older_master_keys: Vec<KeyId>,
     /// Number of blobs that the newest point lacks, because the server could not read them.
     pub unreadable_blobs: u64,
     /// Buckets that are being imported.
@@ -48,11 +53,12 @@ pub struct FullBackup {
     pub verified_ms: Option<u64>,
     /// Failure of the last attempt to read files back.
     pub verify_error: Option<String>,
-    /// `snapshot` or `verify` while that runs.
-    pub activity: Option<String>,
-    /// Bytes that this work has sent or read.
+    /// Work in progress.
+    #[serde(with = "json")]
+    pub activity: Option<Extensible<BackupActivity>>,
+    /// Bytes that the work in progress has sent or read.
     pub activity_bytes: u64,
-    /// Estimate of the bytes of all of this work; 0 if there is none.
+    /// Estimate of the bytes of all of the work in progress; 0 if there is none.
     pub activity_total_bytes: u64,
     /// Time of the last request of an operator.
     pub requested_ms: u64,
@@ -60,7 +66,7 @@ pub struct FullBackup {
     pub check_requested_ms: u64,
     /// Value of `requested_ms` at the start of the last run that has ended.
     pub served_ms: u64,
-    /// Failure of that run.
+    /// Failure of the last run that has ended.
     pub error: Option<String>,
     /// Number of the commands that have requested a look at the place.
     #[serde(skip)]
@@ -68,6 +74,16 @@ pub struct FullBackup {
     /// Value of `looks_requested` at the start of the last look that has ended.
     #[serde(skip)]
     pub looks_served: u64,
+}
+
+cairn_types::words! {
+    /// Work that the writer of a backup is doing.
+    pub enum BackupActivity {
+        /// A new backup is being written.
+        Snapshot = "snapshot",
+        /// The newest backup is being read back.
+        Verify = "verify",
+    }
 }
 
 impl FullBackup {

@@ -11,8 +11,8 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{
-    ClusterStatus, Finding, FindingKind, MasterKeyState, NodeRole, NodeState, NotReadyReason,
-    ServiceState, Subject, Writes, example,
+    BackupActivity, ClusterStatus, Finding, FindingKind, MasterKeyState, NodeRole, NodeState,
+    NotReadyReason, ServiceState, Subject, Writes, example,
 };
 
 /// Checks that `values` are written as the comma-separated `released` words, and are read from them.
@@ -51,6 +51,7 @@ fn states_have_their_released_words() {
         "starting, stopping, no-cluster, not-registered-yet, release-too-old, wrong-master-key, \
          no-disk-in-service, no-metadata-leader, metadata-disk-full, no-write-quorum, writes-refused",
     );
+    assert_words(BackupActivity::ALL, "snapshot, verify");
     assert_words(&Profile::ALL, "1+0, 1+1, 2+1, 2+2, 4+2, 8+4");
     assert_words(
         &StorageClass::ALL,
@@ -105,11 +106,15 @@ fn ids_keep_their_json_forms() {
     assert_eq!(sent["pools"][0]["pool"], 1);
     let key = json!({"id": "00000000000000ab", "secrets": 0, "state": "current", "note": ""});
     sent["master_keys"] = json!([key]);
-    sent["server"] = json!({"directories": [{"disk": disk}, {"disk": null}, {}]});
+    sent["server"] = json!({
+        "directories": [{"disk": disk}, {"disk": null}, {}],
+        "backup": {"master_keys": [key["id"]]},
+    });
 
     let passed_on = json_of(&serde_json::from_value::<ClusterStatus>(sent).unwrap());
 
     assert_eq!(passed_on["master_keys"][0], key);
+    assert_eq!(passed_on["server"]["backup"]["master_keys"][0], key["id"]);
     let directories = passed_on["server"]["directories"].as_array().unwrap();
     let disks: Value = directories.iter().map(|one| one["disk"].clone()).collect();
     assert_eq!(disks, json!([disk, null, null]));
