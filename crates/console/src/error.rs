@@ -202,7 +202,8 @@ impl From<ChangeError> for PageError {
 
 impl From<cairn_s3_client::Error> for PageError {
     fn from(error: cairn_s3_client::Error) -> Self {
-        Self::of_cause(error.cause).of_change(!error.method.is_safe())
+        let may_have_changed = error.outcome() == cairn_s3_client::Outcome::Unknown;
+        Self::of_cause(error.cause).of_change(may_have_changed)
     }
 }
 

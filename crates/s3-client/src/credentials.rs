@@ -40,7 +40,7 @@ pub struct Credentials(Arc<Provider>);
 /// Parameters of `AssumeRoleWithWebIdentity`.
 #[derive(Debug)]
 pub struct WebIdentity {
-    /// Client of the token service.
+    /// Server that issues the sessions: AWS STS, or the S3 server itself.
     pub sts: HttpClient,
     /// Role to assume; empty for a service that derives the rights from the token.
     pub role_arn: String,

@@ -10,13 +10,13 @@ use bytes::{Bytes, BytesMut};
 
 use crate::bucket::{Bucket, OpenUpload};
 
-/// Bytes per request.
+/// Bytes per request. A volume has 8,192 such parts, fewer than S3 allows.
 const PART_LEN: usize = 8 << 20;
 
 /// Length of a full volume in bytes, a multiple of `PART_LEN`.
 const VOLUME_LEN: u64 = 64 << 30;
 
-/// Maximum number of volumes. They hold more than the largest S3 object, which has 10,000 parts of 5 GiB.
+/// Maximum number of volumes, which together hold more than the largest S3 object, which has 10,000 parts of 5 GiB.
 const VOLUMES_MAX: u64 = 1024;
 
 /// Objects that hold one stream.
@@ -39,7 +39,7 @@ pub struct VolumeWriter<'a> {
     upload: Option<OpenUpload>,
 }
 
-/// Reader of a stream.
+/// Reader of a stream, with one request per part.
 pub struct VolumeReader<'a> {
     volumes: Volumes<'a>,
     offset: u64,
@@ -108,7 +108,7 @@ impl<'a> Volumes<'a> {
 }
 
 impl VolumeWriter<'_> {
-    /// Appends bytes. They are copied, because a part must be whole before it can be signed.
+    /// Appends a copy of the bytes, because a part must be whole before it can be signed.
     ///
     /// # Errors
     /// When the server does not reply, or rejects a request.
