@@ -6,7 +6,7 @@ use cairn_client::topology::Layout;
 use cairn_types::cluster::Profile;
 use cairn_types::id::PoolId;
 use cairn_types::namespace::LIFECYCLE_VERSION;
-use cairn_types::storage_class::{StorageClass, disk_class_name, parse_disk_class};
+use cairn_types::storage_class::{StorageClass, parse_disk_class};
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
