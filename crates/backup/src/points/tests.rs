@@ -87,7 +87,7 @@ async fn restored_history_is_taken_only_while_its_original_has_not_gone_on() {
     add(&original, 1000, |_| {}).await;
     let parent = Some(original.id_of(1000));
     add(&place.archive(1, 1500), 2000, |point| {
-        point.lineage.parent = parent
+        point.lineage.parent = parent;
     })
     .await;
     assert_eq!(place.select(None).await, Ok(2000));

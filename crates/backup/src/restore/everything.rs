@@ -30,11 +30,11 @@ pub struct FullRestore {
     /// Topology of the original.
     old: Topology,
     directories: NewDirectories,
-    print: fn(&str),
+    show: fn(&str),
 }
 
 impl FullRestore {
-    /// Installs the metadata of the point that `name` names by its number or time, or else of the newest one. `print`
+    /// Installs the metadata of the point that `name` names by its number or time, or else of the newest one. `show`
     /// receives the lines for the operator.
     ///
     /// # Errors
@@ -44,20 +44,20 @@ impl FullRestore {
         keys: &'a KeyRing,
         name: Option<&'a str>,
         directories: NewDirectories,
-        print: fn(&str),
+        show: fn(&str),
     ) -> LocalBoxFuture<'a, Result<Self>> {
         Box::pin(async move {
             let histories = Histories::read(store, keys).await?;
             let (archive, point) = histories.select(name).await?;
             let open = OpenPoint::open(&archive, &point).await?;
             let meta = directories.claim()?;
-            print(&format!(
+            show(&format!(
                 "Restoring {} from {}.",
                 Size(point.len_bytes),
                 Time(point.time_ms)
             ));
             if let Some(lack) = lacking_imports(&point) {
-                print(&format!("This backup {lack}."));
+                show(&format!("This backup {lack}."));
             }
             let target = new_target(&meta, String::new(), String::new());
             let draft = open.restore_metadata(&target).await?;
@@ -71,7 +71,7 @@ impl FullRestore {
                 open,
                 old,
                 directories,
-                print,
+                show,
             })
         })
     }
@@ -87,11 +87,11 @@ impl FullRestore {
         engine: &'a Engine,
     ) -> LocalBoxFuture<'a, Result<u64>> {
         Box::pin(async move {
-            let print = self.print;
+            let show = self.show;
             record_full_restore(meta).await?;
-            old_disks::avoid(meta, topology, &self.old, print).await?;
+            old_disks::avoid(meta, topology, &self.old, show).await?;
             let blobs = Blobs::new(meta.clone());
-            let report = |percent| print(&format!("{percent} %"));
+            let report = |percent| show(&format!("{percent} %"));
             self.open.restore_blobs(engine, &blobs, report).await?;
             old_disks::remove(meta, topology, &self.old).await
         })
@@ -116,12 +116,12 @@ impl FullRestore {
             "the backup lacks {}; all else is restored. Start the server: `cairn admin fsck` names the objects",
             counted(missing, "blob")
         );
-        let print = self.print;
-        print(
+        let show = self.show;
+        show(
             "Restored. Start `cairn serve` with these directories and the same --master-key-file.",
         );
-        print("Its configuration file is not part of the backup: set backup.url and HTTPS again.");
-        print(QUIET);
+        show("Its configuration file is not part of the backup: set backup.url and HTTPS again.");
+        show(QUIET);
         Ok(())
     }
 }

@@ -16,11 +16,11 @@ pub(super) async fn avoid(
     meta: &MetaClient,
     topology: &TopologyCache,
     old: &Topology,
-    print: fn(&str),
+    show: fn(&str),
 ) -> Result<()> {
     for (&class, target) in &old.storage_classes {
         if matches!(target, ClassTarget::Pool(_)) {
-            print(&format!(
+            show(&format!(
                 "The class {} is stored like STANDARD; `cairn admin storage-class set` maps it again.",
                 class.name()
             ));

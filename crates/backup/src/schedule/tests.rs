@@ -15,12 +15,12 @@ async fn request(server: &TestServer) -> FullBackup {
         backup.requested_ms += 1;
         backup.check_requested_ms = backup.requested_ms;
     });
-    let served = server
+    let state = server
         .backup_when(|backup| backup.served_ms == backup.requested_ms)
         .await;
-    assert_eq!(served.error, None);
-    assert!(served.verified_ms.is_some());
-    served
+    assert_eq!(state.error, None);
+    assert!(state.verified_ms.is_some());
+    state
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
