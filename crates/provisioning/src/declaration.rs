@@ -43,7 +43,7 @@ impl Declaration {
     ///
     /// Deletions come first, which frees their access keys and e-mail addresses. A bucket is deleted before
     /// its owner, and created after its owner.
-    pub fn order(&self) -> u8 {
+    pub(crate) fn order(&self) -> u8 {
         match self {
             Self::AbsentBucket(_) => 0,
             Self::AbsentUser(_)

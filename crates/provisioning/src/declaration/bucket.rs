@@ -16,7 +16,7 @@ pub struct BucketSpec {
     pub owner: Option<String>,
     /// Whether the bucket keeps old versions of its objects.
     pub versioning: Option<VersioningSpec>,
-    /// Object Lock configuration.
+    /// Object Lock, which includes versioning and cannot be turned off again.
     pub lock: Option<LockSpec>,
     /// Policy that replaces the current one.
     pub policy: Option<PolicySpec>,
@@ -45,7 +45,7 @@ pub enum VersioningSpec {
     Off,
 }
 
-/// Required website of a bucket. It grants no access.
+/// Required website of a bucket. A website grants no access by itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum WebsiteSpec {
@@ -80,9 +80,9 @@ pub enum LockSpec {
 pub struct RetentionSpec {
     /// `governance` or `compliance`, in any case.
     pub mode: String,
-    /// Retention period in days.
+    /// Period in days; `None` if `years` is set.
     pub days: Option<i64>,
-    /// Retention period in years.
+    /// Period in years; `None` if `days` is set.
     pub years: Option<i64>,
 }
 
@@ -100,7 +100,7 @@ pub enum PolicySpec {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct CorsRule {
-    /// Name of the rule. It has no effect on matching.
+    /// Name of the rule, which has no effect on matching.
     pub id: Option<String>,
     /// Origins of the web pages that the rule applies to.
     pub allowed_origins: Vec<String>,

@@ -208,7 +208,7 @@ impl<'a> Field<'a> {
         self.text().map(text::unquote)
     }
 
-    /// Converts the value with `parse`. The error quotes the value, so this must not be used for secrets.
+    /// Converts the value with `parse`. The error quotes the value, so the method must not be used for secrets.
     pub fn parse<T>(self, parse: impl FnOnce(&str) -> Parsed<T>) -> Result<T, Mistake> {
         let typed = self.word()?;
         parse(typed)

@@ -55,11 +55,9 @@ pub(crate) enum DesiredPolicy {
 }
 
 impl BucketSpec {
-    /// Checks the description as far as possible without a cluster.
-    ///
-    /// # Errors
-    /// The first setting that the corresponding S3 request would reject.
-    pub fn check(&self, dialect: Dialect) -> Result<(), Conflict> {
+    /// Checks the settings as far as possible without a cluster. The error is about the first one that the
+    /// corresponding S3 request would reject.
+    pub(crate) fn check(&self, dialect: Dialect) -> Result<(), Conflict> {
         self.validate(dialect).map(drop)
     }
 
