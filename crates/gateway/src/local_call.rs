@@ -17,10 +17,11 @@ use cairn_s3_client::{
     ByteStream, Cause, Client, Keys, Request, Response, Transport, UNSIGNED_PAYLOAD, payload_hash,
 };
 use futures::future::BoxFuture;
-use futures::{StreamExt, TryStreamExt};
+use futures::{StreamExt, stream};
 use http::header::CONTENT_LENGTH;
 use http::request::Parts;
 use http::{HeaderValue, Method};
+use http_body::Body;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 
 use crate::body_drain::DrainedBody;
@@ -146,10 +147,7 @@ impl Transport for LocalTransport {
                 Caller::Root | Caller::Replication(_) => UNSIGNED_PAYLOAD,
             };
             let response = self.serve(head, body.into(), payload, service).await?;
-            Ok(response.map(|body| {
-                let pieces = body.map(|body| body.into_data_stream().map_err(io::Error::other));
-                futures::stream::iter(pieces).flatten().boxed()
-            }))
+            Ok(response.map(|body| pieces(body.unwrap_or_else(ResponseBody::empty))))
         })
     }
 }
@@ -219,6 +217,19 @@ pub(crate) fn is_local(parts: &Parts) -> bool {
     parts.extensions.get::<LocalCall>().is_some()
 }
 
+/// Converts a body to a stream that fails if the body ends short of its length, as a connection would.
+fn pieces(body: ResponseBody) -> ByteStream {
+    let next = |mut body: ResponseBody| async move {
+        match body.frame().await {
+            Some(Ok(frame)) => Ok(Some((frame.into_data().unwrap_or_default(), body))),
+            Some(Err(error)) => Err(io::Error::other(error.0)),
+            None if body.is_end_stream() => Ok(None),
+            None => Err(io::ErrorKind::UnexpectedEof.into()),
+        }
+    };
+    stream::try_unfold(body, next).boxed()
+}
+
 async fn collect(
     response: http::Response<Option<ResponseBody>>,
     len_max: usize,
@@ -238,10 +249,20 @@ async fn collect(
 #[cfg(test)]
 mod tests {
     use cairn_runtime::SystemClock;
+    use futures::TryStreamExt;
     use http::HeaderMap;
 
     use super::*;
     use crate::{TrustedProxies, test_gateway};
+
+    #[tokio::test]
+    async fn download_fails_if_the_body_ends_early() {
+        let body = |len| ResponseBody::sized(stream::iter([Ok(Bytes::from("ab"))]), len);
+        let whole: Vec<Bytes> = pieces(body(2)).try_collect().await.unwrap();
+        assert_eq!(whole, ["ab"]);
+        let cut = pieces(body(3)).try_collect::<Vec<Bytes>>().await;
+        assert_eq!(cut.unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
+    }
 
     #[tokio::test]
     async fn unsigned_call_is_denied_and_recorded_with_the_address_of_the_browser() {

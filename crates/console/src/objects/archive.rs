@@ -195,9 +195,6 @@ impl Download {
             crc.update(&bytes);
             return Ok(Some(bytes));
         }
-        if !body.is_end_stream() {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
         let crc = crc.sum();
         self.checksums.push(crc);
         self.reading = None;
