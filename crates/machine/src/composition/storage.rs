@@ -176,6 +176,7 @@ mod tests {
     use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
     use cairn_config::DiskClasses;
     use cairn_runtime::{Metrics, SystemClock};
+    use cairn_types::id::NodeId;
 
     use super::*;
 

@@ -162,8 +162,8 @@ fn select_spool_directory(config: &mut Config) {
     let is_writable = rustix::fs::access(&config.engine.spool_directory, Access::WRITE_OK).is_ok();
     if !is_writable
         && !config.is_set("engine.spool_directory")
-        && let Some(first) = config.data_directories().first()
+        && let Some(first) = config.data_directories().first().cloned()
     {
-        config.engine.spool_directory.clone_from(first);
+        config.engine.spool_directory = first;
     }
 }
