@@ -1,6 +1,7 @@
 //! Cluster discovery. A starting process has only the addresses of its known members, and queries them for
 //! the cluster's identity and its current metadata nodes.
 
+use std::error::Error;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
