@@ -16,14 +16,14 @@ pub use controls::ControlHandler;
 pub use health::is_reserved_bucket_name;
 
 /// Path on the S3 port that is not part of the S3 API.
-pub(crate) enum NonS3Path<'a> {
+pub(crate) enum NonS3Endpoint<'a> {
     /// Health check, with its result.
     Health(health::Report),
     Controls(&'a ControlHandler),
 }
 
-impl<'a> NonS3Path<'a> {
-    /// Returns the path that a request addresses, or `None` for an S3 request.
+impl<'a> NonS3Endpoint<'a> {
+    /// Returns the endpoint that a request addresses, or `None` for an S3 request.
     pub(crate) async fn of(gateway: &'a Gateway, parts: &Parts) -> Option<Self> {
         if is_local(parts) {
             return None;
@@ -36,7 +36,7 @@ impl<'a> NonS3Path<'a> {
         health::check(gateway, parts).await.map(Self::Health)
     }
 
-    /// Responds to a request for this path.
+    /// Responds to a request for this endpoint.
     pub(crate) async fn serve(self, parts: Parts, body: RequestBody) -> Response<ResponseBody> {
         let is_head = parts.method == Method::HEAD;
         let mut response = match self {

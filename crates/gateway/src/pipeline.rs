@@ -44,7 +44,7 @@ use crate::faults::Disconnect;
 use crate::header_case;
 use crate::listen::ListenerKind;
 use crate::minio;
-use crate::non_s3_paths::NonS3Path;
+use crate::non_s3_paths::NonS3Endpoint;
 use crate::ops::{self, OperationContext, SettingMode, post_object};
 use crate::origin::Origin;
 use crate::proxies::ConnectionSource;
@@ -119,8 +119,8 @@ impl Gateway {
         if minio::is_admin_request(self, &parts) {
             return Ok(self.serve_minio_admin(parts, body, origin).boxed().await);
         }
-        if let Some(endpoint) = NonS3Path::of(self, &parts).await {
-            if let NonS3Path::Controls(_) = endpoint {
+        if let Some(endpoint) = NonS3Endpoint::of(self, &parts).await {
+            if let NonS3Endpoint::Controls(_) = endpoint {
                 note::call("admin", HttpRequestId::new(), origin);
                 note::operation("test-controls");
             }
