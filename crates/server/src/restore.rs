@@ -57,12 +57,12 @@ pub(super) fn run(
     if let Some(file) = &arguments.master_key_file {
         config.cluster.master_key_file.clone_from(file);
     }
-    let restored = match server_directories(arguments, &config, target.config.is_some())? {
-        Some(directories) => restore_server(&directories, &config, &environment, arguments)?,
-        None => {
-            let draft = block_on(Box::pin(prepare_node(&config, &environment, arguments)))??;
-            draft.finish(outcome(arguments))?
-        }
+    let directories = server_directories(arguments, &config, target.config.is_some())?;
+    let restored = if let Some(directories) = directories {
+        restore_server(&directories, &config, &environment, arguments)?
+    } else {
+        let draft = block_on(Box::pin(prepare_node(&config, &environment, arguments)))??;
+        draft.finish(outcome(arguments))?
     };
     print(json, &restored, || restored.text())
 }

@@ -52,8 +52,7 @@ impl Clients {
     }
 
     /// Gives a new version to each enabled cluster key whose master key is lost. A write would do the same, but
-    /// the operator may remove `cluster.replace_lost_master_key` before each key has been used
-    /// for a write.
+    /// the operator may remove `cluster.replace_lost_master_key` before each key has been used for a write.
     pub fn renew_lost_keys<'a>(
         &'a self,
         keys: &'a Keys,
