@@ -204,14 +204,12 @@ fn account_that_owns_bucket_cannot_be_deleted() {
     );
     assert_eq!(delete(&mut group, "b"), Ok(RootReply::Done));
     let bucket = entry.bucket;
-    let mut epoch = 1;
-    for step in [
+    for (epoch, step) in (1..).zip([
         |bucket, epoch| RootMutation::ActivateBucket { bucket, epoch },
         |bucket, epoch| RootMutation::BeginDeleteBucket { bucket, epoch },
         |bucket, epoch| RootMutation::CommitDeleteBucket { bucket, epoch },
-    ] {
+    ]) {
         group.mutate_root(step(bucket, Epoch::new(epoch))).unwrap();
-        epoch += 1;
     }
     assert_eq!(
         delete(&mut group, "a"),

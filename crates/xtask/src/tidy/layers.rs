@@ -180,9 +180,9 @@ fn check_dependencies(
 /// Whether the code of the crate in `folder` names the crate in the folder `dependency`.
 fn is_imported(tree: &Tree, folder: &str, dependency: &str) -> bool {
     let name = format!("cairn_{}", dependency.replace('-', "_"));
-    let mut sources = tree
-        .rust()
-        .filter(|(file, source)| file.crate_folder() == Some(folder) && source.code().contains(&name));
+    let mut sources = tree.rust().filter(|(file, source)| {
+        file.crate_folder() == Some(folder) && source.code().contains(&name)
+    });
     sources.any(|(_, source)| source.tokens().iter().any(|token| token.text == name))
 }
 
