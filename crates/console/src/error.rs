@@ -202,7 +202,7 @@ impl From<ChangeError> for PageError {
 
 impl From<cairn_s3_client::Error> for PageError {
     fn from(error: cairn_s3_client::Error) -> Self {
-        let may_have_changed = error.outcome() == cairn_s3_client::Outcome::Unknown;
+        let may_have_changed = error.outcome() == cairn_types::outcome::Outcome::Unknown;
         Self::of_cause(error.cause).of_change(may_have_changed)
     }
 }

@@ -3,6 +3,7 @@
 use std::{fmt, io};
 
 use cairn_s3::xml::Reply;
+use cairn_types::outcome::Outcome;
 use http::{Method, StatusCode};
 
 use crate::Response;
@@ -48,15 +49,6 @@ pub enum Cause {
     /// A successful response lacks a required part, which this sentence names.
     #[error("{0}")]
     Malformed(&'static str),
-}
-
-/// Effect of a failed request.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outcome {
-    /// Nothing has changed.
-    Refused,
-    /// The change may have been made, or may still be made.
-    Unknown,
 }
 
 /// Error response of a server. A slow copy or completion reports its failure with the status 200.

@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_runtime::Mutex;
+use cairn_types::outcome::Outcome;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use http::{HeaderValue, Method, StatusCode};
 
 use crate::{
-    ByteStream, Cause, Client, Listing, ListingKind, Marker, Object, Outcome, Request, Response,
-    Retries, Transport, Walker,
+    ByteStream, Cause, Client, Listing, ListingKind, Marker, Object, Request, Response, Retries,
+    Transport, Walker,
 };
 
 const OBJECT: Object<'static> = Object::new("b", "k");
