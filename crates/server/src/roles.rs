@@ -328,7 +328,6 @@ impl SharedProbe {
         }))))
     }
 
-    /// Replaces the probe.
     fn set(&self, probe: impl Fn() -> Readiness + Send + Sync + 'static) {
         *self.0.lock() = Arc::new(probe);
     }

@@ -40,7 +40,7 @@ const CHEAP_DURATION: Duration = Duration::from_secs(1);
 /// Steps of a look that run even if they are not due.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Depth {
-    /// No further step.
+    /// None: only the steps that are due run.
     Due,
     /// Reading the newest point.
     Point,

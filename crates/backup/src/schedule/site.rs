@@ -30,7 +30,7 @@ pub trait LocalMetadata: Send + Sync {
 
 /// Metadata node that leads the root group.
 pub struct RootLeader {
-    /// Cluster of the node.
+    /// Id under which the backup files its points, apart from those of other clusters.
     pub cluster: ClusterId,
     /// Beginning of the present history in milliseconds since 1970; 0 for the first one.
     pub history_ms: u64,

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use cairn_runtime::Backoff;
 
-/// Intervals between attempts.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
 
 /// Number of failed attempts between two warnings.
