@@ -107,7 +107,7 @@ impl<'a> Holder<'a> {
     }
 
     /// Whether an ARN stands for this holder, in any spelling.
-    pub fn has_arn(self, directory: &Directory, arn: &str) -> bool {
+    pub(crate) fn has_arn(self, directory: &Directory, arn: &str) -> bool {
         Holder::by_arn(directory, arn).is_some_and(|named| named.entity().id == self.entity().id)
     }
 

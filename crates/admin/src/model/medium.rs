@@ -65,7 +65,7 @@ impl Medium {
     }
 
     /// Returns whether the failure of one disk or pool can affect both media.
-    pub fn fails_with(&self, other: &Self) -> bool {
+    pub(crate) fn fails_with(&self, other: &Self) -> bool {
         self.shares_space_with(other) || self.disks.iter().any(|disk| other.disks.contains(disk))
     }
 

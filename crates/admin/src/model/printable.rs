@@ -6,7 +6,7 @@
 use std::fmt::{Display, Write};
 
 /// Start of a proposed command of the AWS CLI, as in the manual. Without the option, the CLI would call Amazon.
-pub const AWS_CLI: &str = r#"aws --endpoint-url "$S3""#;
+pub(crate) const AWS_CLI: &str = r#"aws --endpoint-url "$S3""#;
 
 /// Whether a character is a control character of C0 or C1, ends a line, or changes the direction of text.
 pub fn is_unsafe(character: char) -> bool {
