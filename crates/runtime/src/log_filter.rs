@@ -26,7 +26,9 @@ const RENAMED: &[(&str, &str)] = &[
     ("cairn::backup::everything::verify", "cairn_backup::verification"),
     ("cairn_admin::collect::blob_counts", "cairn_admin::inspect::disks::blob_counts"),
     ("cairn_admin::inspect::blob_counts", "cairn_admin::inspect::disks::blob_counts"),
+    ("cairn_admin::commands::provision", "cairn_provisioning::apply"),
     ("cairn_admin::feeds::metrics", "cairn_admin::gauges::feeds"),
+    ("cairn_admin::listener::api", "cairn_provisioning::api"),
     ("cairn_admin::quotas::metrics", "cairn_admin::gauges::quotas"),
     ("cairn::backup::everything", "cairn_backup::schedule"),
     ("cairn::dev::serve", "cairn_machine::start"),
@@ -177,7 +179,9 @@ mod tests {
         for (filter, added) in [
             ("info,cairn=debug,cairn_meta=off", ""),
             ("info,cairn_logging=debug", "cairn_request_log=debug,"),
-            ("info,cairn_admin::listener=off", ""),
+            ("info,cairn_admin::manage=off", ""),
+            ("cairn_admin::listener=off", "cairn_provisioning::api=off,"),
+            ("cairn_admin::commands", "cairn_provisioning::apply,"),
             (
                 "info,cairn::provisioning::watch=off",
                 "cairn_provisioning::run::watch=off,",
