@@ -94,12 +94,7 @@ const ABSENCES: &[Absence] = &[
     },
     Absence {
         names: &[Name::Segments(&["std", "env"])],
-        place: Place::Outside(&[
-            "crates/runtime/",
-            "crates/config/",
-            "crates/cli/",
-            "crates/server/",
-        ]),
+        place: Place::Outside(&["crates/runtime/", "crates/config/", "crates/cli/"]),
         reason: "configuration is read and checked in config, and passed on as values",
     },
     Absence {
@@ -109,7 +104,7 @@ const ABSENCES: &[Absence] = &[
             Name::Segments(&["Timestamp", "now"]),
             Name::Segments(&["Zoned", "now"]),
         ],
-        place: Place::Outside(&["crates/runtime/", "crates/server/"]),
+        place: Place::Outside(&["crates/runtime/"]),
         reason: "use runtime::Clock, so that tests can control time",
     },
     Absence {
@@ -118,7 +113,7 @@ const ABSENCES: &[Absence] = &[
             Name::Root("fastrand"),
             Name::Segments(&["Uuid", "new_v4"]),
         ],
-        place: Place::Outside(&["crates/runtime/", "crates/server/"]),
+        place: Place::Outside(&["crates/runtime/"]),
         reason: "use runtime::random, the only source of randomness",
     },
     Absence {
@@ -126,7 +121,7 @@ const ABSENCES: &[Absence] = &[
             Name::Segments(&["tokio", "spawn"]),
             Name::Segments(&["task", "spawn"]),
         ],
-        place: Place::Outside(&["crates/runtime/", "crates/server/"]),
+        place: Place::Outside(&["crates/runtime/"]),
         reason: "use runtime::Tasks, which names, cancels and joins tasks",
     },
 ];
