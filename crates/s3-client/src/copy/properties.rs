@@ -13,12 +13,14 @@ pub struct Properties {
     pub storage: Storage,
     /// Initially none. Only a copy in parts uses them, because `CopyObject` inherits the tags.
     pub tags: Tags,
+    /// Initially as the source's headers show it, where text that is not ASCII may be an encoded word. Only a copy in
+    /// parts uses it, because `CopyObject` inherits the metadata.
+    pub metadata: BTreeMap<String, String>,
     /// Initially private.
     pub acl: Acl,
     /// Length of the source in bytes.
     pub(super) len: u64,
     redirect: Option<String>,
-    metadata: BTreeMap<String, String>,
     /// `None` if the source has no checksum of a form that a multipart object can have.
     checksum: Option<(ChecksumAlgorithm, ChecksumKind)>,
 }
@@ -31,10 +33,10 @@ impl Properties {
         Self {
             storage: source.storage(),
             tags: Tags::new(),
+            metadata: source.metadata(),
             acl: Acl::Private,
             len: source.size(),
             redirect: source.redirect().map(str::to_owned),
-            metadata: source.metadata(),
             checksum: checksum.filter(|(algorithm, kind)| algorithm.supports(*kind)),
         }
     }

@@ -141,6 +141,8 @@ impl<'a> Transfer<'a> {
             Some(tags) => {
                 let mut properties = Properties::of(head);
                 properties.tags = tags;
+                // The gateway would store an encoded word as it is, and count its greater length against the limit.
+                properties.metadata = head.decoded_metadata().into_iter().collect();
                 Ok(Some(properties))
             }
             // `CopyObject` needs the permission only if there are tags.
