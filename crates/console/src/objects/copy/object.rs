@@ -61,17 +61,26 @@ pub(super) async fn copy(job: &Job<'_>, key: &str, len_max: u64) -> Result<Outco
     let copy = transfer.copy_of(&original);
     let copied = match transfer.properties_for_parts(&head).await? {
         None => copy.whole(&Properties::of(&head)).await,
-        Some(properties) if head.size() <= SMALL_LEN_MAX => {
-            copy.in_parts(&properties, None, u64::MAX).await.map(drop)
-        }
         Some(properties) => {
-            // The condition of the completion would fail only after all bytes are copied.
-            if !job.replaces() && transfer.has_target().await {
+            let started = if head.size() <= SMALL_LEN_MAX {
+                copy.in_parts(&properties, None, u64::MAX).await
+            } else if !job.replaces() && transfer.has_target().await {
+                // The condition of the completion would fail only after all bytes are copied.
                 return Err(PageError::conflict(text::copy::exists()));
+            } else {
+                copy.begin(&properties).await.map(Some)
+            };
+            match started {
+                Ok(None) => Ok(()),
+                Ok(Some(progress)) => {
+                    let parts = PartCopy::new(key, original, progress);
+                    return Ok(Outcome::InParts(Box::new(parts)));
+                }
+                Err(error) if may_succeed_whole(&error, head.size()) => {
+                    copy.whole(&properties).await
+                }
+                Err(error) => Err(error),
             }
-            let progress = copy.begin(&properties).await?;
-            let parts = PartCopy::new(key, original, progress);
-            return Ok(Outcome::InParts(Box::new(parts)));
         }
     };
     if let Err(error) = copied.map_err(PageError::from) {
@@ -95,6 +104,11 @@ pub(super) async fn copy_next_part(job: &Job<'_>, parts: &mut PartCopy) -> Resul
     let mut progress = parts.progress();
     let is_complete = match transfer.copy_of(&original).copy_part(&mut progress).await {
         Ok(is_complete) => is_complete,
+        Err(error) if may_succeed_whole(&error, parts.len) => {
+            transfer.copy_whole(&original).await?;
+            parts.abort(job).await;
+            true
+        }
         Err(error) => return Err(transfer.explain(error.into(), &original).await),
     };
     if is_complete {
@@ -129,6 +143,16 @@ impl<'a> Transfer<'a> {
             },
             part_len_max: REQUEST_LEN_MAX,
         }
+    }
+
+    /// Copies the source with one request, if it still has the ETag of `original`.
+    async fn copy_whole(&self, original: &Fingerprint) -> Result<(), PageError> {
+        let head = self.source.head(self.context).await?;
+        let copy = self.copy_of(original);
+        if let Err(error) = copy.whole(&Properties::of(&head)).await {
+            return Err(self.explain(error.into(), original).await);
+        }
+        Ok(())
     }
 
     /// Returns the properties for a copy in parts; `None` if the object is to be copied with one request.
@@ -212,6 +236,12 @@ impl<'a> Transfer<'a> {
         let of_source = self.check_source(original).await.err();
         of_source.unwrap_or_else(|| PageError::conflict(text::copy::exists()))
     }
+}
+
+/// Whether one request may copy an object of `len` bytes whose copy in parts has failed. Parts can need more rights
+/// than `CopyObject`, such as `kms:Decrypt` on the key of the target.
+fn may_succeed_whole(error: &cairn_s3_client::Error, len: u64) -> bool {
+    len <= REQUEST_LEN_MAX && error.status() == Some(StatusCode::FORBIDDEN)
 }
 
 fn is_unmet(error: &PageError) -> bool {
