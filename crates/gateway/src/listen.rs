@@ -498,7 +498,7 @@ async fn tls_handshake(
 
 /// Serves the requests of a connection with `service` until the client closes the connection or the process
 /// shuts down.
-pub(crate) async fn drive<I, S, B>(
+async fn drive<I, S, B>(
     stream: I,
     service: S,
     unread: &UnreadFlag,

@@ -167,7 +167,7 @@ impl Request {
     ///
     /// # Errors
     /// `EmptyKey` for an object without a key, because the request would apply to its bucket.
-    pub fn encoded_path(&self) -> Result<String, Cause> {
+    pub(crate) fn encoded_path(&self) -> Result<String, Cause> {
         match self.path.split_once('/') {
             Some((_, "")) => Err(Cause::EmptyKey),
             _ => Ok(format!("/{}", encode_path(&self.path))),

@@ -17,7 +17,7 @@ pub struct RewindError {
 
 impl RewindError {
     /// Creates an error that a repetition would not mend.
-    pub fn refused(reason: impl Display) -> Self {
+    pub(super) fn refused(reason: impl Display) -> Self {
         Self {
             status: StatusCode::CONFLICT,
             message: reason.to_string(),
@@ -25,7 +25,7 @@ impl RewindError {
     }
 
     /// Creates an error after which the step should be repeated.
-    pub fn unavailable(reason: impl Display) -> Self {
+    pub(super) fn unavailable(reason: impl Display) -> Self {
         Self {
             status: StatusCode::SERVICE_UNAVAILABLE,
             message: reason.to_string(),
