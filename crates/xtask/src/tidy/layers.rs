@@ -1,9 +1,9 @@
-//! Holds the table of crates in `crates/README.md` against the manifests, the imports and the files.
+//! Compares the map in `crates/README.md` with the manifests, the imports and the files.
 //!
 //! The layer of a crate is one above the highest crate that it imports, so no import can point upward. A new
 //! dependency that lifts a crate shows as a change of the map, where a reviewer sees it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Finding, Tree};
 
@@ -27,23 +27,21 @@ const TABLES: &[(&str, bool)] = &[
 ];
 
 /// Row of the table of crates.
-struct Row<'a> {
+struct Row {
     layer: u8,
     /// Line number in the map, from 1.
     line: usize,
-    /// Cells after the name of the crate.
-    description: &'a str,
 }
 
 /// Checks the map, and every manifest under `crates/`.
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
-    let rows = tree.file(MAP).map(|map| rows(&map.text));
-    let rows = rows.unwrap_or_default();
+    let map = tree.file(MAP).map_or("", |map| &map.text);
+    let rows = rows(map);
     let folders = tree.crate_folders();
     let mut found = Vec::new();
     for (folder, row) in &rows {
         let messages = if folders.contains(folder) {
-            missing_places(tree, folder, row)
+            check_section(tree, map, folder)
         } else {
             vec![format!("there is no crate {folder}")]
         };
@@ -73,7 +71,7 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
 }
 
 /// Reads the table of crates, by folder. An empty first cell repeats the layer of the row above.
-fn rows(map: &str) -> BTreeMap<&str, Row<'_>> {
+fn rows(map: &str) -> BTreeMap<&str, Row> {
     let lines = map.lines().zip(1..);
     let table = lines
         .skip_while(|(text, _)| !text.starts_with(HEADING))
@@ -82,36 +80,48 @@ fn rows(map: &str) -> BTreeMap<&str, Row<'_>> {
     let mut layer = None;
     for (text, line) in table {
         let cells: Vec<_> = text.splitn(4, '|').map(str::trim).collect();
-        let [_, number, name, description] = cells[..] else {
+        let [_, number, name, _] = cells[..] else {
             continue;
         };
         if !number.is_empty() {
             layer = number.parse().ok();
         }
         if let Some(layer) = layer {
-            let row = Row {
-                layer,
-                line,
-                description,
-            };
-            rows.insert(name.trim_matches('`'), row);
+            rows.insert(name.trim_matches('`'), Row { layer, line });
         }
     }
     rows
 }
 
-/// Finds the names in a row that have the form `folder/` or `file.rs`, and are not in the crate's `src`.
-fn missing_places(tree: &Tree, folder: &str, row: &Row<'_>) -> Vec<String> {
-    let names = row.description.split('`').skip(1).step_by(2);
-    let places = names.filter(|name| name.ends_with('/') || name.strip_suffix(".rs").is_some());
-    let is_missing = |place: &&str| {
-        let path = format!("crates/{folder}/src/{place}");
-        !tree.files().iter().any(|file| file.path.starts_with(&path))
+/// Compares the section of a crate, if the map has one, with the crate's `src`. Each name of the form `folder/` or
+/// `file.rs` must exist, and each top-level folder must be named.
+fn check_section(tree: &Tree, map: &str, folder: &str) -> Vec<String> {
+    let Some((_, rest)) = map.split_once(&format!("\n### `{folder}`\n")) else {
+        return Vec::new();
     };
-    places
-        .filter(is_missing)
-        .map(|place| format!("there is no crates/{folder}/src/{place}"))
-        .collect()
+    let section = rest.split("\n#").next().unwrap_or(rest);
+    let names = section.split('`').skip(1).step_by(2);
+    let named: BTreeSet<&str> = names
+        .filter(|name| name.ends_with('/') || name.strip_suffix(".rs").is_some())
+        .collect();
+    let source = format!("crates/{folder}/src/");
+    let files = tree.files().iter();
+    let paths: Vec<&str> = files
+        .filter_map(|file| file.path.strip_prefix(&source))
+        .collect();
+    let folders: BTreeSet<&str> = paths
+        .iter()
+        .filter_map(|path| path.get(..=path.find('/')?))
+        .filter(|place| *place != "tests/")
+        .collect();
+    let absent = named
+        .iter()
+        .filter(|place| !paths.iter().any(|path| path.starts_with(*place)))
+        .map(|place| format!("there is no {source}{place}"));
+    let unnamed = folders
+        .difference(&named)
+        .map(|place| format!("the section of {folder} does not name `{place}`"));
+    absent.chain(unnamed).collect()
 }
 
 fn check_package(folder: &str, manifest: &toml::Table) -> Vec<String> {
@@ -134,7 +144,7 @@ fn check_package(folder: &str, manifest: &toml::Table) -> Vec<String> {
 /// Checks that a product crate imports its dependencies, and that the map has it directly above the highest one.
 fn check_dependencies(
     tree: &Tree,
-    rows: &BTreeMap<&str, Row<'_>>,
+    rows: &BTreeMap<&str, Row>,
     folder: &str,
     manifest: &toml::Table,
 ) -> Vec<String> {
@@ -286,12 +296,17 @@ mod tests {
     }
 
     #[test]
-    fn map_names_exactly_the_crates_and_only_places_that_exist() {
+    fn map_names_exactly_the_crates_and_their_folders() {
         assert_finds(&findings("", "", ""), "s3 is missing in the table");
         let gone = "| 0 | `s3` | HTTP |\n| | `gone` | nothing |";
         assert_finds(&findings(gone, "", ""), "no crate gone");
-        let places = "| 0 | `s3` | `route/`, `route/path.rs`, `Route`, `xml/` |";
-        assert_finds(&findings(places, "", ""), "no crates/s3/src/xml/");
+        let naming = |places: &str| {
+            let text = format!("| 0 | `s3` | HTTP |\n\n### `s3`\n{places}\n## Paths\n`other/`");
+            findings(&text, "", "")
+        };
+        assert!(naming("- `route/`, `route/path.rs`: the `Route`").is_empty());
+        assert_finds(&naming("- `route/`, `xml/`"), "no crates/s3/src/xml/");
+        assert_finds(&naming("- nothing"), "does not name `route/`");
     }
 
     #[test]
