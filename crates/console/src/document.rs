@@ -44,7 +44,7 @@ macro_rules! documents {
 macro_rules! pointer {
     ($type:ty: $($member:ident $([$index:literal])?).+) => {{
         let _: fn(&$type) -> Option<()> = |part| {
-            $(let part = &part.$member; $(let (part, _) = (part.first()?, $index);)?)+
+            $(let part = &part.$member; $(let part = part.first()?; let _ = $index;)?)+
             let _ = part;
             None
         };

@@ -118,7 +118,7 @@ const QUERY_BUDGET_BYTES: u64 = 32 * 1024 * 1024;
 /// Settings of a gateway.
 #[derive(Debug, Clone)]
 pub struct GatewayConfig {
-    /// Mode of the process, which handlers ask for its decisions.
+    /// Mode of the process, whose decisions the handlers follow.
     pub mode: Mode,
     /// Region reported for all buckets.
     pub region: String,

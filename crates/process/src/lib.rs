@@ -1,4 +1,4 @@
-//! What every Cairn process starts, be it a single server or one role of a cluster.
+//! Parts that every Cairn process starts, be it a single server or one role of a cluster.
 //!
 //! This crate turns the settings into running parts of the lower crates, and connects those parts. It does not
 //! decide which parts a process has, or in which order they start: `cairn-machine` does that for `cairn serve` and

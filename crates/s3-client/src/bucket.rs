@@ -158,7 +158,7 @@ impl Bucket {
         let listing = Listing {
             prefix: Some(prefix),
             delimiter: "/",
-            // The names need no encoding, and a server that encodes without saying so would seem to have none.
+            // The names need no encoding, and a server that encodes without reporting it would seem to have none.
             encodes_keys: false,
             ..Listing::new(&self.name, ListingKind::Objects)
         };

@@ -20,7 +20,7 @@ pub struct Listing<'a> {
     pub delimiter: &'a str,
     /// Maximum number of entries per page; `None` for the server's default.
     pub limit: Option<u32>,
-    /// Whether the server is asked to percent-encode keys, which may have characters that XML lacks.
+    /// Whether the request is for percent-encoded keys, which may have characters that XML lacks.
     pub encodes_keys: bool,
 }
 

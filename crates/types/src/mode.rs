@@ -1,6 +1,6 @@
 //! Modes of a process, and everything that a mode changes: one function per decision.
 //!
-//! Code outside this file asks for a decision, and names a mode only where it chooses one. A new difference
+//! Code outside this file calls a decision, and names a mode only where it chooses one. A new difference
 //! between the modes needs a new function here, and a row in the test.
 
 /// Purpose for which a process was started. The command selects it, and it never changes afterwards.

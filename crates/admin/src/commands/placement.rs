@@ -51,7 +51,7 @@ pub struct Placement {
 /// Disk in a placement group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// Id of the disk.
+    /// Id of the disk, in JSON as 32 hexadecimal digits.
     #[serde(with = "json")]
     pub disk: DiskId,
     /// Name of the disk's node.

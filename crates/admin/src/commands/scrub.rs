@@ -67,7 +67,7 @@ pub enum ScrubActivity {
 /// State of the scrub of one disk.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct DiskScrub {
-    /// Id of the disk.
+    /// Id of the disk, in JSON as 32 hexadecimal digits.
     #[serde(with = "json")]
     pub disk: DiskId,
     /// Name of its node.

@@ -19,7 +19,7 @@ use crate::declaration::bucket::validate::{DesiredBucket, DesiredPolicy, bucket_
 /// Result of provisioning a bucket, in the format of `cairn admin provision --json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketChangeResult {
-    /// Name of the bucket. This field tells the result apart from that of a user.
+    /// Name of the bucket. This field distinguishes the result from that of a user.
     pub bucket: String,
     /// Whether anything was changed.
     pub changed: bool,

@@ -218,7 +218,7 @@ async fn rest_is_divided_evenly_from_the_first_part_that_is_too_long() {
 }
 
 #[tokio::test]
-async fn failure_aborts_only_an_upload_that_nobody_else_knows() {
+async fn failure_aborts_only_an_upload_that_nobody_could_continue() {
     let (server, client) = Server::start(&[(1, MIB)], StatusCode::PRECONDITION_FAILED);
     let copy = copy(&client, PART_LEN_MAX);
     let properties = properties(MIB, "COMPOSITE");

@@ -187,9 +187,14 @@ fn check_dependencies(
     found
 }
 
-/// Whether the code of the crate in `folder` names the crate in the folder `dependency`.
+/// Whether the code of the crate in `folder` names the crate in the folder `dependency`, or its build script does
+/// for the code that it generates.
 fn is_imported(tree: &Tree, folder: &str, dependency: &str) -> bool {
     let name = format!("cairn_{}", dependency.replace('-', "_"));
+    let script = tree.file(&format!("crates/{folder}/build.rs"));
+    if script.is_some_and(|script| script.text.contains(&name)) {
+        return true;
+    }
     let mut sources = tree.rust().filter(|(file, source)| {
         file.crate_folder() == Some(folder) && source.code().contains(&name)
     });

@@ -80,7 +80,7 @@ fn closed_enums_have_their_released_words() {
 fn kinds_of_findings_have_their_released_words() {
     assert_words(
         FindingKind::ALL,
-        "name, no-leader, no-gateway, not-checked, check-pending, restart-blocked, certificate-expiring, \
+        "no-leader, no-gateway, not-checked, check-pending, restart-blocked, certificate-expiring, \
          certificate-renewal-due, meta-node-unreachable, not-voter, replica-behind, replica-stopped, \
          replicas-differ, histories-differ, meta-disk-full, metadata-damaged, backup-stale, place-missing, \
          other-copy, empty-store, backup-failing, backup-missing, no-backup, backup-holding, \
