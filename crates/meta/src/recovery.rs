@@ -25,6 +25,14 @@ pub(crate) fn open_database(
         Err(DatabaseError::Damaged { reason, .. }) => reason,
         opened => return Ok(opened?),
     };
+    if last_group.is_none() && has_no_rows(&dir.join("db")) {
+        // A kill has interrupted the creation of the database. Without this file, RocksDB begins it again.
+        std::fs::remove_file(dir.join("db/CURRENT")).map_err(|source| OpenError::Directory {
+            dir: dir.to_owned(),
+            source,
+        })?;
+        return Ok(open(OpenMode::WholeLog)?);
+    }
     let preview = open(OpenMode::Preview)?;
     if last_group.is_some() {
         let durable = watermark::read(dir).map_err(|error| OpenError::watermark(dir, error))?;
@@ -41,6 +49,17 @@ pub(crate) fn open_database(
     let database = open(OpenMode::CutLog)?;
     tracing::warn!(dir = %dir.display(), reason, "discarded the unfinished end of the metadata's write-ahead log");
     Ok(database)
+}
+
+/// Whether the database in `dir` can be listed, and has no file that could contain a row.
+fn has_no_rows(dir: &Path) -> bool {
+    let may_hold_rows = |path: &Path| {
+        let extension = path.extension().unwrap_or_default();
+        extension == "log" || extension == "sst" || extension == "blob"
+    };
+    std::fs::read_dir(dir).is_ok_and(|mut files| {
+        files.all(|file| file.is_ok_and(|file| !may_hold_rows(&file.path())))
+    })
 }
 
 /// Checks that a recovered log still has all the entries and the vote that the watermark recorded as durable.
@@ -78,6 +97,20 @@ mod tests {
     use std::fs;
 
     use super::*;
+
+    #[test]
+    fn database_without_its_first_log_is_created_again_only_before_the_node_has_joined() {
+        let dir = tempfile::tempdir().unwrap();
+        let space = Arc::new(Space::open(dir.path(), 1).unwrap());
+        let open = |last_group| open_database(dir.path(), last_group, &space).map(drop);
+        open(None).unwrap();
+        for log in write_ahead_logs(&dir.path().join("db")) {
+            fs::remove_file(log).unwrap();
+        }
+
+        assert!(open(Some(1)).unwrap_err().is_damage());
+        open(None).unwrap();
+    }
 
     #[test]
     fn replay_stops_where_an_older_log_file_has_lost_whole_records() {
