@@ -100,8 +100,8 @@ fn check_section(tree: &Tree, map: &str, folder: &str) -> Vec<String> {
         return Vec::new();
     };
     let section = rest.split("\n#").next().unwrap_or(rest);
-    let names = section.split('`').skip(1).step_by(2);
-    let named: BTreeSet<&str> = names
+    let quoted = section.split('`').skip(1).step_by(2);
+    let named: BTreeSet<&str> = quoted
         .filter(|name| name.ends_with('/') || name.strip_suffix(".rs").is_some())
         .collect();
     let source = format!("crates/{folder}/src/");
