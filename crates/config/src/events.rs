@@ -1,7 +1,7 @@
 //! Settings of the receivers of events: the sections `[events.targets.NAME]`.
 
+use crate::event_target::{KEYS, LIST_KEYS};
 use crate::named::{Family, plain};
-use crate::target::{KEYS, LIST_KEYS};
 use crate::{Config, ConfigError, values};
 
 pub(super) const TARGETS: Family = Family {

@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
-use cairn_config::target::{SettingError, TargetSettings, invalid};
+use cairn_config::event_target::{SettingError, TargetSettings, invalid};
 use cairn_remote::tls_config;
 use cairn_runtime::{Secret, text};
 use tokio_rustls::rustls::ClientConfig;

@@ -1,6 +1,6 @@
 //! Clients of the receivers of events: webhooks, message brokers and databases.
 //!
-//! The operator's settings (`cairn_config::target`) become the registry [`Targets`]. A [`Target`] sends a list of messages and
+//! The operator's settings (`cairn_config::event_target`) become the registry [`Targets`]. A [`Target`] sends a list of messages and
 //! reports the prefix that the receiver has acknowledged. Queues, retries and backoff belong to the caller.
 
 mod credentials;

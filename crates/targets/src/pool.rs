@@ -7,7 +7,7 @@
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use cairn_config::target::Address;
+use cairn_config::event_target::Address;
 use cairn_runtime::{Mutex, Secret, error_chain, threads, timer_now};
 use futures::FutureExt;
 use tokio::sync::Semaphore;

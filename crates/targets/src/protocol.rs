@@ -12,7 +12,7 @@ mod webhook;
 
 use std::time::Duration;
 
-use cairn_config::target::{Address, BATCH_SIZE_MAX, Kind, SettingError, TargetSettings};
+use cairn_config::event_target::{Address, BATCH_SIZE_MAX, Kind, SettingError, TargetSettings};
 use cairn_remote::AddressGuard;
 use cairn_runtime::SharedClock;
 use futures::FutureExt;

@@ -6,7 +6,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cairn_config::target::{SettingError, TargetSettings};
+use cairn_config::event_target::{SettingError, TargetSettings};
 use cairn_runtime::SharedClock;
 
 use crate::Target;

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::{fmt, io};
 
 use bytes::Bytes;
-use cairn_config::target::{Kind, SettingError, TargetSettings, items, split_login};
+use cairn_config::event_target::{Kind, SettingError, TargetSettings, items, split_login};
 use cairn_remote::AddressGuard;
 use cairn_runtime::{Secret, SharedClock, SystemClock};
 use futures::future::{BoxFuture, join_all};

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use cairn_config::target::{Kind, TargetSettings};
+use cairn_config::event_target::{Kind, TargetSettings};
 use cairn_remote::AddressGuard;
 use cairn_runtime::{SystemClock, Tasks, random};
 use http::{Request, Response};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use cairn_runtime::{Secret, text};
 
 use super::Aliases;
-use crate::target::TargetSettings;
+use crate::event_target::TargetSettings;
 use crate::{Config, values};
 
 const PREFIX: &str = "MINIO_NOTIFY_WEBHOOK_";
