@@ -1,6 +1,6 @@
 //! Converts the plain values of `cairn-config` to the settings of the crates that they configure.
 //!
-//! Where such a crate has defaults of its own, a test here compares them with the defaults of the settings.
+//! Some of these crates have defaults of their own. A test in this file compares them with those of the settings.
 
 pub mod backup;
 mod engine;
