@@ -2,6 +2,7 @@
 //! or times out.
 
 mod attempts;
+mod backup;
 mod error;
 mod leases;
 mod nodes;

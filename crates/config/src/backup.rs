@@ -1,4 +1,4 @@
-//! Settings of the metadata's backup: the section `[backup]`.
+//! Settings of the backups: the section `[backup]`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -6,23 +6,26 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::remote_bucket::{DEFAULT_REGION, invalid};
-use crate::{ConfigError, Period, RemoteBucket};
+use crate::{ConfigError, Period, RemoteBucket, values};
 
-/// The section `[backup]`: where and how often the metadata is copied.
+/// The section `[backup]`: where and how often the store is copied.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct BackupSection {
-    /// Absolute path of a directory that all metadata nodes share, or `s3://bucket/prefix`; may be empty.
+    /// Place of the backup of everything: the absolute path of a directory that all metadata nodes share, or
+    /// `s3://bucket/prefix`; may be empty.
+    pub destination: String,
+    /// Earlier name of `destination` on a single server. In a cluster, the place for a backup of the metadata alone.
     pub url: String,
-    /// Whether the backup is on the cluster's own disks while `url` is empty.
+    /// Whether the metadata's backup is on the store's own disks, unless a cluster has `url`.
     pub on_disks: bool,
     /// Time between two shipments of the log.
     pub interval: Period,
     /// Time between two snapshots.
     pub snapshot_interval: Period,
-    /// Time between two backups of everything that a single server makes at `url`.
+    /// Time between two backups of everything.
     pub full_interval: Period,
-    /// Time within which a single server reads each file of its newest backup back; 0 for only on request.
+    /// Time within which each file of the newest backup of everything is read back; 0 for only on request.
     pub verify_period: Period,
     /// Age at which a snapshot is deleted, if a newer one is verified.
     pub retention: Period,
@@ -52,7 +55,7 @@ pub struct BackupSection {
     pub proxy_login_file: PathBuf,
 }
 
-/// Parsed form of `backup.url`.
+/// Parsed form of `backup.destination` or `backup.url`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BackupLocation {
     /// Directory on this machine.
@@ -64,6 +67,7 @@ pub enum BackupLocation {
 impl Default for BackupSection {
     fn default() -> Self {
         Self {
+            destination: String::new(),
             url: String::new(),
             on_disks: true,
             interval: Period::from_secs(10),
@@ -88,24 +92,50 @@ impl Default for BackupSection {
 }
 
 impl BackupSection {
-    /// Returns the place that `url` names; `None` if it is empty.
+    /// Returns the value of `destination`, or else that of `url`.
+    pub fn place(&self) -> &str {
+        if self.destination.is_empty() {
+            &self.url
+        } else {
+            &self.destination
+        }
+    }
+
+    /// Returns the name of the setting that has the place.
+    pub fn setting(&self) -> &'static str {
+        if self.url.is_empty() {
+            "backup.destination"
+        } else {
+            "backup.url"
+        }
+    }
+
+    /// Replaces the configured place by one from the command line.
+    pub fn set_place(&mut self, place: String) {
+        self.destination = place;
+        self.url.clear();
+    }
+
+    /// Parses `place`; `None` if that is empty.
     ///
     /// # Errors
     /// When a setting is invalid.
     pub fn location(&self) -> Result<Option<BackupLocation>, ConfigError> {
-        if self.url.is_empty() {
+        let place = self.place();
+        if place.is_empty() {
             return Ok(None);
         }
-        if self.url.starts_with('/') {
-            return Ok(Some(BackupLocation::Directory(self.url.clone().into())));
+        if place.starts_with('/') {
+            return Ok(Some(BackupLocation::Directory(place.into())));
         }
-        if !self.url.starts_with("s3://") {
+        let path = place.strip_prefix("s3://");
+        if !path.is_some_and(|path| values::is_plain_path(path.trim_end_matches('/'))) {
             let expected = "an absolute path, or s3://bucket/prefix of letters, digits, -, _ and .";
-            return Err(invalid("backup.url", expected, &self.url));
+            return Err(invalid(self.setting(), expected, place));
         }
         let bucket = RemoteBucket {
             section: "backup".to_owned(),
-            url: self.url.clone(),
+            url: place.to_owned(),
             endpoint: self.endpoint.clone(),
             region: self.region.clone(),
             access_key: self.access_key.clone(),
@@ -123,6 +153,10 @@ impl BackupSection {
     }
 
     pub(super) fn check(&self) -> Result<(), ConfigError> {
+        if !self.destination.is_empty() && !self.url.is_empty() {
+            let reason = "cannot be set beside backup.destination, which backs up the metadata too: remove it";
+            return Err(ConfigError::value("backup.url", reason.to_owned()));
+        }
         for (setting, period, shortest, expected) in [
             ("backup.interval", self.interval, 100, "100ms or more"),
             (
@@ -152,7 +186,7 @@ mod tests {
 
     fn location(url: &str, endpoint: &str) -> Result<Option<BackupLocation>, ConfigError> {
         let section = BackupSection {
-            url: url.to_owned(),
+            destination: url.to_owned(),
             endpoint: endpoint.to_owned(),
             access_key: "key".to_owned(),
             secret_key_file: "secret".into(),
@@ -162,7 +196,21 @@ mod tests {
     }
 
     #[test]
-    fn url_is_an_absolute_path_or_a_bucket_with_an_endpoint() {
+    fn either_name_sets_the_place_and_both_are_refused() {
+        let mut section = BackupSection {
+            url: "/old".to_owned(),
+            ..BackupSection::default()
+        };
+        assert_eq!(section.place(), "/old");
+        section.destination = "/new".to_owned();
+        assert!(section.check().is_err());
+        section.set_place("/other".to_owned());
+        assert!(section.check().is_ok());
+        assert_eq!(section.place(), "/other");
+    }
+
+    #[test]
+    fn destination_is_an_absolute_path_or_a_bucket_with_an_endpoint() {
         for (url, expected) in [("s3://b", ""), ("s3://b/", ""), ("s3://b/x/y.z/", "x/y.z/")] {
             let parsed = location(url, "https://s3.example.com").unwrap();
             let Some(BackupLocation::Bucket(bucket)) = parsed else {

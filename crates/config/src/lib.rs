@@ -98,7 +98,7 @@ pub struct Config {
     pub website: WebsiteSection,
     /// Metadata nodes.
     pub meta: MetaSection,
-    /// Backup of the metadata.
+    /// Backups of everything, and of the metadata.
     pub backup: BackupSection,
     /// Storage nodes and their disks.
     pub storage: StorageSection,

@@ -69,8 +69,8 @@ pub use restore::{
 };
 pub use salvage::{Salvage, SalvageReport};
 pub use service::{
-    GroupStatus, MetadataServer, MetadataService, RaftService, RecodeHandler, ReplicationServer,
-    ReportServer, ReportService, bootstrap,
+    FullBackupService, GroupStatus, MetadataServer, MetadataService, RaftService, RecodeHandler,
+    ReplicationServer, ReportServer, ReportService, bootstrap,
 };
 pub use space::space_to_leave_free;
 pub use stand_ins::StandIns;

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, MutexGuard, OnceLock};
+use std::sync::{Arc, MutexGuard, OnceLock, Weak};
 use std::time::Duration;
 
 use cairn_catalog::{APPLY_VERSION, GroupFounding, adapt_to_version};
@@ -25,7 +25,7 @@ use crate::meta::GenesisError;
 use crate::open::OpenError;
 use crate::service::peers::Peers;
 use crate::service::processes::ProcessTable;
-use crate::service::{RecodeHandler, ScrubStatus};
+use crate::service::{FullBackupService, RecodeHandler, ScrubStatus};
 use crate::skew::ClockSkew;
 use crate::space::Space;
 use crate::starter::GroupStarter;
@@ -49,6 +49,8 @@ pub(crate) struct Node {
     backup: OnceLock<Arc<Backup>>,
     /// Unset until the workers of the process run.
     pub(crate) recoding: OnceLock<(RecodeHandler, Tasks)>,
+    /// Weak, because the backup refers to this node.
+    pub(crate) full_backup: OnceLock<Weak<dyn FullBackupService>>,
     /// `None` if the node does not scrub.
     scrub: Mutex<Option<ScrubStatus>>,
 }
@@ -98,6 +100,7 @@ impl Node {
             gate: Mutex::default(),
             backup: OnceLock::new(),
             recoding: OnceLock::new(),
+            full_backup: OnceLock::new(),
             scrub: Mutex::default(),
         }
     }

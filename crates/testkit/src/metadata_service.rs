@@ -4,10 +4,10 @@
 use cairn_rpc::batch::{self, BatchResponses};
 use cairn_rpc::proto::meta::meta_server::Meta;
 use cairn_rpc::proto::meta::{
-    BackupStatus, BatchRequest, ChangeMembersRequest, ChangeMembersResponse, GroupStatus,
-    IdentifyRequest, IdentifyResponse, IdentityBarrierRequest, IdentityBarrierResponse,
-    IdentityLease, InviteRequest, InviteResponse, LeaseIdentitiesResponse, MutateRequest,
-    MutateResponse, QueryRequest, QueryResponse, RecodeRequest, RecodeResponse,
+    BackupMessage, BackupStatus, BatchRequest, ChangeMembersRequest, ChangeMembersResponse,
+    GroupStatus, IdentifyRequest, IdentifyResponse, IdentityBarrierRequest,
+    IdentityBarrierResponse, IdentityLease, InviteRequest, InviteResponse, LeaseIdentitiesResponse,
+    MutateRequest, MutateResponse, QueryRequest, QueryResponse, RecodeRequest, RecodeResponse,
     RequestBackupRequest, RequestBackupResponse, StatusRequest, StatusResponse, TakeTokensRequest,
     TakeTokensResponse, TransferLeaderRequest, TransferLeaderResponse, WatchFeedsRequest,
     WatchFeedsResponse, WatchIdentitiesRequest, WatchIdentitiesResponse, mutate_response,
@@ -165,6 +165,13 @@ impl<N: MetadataNode> Meta for MetadataService<N> {
     }
 
     async fn invite(&self, _: Request<InviteRequest>) -> Result<Response<InviteResponse>, Status> {
+        Err(unimplemented())
+    }
+
+    async fn call_backup(
+        &self,
+        _: Request<BackupMessage>,
+    ) -> Result<Response<BackupMessage>, Status> {
         Err(unimplemented())
     }
 

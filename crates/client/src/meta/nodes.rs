@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use cairn_rpc::proto::meta::{self, StatusRequest, TransferLeaderRequest};
 use cairn_types::cluster::ReplicaState;
 use cairn_types::id::{GroupId, NodeId};
@@ -27,6 +28,8 @@ pub struct MetaNodeStatus {
     pub disk: Option<MetaDisk>,
     /// The node's view of the backup; `None` if the node has no backup configured.
     pub backup: Option<MetaBackup>,
+    /// The node's view of the backup of everything, as `cairn_admin` encodes it; empty if the node has none.
+    pub full_backup: Bytes,
     /// Progress of the node's scrub; `None` if the node does not scrub.
     pub scrub: Option<MetaScrubStatus>,
 }
@@ -108,6 +111,7 @@ impl MetaClient {
                 replicas: replicas.collect::<Result<_, _>>()?,
                 disk: status.disk,
                 backup: status.backup,
+                full_backup: status.full_backup,
                 scrub: status.scrub,
             })
         })
@@ -153,7 +157,7 @@ impl MetaClient {
         })
     }
 
-    fn stub_of(&self, node: NodeId) -> Result<NodeStub, NodeError> {
+    pub(super) fn stub_of(&self, node: NodeId) -> Result<NodeStub, NodeError> {
         let nodes = self.shared.nodes.load();
         let known = nodes.iter().find(|known| known.id == node);
         known
@@ -162,7 +166,7 @@ impl MetaClient {
     }
 }
 
-fn with_timeout<T>(message: T, timeout: Duration) -> Request<T> {
+pub(super) fn with_timeout<T>(message: T, timeout: Duration) -> Request<T> {
     let mut request = Request::new(message);
     request.set_timeout(timeout);
     request

@@ -4,7 +4,7 @@ mod feeds;
 mod identities;
 mod permissions;
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -274,6 +274,7 @@ impl Meta for MetadataService {
             .map_err(|error| Status::internal(error.to_string()))?;
         let cluster = self.node.cluster();
         let backup = self.node.backup().map(|backup| backup.status(&self.node));
+        let full_backup = self.node.full_backup.get().and_then(Weak::upgrade);
         Ok(Response::new(meta::StatusResponse {
             node: self.node.id().get(),
             cluster: cluster
@@ -285,6 +286,7 @@ impl Meta for MetadataService {
                 .transpose()
                 .map_err(|error| Status::internal(error.to_string()))?,
             scrub: self.node.scrub_status(),
+            full_backup: full_backup.map(|one| one.view()).unwrap_or_default(),
         }))
     }
 
@@ -366,6 +368,22 @@ impl Meta for MetadataService {
             backup.ok_or_else(|| Status::unavailable("this node does not write the backup"))?;
         let requested_ms = backup.request(message.is_verify_only, now_ms);
         Ok(Response::new(meta::RequestBackupResponse { requested_ms }))
+    }
+
+    async fn call_backup(
+        &self,
+        request: Request<meta::BackupMessage>,
+    ) -> Result<Response<meta::BackupMessage>, Status> {
+        if let Some(holder) = holder(&request) {
+            permissions::check_role(&holder, permissions::SERVING_ROLES, "use the backup")?;
+        }
+        let message = self.admit_serving_role(request)?;
+        let root = self.group(GroupId::ROOT.get().into()).map_err(refused)?;
+        confirmed(root.read_barrier()).await.map_err(refused)?;
+        let service = self.node.full_backup.get().and_then(Weak::upgrade);
+        let service = service.ok_or_else(|| Status::unimplemented("the node has no backup"))?;
+        let content = service.call(message.content).await;
+        Ok(Response::new(meta::BackupMessage { content }))
     }
 
     async fn recode(

@@ -260,7 +260,7 @@ pub const TABLE: &[MetricRow] = &[
     ),
     gauge(
         "cairn_backup_restorable_time_seconds",
-        "Time up to which the backup can restore the metadata, or everything on a single server with backup.url, in seconds since 1970; 0 if it cannot, and on nodes that do not write it",
+        "Time up to which the backup can restore the metadata, or everything if backup.destination is set, in seconds since 1970; 0 if it cannot, and on nodes that do not write it",
     ),
     gauge(
         "cairn_backup_verified_time_seconds",
