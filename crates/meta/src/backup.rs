@@ -9,12 +9,16 @@
 //! `files` defines the format, `retention` deletes old files, and `replay` turns the files into tables again. A
 //! backup on the cluster's own disks has a third task (`upkeep`).
 //!
+//! A backup of everything does not use these files. It reads the rows of one instant (`freeze`, `frozen`).
+//!
 //! This module has only the work that follows the Raft log and the tables. The places (`store`), the backup of the
 //! objects and the restores are in the crate `backup`.
 
 mod coverage;
 mod cut;
 pub(crate) mod files;
+mod freeze;
+mod frozen;
 pub(crate) mod replay;
 mod retention;
 mod segments;
@@ -36,6 +40,9 @@ use crate::service::{BackupStatus, members};
 use crate::state::StageError;
 use coverage::Coverage;
 use files::Folder;
+pub(crate) use freeze::freeze;
+pub use frozen::FrozenMetadata;
+pub(crate) use frozen::GroupPosition;
 pub use store::BackupStore;
 pub use upkeep::{DiskUpkeep, UpkeepReport};
 

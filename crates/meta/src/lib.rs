@@ -31,6 +31,7 @@ mod failure;
 mod frontier;
 mod group;
 mod growth;
+mod hold;
 mod housekeeping;
 mod identify;
 mod keeper;
@@ -54,7 +55,9 @@ mod state;
 mod upgrade;
 mod watermark;
 
-pub use backup::{BackupConfig, BackupError, BackupStore, DiskUpkeep, UpkeepReport};
+pub use backup::{
+    BackupConfig, BackupError, BackupStore, DiskUpkeep, FrozenMetadata, UpkeepReport,
+};
 pub use config::{Dial, MeasureMemory, MetaConfig};
 pub use damage::{recorded_damage, set_aside};
 pub use database::{DatabaseError, Resources};
@@ -65,7 +68,7 @@ pub use label::{ClusterIdentity, LabelError};
 pub use meta::{GenesisError, GroupMembers, Meta};
 pub use open::OpenError;
 pub use restore::{
-    Restore, RestoreReport, RestoreTarget, RestoredBlobs, SavedHistory, is_superseded,
+    Restore, RestoreReport, RestoreTarget, SavedGroup, SavedHistory, SavedRows, is_superseded,
 };
 pub use salvage::{Salvage, SalvageReport};
 pub use service::{

@@ -18,7 +18,7 @@ use cairn_types::namespace::{
 use futures::future::BoxFuture;
 use futures::future::join_all;
 
-use crate::backup::Backup;
+use crate::backup::{self, Backup, BackupError, FrozenMetadata};
 use crate::config::MetaConfig;
 use crate::database::Database;
 use crate::failure::Failure;
@@ -346,6 +346,16 @@ impl Meta {
         if let Some(backup) = self.node.backup() {
             backup.flush().await;
         }
+    }
+
+    /// Returns the state of all groups at one instant during the call. The node need not lead any group. New
+    /// mutations wait meanwhile: usually for a fraction of a second, and never for more than one. Cancel safe.
+    ///
+    /// # Errors
+    /// `Behind` if a group has no leader for ten seconds, or does not come to rest in several attempts. `Local` if
+    /// the tables cannot be read, or the node closes.
+    pub fn freeze(&self) -> BoxFuture<'_, Result<FrozenMetadata, BackupError>> {
+        Box::pin(backup::freeze(&self.node, &self.tasks))
     }
 
     fn start_keeper(&self, source: MemberSource) {

@@ -19,6 +19,7 @@ use openraft::async_runtime::WatchReceiver;
 use crate::backup::Backup;
 use crate::failure::FailureCell;
 use crate::group::{Group, ProposeError};
+use crate::hold::ProposalHold;
 use crate::label::{ClusterIdentity, Label};
 use crate::leases::IdentityLeases;
 use crate::meta::GenesisError;
@@ -46,6 +47,7 @@ pub(crate) struct Node {
     joining: tokio::sync::Mutex<()>,
     processes: Mutex<ProcessTable>,
     gate: Mutex<Gate>,
+    hold: ProposalHold,
     backup: OnceLock<Arc<Backup>>,
     /// Unset until the workers of the process run.
     pub(crate) recoding: OnceLock<(RecodeHandler, Tasks)>,
@@ -98,6 +100,7 @@ impl Node {
             joining: tokio::sync::Mutex::default(),
             processes: Mutex::default(),
             gate: Mutex::default(),
+            hold: ProposalHold::default(),
             backup: OnceLock::new(),
             recoding: OnceLock::new(),
             full_backup: OnceLock::new(),
@@ -380,6 +383,10 @@ impl Node {
         }
     }
 
+    pub(crate) fn hold(&self) -> &ProposalHold {
+        &self.hold
+    }
+
     pub(crate) fn leases(&self) -> &IdentityLeases {
         &self.parts.leases
     }
@@ -403,6 +410,7 @@ impl Node {
         group: &Group,
         mut request: MutationRequest,
     ) -> Result<(u64, Result<Reply, Refusal>), ProposeError> {
+        self.hold.pass().await;
         if !group.is_leader() {
             return Err(ProposeError::NotLeader(group.leader()));
         }

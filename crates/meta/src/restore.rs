@@ -5,6 +5,8 @@
 //! retired, nodes report the time of their last restore, and storage nodes refuse metadata nodes that are not in
 //! a restored topology.
 
+mod rows;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -14,14 +16,12 @@ use bytes::Bytes;
 use cairn_catalog::{Overlay, RestoredRoot, StoredBucket};
 use cairn_runtime::{error_chain, random};
 use cairn_types::cluster::{MetaNode, Topology};
-use cairn_types::id::{BlobId, BucketId, ClusterId, Epoch, GroupId, NodeId, RequestId};
+use cairn_types::id::{BucketId, ClusterId, Epoch, GroupId, NodeId, RequestId};
 use cairn_types::name::BucketName;
 use cairn_types::namespace::{
-    Command, Control, DataMutation, DataQuery, DataReply, DataView, MAINTENANCE_VERSION,
-    MaintenanceMutation, Mutation, MutationRequest, Query, Reply, RootMutation, RootQuery,
-    RootView, View,
+    Command, Control, DataMutation, DataReply, MAINTENANCE_VERSION, MaintenanceMutation, Mutation,
+    MutationRequest, Query, Reply, RootMutation, RootQuery, RootView, View,
 };
-use cairn_types::object::Extent;
 use cairn_types::time::Timestamp;
 use futures::future::BoxFuture;
 use openraft::BasicNode;
@@ -30,7 +30,6 @@ use rocksdb::WriteBatch;
 use crate::backup::files::Folder;
 use crate::backup::replay::{Replay, open_tables};
 use crate::backup::{BackupError, BackupStore};
-use crate::blocking::blocking;
 use crate::consensus::{Membership, StoredMembership, Vote};
 use crate::database::{GroupRow, Resources, row_key};
 use crate::label::{ClusterIdentity, Label};
@@ -38,6 +37,7 @@ use crate::salvage::Salvage;
 use crate::service::messages::Stored;
 use crate::state::Tables;
 use crate::watermark::{self, Position};
+pub use rows::{SavedGroup, SavedRows};
 
 /// Name of the work record with the time of the last restore, in milliseconds as decimal digits.
 const RESTORE_RECORD: &str = "restore";
@@ -220,17 +220,6 @@ impl Restore {
         &self.report
     }
 
-    /// Opens the draft for a list of its blobs. Drop the result before the draft.
-    ///
-    /// # Errors
-    /// When the draft cannot be read.
-    pub fn blobs(&self) -> io::Result<RestoredBlobs> {
-        let last_group =
-            u16::try_from(self.report.topology.data_groups.len()).map_err(io::Error::other)?;
-        blocking(|| open_tables(self.draft.draft_dir(), last_group, Resources::default()))
-            .map(RestoredBlobs)
-    }
-
     /// Puts the restored node into use. Returns the subdirectory with the former files, if there were any.
     /// Blocks.
     ///
@@ -240,32 +229,6 @@ impl Restore {
         let aside = self.draft.install()?;
         // Only an empty directory can be removed this way.
         Ok(std::fs::remove_dir(&aside).is_err().then_some(aside))
-    }
-}
-
-/// Blobs that a restored node refers to.
-pub struct RestoredBlobs(Vec<Arc<Tables>>);
-
-impl RestoredBlobs {
-    /// Returns a page of the blobs in the data group and placement group of `from`, and the start of the next.
-    ///
-    /// # Errors
-    /// When the tables cannot be read.
-    pub fn page(&self, from: BlobId, limit: u32) -> io::Result<(Vec<Extent>, Option<BlobId>)> {
-        let tables = self
-            .0
-            .get(usize::from(from.group().get()))
-            .ok_or(io::ErrorKind::NotFound)?;
-        let query = Query::Data(DataQuery::Blobs { from, limit });
-        match blocking(|| cairn_catalog::query(&tables.latest(), from.group(), &query))
-            .map_err(io::Error::other)?
-        {
-            Ok(View::Data(DataView::Blobs { entries, next })) => Ok((
-                entries.into_iter().map(|entry| entry.extent).collect(),
-                next,
-            )),
-            Ok(_) | Err(_) => Err(io::Error::other("the metadata has no list of blobs")),
-        }
     }
 }
 

@@ -3,6 +3,7 @@
 mod incoming;
 mod listing;
 mod machine;
+mod pinned;
 mod shared_effects;
 mod snapshot;
 mod staging;
@@ -11,6 +12,7 @@ mod tables;
 pub(crate) use incoming::{IncomingSnapshot, RESUME_TIMEOUT};
 pub(crate) use listing::ListingView;
 pub(crate) use machine::StateMachine;
+pub(crate) use pinned::PinnedTables;
 pub(crate) use shared_effects::SharedEffects;
 pub(crate) use snapshot::{SnapshotBatch, SnapshotData, SnapshotRows, applied_hash, read_rows};
 pub(crate) use staging::{StageError, Staging};

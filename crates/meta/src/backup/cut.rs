@@ -79,24 +79,38 @@ async fn read_running_groups(node: &Node) -> Result<Cut, BackupError> {
 
 /// Waits until a group's tables have everything that was acknowledged before the call. Outlasts elections.
 pub(super) async fn catch_up(node: &Node, group: &Group) -> Result<(), BackupError> {
-    let waiting = async {
-        let index = loop {
-            match group.leader() {
-                Some(leader) if leader != node.id() => {
-                    let connection = node.peers().connection(group.id().get(), leader.get());
-                    if let Ok(index) = members::request_read_index(connection, group.id()).await {
-                        break index;
-                    }
-                }
-                Some(_) if group.read_barrier().await.is_ok() => return,
-                _ => {}
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        };
+    in_time(group, async {
+        let index = wait_for_read_index(node, group).await;
         while group.tables().applied_index() < index {
             tokio::time::sleep(POLL_INTERVAL / 10).await;
         }
-    };
+    })
+    .await
+}
+
+/// Returns an index up to which a group's log has everything that was acknowledged or read before the call.
+/// Outlasts elections.
+pub(super) async fn read_index(node: &Node, group: &Group) -> Result<u64, BackupError> {
+    in_time(group, wait_for_read_index(node, group)).await
+}
+
+async fn wait_for_read_index(node: &Node, group: &Group) -> u64 {
+    loop {
+        match group.leader() {
+            Some(leader) if leader != node.id() => {
+                let connection = node.peers().connection(group.id().get(), leader.get());
+                if let Ok(index) = members::request_read_index(connection, group.id()).await {
+                    return index;
+                }
+            }
+            Some(_) if group.read_barrier().await.is_ok() => return group.tables().applied_index(),
+            _ => {}
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+async fn in_time<T>(group: &Group, waiting: impl Future<Output = T>) -> Result<T, BackupError> {
     let waited = tokio::time::timeout(CATCH_UP_TIMEOUT, waiting).await;
     waited.map_err(|_| BackupError::Behind {
         group: group.id(),

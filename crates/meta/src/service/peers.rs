@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::{CallerIdentity, Role};
+use cairn_rpc::proto::raft::HoldProposalsRequest;
 use cairn_rpc::proto::raft::raft_client::RaftClient;
 use cairn_rpc::server::MAX_MESSAGE_LEN;
 use cairn_runtime::RwLock;
@@ -174,6 +175,16 @@ impl Peers {
             self.shared.mark_broken(group.get(), node.get());
         }
         identity
+    }
+
+    /// Makes a member of a group delay its new proposals, until the future is dropped or the hold expires. Has no
+    /// effect if the member cannot be reached or runs an earlier release, and has no timeout of its own.
+    pub(crate) async fn hold_proposals(&self, group: GroupId, node: NodeId) {
+        if let Ok(mut client) = self.client(Purpose::Messages, group.get(), node.get())
+            && let Err(status) = client.hold_proposals(HoldProposalsRequest {}).await
+        {
+            tracing::debug!(%node, %status, "failed to delay the proposals of a node");
+        }
     }
 
     fn member(&self, group: u16, target: u64) -> MemberNetwork {

@@ -232,6 +232,15 @@ impl Raft for RaftService {
             Err(refusal) => Err(transfer_refused(&refusal)),
         }
     }
+
+    async fn hold_proposals(
+        &self,
+        request: Request<raft::HoldProposalsRequest>,
+    ) -> Result<Response<raft::HoldProposalsResponse>, Status> {
+        self.admit(request)?;
+        self.node.hold().keep().await;
+        Ok(Response::new(raft::HoldProposalsResponse {}))
+    }
 }
 
 impl RaftService {

@@ -15,17 +15,19 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cairn_catalog::Cursor;
 use cairn_runtime::threads;
-use rocksdb::ReadOptions;
+use rocksdb::{BoundColumnFamily, ReadOptions, SnapshotWithThreadMode};
 use tokio::sync::{mpsc, oneshot};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::staging::{StageError, Staging};
 use super::tables::{TableView, Tables};
 use crate::consensus::{LogId, Snapshot, SnapshotMeta, StoredMembership};
-use crate::database::{AccessError, GroupRow, decode_generation, decode_row, row_key};
+use crate::database::{
+    AccessError, Database, GroupRow, Rocks, decode_generation, decode_row, row_key,
+};
 
 /// Target size of a batch in bytes. A row larger than this is sent as a batch of its own.
-const BATCH_LEN: usize = 1024 * 1024;
+pub(super) const BATCH_LEN: usize = 1024 * 1024;
 
 /// Maximum number of batches that are read ahead from the tables and wait to be sent.
 const BATCHES_AHEAD: usize = 2;
@@ -198,9 +200,24 @@ pub(crate) fn applied_hash(tables: &Tables) -> io::Result<(Option<LogId>, u128)>
 
 /// Takes a consistent snapshot of the tables and reads its header.
 fn freeze(tables: &Tables) -> io::Result<(SnapshotHeader, TableView<'_>)> {
-    let group = tables.group();
     let database = tables.database();
     let snapshot = database.rocks().snapshot();
+    let (meta, family) = locate(database, &snapshot, tables.group())?;
+    let view = TableView::of(database.rocks(), family, Some(snapshot));
+    let state_hash = cairn_catalog::state_hash(&view).map_err(io::Error::other)?;
+    Ok(((meta, state_hash), view))
+}
+
+/// Returns the position of a group as of a RocksDB snapshot, and the tables that were in use then. The tables stay
+/// readable through the result, even if they are dropped later.
+///
+/// # Errors
+/// `Interrupted` if they have been dropped already, or the failure of a read.
+pub(super) fn locate<'a>(
+    database: &'a Database,
+    snapshot: &SnapshotWithThreadMode<'a, Rocks>,
+    group: u16,
+) -> io::Result<(SnapshotMeta, Arc<BoundColumnFamily<'a>>)> {
     let rows = database.default_family();
     let row = |row| {
         snapshot
@@ -211,16 +228,15 @@ fn freeze(tables: &Tables) -> io::Result<(SnapshotHeader, TableView<'_>)> {
     let membership: Option<StoredMembership> =
         decode_row(group, GroupRow::Membership, row(GroupRow::Membership)?)?;
     let generation = decode_generation(group, row(GroupRow::Generation)?)?;
-    let family = database
-        .tables_family(group, generation)
-        .ok_or_else(|| io::Error::other("the tables were replaced during a snapshot"))?;
-    let view = TableView::of(database.rocks(), family, Some(snapshot));
-    let state_hash = cairn_catalog::state_hash(&view).map_err(io::Error::other)?;
+    let family = database.tables_family(group, generation).ok_or_else(|| {
+        let reason = "the tables were replaced during a snapshot";
+        io::Error::new(io::ErrorKind::Interrupted, reason)
+    })?;
     let meta = SnapshotMeta {
         last_log_id,
         last_membership: membership.unwrap_or_default(),
     };
-    Ok(((meta, state_hash), view))
+    Ok((meta, family))
 }
 
 /// Sends the rows of a pass, until they end or their receiver is dropped.

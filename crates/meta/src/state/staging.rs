@@ -82,24 +82,42 @@ impl Staging {
     pub(crate) fn add(&mut self, mut batch: Bytes) -> Result<(), StageError> {
         check_room(&self.tables)?;
         self.hash.update(&batch);
-        let database = self.tables.database();
-        let group = self.tables.group();
         while !batch.is_empty() {
             let key_len = batch.try_get_u32().map_err(|_| StageError::Malformed)?;
             let value_len = batch.try_get_u32().map_err(|_| StageError::Malformed)?;
             let key = take(&mut batch, key_len)?;
             let value = take(&mut batch, value_len)?;
-            if key <= self.last_key {
-                return Err(StageError::Malformed);
-            }
-            let draft = match &mut self.draft {
-                Some(draft) => draft,
-                none => none.insert(database.begin_table_file(group, self.generation)?),
-            };
-            draft.put(&key, &value)?;
-            self.last_key = key;
-            self.row_count += 1;
+            self.put(key, &value)?;
         }
+        self.write_file_if_full()
+    }
+
+    /// Like `add`, for keys and values that their source has verified. Use `finish_rows` after them.
+    pub(crate) fn add_rows(&mut self, rows: Vec<(Bytes, Bytes)>) -> Result<(), StageError> {
+        check_room(&self.tables)?;
+        for (key, value) in rows {
+            self.put(key, &value)?;
+        }
+        self.write_file_if_full()
+    }
+
+    fn put(&mut self, key: Bytes, value: &[u8]) -> Result<(), StageError> {
+        if key <= self.last_key {
+            return Err(StageError::Malformed);
+        }
+        let database = self.tables.database();
+        let draft = match &mut self.draft {
+            Some(draft) => draft,
+            none => none.insert(database.begin_table_file(self.tables.group(), self.generation)?),
+        };
+        draft.put(&key, value)?;
+        self.last_key = key;
+        self.row_count += 1;
+        Ok(())
+    }
+
+    fn write_file_if_full(&mut self) -> Result<(), StageError> {
+        let database = self.tables.database();
         let file_len =
             (self.files_len / FILE_SHARE).clamp(database.space().write_buffer_len(), MAX_FILE_LEN);
         if self.draft.as_ref().map_or(0, TableDraft::len_bytes) >= file_len {
@@ -128,11 +146,20 @@ impl Staging {
         rows_hash: u128,
         state_hash: u128,
     ) -> Result<(), StageError> {
-        if row_count != self.row_count {
-            return Err(StageError::Damaged("number of rows"));
-        }
         if rows_hash != self.hash.digest128() {
             return Err(StageError::Damaged("hash of rows"));
+        }
+        self.finish_rows(row_count, state_hash)
+    }
+
+    /// Like `finish`, without the hash of the encoded batches.
+    pub(crate) fn finish_rows(
+        &mut self,
+        row_count: u64,
+        state_hash: u128,
+    ) -> Result<(), StageError> {
+        if row_count != self.row_count {
+            return Err(StageError::Damaged("number of rows"));
         }
         self.write_file()?;
         let database = self.tables.database();

@@ -287,7 +287,12 @@ pub(crate) struct TableCursor<'a> {
     reads: Option<&'a ReadCounters>,
 }
 
-impl TableCursor<'_> {
+impl<'a> TableCursor<'a> {
+    /// Creates a cursor whose reads are not counted as those of queries.
+    pub(super) fn uncounted(rows: DBRawIteratorWithThreadMode<'a, Rocks>) -> Self {
+        Self { rows, reads: None }
+    }
+
     /// Whether the last move failed because of the option `max_skippable_internal_keys`.
     pub(super) fn has_skipped_too_much(&self) -> bool {
         let status = self.rows.status();
@@ -346,6 +351,6 @@ impl Cursor for TableCursor<'_> {
     }
 }
 
-fn failed(error: rocksdb::Error) -> StoreError {
+pub(super) fn failed(error: rocksdb::Error) -> StoreError {
     StoreError::Backend(Box::new(error))
 }

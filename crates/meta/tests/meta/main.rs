@@ -9,6 +9,7 @@ mod backup;
 mod cluster;
 mod damage;
 mod feeds;
+mod freeze;
 mod growth;
 mod harness;
 mod identities;

@@ -83,6 +83,13 @@ impl Raft for StalledReceiver {
     ) -> Result<Response<raft::TransferLeaderResponse>, Status> {
         Err(Status::unimplemented("not used"))
     }
+
+    async fn hold_proposals(
+        &self,
+        _: Request<raft::HoldProposalsRequest>,
+    ) -> Result<Response<raft::HoldProposalsResponse>, Status> {
+        Err(Status::unimplemented("not used"))
+    }
 }
 
 /// Sends a snapshot until the receiver accepts no more batches.
