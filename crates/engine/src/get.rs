@@ -1,5 +1,6 @@
 //! Read path: streams the bytes of a version, reading a bounded amount ahead of the client.
 
+mod background;
 pub(crate) mod blob;
 mod download;
 mod hedge_budget;
@@ -26,6 +27,7 @@ use tokio::sync::oneshot;
 use crate::budget::{GrantedRead, Reservation};
 use crate::engine::{Engine, SharedEngine};
 use crate::error::ReadError;
+pub use background::BlobReader;
 use blob::ReadSize;
 pub use download::Download;
 pub(crate) use hedge_budget::HedgeBudget;

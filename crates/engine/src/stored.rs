@@ -2,9 +2,7 @@
 
 use std::error::Error;
 use std::ops::Range;
-use std::time::Duration;
 
-use bytes::Bytes;
 use cairn_client::{Blobs, MutateError, RestoreAttempt, Schedule};
 use cairn_types::encryption::encrypted_len;
 use cairn_types::id::{BucketId, GroupId};
@@ -13,7 +11,6 @@ use cairn_types::object::{Content, Extent, ObjectVersion};
 use cairn_types::storage_class::StorageClass;
 use futures::future::BoxFuture;
 
-use crate::copy::CopySource;
 use crate::engine::Engine;
 use crate::error::{ReadError, StageError, malformed};
 use crate::get::Download;
@@ -21,23 +18,6 @@ use crate::get::parts::PartRows;
 use crate::get::plan::ReadForm;
 use crate::put::body::{BodyFormat, BodyWriter};
 use crate::source::{Body, BodyLength, Source};
-
-/// Time for which a `BlobReader` waits for memory.
-const MEMORY_TIMEOUT: Duration = Duration::from_mins(1);
-
-/// Stored bytes of one blob.
-pub struct BlobReader(CopySource);
-
-impl BlobReader {
-    /// Returns the next bytes, or `None` at the end.
-    #[expect(clippy::should_implement_trait, reason = "it returns a future")]
-    pub fn next(&mut self) -> BoxFuture<'_, Result<Option<Bytes>, ReadError>> {
-        Box::pin(async move {
-            self.0.prepare(MEMORY_TIMEOUT).await?;
-            self.0.next().await
-        })
-    }
-}
 
 /// Part of a version, or a whole version without parts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -80,18 +60,6 @@ pub fn stored_bodies(version: &ObjectVersion) -> Vec<StoredBody> {
 }
 
 impl Engine {
-    /// Opens a blob. Its reads fail if it is removed meanwhile.
-    pub fn read_blob<'a>(
-        &'a self,
-        extent: &'a Extent,
-    ) -> BoxFuture<'a, Result<BlobReader, ReadError>> {
-        Box::pin(async move {
-            self.staged_source(std::slice::from_ref(extent))
-                .await
-                .map(BlobReader)
-        })
-    }
-
     /// Replaces a blob whose shards are gone. `source` has the bytes that `read_blob` returned.
     ///
     /// # Errors

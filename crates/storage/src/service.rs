@@ -213,14 +213,24 @@ impl proto::storage_server::Storage for StorageService {
         if slices.len() == 1
             && let Some(slice) = slices.next()
         {
-            shards.record_client_use();
             let check = if request.verifies_tags {
                 FrameCheck::Tags
             } else {
                 FrameCheck::Hashes
             };
-            let read = shards.locate_and_read(blob, shard, slice, check).await;
+            let reading = shards.locate_and_read(blob, shard, slice, check);
+            let (read, pause) = if let Some(percent) = request.share_percent {
+                // Boxed because clients' reads do not need a second copy of the future.
+                Box::pin(shards.paced(repair::share(percent)?, reading)).await
+            } else {
+                shards.record_client_use();
+                (reading.await, Duration::ZERO)
+            };
             let answer = read_response(read.map_err(|error| read_status(&error))?);
+            let answer = answer.map(|answer| proto::ReadShardResponse {
+                pause_us: u32::try_from(pause.as_micros()).unwrap_or(u32::MAX),
+                ..answer
+            });
             return Ok(Response::new(Box::pin(stream::iter([answer]))));
         }
         let located = shards
@@ -394,6 +404,7 @@ fn read_response(read: Result<CellFrames, ReadError>) -> Result<proto::ReadShard
         data: frames.data,
         frame_hashes: frames.hashes,
         cell_len: frames.cell_len,
+        pause_us: 0,
     })
 }
 

@@ -1,5 +1,7 @@
 //! Read requests to one disk: reading cells, and listing shards.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use cairn_rpc::bulk;
 use cairn_rpc::in_process::ShardReplies;
@@ -50,6 +52,8 @@ pub struct Frames {
     pub frame_hashes: Bytes,
     /// Length of the whole cell in bytes.
     pub cell_len: u32,
+    /// Time that background work must wait before it continues; zero for other reads.
+    pub pause: Duration,
 }
 
 /// Stream of the frames of one read.
@@ -79,8 +83,26 @@ impl ShardClient {
         slices: &[Slice],
         check: FrameCheck,
     ) -> Result<FrameStream, ShardError> {
-        self.open_read(bulk::READ_SHARD, address, slices, check)
-            .await
+        let request = read_request(address, slices, check);
+        self.open_read(bulk::READ_SHARD, address, request).await
+    }
+
+    /// Like `read_shard`, for background work. The disk charges the read to the budget of repair, and the caller
+    /// must wait for [`Frames::pause`]. Nodes of earlier releases demand no pause.
+    ///
+    /// # Errors
+    /// See `read_shard`.
+    pub async fn read_shard_in_background(
+        &self,
+        address: ShardAddress,
+        slice: Slice,
+    ) -> Result<FrameStream, ShardError> {
+        let share_percent = self.topology.current().controls().repair_share_percent;
+        let request = ReadShardRequest {
+            share_percent: Some(share_percent.clamp(1, 100).into()),
+            ..read_request(address, &[slice], FrameCheck::Hashes)
+        };
+        self.open_read(bulk::READ_SHARD, address, request).await
     }
 
     /// Reads one slice of a shard on behalf of another storage node. Has no timeout.
@@ -93,8 +115,9 @@ impl ShardClient {
         slice: Slice,
     ) -> Result<Frames, ShardError> {
         let disk = address.disk;
+        let request = read_request(address, &[slice], FrameCheck::Hashes);
         let mut stream = self
-            .open_read(bulk::READ_PEER_SHARD, address, &[slice], FrameCheck::Hashes)
+            .open_read(bulk::READ_PEER_SHARD, address, request)
             .await?;
         match (stream.next().await?, stream.next().await?) {
             (Some(frames), None) => Ok(frames),
@@ -106,18 +129,16 @@ impl ShardClient {
         &self,
         path: &'static str,
         address: ShardAddress,
-        slices: &[Slice],
-        check: FrameCheck,
+        request: ReadShardRequest,
     ) -> Result<FrameStream, ShardError> {
         let disk = address.disk;
-        let request = read_request(address, slices, check);
         let route = self.route_to(disk)?;
         // Disks leave the verification of the write probe's shards to the reader.
         let is_verified =
-            check == FrameCheck::Hashes && route.0.is_in_process() && !address.blob.is_probe();
+            !request.verifies_tags && route.0.is_in_process() && !address.blob.is_probe();
         // With several slices, a direct stream would continue after an error.
         let reply = match route.0.direct_reads() {
-            Some(disks) if path == bulk::READ_SHARD && slices.len() == 1 => {
+            Some(disks) if path == bulk::READ_SHARD && request.slices.len() == 1 => {
                 disks.read_shard(request).await
             }
             Some(_) | None => {
@@ -156,6 +177,7 @@ impl FrameStream {
             data: message.data,
             frame_hashes: message.frame_hashes,
             cell_len: message.cell_len,
+            pause: Duration::from_micros(message.pause_us.into()),
         }))
     }
 }
@@ -198,6 +220,7 @@ fn read_request(address: ShardAddress, slices: &[Slice], check: FrameCheck) -> R
         shard: address.shard.into(),
         slices: slices.collect(),
         verifies_tags: check == FrameCheck::Tags,
+        share_percent: None,
     }
 }
 

@@ -11,7 +11,7 @@ use cairn_types::encryption::{PACKAGE_LEN, PACKAGE_OVERHEAD, PACKAGE_PLAIN_LEN};
 use cairn_types::id::BlobId;
 
 use super::holders::Holders;
-use super::stripe::{StripeBytes, StripeRead, concat, read_stripe};
+use super::stripe::{Purpose, StripeBytes, StripeRead, concat, read_stripe};
 use crate::budget::Reservation;
 use crate::engine::SharedEngine;
 use crate::error::ReadError;
@@ -134,13 +134,26 @@ impl BlobRead {
 
     /// Reads the stored bytes, one stripe at a time.
     pub(crate) async fn fetch(&self, shared: &SharedEngine) -> Result<StripeBytes, ReadError> {
-        self.fetch_with(shared, FrameCheck::Hashes).await
+        self.fetch_with(shared, Purpose::Client(FrameCheck::Hashes))
+            .await
+    }
+
+    /// Like `fetch`, but as background work. Returns after the pause that the disks demand.
+    pub(super) async fn fetch_in_background(
+        &self,
+        shared: &SharedEngine,
+    ) -> Result<Vec<Bytes>, ReadError> {
+        let stored = self.fetch_with(shared, Purpose::Background).await?;
+        if !stored.pause.is_zero() {
+            tokio::time::sleep(stored.pause).await;
+        }
+        Ok(stored.slices)
     }
 
     async fn fetch_with(
         &self,
         shared: &SharedEngine,
-        check: FrameCheck,
+        purpose: Purpose,
     ) -> Result<StripeBytes, ReadError> {
         let mut all = StripeBytes::default();
         for slices in self.slices.chunk_by(share_a_stripe) {
@@ -148,11 +161,12 @@ impl BlobRead {
                 location: &self.location,
                 stripe: slices.first().map_or(0, |slice| slice.stripe),
                 slices,
-                check,
+                purpose,
             };
             let stripe = read_stripe(shared, &read).await?;
             all.slices.extend(stripe.slices);
             all.received_len += stripe.received_len;
+            all.pause = all.pause.max(stripe.pause);
         }
         Ok(all)
     }
@@ -173,7 +187,10 @@ impl BlobRead {
             ));
         };
         let read = |check| async move {
-            let mut stored = self.fetch_with(shared, check).await?.slices;
+            let mut stored = self
+                .fetch_with(shared, Purpose::Client(check))
+                .await?
+                .slices;
             let len: usize = stored.iter().map(Bytes::len).sum();
             if self.runs.len() == 1 && len < JOINED_LEN_LIMIT {
                 stored = vec![concat(stored, len)];

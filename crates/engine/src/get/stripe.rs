@@ -62,7 +62,17 @@ pub(super) struct StripeRead<'a> {
     pub(super) stripe: u32,
     /// Byte ranges to read, in order. There is at most one per data cell.
     pub(super) slices: &'a [CellSlice],
-    pub(super) check: FrameCheck,
+    pub(super) purpose: Purpose,
+}
+
+/// Kind of work that a read belongs to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// A request of a client, or a copy.
+    Client(FrameCheck),
+    /// Work within the disks' budget for repair. It is not hedged, and affects neither the hedging of other reads
+    /// nor the metrics.
+    Background,
 }
 
 /// Consecutive frames of a cell.
@@ -106,7 +116,8 @@ struct CellReply {
     index: usize,
     disk: DiskId,
     frames: FrameRange,
-    result: Result<Bytes, ShardError>,
+    /// The frames, and the pause that the disk demands.
+    result: Result<(Bytes, Duration), ShardError>,
 }
 
 /// Memory for the cells that a degraded read needs besides the requested frames.
@@ -133,6 +144,7 @@ struct StripeReader<'a> {
     in_flight: FuturesUnordered<BoxFuture<'a, CellReply>>,
     decode_memory: DecodeMemory<'a>,
     received_len: usize,
+    pause: Duration,
     is_degraded: bool,
     /// Whether a hedge delay has passed since the last hedge.
     is_hedge_due: bool,
@@ -147,6 +159,8 @@ pub(crate) struct StripeBytes {
     pub(crate) slices: Vec<Bytes>,
     /// Number of bytes that disks have sent, including the cells for decoding.
     pub(crate) received_len: usize,
+    /// Longest pause that a disk has demanded of background work.
+    pub(super) pause: Duration,
 }
 
 /// Reads the requested bytes of a stripe.
@@ -161,9 +175,11 @@ pub(super) async fn read_stripe(
     let mut backoff = BACKOFF;
     loop {
         let received_len = reader.received_len;
+        let pause = reader.pause;
         let with_len = |slices| StripeBytes {
             slices,
             received_len,
+            pause,
         };
         if let Some(slices) = reader.received_slices() {
             return Ok(with_len(slices));
@@ -198,6 +214,12 @@ pub(super) async fn read_stripe(
     }
 }
 
+impl StripeRead<'_> {
+    fn is_for_client(&self) -> bool {
+        self.purpose != Purpose::Background
+    }
+}
+
 impl<'a> StripeReader<'a> {
     fn new(shared: &'a SharedEngine, read: &'a StripeRead<'a>) -> Self {
         let width = read.location.geometry.profile().width();
@@ -221,6 +243,7 @@ impl<'a> StripeReader<'a> {
             in_flight: FuturesUnordered::new(),
             decode_memory: DecodeMemory::None,
             received_len: 0,
+            pause: Duration::ZERO,
             is_degraded: false,
             is_hedge_due: false,
             last_error: None,
@@ -296,7 +319,7 @@ impl<'a> StripeReader<'a> {
         for slice in self.read.slices {
             let index = usize::from(slice.cell);
             if self.is_readable(index) || !has_enough {
-                self.shared.hedge_budget.add_read();
+                self.earn_hedges();
                 self.request(index, frames_of(slice));
             } else {
                 self.is_degraded = true;
@@ -311,7 +334,7 @@ impl<'a> StripeReader<'a> {
         let late: Vec<usize> = (0..self.cells.len())
             .filter(|index| self.is_in_flight(*index))
             .collect();
-        if late.is_empty() {
+        if late.is_empty() || !self.read.is_for_client() {
             return;
         }
         self.report_late_reads(&late);
@@ -343,6 +366,13 @@ impl<'a> StripeReader<'a> {
         for index in substitutes {
             self.shared.counters.hedged_reads.inc();
             self.request(index, self.span);
+        }
+    }
+
+    /// Credits a request to the budget of hedges.
+    fn earn_hedges(&self) {
+        if self.read.is_for_client() {
+            self.shared.hedge_budget.add_read();
         }
     }
 
@@ -378,8 +408,11 @@ impl<'a> StripeReader<'a> {
         let failure = reply.result.as_ref().err().map(|error| error.kind);
         self.routes.record(index, reply.disk, failure);
         match reply.result {
-            Ok(bytes) => {
-                if self.requested.get(index).is_some_and(|cell| !cell.is_late) {
+            Ok((bytes, pause)) => {
+                self.pause = self.pause.max(pause);
+                if self.read.is_for_client()
+                    && self.requested.get(index).is_some_and(|cell| !cell.is_late)
+                {
                     self.shared.shards.report_read(reply.disk, false);
                 }
                 self.received_len += bytes.len();
@@ -437,7 +470,7 @@ impl<'a> StripeReader<'a> {
             return;
         }
         for index in substitutes {
-            self.shared.hedge_budget.add_read();
+            self.earn_hedges();
             self.request(index, self.span);
         }
     }
@@ -508,7 +541,7 @@ impl<'a> StripeReader<'a> {
             let result = tokio::time::timeout(CELL_TIMEOUT, reading)
                 .await
                 .unwrap_or_else(|_| Err(ShardError::late(disk)));
-            if result.is_ok() {
+            if result.is_ok() && read.is_for_client() {
                 engine
                     .read_latency
                     .record(engine.clock.monotonic().saturating_sub(start));
@@ -551,7 +584,9 @@ impl<'a> StripeReader<'a> {
             !matches!(cell, Some(CellState::Received(_)))
         });
         let missing = u64::try_from(missing.count()).expect("at most k");
-        self.shared.counters.degraded_reads.inc_by(missing);
+        if self.read.is_for_client() {
+            self.shared.counters.degraded_reads.inc_by(missing);
+        }
         let mut cells: Vec<Option<Bytes>> = self
             .cells
             .into_iter()
@@ -622,14 +657,14 @@ fn frames_of(slice: &CellSlice) -> FrameRange {
 }
 
 /// Reads frames of one cell from its disk and verifies each by its hash, unless this process has done so
-/// already or the caller verifies tags.
+/// already or the caller verifies tags. Also returns the pause that the disk demands.
 async fn read_frames(
     engine: &SharedEngine,
     read: &StripeRead<'_>,
     disk: DiskId,
     index: usize,
     frames: FrameRange,
-) -> Result<Bytes, ShardError> {
+) -> Result<(Bytes, Duration), ShardError> {
     let fail = |kind, reason: &str| ShardError {
         disk,
         kind,
@@ -651,10 +686,16 @@ async fn read_frames(
         blob: location.blob,
         shard,
     };
-    let mut messages = engine
-        .shards
-        .read_shard(address, &[slice], read.check)
-        .await?;
+    let mut messages = match read.purpose {
+        Purpose::Client(check) => engine.shards.read_shard(address, &[slice], check).await?,
+        Purpose::Background => {
+            engine
+                .shards
+                .read_shard_in_background(address, slice)
+                .await?
+        }
+    };
+    let mut pause = Duration::ZERO;
     let mut pieces: Vec<Bytes> = Vec::new();
     let mut len = 0;
     while let Some(message) = messages.next().await? {
@@ -666,7 +707,7 @@ async fn read_frames(
         if !is_next || usize::try_from(message.cell_len) != Ok(cell_len) {
             return Err(malformed("the disk sent frames that were not requested"));
         }
-        if read.check == FrameCheck::Hashes && !messages.is_verified() {
+        if read.purpose != Purpose::Client(FrameCheck::Tags) && !messages.is_verified() {
             verify_frames(
                 location.blob,
                 read.stripe,
@@ -677,6 +718,7 @@ async fn read_frames(
             )
             .map_err(|error| fail(ShardErrorKind::Damaged, &error.to_string()))?;
         }
+        pause = pause.max(message.pause);
         len += message.data.len();
         pieces.push(message.data);
     }
@@ -685,7 +727,7 @@ async fn read_frames(
             "the disk sent more or fewer bytes than requested",
         ));
     }
-    Ok(concat(pieces, len))
+    Ok((concat(pieces, len), pause))
 }
 
 /// Returns the length of these frames in bytes, or `None` if the cell ends before them.

@@ -337,6 +337,7 @@ impl Storage for Disks {
                     data,
                     frame_hashes,
                     cell_len: u32::try_from(cell.data.len()).unwrap(),
+                    pause_us: 0,
                 })
             })
             .collect();

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_engine::CopyFrom;
+use cairn_types::object::Content;
 
 use super::cluster::{Cluster, Setup, disk, pattern, until};
 use super::disks::DiskFault;
@@ -103,6 +104,37 @@ async fn few_reads_are_hedged_when_all_disks_are_slow() {
     let reads = many(200).await;
     assert!(reads <= 200 + 20 + 8, "{reads} reads of disks for 200");
     assert!(cluster.counter("cairn_engine_withheld_hedges_total") > 0);
+}
+
+#[tokio::test]
+async fn background_read_is_not_hedged_and_takes_no_memory_of_clients() {
+    let mut setup = Setup::default();
+    setup.config.hedge_after = (Duration::from_millis(2), Duration::from_millis(4));
+    let cluster = Cluster::start(setup).await;
+    let body = pattern(32 * CELL);
+    cluster.put("key", &body).await.unwrap();
+    until("the write has returned its memory", async || {
+        used(&cluster) == 0
+    })
+    .await;
+    let Content::Extents(extents) = cluster.record("key").await.content else {
+        panic!("the object is inline");
+    };
+    cluster
+        .disks
+        .set_fault(disk(0), slow(Duration::from_millis(30)));
+
+    let reader = cluster.engine.read_blob(extents.first().unwrap()).await;
+    let mut reader = reader.unwrap();
+    let mut bytes = Vec::new();
+    while let Some(piece) = reader.next().await.unwrap() {
+        assert_eq!(used(&cluster), 0);
+        bytes.extend_from_slice(&piece);
+    }
+
+    assert!(bytes == body);
+    assert_eq!(cluster.counter("cairn_engine_hedged_reads_total"), 0);
+    assert!(cluster.shards.is_readable(disk(0)));
 }
 
 #[tokio::test]

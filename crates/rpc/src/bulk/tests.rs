@@ -28,6 +28,7 @@ fn read(len: usize) -> ReadShardResponse {
         data: data(len),
         frame_hashes: data(32),
         cell_len: 9,
+        pause_us: 5,
     }
 }
 

@@ -324,7 +324,7 @@ fn cell_message(cell: SourceCell) -> proto::ReadSourceCellResponse {
     }
 }
 
-fn share(percent: u32) -> Result<u8, Status> {
+pub(super) fn share(percent: u32) -> Result<u8, Status> {
     let percent = u8::try_from(percent).ok();
     percent
         .filter(|share| (1..=FULL_SHARE).contains(share))

@@ -1,7 +1,7 @@
 //! Budget of a disk: the share of its time that all background work together may take.
 //!
-//! Repair, scrub, deletion and compaction charge one account. Repair and deletion are free while no client uses the
-//! disk; scrub and compaction keep to the share even then.
+//! Repair, backups, scrub, deletion and compaction charge one account. Repair, backups and deletion are free while no
+//! client uses the disk; scrub and compaction keep to the share even then.
 //!
 //! The disk counts as busy while at least one background operation is in progress. No operation
 //! waits here: each returns a pause, which its caller takes before it continues. So a node that
@@ -60,8 +60,8 @@ impl Shards {
         self.core.is_used_by_clients()
     }
 
-    /// Runs a read or write of repair. Returns its result, and the pause that keeps all background work on this disk
-    /// within `share_percent` of the time.
+    /// Runs a read or write of repair or a backup. Returns its result, and the pause that keeps all background work on
+    /// this disk within `share_percent` of the time.
     pub(crate) async fn paced<T>(
         &self,
         share_percent: u8,

@@ -563,6 +563,28 @@ async fn only_a_disk_that_clients_use_demands_pauses() {
         !pause(1).await.is_zero()
     })
     .await;
+
+    // A backup's reads pause too, but do not count as use by clients.
+    let address = ShardAddress {
+        disk: source.disk,
+        blob: blob(1),
+        shard: 0,
+    };
+    let slice = Slice {
+        stripe: 0,
+        first_frame: 0,
+        frame_count: 0,
+    };
+    let backup_pause = async || {
+        let reading = cluster.client.read_shard_in_background(address, slice);
+        reading.await.unwrap().next().await.unwrap().unwrap().pause
+    };
+    until(async || {
+        cluster.read(0, &shard, 0).await.unwrap();
+        !backup_pause().await.is_zero()
+    })
+    .await;
+    until(async || backup_pause().await.is_zero()).await;
     cluster.stop().await;
 }
 

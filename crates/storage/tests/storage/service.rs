@@ -97,6 +97,7 @@ impl Node {
             shard: u32::from(shard.shard),
             slices: slices.collect(),
             verifies_tags: false,
+            share_percent: None,
         };
         let mut answers = self.client.read_shard(request).await?.into_inner();
         let mut all = Vec::new();
