@@ -4,11 +4,14 @@
 use cairn_types::digest::BlobDigest;
 use cairn_types::id::{BlobId, GroupId};
 use cairn_types::namespace::data::{BlobEntry, FreedBlob, GroupStatus, Sharers, SharingMutation};
-use cairn_types::namespace::{DataMutation, DataQuery, DataReply, DataView, SHARING_VERSION};
+use cairn_types::namespace::{
+    DataMutation, DataQuery, DataReply, DataView, SHARING_VERSION, WorkRecord,
+};
 use cairn_types::object::Extent;
 use cairn_types::time::Timestamp;
 
 use crate::meta::{MetaBackup, MetaClient, MutateError, NodeError, QueryError};
+use crate::work_records::WorkRecords;
 
 /// Maximum number of blobs per command or query. Longer lists are split.
 const BLOBS_PER_COMMAND: usize = 1000;
@@ -20,6 +23,9 @@ pub struct Blobs {
 }
 
 impl Blobs {
+    /// Start of the names of the work records that are [`leases`](Self::leases).
+    pub const LEASE_PREFIX: &str = "blob-lease/";
+
     /// Creates a client that sends its requests through `meta`.
     pub fn new(meta: MetaClient) -> Self {
         Self { meta }
@@ -290,6 +296,16 @@ impl Blobs {
     pub async fn backup(&self) -> Result<Option<MetaBackup>, NodeError> {
         let leader = self.meta.leader(GroupId::ROOT).ok_or(NodeError::Unknown)?;
         Ok(self.meta.node_status(leader).await?.backup)
+    }
+
+    /// Returns the leases of running and of recently interrupted backups. The shards of a freed or condemned blob may
+    /// be removed only after a later call of this method has returned no lease.
+    ///
+    /// # Errors
+    /// When the root group does not reply.
+    pub async fn leases(&self) -> Result<Vec<WorkRecord>, QueryError> {
+        let records = WorkRecords::new(self.meta.clone());
+        records.list(Self::LEASE_PREFIX).await
     }
 
     async fn query_entries(

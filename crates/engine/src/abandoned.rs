@@ -32,6 +32,9 @@ const CONCURRENT_REMOVALS: usize = 16;
 /// collector. The pause between attempts starts at one second and doubles each time.
 const ATTEMPTS: u32 = 8;
 
+/// Interval at which a removal checks whether a backup still holds its lease.
+const LEASE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
 /// Blobs of one abandoned write, with the disks that may hold shards of them.
 #[derive(Debug)]
 struct AbandonedWrite {
@@ -183,6 +186,14 @@ async fn try_remove(
         .await
         .map_err(|error| error.to_string())?;
     abandoned.blobs.retain(|(blob, _)| condemned.contains(blob));
+    // A commit with an unknown outcome may have succeeded, and a backup may have seen the version before its deletion.
+    while !abandoned.blobs.is_empty() {
+        let leases = blobs.leases().await.map_err(|error| error.to_string())?;
+        if leases.is_empty() {
+            break;
+        }
+        tokio::time::sleep(LEASE_CHECK_INTERVAL).await;
+    }
     let removals = abandoned.blobs.iter().flat_map(|(blob, disks)| {
         disks
             .iter()

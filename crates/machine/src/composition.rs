@@ -211,7 +211,7 @@ impl Roles {
     pub(crate) fn start_workers(&self, config: &Config, secrets: &Secrets, remotes: &Remotes) {
         let all = Arc::new(|_| true);
         let tasks = &self.client_tasks;
-        let activity = self.clients.start_workers(
+        self.clients.start_workers(
             config,
             self.clients.recoder(self.engine.clone()),
             remotes,
@@ -219,7 +219,9 @@ impl Roles {
             tasks,
         );
         let places = &remotes.places;
-        if let Some(schedule) = backup::schedule(&config.backup, places, self, secrets, activity) {
+        if let Some(schedule) =
+            backup::schedule(&config.backup, places, self, secrets, Arc::default())
+        {
             tasks.spawn_essential("back up everything", schedule.run());
         }
     }

@@ -4,8 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use cairn_backup::points::Activity;
-use cairn_client::Blobs;
 use cairn_config::Config;
 use cairn_engine::{Dependencies, Engine, StragglerLimits};
 use cairn_lifecycle::Day;
@@ -25,8 +23,7 @@ const BUDGET_BYTES: u64 = 128 * 1024 * 1024;
 const STRAGGLER_GRACE: Duration = Duration::from_secs(20);
 
 impl Clients {
-    /// Starts the workers for the groups that this process is responsible for. With the result, a backup pauses the
-    /// removal of blobs.
+    /// Starts the workers for the groups that this process is responsible for.
     pub fn start_workers(
         &self,
         config: &Config,
@@ -34,7 +31,7 @@ impl Clients {
         remotes: &Remotes,
         is_responsible: IsResponsible,
         tasks: &Tasks,
-    ) -> Arc<Activity> {
+    ) {
         remotes
             .places
             .keep(&self.meta, &self.topology, &is_responsible, tasks);
@@ -65,12 +62,9 @@ impl Clients {
             };
             tasks.spawn_essential("abort uploads", expiry.run());
         }
-        let activity = Arc::<Activity>::default();
-        let backup = Arc::clone(&activity);
-        let leads = Arc::clone(&is_responsible);
         let workers = Workers::new(
-            Arc::new(move |group| leads(group) && !backup.holds_blobs()),
-            Blobs::new(self.meta.clone()),
+            Arc::clone(&is_responsible),
+            self.meta.clone(),
             self.shards.clone(),
             self.topology.clone(),
             Arc::clone(&self.context.clock),
@@ -88,7 +82,6 @@ impl Clients {
             metrics: self.context.metrics.clone(),
         };
         tasks.spawn_essential("coordinator", coordinator.run());
-        activity
     }
 
     /// Starts the worker for lifecycle rules, and the removal of unreferenced copies from the cold tiers. Both

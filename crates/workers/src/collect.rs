@@ -44,6 +44,9 @@ pub enum CollectError {
     /// The collector was switched off during the round, or this process is no longer responsible.
     #[error("the collector is off")]
     Off,
+    /// A running backup may need the blobs.
+    #[error("a backup holds its lease")]
+    Leased,
 }
 
 /// Remover of the orphans that the coordinator's census finds.
@@ -231,9 +234,16 @@ async fn remove_orphans(
     if !may_collect(workers) {
         return Err(CollectError::Off);
     }
+    if workers.leases.is_held().await? {
+        return Err(CollectError::Leased);
+    }
     let condemned = workers.blobs.condemn(group, &unreferenced).await?;
     if condemned.is_empty() {
         return Ok(());
+    }
+    // Since the first check, a blob may have been committed, seen by a backup, and freed.
+    if workers.leases.is_held().await? {
+        return Err(CollectError::Leased);
     }
     tracing::info!(%group, count = condemned.len(), "condemned unreferenced blobs");
     workers
@@ -245,7 +255,7 @@ async fn remove_orphans(
     Ok(())
 }
 
-/// Returns whether the collector is on, and this process is responsible. It is not while a full backup runs.
+/// Returns whether the collector is on, and this process is responsible.
 fn may_collect(workers: &Workers) -> bool {
     (workers.is_responsible)(GroupId::ROOT)
         && !workers.topology.current().controls().is_collector_off

@@ -5,6 +5,7 @@
 //! Each of its changes to a placement group, in the topology or on a disk, names the epoch at which the
 //! change was found to be safe, and is refused at any later one.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_census::Surveyor;
@@ -22,6 +23,7 @@ use futures::future::BoxFuture;
 use crate::collect::Collector;
 use crate::decisions::Situation;
 use crate::disk_states::{self, Absences, DiskStates};
+use crate::lease::LeaseWatch;
 use crate::repair::{Admission, CensusState, Progress, Queue};
 use crate::{IsResponsible, moves, repair};
 
@@ -62,6 +64,7 @@ pub(crate) struct Term<'a> {
     pub(crate) metrics: &'a Metrics,
     pub(crate) blobs: Blobs,
     pub(crate) records: WorkRecords,
+    pub(crate) leases: LeaseWatch,
     pub(crate) surveyor: Surveyor,
     pub(crate) disks: DiskStates,
     pub(crate) queue: Queue,
@@ -138,6 +141,7 @@ impl Coordinator {
             collector: self.collector.as_ref(),
             metrics: &self.metrics,
             records: WorkRecords::new(self.meta.clone()),
+            leases: LeaseWatch::new(&self.meta, Arc::clone(&self.clock)),
             surveyor: Surveyor::new(blobs.clone(), self.shards.clone()),
             blobs,
             disks: DiskStates::default(),
@@ -160,7 +164,7 @@ impl Term<'_> {
                 moves::retiring::run(self)
             );
         };
-        tokio::join!(disk_states::run(self), working);
+        tokio::join!(disk_states::run(self), self.leases.await_none(), working);
     }
 
     /// Returns the time on the monotonic clock.

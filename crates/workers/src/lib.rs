@@ -10,6 +10,7 @@
 //! - `lifecycle` applies lifecycle rules, and `transfers` moves the bytes for its transitions and restores.
 //! - `collect` removes orphans: blobs that are on a disk although the metadata does not refer to them.
 //! - `backup` keeps all of these from removing shards that a restore of the metadata would need.
+//! - `lease` keeps them from removing the shards that a running backup of everything needs.
 //! - `uploads` aborts multipart uploads that their clients have forgotten.
 //!
 //! Reclaiming and collecting can be interrupted at any point and repeated, because each step is idempotent.
@@ -22,6 +23,7 @@ mod convert;
 mod coordinator;
 mod decisions;
 mod disk_states;
+mod lease;
 mod lifecycle;
 mod moves;
 mod planner;
@@ -36,7 +38,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::{Blobs, ShardClient, TopologyCache};
+use cairn_client::{Blobs, MetaClient, ShardClient, TopologyCache};
 use cairn_runtime::{Metrics, SharedClock, Tasks};
 use cairn_types::id::GroupId;
 
@@ -44,6 +46,8 @@ pub use collect::Collector;
 pub use convert::Converter;
 pub use coordinator::Coordinator;
 pub use decisions::Decisions;
+use lease::LeaseWatch;
+pub use lease::{BlobLease, LeaseError};
 pub use lifecycle::Lifecycle;
 pub use planner::Planner;
 pub use recoder::{CallRecoder, Recoder};
@@ -71,6 +75,7 @@ pub type IsResponsible = Arc<dyn Fn(GroupId) -> bool + Send + Sync + 'static>;
 pub struct Workers {
     is_responsible: IsResponsible,
     blobs: Blobs,
+    leases: Arc<LeaseWatch>,
     shards: ShardClient,
     topology: TopologyCache,
     clock: SharedClock,
@@ -82,7 +87,7 @@ impl Workers {
     /// `start` is called.
     pub fn new(
         is_responsible: IsResponsible,
-        blobs: Blobs,
+        meta: MetaClient,
         shards: ShardClient,
         topology: TopologyCache,
         clock: SharedClock,
@@ -90,7 +95,8 @@ impl Workers {
     ) -> Self {
         Self {
             is_responsible,
-            blobs,
+            leases: Arc::new(LeaseWatch::new(&meta, Arc::clone(&clock))),
+            blobs: Blobs::new(meta),
             shards,
             topology,
             clock,

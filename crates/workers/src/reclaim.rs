@@ -23,7 +23,7 @@ const BUSY_INTERVAL: Duration = Duration::from_secs(1);
 /// Failure of a round.
 #[derive(Debug, thiserror::Error)]
 pub enum ReclaimError {
-    /// Querying the metadata group for its freed blobs failed.
+    /// Querying the metadata for freed blobs or for leases failed.
     #[error("list freed blobs")]
     List(#[from] QueryError),
     /// The shards were removed, but the metadata group did not confirm that it deleted the blobs' rows.
@@ -79,6 +79,9 @@ async fn run_round(
     let freed = backup::releasable(&workers.blobs, group, &page).await;
     let mut done = Vec::new();
     if !freed.is_empty() {
+        if workers.leases.is_held().await? {
+            return Ok(BUSY_INTERVAL);
+        }
         done = remover.remove(workers, &freed, None).await;
         workers.blobs.forget(group, &done).await?;
         workers

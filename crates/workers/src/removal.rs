@@ -57,6 +57,8 @@ impl ShardRemover {
 
     /// Tombstones the shards of `blobs`, on all their disks and on `also_on` in parallel. Returns the blobs
     /// whose metadata rows may now be deleted (see `is_removed`). The caller has to retry the others.
+    ///
+    /// The caller must have found no lease since the blobs were freed or condemned.
     pub(crate) async fn remove(
         &mut self,
         workers: &Workers,

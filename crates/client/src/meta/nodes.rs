@@ -117,6 +117,21 @@ impl MetaClient {
         })
     }
 
+    /// Returns the newest apply version that a node supports; 0 means 1.
+    ///
+    /// # Errors
+    /// When the node does not reply.
+    pub fn supported_version(&self, node: NodeId) -> BoxFuture<'_, Result<u32, NodeError>> {
+        Box::pin(async move {
+            let mut stub = self.stub_of(node)?;
+            let call = stub.identify(with_timeout(meta::IdentifyRequest {}, STATUS_TIMEOUT));
+            Ok(reply(call, STATUS_TIMEOUT)
+                .await?
+                .into_inner()
+                .apply_version)
+        })
+    }
+
     /// Requests a new snapshot from the node that writes the backup, or only a trial restore. Returns the
     /// time of the request by that node's clock, without waiting for the work.
     ///

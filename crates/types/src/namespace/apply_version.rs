@@ -134,6 +134,9 @@ pub const DATED_ORDER_VERSION: u32 = 10;
 /// Apply version from which an import cannot remove a locked version.
 pub const IMPORT_LOCK_VERSION: u32 = 10;
 
+/// Apply version from which all processes keep freed blobs for the lease of a backup.
+pub const BLOB_LEASE_VERSION: u32 = 10;
+
 impl Mutation {
     /// Returns the lowest apply version that supports every feature that the mutation uses.
     ///

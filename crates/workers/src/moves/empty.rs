@@ -22,7 +22,7 @@ use crate::coordinator::{StepError, Term};
 /// Start of the names of the work records that mark fences. Group and epoch follow, separated by a slash.
 const FENCE_PREFIX: &str = "fence/";
 
-/// Removes a group if it has no blobs. Returns whether it has done so.
+/// Removes a group if it has no blobs. Returns whether it has done so, or only waits for the lease of a backup.
 ///
 /// # Errors
 /// When a disk or a metadata group does not reply. The caller must then call `lift_leftover_fences`.
@@ -46,6 +46,9 @@ pub(super) async fn remove(
     {
         return Ok(false);
     }
+    if term.leases.is_held().await? {
+        return Ok(true);
+    }
     let fence = record_fence(term, group).await?;
     let is_sealed = seal(term, group.id, fence, &reachable).await?;
     // A data group may have been added before the fences.
@@ -53,7 +56,7 @@ pub(super) async fn remove(
     let is_empty = is_sealed
         && !layout.controls().is_collector_off
         && !has_blobs(term, &layout, group.id).await?;
-    if is_empty {
+    if is_empty && !term.leases.is_held().await? {
         let removal = MaintenanceMutation::RemovePlacementGroup {
             group: group.id,
             epoch: group.epoch,

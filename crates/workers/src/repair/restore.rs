@@ -123,7 +123,7 @@ fn sources(term: &Term<'_>, blob: &BlobSurvey, target: u8) -> Vec<(u8, DiskId)> 
     ranked.into_iter().map(|(.., source)| source).collect()
 }
 
-/// Returns those of `blobs` that are no longer referenced.
+/// Returns those of `blobs` that are no longer referenced, unless a backup may still need them.
 async fn deleted_among(
     term: &Term<'_>,
     blobs: BTreeSet<BlobId>,
@@ -131,6 +131,9 @@ async fn deleted_among(
     let mut deleted = BTreeSet::new();
     for (group, blobs) in by_data_group(blobs) {
         deleted.extend(term.blobs.unreferenced(group, &blobs).await?);
+    }
+    if !deleted.is_empty() && term.leases.is_held().await? {
+        deleted.clear();
     }
     Ok(deleted)
 }

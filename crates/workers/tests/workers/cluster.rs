@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::{Blobs, Buckets, MetaClient, Peers, ShardClient, TopologyCache};
+use cairn_client::{Buckets, MetaClient, Peers, ShardClient, TopologyCache};
 use cairn_dev_tests::body::Pattern;
 use cairn_engine::{Config, DeclaredChecksums, Dependencies, Engine, Source, Target};
 use cairn_rpc::in_process::{Services, in_process};
@@ -134,12 +134,16 @@ impl Cluster {
 
     /// Starts workers whose clock is ahead by `hours`.
     pub(crate) fn start_workers(&self, hours: i64, collect_age: Duration) -> Collector {
+        self.start_workers_at(clock(hours), collect_age)
+    }
+
+    pub(crate) fn start_workers_at(&self, clock: SharedClock, collect_age: Duration) -> Collector {
         let workers = Workers::new(
             Arc::new(|_| true),
-            Blobs::new(self.meta.clone()),
+            self.meta.clone(),
             self.shards.clone(),
             self.topology.clone(),
-            clock(hours),
+            clock,
             self.metrics.clone(),
         );
         let config = WorkersConfig {

@@ -10,6 +10,7 @@ mod cluster;
 mod collector;
 mod full_index;
 mod large_pool;
+mod lease;
 mod lifecycle;
 mod metadata;
 mod retirement;

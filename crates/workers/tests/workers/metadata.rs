@@ -4,13 +4,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
+use cairn_client::Blobs;
 use cairn_rpc::proto::meta::{BackupStatus, GroupStatus};
 use cairn_runtime::{Mutex, SystemClock};
 use cairn_testkit::catalog_node::CatalogNode;
 use cairn_testkit::metadata_service::{MetadataNode, NodeReply};
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{
-    DataMutation, DataQuery, DataReply, DataView, Mutation, MutationRequest, Query, Reply, View,
+    DataMutation, DataQuery, DataReply, DataView, Mutation, MutationRequest, Query, Reply,
+    RootQuery, View,
 };
 use cairn_types::time::Timestamp;
 use tonic::Status;
@@ -30,6 +32,8 @@ pub(crate) struct Metadata {
     pub(crate) lacks_digests: Arc<AtomicBool>,
     /// Number of queries for a page of the counters of all buckets.
     pub(crate) counter_pages: Arc<AtomicU32>,
+    /// Number of queries for the leases on blobs.
+    pub(crate) lease_queries: Arc<AtomicU32>,
     pub(crate) backup: Arc<Mutex<Option<BackupStatus>>>,
 }
 
@@ -43,6 +47,7 @@ impl Metadata {
             page_delay: Arc::default(),
             lacks_digests: Arc::default(),
             counter_pages: Arc::default(),
+            lease_queries: Arc::default(),
             backup: Arc::default(),
         }
     }
@@ -81,6 +86,10 @@ impl MetadataNode for Metadata {
         }
         if matches!(query, Query::Data(DataQuery::AllCounters { .. })) {
             self.counter_pages.fetch_add(1, Ordering::SeqCst);
+        }
+        if matches!(&query, Query::Root(RootQuery::WorkRecords { prefix }) if prefix == Blobs::LEASE_PREFIX)
+        {
+            self.lease_queries.fetch_add(1, Ordering::SeqCst);
         }
         let delay = *self.page_delay.lock();
         if let Some(delay) = delay
