@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use cairn_types::account::CanonicalId;
 use cairn_types::id::{BucketId, GroupId, Order, VersionId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{ListVersions, ListedVersion};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::namespace::{DataMutation, DataReply};
-use cairn_types::replication::{RecordedCopy, ReplicatedChange, ReplicationMutation};
+use cairn_types::replication::{RecordedCopy, Replica, ReplicatedChange, ReplicationMutation};
 use cairn_types::version::NamedVersion;
 
 use crate::meta::{Indexed, MutateError, QueryError};
@@ -28,16 +29,44 @@ impl Objects {
         version: VersionId,
         change: &ReplicatedChange,
     ) -> Result<Indexed<()>, MutateError> {
+        let mutation = |bucket| ReplicationMutation::Apply {
+            bucket,
+            key: key.clone(),
+            version,
+            change: change.clone(),
+        };
+        self.change_key(bucket, key, &mutation).await
+    }
+
+    /// Inserts a delete marker with the identity that it has in a backup.
+    ///
+    /// # Errors
+    /// See [`Replica`] and `MutateError`.
+    pub async fn restore_marker(
+        &self,
+        bucket: &Arc<BucketEntry>,
+        key: &ObjectKey,
+        identity: &Replica,
+        owner: Option<&CanonicalId>,
+    ) -> Result<Indexed<()>, MutateError> {
+        let mutation = |bucket| ReplicationMutation::RestoreMarker {
+            bucket,
+            key: key.clone(),
+            identity: identity.clone(),
+            owner: owner.cloned(),
+        };
+        self.change_key(bucket, key, &mutation).await
+    }
+
+    async fn change_key(
+        &self,
+        bucket: &Arc<BucketEntry>,
+        key: &ObjectKey,
+        mutation: &(dyn Fn(BucketId) -> ReplicationMutation + Sync),
+    ) -> Result<Indexed<()>, MutateError> {
         let buckets = self.buckets();
         let apply = |bucket: Arc<BucketEntry>| async move {
-            let mutation = || {
-                DataMutation::Replication(ReplicationMutation::Apply {
-                    bucket: bucket.bucket,
-                    key: key.clone(),
-                    version,
-                    change: change.clone(),
-                })
-            };
+            let mutation = || DataMutation::Replication(mutation(bucket.bucket));
             let group = bucket.group_of(key.as_str());
             let reply = buckets.mutate_within_quota(&bucket, group, mutation).await;
             reply?.try_map(|_| Ok(()))

@@ -88,6 +88,8 @@ pub struct StagedBody {
     checksum: Option<ObjectChecksum>,
     default_checksum: Option<Checksum>,
     options: StageOptions,
+    /// Encryption and ETag of a body that was copied in its encrypted form, without its key.
+    sealed: Option<(Encryption, ETag)>,
     /// Drop guard that removes the body's blobs; `None` after the commit.
     uncommitted: Option<UncommittedBlobs>,
 }
@@ -151,6 +153,25 @@ impl Engine {
         Ok(staged)
     }
 
+    /// Like `stage_encrypted`, for a body whose data key is not at hand. `sealed` has the sealed key and the ETag of
+    /// the body, and takes the place of the encryption in `options`.
+    ///
+    /// # Errors
+    /// See `stage`.
+    pub async fn stage_sealed<S: Source>(
+        &self,
+        target: &Target,
+        plain_len: u64,
+        source: S,
+        options: &StageOptions,
+        sealed: (Encryption, ETag),
+    ) -> Result<StagedBody, StageError<S::Error>> {
+        let staging = self.stage_encrypted(target, plain_len, source, options);
+        let mut staged = staging.await?;
+        staged.sealed = Some(sealed);
+        Ok(staged)
+    }
+
     /// Reports unavailable disks to the write probe, and distinguishes them from a full cluster.
     fn classify_failure<E: std::error::Error + Send + Sync + 'static>(
         &self,
@@ -195,8 +216,7 @@ impl Engine {
             "a staged body is committed once"
         );
         staged.check_part(0)?;
-        let encryption = staged.options.encryption.as_ref();
-        if metadata.headers.encryption.as_deref() != encryption.map(|(_, sealed)| sealed) {
+        if metadata.headers.encryption.as_deref() != staged.encryption() {
             return Err(malformed(
                 "the headers do not have the encryption of the body",
             ));
@@ -310,6 +330,7 @@ impl Engine {
             checksum: declared.checksum,
             default_checksum: declared.default_checksum,
             options: options.clone(),
+            sealed: None,
             uncommitted: Some(writer.uncommitted),
         })
     }
@@ -333,6 +354,7 @@ impl StagedBody {
     #[must_use]
     pub fn set_encryption(&mut self, key: &DataKey, encryption: Encryption) -> bool {
         match (&self.options.encryption, &mut self.content) {
+            _ if self.sealed.is_some() => return false,
             (Some((used, _)), _) if used.expose() == key.expose() => {}
             (None, Content::Inline(bytes)) => {
                 *bytes = encrypt_inline(&BodyKey::new(key), self.options.part, bytes).into();
@@ -344,7 +366,11 @@ impl StagedBody {
     }
 
     /// Returns the ETag. As on AWS, it reveals the MD5 except with SSE-KMS and SSE-C.
-    fn etag(&self) -> ETag {
+    #[must_use]
+    pub fn etag(&self) -> ETag {
+        if let Some((_, etag)) = &self.sealed {
+            return etag.clone();
+        }
         let Some((key, encryption)) = &self.options.encryption else {
             return ETag::from_md5(self.md5);
         };
@@ -354,9 +380,15 @@ impl StagedBody {
         })
     }
 
+    fn encryption(&self) -> Option<&Encryption> {
+        let sealed = self.sealed.as_ref().map(|(encryption, _)| encryption);
+        let with_key = self.options.encryption.as_ref();
+        sealed.or(with_key.map(|(_, encryption)| encryption))
+    }
+
     /// Checks that the body could be decrypted as the part `number`.
     fn check_part(&self, number: u16) -> Result<(), MutateError> {
-        if self.options.encryption.is_some() && self.options.part != number {
+        if self.encryption().is_some() && self.options.part != number {
             return Err(malformed("the body is encrypted for another part number"));
         }
         Ok(())

@@ -11,7 +11,7 @@ use crate::field::{DecodeError, Field, decode_all, encode_all};
 use crate::object::{version_id, version_id_bytes};
 use crate::proto;
 use crate::proto::replicated_change::{Delete, Kind as ChangeKind, Lock, Marker, Settings};
-use crate::proto::replication_mutation::{Apply, Kind, RecordCopies};
+use crate::proto::replication_mutation::{Apply, Kind, RecordCopies, RestoreMarker};
 use crate::settings::{canonical_id_text, legal_hold, legal_hold_number, optional_canonical_id};
 
 impl From<&Replica> for proto::Replica {
@@ -63,6 +63,8 @@ impl From<&ReplicationState> for proto::ReplicationState {
         Self {
             replica: state.replica.as_ref().map(Into::into),
             imported: state.imported.as_ref().map(Into::into),
+            restored: state.restored.as_ref().map(Into::into),
+            restored_etag: state.restored_etag.as_ref().map(Into::into),
             change: state.change,
             settings_changed_ms: state.settings_changed.as_millis(),
             copies: encode_all(&state.copies),
@@ -77,6 +79,8 @@ impl TryFrom<proto::ReplicationState> for ReplicationState {
         Ok(Self {
             replica: message.replica.map(TryInto::try_into).transpose()?,
             imported: message.imported.map(TryInto::try_into).transpose()?,
+            restored: message.restored.map(TryInto::try_into).transpose()?,
+            restored_etag: message.restored_etag.map(TryInto::try_into).transpose()?,
             change: message.change,
             settings_changed: Timestamp::from_millis(message.settings_changed_ms),
             copies: message.copies.into_iter().map(Into::into).collect(),
@@ -192,6 +196,17 @@ impl From<&ReplicationMutation> for proto::ReplicationMutation {
                     copies: encode_all(copies),
                 })
             }
+            ReplicationMutation::RestoreMarker {
+                bucket,
+                key,
+                identity,
+                owner,
+            } => Kind::RestoreMarker(RestoreMarker {
+                bucket: bucket.get(),
+                key: key.as_str().to_owned(),
+                identity: Some(identity.into()),
+                owner: canonical_id_text(owner.as_ref()),
+            }),
         };
         Self { kind: Some(kind) }
     }
@@ -212,6 +227,12 @@ impl TryFrom<proto::ReplicationMutation> for ReplicationMutation {
             Kind::RecordCopies(record) => Self::RecordCopies {
                 bucket: BucketId::new(record.bucket),
                 copies: decode_all(record.copies)?,
+            },
+            Kind::RestoreMarker(marker) => Self::RestoreMarker {
+                bucket: BucketId::new(marker.bucket),
+                key: at("key").object_key(&marker.key)?,
+                identity: at("identity").decode(marker.identity)?,
+                owner: optional_canonical_id(at("owner"), marker.owner.as_deref())?,
             },
         })
     }

@@ -25,7 +25,7 @@ pub struct Replica {
 
 /// Replication state of a version or delete marker.
 ///
-/// A new object or upload has one only if it is imported or a replica: see [`Self::of_replica`].
+/// A new object or upload has one only if it is imported, restored or a replica: see [`Self::of_replica`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReplicationState {
     /// Identity from the source; `None` if the version was created in this bucket.
@@ -33,6 +33,12 @@ pub struct ReplicationState {
     /// Identity on the server from which the version was imported. Without a foreign id, it is the null version.
     /// For replication, an imported version is an original.
     pub imported: Option<Replica>,
+    /// Identity that the version had in the backup from which it was restored. The version is inserted under the
+    /// rules for a [`Replica`], but is an original for replication.
+    pub restored: Option<Replica>,
+    /// ETag from a backup, which replaces the computed one. It needs no identity. If the parts of an upload with
+    /// this field yield no checksum, the full-object checksum of the completion is stored unverified.
+    pub restored_etag: Option<ETag>,
     /// Sequence number in the change feed of the last change that may need a copy: the creation, or a change
     /// of tags, lock or ACL. Changes count only if the bucket had a replication configuration, and if neither
     /// replication nor a lifecycle rule made them. 0 without such a change.
@@ -118,6 +124,17 @@ pub enum ReplicationMutation {
         /// 1 to 1,000 states.
         copies: Vec<RecordedCopy>,
     },
+    /// Inserts a delete marker from a backup: see [`ReplicationState::restored`]. The reply is `Done`.
+    RestoreMarker {
+        /// Bucket of the key.
+        bucket: BucketId,
+        /// Key of the delete marker.
+        key: ObjectKey,
+        /// Id and time in the backup.
+        identity: Replica,
+        /// Owner; `None` means the bucket owner.
+        owner: Option<CanonicalId>,
+    },
 }
 
 impl ReplicationState {
@@ -133,10 +150,22 @@ impl ReplicationState {
         }
     }
 
-    /// Returns the identity of a replica or an imported version.
+    /// Returns the identity of a replica, or of an imported or restored version.
     #[must_use]
     pub fn identity(&self) -> Option<&Replica> {
-        self.replica.as_ref().or(self.imported.as_ref())
+        let foreign = self.replica.as_ref().or(self.imported.as_ref());
+        foreign.or(self.restored.as_ref())
+    }
+
+    /// Returns the ETag that replaces the computed one.
+    pub fn kept_etag(&self) -> Option<&ETag> {
+        let of_identity = self.identity().and_then(|one| one.etag.as_ref());
+        of_identity.or(self.restored_etag.as_ref())
+    }
+
+    /// Whether the version has its identity or its ETag from a backup.
+    pub const fn is_restored(&self) -> bool {
+        self.restored.is_some() || self.restored_etag.is_some()
     }
 
     /// Returns the state of the copy at a destination, which may be that of an earlier change.

@@ -1,6 +1,6 @@
 //! Completes multipart uploads.
 
-use cairn_types::checksum::{Checksum, ObjectChecksum};
+use cairn_types::checksum::{Checksum, ChecksumKind, ObjectChecksum};
 use cairn_types::etag::ETag;
 use cairn_types::id::Order;
 use cairn_types::namespace::data::{CompletedPart, UploadInfo, UploadKey, WriteCondition};
@@ -58,7 +58,8 @@ pub(super) fn complete<S: Store>(
         None if context.apply_version() >= 2 => object_checksum::default_spec(&listed),
         requested => requested,
     };
-    let checksum = object_checksum::compute(spec, &listed)?;
+    let computed = object_checksum::compute(spec, &listed)?;
+    let checksum = computed.or_else(|| restored_checksum(&info, completion.checksum));
     check_checksum(completion.checksum, checksum.as_ref())?;
 
     let mut object = ObjectRow {
@@ -122,7 +123,7 @@ fn repeated_reply<S: Store>(
     };
     let numbers = parts.iter().map(|part| part.number);
     let state = completed.settings.replication.as_ref();
-    let source_etag = state.and_then(|state| state.identity()?.etag.as_ref());
+    let source_etag = state.and_then(|state| state.kept_etag());
     let is_same = !completion.parts.is_empty()
         && numbers.eq(completion.parts.iter().map(|part| part.number))
         && (source_etag.is_some() || completed.etag == multipart_etag(completion.parts));
@@ -229,6 +230,15 @@ fn check_lengths(
         )));
     }
     Ok(len)
+}
+
+/// Returns the declared checksum if the upload comes from a backup, whose parts lack their default checksums.
+fn restored_checksum(info: &UploadInfo, declared: Option<&Checksum>) -> Option<ObjectChecksum> {
+    info.settings.replication.as_ref()?.restored_etag.as_ref()?;
+    Some(ObjectChecksum {
+        checksum: declared?.clone(),
+        kind: ChecksumKind::FullObject,
+    })
 }
 
 fn check_checksum(

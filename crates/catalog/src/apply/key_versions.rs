@@ -146,7 +146,10 @@ impl<'a> KeyVersions<'a> {
     pub(super) fn change_by_new_version(&self) -> KeyChange {
         let has_null = self.row.as_ref().is_some_and(|row| row.null.is_some());
         if has_null && self.creates_null_version()
-            || matches!(self.recorder.cause, Cause::Replication | Cause::Import)
+            || matches!(
+                self.recorder.cause,
+                Cause::Replication | Cause::Import | Cause::Restore
+            )
         {
             KeyChange::Invalidating
         } else {

@@ -44,6 +44,21 @@ pub(super) fn change<S: Store>(
                 .map(|copy| record_copy(context, recorder, copy));
             found.collect::<Result<_, _>>().map(DataReply::Decided)
         }
+        ReplicationMutation::RestoreMarker {
+            bucket,
+            key,
+            identity,
+            owner,
+        } => {
+            let row = context.bucket(*bucket)?;
+            import::check_writer(context, *bucket, &row, key, Cause::Restore)?;
+            let state = ReplicationState {
+                restored: Some(identity.clone()),
+                ..ReplicationState::default()
+            };
+            replica::insert_marker(context, *bucket, key, state, owner.clone())?;
+            Ok(DataReply::Done)
+        }
     }
 }
 

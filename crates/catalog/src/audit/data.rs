@@ -299,7 +299,7 @@ fn check_version<S: Store>(
     row.require(is_known_as_null == version.is_null(), problem);
     if let Some(replica) = version
         .replication()
-        .and_then(|state| state.replica.as_ref())
+        .and_then(|state| state.replica.as_ref().or(state.restored.as_ref()))
     {
         let is_same = replica.version == version.id(order)
             && replica.last_modified == version.last_modified()

@@ -387,3 +387,50 @@ fn state_of_a_copy_covers_one_change_and_reaches_the_feed_with_a_failure_or_dele
     assert_eq!(kinds, [Put, PutAcl, PutTags, ReplicationFailed, Delete]);
     assert_eq!(copies, [0, 0, 0, 1, ReplicationState::MAX_COPIES]);
 }
+
+#[test]
+fn restored_version_returns_to_its_place_once_and_is_an_original() {
+    let mut group = site(0);
+    let newest = group.put_blob("a");
+    let identity = replica(2, 1);
+    for _ in 0..2 {
+        let mut new = object(7, group.new_body(7));
+        new.settings.replication = Some(Box::new(ReplicationState {
+            restored: Some(identity.clone()),
+            ..ReplicationState::default()
+        }));
+        group.put("a", new).unwrap();
+        let marker = ReplicationMutation::RestoreMarker {
+            bucket: BUCKET,
+            key: object_key("a"),
+            identity: replica(1, 1),
+            owner: None,
+        };
+        group.mutate(DataMutation::Replication(marker)).unwrap();
+    }
+    let versions = group.all_versions();
+    let ids: Vec<_> = versions.iter().map(|listed| listed.version).collect();
+    assert_eq!(ids, [newest, identity.version, replica(1, 1).version]);
+    for restored in &versions[1..] {
+        assert_eq!(restored.last_modified, identity.last_modified);
+        let state = restored.replication.as_ref().unwrap();
+        assert!(state.replica.is_none() && state.change > 0);
+    }
+    group.audit();
+}
+
+#[test]
+fn restored_etag_needs_neither_an_identity_nor_versioning() {
+    let mut group = Group::with_bucket();
+    let etag = ETag::from_md5([9; 16]);
+    let mut new = object(7, group.new_body(7));
+    new.settings.replication = Some(Box::new(ReplicationState {
+        restored_etag: Some(etag.clone()),
+        ..ReplicationState::default()
+    }));
+    group.put("a", new).unwrap();
+    let stored = group.newest("a");
+    assert!(stored.is_null);
+    assert_eq!(stored.etag, etag);
+    group.audit();
+}

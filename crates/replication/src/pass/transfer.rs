@@ -144,10 +144,12 @@ impl Pass {
 async fn whole_body(version: &Version, reader: &ObjectReader<'_>) -> Result<Body, CopyError> {
     let object = reader.object;
     let range = 0..travel_len(reader.object);
-    // The ETag from the source of an import need not be an MD5.
-    let is_imported = version.state.imported.is_some() || version.id.foreign().is_some();
+    // The ETag from the source of an import or from a backup need not be an MD5.
+    let is_kept = version.state.imported.is_some()
+        || version.state.restored_etag.is_some()
+        || version.id.foreign().is_some();
     Ok(Body {
-        etag: if is_imported {
+        etag: if is_kept {
             ETag::from_md5(reader.md5(range.clone()).await?)
         } else {
             object.etag.clone()

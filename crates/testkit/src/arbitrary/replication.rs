@@ -32,7 +32,21 @@ pub fn replication_mutation() -> BoxedStrategy<ReplicationMutation> {
         });
     let record = (bucket_id(), vec(copy, 0..3))
         .prop_map(|(bucket, copies)| ReplicationMutation::RecordCopies { bucket, copies });
-    prop_oneof![3 => apply, 1 => record].boxed()
+    let marker = (
+        bucket_id(),
+        object_key(),
+        replica(),
+        option::of(canonical_id()),
+    )
+        .prop_map(
+            |(bucket, key, identity, owner)| ReplicationMutation::RestoreMarker {
+                bucket,
+                key,
+                identity,
+                owner,
+            },
+        );
+    prop_oneof![3 => apply, 1 => record, 1 => marker].boxed()
 }
 
 pub(super) fn import_mutation() -> BoxedStrategy<ImportMutation> {
@@ -53,32 +67,37 @@ pub(super) fn import_mutation() -> BoxedStrategy<ImportMutation> {
 }
 
 pub(super) fn replication_state() -> BoxedStrategy<Option<Box<ReplicationState>>> {
-    let replica = (version_id(), timestamp(), option::of(etag())).prop_map(
-        |(version, last_modified, etag)| Replica {
-            version,
-            last_modified,
-            etag,
-        },
-    );
-    let copies = vec(copy_state(), 0..3);
-    let identity = option::of(replica).boxed();
-    let state = (
+    let identity = option::of(replica()).boxed();
+    let origin = (
+        identity.clone(),
         identity.clone(),
         identity,
-        any::<u64>(),
-        timestamp(),
-        copies,
-    )
-        .prop_map(
-            |(replica, imported, change, settings_changed, copies)| ReplicationState {
+        option::of(etag()),
+    );
+    let state = (origin, any::<u64>(), timestamp(), vec(copy_state(), 0..3)).prop_map(
+        |((replica, imported, restored, restored_etag), change, settings_changed, copies)| {
+            ReplicationState {
                 replica,
                 imported,
+                restored,
+                restored_etag,
                 change,
                 settings_changed,
                 copies,
-            },
-        );
+            }
+        },
+    );
     option::weighted(0.2, state.prop_map(Box::new)).boxed()
+}
+
+fn replica() -> BoxedStrategy<Replica> {
+    let fields = (version_id(), timestamp(), option::of(etag()));
+    let replica = fields.prop_map(|(version, last_modified, etag)| Replica {
+        version,
+        last_modified,
+        etag,
+    });
+    replica.boxed()
 }
 
 prop_compose! {

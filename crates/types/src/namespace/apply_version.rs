@@ -6,7 +6,7 @@ use super::{AccountMutation, Control, DataMutation, MaintenanceMutation, Mutatio
 use crate::account::{Account, IssuedKey};
 use crate::checksum::{Checksum, ChecksumAlgorithm, ObjectChecksum};
 use crate::object::Extent;
-use crate::replication::ReplicationMutation;
+use crate::replication::{ReplicationMutation, ReplicationState};
 use crate::settings::{DocumentKind, ObjectSettings, SettingChange};
 use crate::storage_class::StorageClass;
 use crate::version::NamedVersion;
@@ -54,6 +54,7 @@ use crate::version::NamedVersion;
 /// - quiet stores
 /// - orders of versions that follow their dates after a stop
 /// - locks that protect the copies of an import from that import
+/// - versions that keep their id or their ETag from a backup
 ///
 /// A command of an older version can follow one of a newer version, because leaders of data groups learn of
 /// the activation with a delay. Fields that a newer version has stored therefore keep their effect under all
@@ -137,12 +138,18 @@ pub const IMPORT_LOCK_VERSION: u32 = 10;
 /// Apply version from which all processes keep freed blobs for the lease of a backup.
 pub const BLOB_LEASE_VERSION: u32 = 10;
 
+/// Apply version from which a version can keep its id or its ETag from a backup.
+const RESTORED_VERSION: u32 = 10;
+
 impl Mutation {
     /// Returns the lowest apply version that supports every feature that the mutation uses.
     ///
     /// `OpenBucket` needs no check, because its settings come from a `ReserveBucket` that the cluster has
     /// already accepted.
     pub fn min_apply_version(&self) -> u32 {
+        if is_restored(self) {
+            return RESTORED_VERSION;
+        }
         if has_foreign_parts(self) {
             return IMPORT_VERSION;
         }
@@ -220,6 +227,21 @@ fn new_extents(mutation: &Mutation) -> &[Extent] {
         DataMutation::ReplaceBlob { new, .. } => new,
         _ => &[],
     }
+}
+
+/// Whether a mutation adds a version or an upload with attributes from a backup.
+fn is_restored(mutation: &Mutation) -> bool {
+    let Mutation::Data(mutation) = mutation else {
+        return false;
+    };
+    let settings = match mutation {
+        DataMutation::PutObject { object, .. } => &object.settings,
+        DataMutation::CreateUpload { upload, .. } => &upload.settings,
+        DataMutation::Replication(ReplicationMutation::RestoreMarker { .. }) => return true,
+        _ => return false,
+    };
+    let state = settings.replication.as_deref();
+    state.is_some_and(ReplicationState::is_restored)
 }
 
 /// Whether a mutation belongs to an import, or has an id that older releases cannot decode.

@@ -20,6 +20,8 @@ pub(in crate::apply) enum Cause {
     Replication,
     /// The change has happened on the server from which the bucket is imported, and gets no entry.
     Import,
+    /// A version returns from a backup to its place among the others. Otherwise the same as `Request`.
+    Restore,
 }
 
 /// Writer of the entries for one command's changes in a bucket.
@@ -100,7 +102,7 @@ impl Recorder {
                 .replication()
                 .is_none_or(|state| state.replica.is_none());
         if feed.row.consumers.has_replication
-            && self.cause == Cause::Request
+            && matches!(self.cause, Cause::Request | Cause::Restore)
             && (needs_copy(kind) || is_copied_acl)
         {
             version.replication_mut().change = sequence;

@@ -27,15 +27,41 @@ const MAX_LEAD_MS: u64 = 2 * 3600 * 1000;
 
 /// Returns the cause of a new object or upload with these settings.
 pub(in crate::apply) fn cause_of(settings: &ObjectSettings) -> Cause {
-    match &settings.replication {
-        Some(state) if state.imported.is_some() => Cause::Import,
-        Some(_) => Cause::Replication,
-        None => Cause::Request,
+    let state = settings.replication.as_deref();
+    state.map_or(Cause::Request, cause_of_state)
+}
+
+const fn cause_of_state(state: &ReplicationState) -> Cause {
+    if state.imported.is_some() {
+        Cause::Import
+    } else if state.replica.is_some() || !state.is_restored() {
+        Cause::Replication
+    } else if state.restored.is_some() {
+        Cause::Restore
+    } else {
+        Cause::Request
     }
 }
 
-/// Checks the replication state of a new version or upload, and returns the identity from the source.
+/// Checks the replication state of a new version or upload, and returns its identity. Only a state with nothing but
+/// a restored ETag has none.
 pub(in crate::apply) fn check<'a>(
+    bucket: &BucketRow,
+    state: &'a ReplicationState,
+    now: Timestamp,
+) -> Result<Option<&'a Replica>, Refusal> {
+    let only_etag = ReplicationState {
+        restored_etag: state.restored_etag.clone(),
+        ..ReplicationState::default()
+    };
+    if state.is_restored() && *state == only_etag {
+        return Ok(None);
+    }
+    check_identity(bucket, state, now).map(Some)
+}
+
+/// Like `check`, for a state that must have an identity.
+fn check_identity<'a>(
     bucket: &BucketRow,
     state: &'a ReplicationState,
     now: Timestamp,
@@ -90,19 +116,21 @@ pub(in crate::apply) fn adopt_identity<S: Store>(
     let Some(state) = &object.settings.replication else {
         return Ok(None);
     };
-    let replica = check(row, state, context.date())?;
+    if let Some(etag) = state.kept_etag() {
+        object.etag = etag.clone();
+    }
+    let Some(replica) = check(row, state, context.date())? else {
+        return Ok(None);
+    };
     object.random = replica.version.random();
     object.is_null = import::is_null(state);
     object.last_modified = replica.last_modified;
-    if let Some(etag) = &replica.etag {
-        object.etag = etag.clone();
-    }
     let order = replica.version.order();
     match context.get(&key::data::version(bucket, key, order))? {
         None => check_name(context, bucket, key, state).map(|()| None),
         Some(VersionRow::Object(stored))
             if (stored.random, stored.len) == (object.random, object.len)
-                && (replica.etag.is_none() || stored.etag == object.etag) =>
+                && (state.kept_etag().is_none() || stored.etag == object.etag) =>
         {
             Ok(Some(committed_object(order, &stored)))
         }
@@ -119,14 +147,10 @@ pub(in crate::apply) fn insert_marker<S: Store>(
     owner: Option<CanonicalId>,
 ) -> Result<(), Error> {
     let row = context.writable_bucket(bucket)?;
-    let replica = check(&row, &state, context.date())?;
+    let replica = check_identity(&row, &state, context.date())?;
     let id = replica.version;
     let last_modified = replica.last_modified;
-    let cause = if state.imported.is_some() {
-        Cause::Import
-    } else {
-        Cause::Replication
-    };
+    let cause = cause_of_state(&state);
     match context.get(&key::data::version(bucket, key, id.order()))? {
         None => check_name(context, bucket, key, &state)?,
         Some(VersionRow::DeleteMarker(stored)) if stored.random == id.random() => return Ok(()),
