@@ -19,6 +19,7 @@ pub mod import;
 pub mod keys;
 pub mod move_group;
 pub mod orphan_collector;
+pub mod partial_restore;
 pub mod placement;
 pub mod provision;
 pub mod quotas;

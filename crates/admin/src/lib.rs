@@ -42,8 +42,8 @@ pub mod users;
 pub use commands::{
     Admin, Authenticate, Outbound, access, accounts, activity, add_groups, backup, census, clock,
     convert, disks, drain, events, explain, feeds, history, iam, import, keys, move_group,
-    orphan_collector, placement, provision, quotas, rebalance, removal, repair, replication,
-    rewind, scrub, storage_classes, usage,
+    orphan_collector, partial_restore, placement, provision, quotas, rebalance, removal, repair,
+    replication, rewind, scrub, storage_classes, usage,
 };
 pub use inspect::SelfChecks;
 pub use model::error::{ChangeError, NEEDS_GATEWAY};
