@@ -8,24 +8,28 @@
 //! <cluster>-<history>/checks                   Checks, in JSON
 //! ```
 //!
-//! `history` is the time at which the server's history began, or 0, so that a restored or copied server never writes
-//! among the files of its original. `volume` is the id of the master key and a random number. An item is a blob, named
-//! by its id, or a file of the metadata's backup. A file is written only after all that it refers to.
+//! `history` is the time at which the store's history began, or 0, so that a restored or copied store never writes
+//! among the files of its original. `volume` is the id of the master key, a random number and `f`. An item is a blob,
+//! named by its id, or a node of a `tree`. A file is written only after all that it refers to. `sealing` defines the
+//! encryption.
 //!
-//! Each file consists of `cairnfb1`, the id of the master key (u64, big endian), and the content, sealed by
-//! `WrappingKey::seal_secret` with the file's name as the associated data.
+//! Earlier releases wrote volumes without the `f`, and stored the files of the metadata's backup in place of trees.
 
 mod inventory;
+mod sealing;
+mod stored_items;
 #[cfg(test)]
 pub(crate) mod tests;
+pub(crate) mod tree;
 pub(crate) mod volume;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use cairn_crypto::{KeyId, KeyRing, MasterKey, WrappingKey};
+use cairn_crypto::{KeyId, KeyRing, MasterKey};
 use cairn_meta::BackupStore;
 use cairn_runtime::threads;
 use cairn_types::id::ClusterId;
@@ -35,11 +39,8 @@ use serde::de::DeserializeOwned;
 use crate::error::Error;
 use crate::points::{Point, PointId};
 pub(crate) use inventory::{Inventory, KnownSizes};
-
-const MAGIC: &[u8] = b"cairnfb1";
-
-/// Bytes that a file has beyond its content: magic, key id, salt, nonce and tag.
-const FILE_OVERHEAD: usize = MAGIC.len() + 8 + 16 + 12 + 16;
+use sealing::file_len;
+pub(crate) use stored_items::StoredItems;
 
 /// Files of one history of a server. Clones share the count of bytes.
 #[derive(Clone)]
@@ -177,13 +178,7 @@ impl Archive {
     pub(crate) async fn put(&self, name: &str, content: Vec<u8>) -> Result<(), Error> {
         let key = self.key.clone();
         let path = self.path(name);
-        let seal = move || {
-            let sealed = WrappingKey::for_backup(&key).seal_secret(&content, path.as_bytes());
-            [MAGIC, &key.id().to_u64().to_be_bytes(), &sealed].concat()
-        };
-        let file = threads::spawn_blocking(seal)
-            .await
-            .map_err(std::io::Error::from)?;
+        let file = blocking(move || sealing::seal(&key, &path, &content)).await?;
         self.written_bytes
             .fetch_add(file.len() as u64, Ordering::Relaxed);
         Ok(self.store.put(&self.path(name), file.into()).await?)
@@ -193,27 +188,24 @@ impl Archive {
         let keys = self.keys.clone();
         let path = self.path(name);
         let file = self.store.get(&path).await?.unwrap_or_default();
-        let open = move || {
-            let damaged = || Error::Damaged(path.clone());
-            let (id, sealed) = file
-                .strip_prefix(MAGIC)
-                .and_then(<[u8]>::split_first_chunk)
-                .ok_or_else(damaged)?;
-            let id = KeyId::from_u64(u64::from_be_bytes(*id));
-            // Only a point can show that a key is lacking: its volumes have the same one.
-            let key = keys.get(id).ok_or_else(|| {
-                if path.contains("/points/") {
-                    Error::Key(id)
-                } else {
-                    damaged()
-                }
-            })?;
-            let plain = WrappingKey::for_backup(&key).open_secret(sealed, path.as_bytes());
-            Ok(Bytes::copy_from_slice(plain.ok_or_else(damaged)?.expose()))
+        blocking(move || sealing::open(&keys, &path, 0, &file)).await?
+    }
+
+    /// Returns the content of a file from the start of `range`, and transfers little more than `range` if the file has
+    /// frames. The result may go on beyond `range`, and is shorter only at the file's end.
+    pub(crate) async fn get_from(&self, name: &str, range: Range<usize>) -> Result<Bytes, Error> {
+        let keys = self.keys.clone();
+        let path = self.path(name);
+        let mut skipped_len = range.start;
+        let content = if let Some(frames) = sealing::frames(&path, range) {
+            skipped_len -= frames.start * sealing::FRAME_LEN;
+            let part = self.store.get_range(&path, sealing::stored_range(&frames));
+            let part = part.await?.unwrap_or_default();
+            blocking(move || sealing::open(&keys, &path, frames.start, &part)).await??
+        } else {
+            self.get(name).await?
         };
-        threads::spawn_blocking(open)
-            .await
-            .map_err(std::io::Error::from)?
+        Ok(content.slice(skipped_len.min(content.len())..))
     }
 
     /// Stores a value, and returns the length of its JSON.
@@ -241,7 +233,10 @@ pub(crate) fn point_name(number: u64) -> String {
     format!("points/{number:013}")
 }
 
-/// Returns the length of a file whose content has this length.
-pub(crate) fn file_len(content_len: usize) -> u64 {
-    (content_len + FILE_OVERHEAD) as u64
+/// Runs work that computes or waits for a local disk on another thread.
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Error> {
+    let result = threads::spawn_blocking(work).await;
+    Ok(result.map_err(std::io::Error::from)?)
 }

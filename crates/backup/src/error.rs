@@ -12,12 +12,21 @@ pub(crate) enum Error {
     /// A file is encrypted under another master key.
     #[error("the backup needs master key {0}: add it to the file of master keys")]
     Key(cairn_crypto::KeyId),
-    /// The metadata's own backup cannot be restored.
-    #[error("restore the metadata")]
+    /// The metadata cannot be frozen or restored.
+    #[error("copy the metadata")]
     Metadata(#[from] cairn_meta::BackupError),
-    /// The metadata's own backup lacks changes. The text is the reason.
-    #[error("the backup of the metadata on the disks is not current: {0}")]
-    Behind(String),
+    /// Rows of a point cannot be decoded.
+    #[error("read the metadata of the backup")]
+    Rows(#[source] cairn_catalog::StoreError),
+    /// The temporary index on the metadata's disk fails.
+    #[error("use the temporary index of the backup")]
+    Index(#[from] rocksdb::Error),
+    /// Deleted objects were not kept for the whole time.
+    #[error("keep deleted objects for the backup")]
+    Lease(#[from] cairn_workers::LeaseError),
+    /// A blob of the point has left the disks before it was copied.
+    #[error("an object was deleted before it could be copied")]
+    Removed,
     /// The running metadata does not reply.
     #[error("read the metadata")]
     Query(#[from] cairn_client::QueryError),

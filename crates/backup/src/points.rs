@@ -1,15 +1,18 @@
 //! Points: the states that a backup of everything can restore.
 //!
-//! A *point* is a state of the metadata's backup, together with all blobs that this state refers to. Files of that
-//! backup and blobs never change, so each is stored once, and later points refer to it. Blobs are stored without
-//! erasure coding, so that a restore can write them to any number of disks.
+//! A *point* has the rows of the metadata at one instant, and all blobs that they refer to. Blobs and runs of rows are
+//! stored once, and later points refer to them. Blobs are stored without erasure coding, so that a restore can write
+//! them to any number of disks.
 //!
-//! `save` creates a point, and `load` uses one. `list` shows the points at a place, and `selection` picks one.
+//! `save` creates a point, with `blobs`. `load` restores all of its metadata, and `read` looks up single rows and
+//! blobs. `list` shows the points at a place, and `selection` picks one.
 
+mod blobs;
 pub(crate) mod dependencies;
 mod last_point;
 mod list;
 mod load;
+mod read;
 mod save;
 mod selection;
 #[cfg(test)]
@@ -19,14 +22,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::archive::tree::Tree;
 use crate::archive::volume::{VolumeSize, key_of};
 pub(crate) use last_point::LastPoint;
 pub(crate) use list::{Histories, lacking_imports};
 pub use list::{has_other_server, list};
 pub(crate) use load::OpenPoint;
-pub use save::{Activity, Origin};
+pub(crate) use read::PointReader;
+pub use save::Origin;
+pub(crate) use save::SaveProgress;
 
-/// State of a server that can be restored.
+/// State of a store that can be restored.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Point {
     /// Name of the point's file, which orders the points of a history. It equals `time_ms`, unless the clock has
@@ -48,11 +54,37 @@ pub(crate) struct Point {
     /// Origin of the point's history; empty in points of earlier releases.
     #[serde(default)]
     pub(crate) lineage: Lineage,
+    /// Rows and places of blobs; `None` in points of earlier releases.
+    pub(crate) contents: Option<Contents>,
+    /// Files of the metadata's backup, which points of earlier releases have in place of `contents`.
     pub(crate) metadata_files: BTreeSet<String>,
     pub(crate) volumes: BTreeSet<String>,
     /// Sizes of `volumes`. Points of earlier releases get them from `Inventory::check`.
     #[serde(default)]
     pub(crate) sizes: BTreeMap<String, VolumeSize>,
+}
+
+/// Metadata of a point.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Contents {
+    /// Descriptions of the metadata groups, indexed by group.
+    pub(crate) groups: Vec<GroupContents>,
+    /// Rows of all groups. Each key begins with the number of its group (u16, big endian).
+    pub(crate) rows: Tree,
+    /// Encoded `ItemPlace` of each blob, by the blob's id (u128, big endian).
+    pub(crate) blobs: Tree,
+    /// Volumes with the nodes of the two trees. They contain no blobs.
+    pub(crate) metadata_volumes: BTreeSet<String>,
+    /// Those of `metadata_volumes` of which less than half is needed. The next point stores their nodes again.
+    pub(crate) sparse_volumes: BTreeSet<String>,
+}
+
+/// Description of one metadata group in a point.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct GroupContents {
+    /// Hexadecimal form of the group's entry in `FrozenMetadata::positions`.
+    pub(crate) position: String,
+    pub(crate) row_count: u64,
 }
 
 /// Things outside a server that its state depends on.

@@ -80,7 +80,7 @@ impl Inventory {
             return Some(format!("volumes/{id}"));
         }
         let mut packs = size.packs(id);
-        let (pack, _) = packs.find(|(pack, len)| self.packs.get(pack) != Some(&file_len(*len)))?;
+        let (pack, _) = packs.find(|(pack, len)| self.packs.get(pack) != Some(len))?;
         Some(format!("packs/{pack}"))
     }
 }

@@ -7,14 +7,20 @@ use cairn_engine::{DeclaredChecksums, Source};
 use cairn_runtime::random;
 use serde::{Deserialize, Serialize};
 
-use super::Archive;
+use super::{Archive, sealing};
 use crate::error::Error;
 
 /// Length of a pack's content in bytes. Part of the format.
 const PACK_LEN: usize = 8 * 1024 * 1024;
 
-/// Length from which a volume takes no further item. An interrupted backup repeats at most one volume.
+/// Usual length from which a volume takes no further item. An interrupted backup repeats its unfinished volumes.
 const VOLUME_LEN: usize = 128 * 1024 * 1024;
+
+/// Number of volumes above which those of a store become longer, because each point lists them all.
+const VOLUMES_PER_STORE: u64 = 16 * 1024;
+
+/// Number of items at which a volume ends, because its list is handled in memory.
+const ITEMS_MAX: usize = 64 * 1024;
 
 /// Length up to which an item is handled in memory, together with others.
 pub(crate) const SMALL_ITEM_LEN: usize = 2 * 1024 * 1024;
@@ -30,6 +36,37 @@ pub(crate) struct Volume {
     list_len: usize,
 }
 
+/// Position of an item. Numbers are bytes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ItemPlace {
+    pub(crate) volume: String,
+    pub(crate) offset: usize,
+    pub(crate) len: usize,
+}
+
+impl ItemPlace {
+    /// Returns the volume's id, followed by offset and length (u64, big endian). Part of the format.
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let offset = (self.offset as u64).to_be_bytes();
+        let len = (self.len as u64).to_be_bytes();
+        [self.volume.as_bytes(), &offset, &len].concat()
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        let (rest, len) = bytes.split_last_chunk()?;
+        let (volume, offset) = rest.split_last_chunk()?;
+        Some(Self {
+            volume: str::from_utf8(volume).ok()?.to_owned(),
+            offset: u64::from_be_bytes(*offset).try_into().ok()?,
+            len: u64::from_be_bytes(*len).try_into().ok()?,
+        })
+    }
+
+    pub(crate) fn range(&self) -> Range<usize> {
+        self.offset..self.offset + self.len
+    }
+}
+
 /// Lengths in bytes from which those of all files of a volume follow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct VolumeSize {
@@ -38,11 +75,11 @@ pub(crate) struct VolumeSize {
 }
 
 impl VolumeSize {
-    /// Returns the names of the packs within their folder, with the lengths of their contents.
-    pub(crate) fn packs(self, volume: &str) -> impl Iterator<Item = (String, usize)> {
+    /// Returns the names of the packs within their folder, with the lengths of their files.
+    pub(crate) fn packs(self, volume: &str) -> impl Iterator<Item = (String, u64)> {
         (0..self.items_len.div_ceil(PACK_LEN)).map(move |number| {
             let len = PACK_LEN.min(self.items_len - number * PACK_LEN);
-            (format!("{volume}-{number}"), len)
+            (format!("{volume}-{number}"), sealing::pack_len(volume, len))
         })
     }
 }
@@ -55,7 +92,7 @@ pub(crate) fn key_of(volume: &str) -> &str {
 impl Volume {
     fn new(archive: &Archive) -> Self {
         Self {
-            id: format!("{}{:016x}", archive.key_id(), random::u64()),
+            id: format!("{}{:016x}f", archive.key_id(), random::u64()),
             items: Vec::new(),
             list_len: 0,
         }
@@ -92,6 +129,8 @@ impl Volume {
 pub(crate) struct Writer<'a> {
     archive: &'a Archive,
     volume: Volume,
+    /// Length from which a volume takes no further item.
+    volume_len: usize,
     /// Bytes of the volume so far.
     len: usize,
     /// Bytes of the finished items of the volume.
@@ -105,6 +144,7 @@ impl<'a> Writer<'a> {
         Self {
             archive,
             volume: Volume::new(archive),
+            volume_len: VOLUME_LEN,
             len: 0,
             items_len: 0,
             pack: Vec::new(),
@@ -112,10 +152,20 @@ impl<'a> Writer<'a> {
         }
     }
 
+    /// Creates a writer for the blobs of a store that has `store_bytes` of them.
+    pub(crate) fn for_store(archive: &'a Archive, store_bytes: u64) -> Self {
+        let share = usize::try_from(store_bytes / VOLUMES_PER_STORE).unwrap_or(usize::MAX);
+        Self {
+            volume_len: VOLUME_LEN.max(share),
+            ..Self::new(archive)
+        }
+    }
+
     /// Adds bytes to the current item.
     pub(crate) async fn append(&mut self, mut bytes: Bytes) -> Result<(), Error> {
         while !bytes.is_empty() {
             let part = bytes.split_to(bytes.len().min(PACK_LEN - self.pack.len()));
+            self.pack.reserve_exact(PACK_LEN - self.pack.len());
             self.pack.extend_from_slice(&part);
             self.len += part.len();
             if self.pack.len() == PACK_LEN {
@@ -125,16 +175,27 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    pub(crate) async fn end_item(&mut self, name: String) -> Result<(), Error> {
-        self.volume.items.push((name, self.len - self.items_len));
+    /// Ends the current item, and returns its place. The item is stored once its volume is finished.
+    pub(crate) async fn end_item(&mut self, name: String) -> Result<ItemPlace, Error> {
+        let place = ItemPlace {
+            volume: self.volume.id.clone(),
+            offset: self.items_len,
+            len: self.len - self.items_len,
+        };
+        self.volume.items.push((name, place.len));
         self.items_len = self.len;
-        if self.len >= VOLUME_LEN {
+        if self.len >= self.volume_len || self.volume.items.len() >= ITEMS_MAX {
             self.end_volume().await?;
         }
-        Ok(())
+        Ok(place)
     }
 
-    /// Stores the unfinished volume, and returns all volumes of this writer.
+    /// Returns the volumes that were finished since the last call.
+    pub(crate) fn take_finished(&mut self) -> Vec<Volume> {
+        std::mem::take(&mut self.finished)
+    }
+
+    /// Stores the unfinished volume, and returns the volumes that were not taken yet.
     pub(crate) async fn finish(mut self) -> Result<Vec<Volume>, Error> {
         if self.len > 0 {
             self.end_volume().await?;
@@ -158,11 +219,35 @@ impl<'a> Writer<'a> {
     }
 
     async fn store_pack(&mut self) -> Result<(), Error> {
-        let name = format!("packs/{}-{}", self.volume.id, (self.len - 1) / PACK_LEN);
+        let name = pack_name(&self.volume.id, self.len - 1);
         self.archive
             .put(&name, std::mem::take(&mut self.pack))
             .await
     }
+}
+
+impl Archive {
+    /// Returns bytes of a volume from the start of `range`, which is not empty. They may go on beyond `range`, and end
+    /// before its end only at the end of a pack.
+    pub(crate) async fn read_volume(
+        &self,
+        volume: &str,
+        range: Range<usize>,
+    ) -> Result<Bytes, Error> {
+        let name = pack_name(volume, range.start);
+        let start = range.start % PACK_LEN;
+        let end = PACK_LEN.min(start + range.len());
+        let bytes = self.get_from(&name, start..end).await?;
+        if bytes.is_empty() {
+            return Err(Error::Damaged(self.path(&name)));
+        }
+        Ok(bytes)
+    }
+}
+
+/// Returns the name of the pack that has the byte at `offset`.
+fn pack_name(volume: &str, offset: usize) -> String {
+    format!("packs/{volume}-{}", offset / PACK_LEN)
 }
 
 /// Reads a range of a volume. It keeps its last pack, which the next item usually needs too.
@@ -175,6 +260,8 @@ pub(crate) struct Reader {
     pack: (String, Bytes),
     /// Bytes before `range` that `prefetch` has read, last first.
     ahead: Vec<Bytes>,
+    /// Whether only `range` is transferred, and not whole packs.
+    is_selective: bool,
 }
 
 impl Reader {
@@ -185,6 +272,17 @@ impl Reader {
             range: 0..0,
             pack: Default::default(),
             ahead: Vec::new(),
+            is_selective: false,
+        }
+    }
+
+    /// Creates a reader for one item whose neighbors are not needed.
+    pub(crate) fn of_item(archive: &Archive, place: ItemPlace) -> Self {
+        Self {
+            range: place.range(),
+            volume: place.volume,
+            is_selective: true,
+            ..Self::new(archive)
         }
     }
 
@@ -225,7 +323,14 @@ impl Source for Reader {
         if self.range.is_empty() {
             return Ok(self.ahead.pop());
         }
-        let name = format!("packs/{}-{}", self.volume, self.range.start / PACK_LEN);
+        if self.is_selective {
+            let reading = self.archive.read_volume(&self.volume, self.range.clone());
+            let mut part = reading.await?;
+            part.truncate(self.range.len());
+            self.range.start += part.len();
+            return Ok(Some(part));
+        }
+        let name = pack_name(&self.volume, self.range.start);
         if self.pack.0 != name {
             let content = match self.archive.get(&name).await {
                 Err(Error::Damaged(_)) => Bytes::new(),

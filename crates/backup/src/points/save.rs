@@ -1,337 +1,270 @@
-//! Stores the files of a point while the server runs.
+//! Stores the files of a point while the store runs.
 //!
 //! 1. The blobs of the running metadata are copied. This may take long, and misses concurrent changes.
-//! 2. The server stops removing freed blobs. The metadata's backup is restored into a temporary directory.
-//! 3. The files that this restore has read, and the blobs that only the restored metadata has, are copied.
+//! 2. A lease keeps freed blobs on the disks. The metadata is frozen, and the blobs that are still lacking are copied.
+//! 3. The places of the blobs and the frozen rows are stored as trees.
+//!
+//! The lease only lets a backup succeed under deletions. A point is right because each of its blobs was read.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_client::{Blobs, TopologyCache};
-use cairn_engine::{Engine, ReadError};
-use cairn_meta::{BackupStore, Restore, RestoreTarget};
-use cairn_runtime::Mutex;
+use cairn_client::{Blobs, MetaClient, TopologyCache};
+use cairn_engine::Engine;
+use cairn_meta::FrozenMetadata;
 use cairn_types::cluster::Topology;
-use cairn_types::id::BlobId;
-use cairn_types::object::Extent;
-use futures::future::{BoxFuture, join_all};
+use cairn_types::id::{Epoch, GroupId};
+use cairn_types::namespace::{Query, RootQuery, RootView, View};
+use cairn_workers::BlobLease;
+use futures::future::BoxFuture;
 
-use super::Point;
-use crate::archive::volume::{CONCURRENCY, SMALL_ITEM_LEN, Volume, VolumeSize, Writer, key_of};
-use crate::archive::{Archive, Inventory};
+use super::blobs::{BlobCopier, BlobList, BlobSource, CopyPlan};
+use super::{Contents, GroupContents, Point};
+use crate::archive::tree::{Leaves, Tree, TreeWriter};
+use crate::archive::{Archive, StoredItems};
 use crate::error::Error;
 
-/// Number of blobs per query.
-const PAGE_LEN: u32 = 500;
+/// Duration above which the first step is repeated, so that little is left for the time of the lease.
+const LONG_PASS: Duration = Duration::from_mins(1);
 
-/// Running server that a point is made of.
+/// Number of times that the first step runs at most.
+const PASSES_MAX: usize = 3;
+
+/// Number of attempts to read a blob of the frozen metadata. Each outlasts the restart of a storage node.
+const READ_ATTEMPTS: usize = 2;
+
+/// Running store that a point is made of.
 pub struct Origin {
     /// Engine through which the blobs are read.
     pub engine: Engine,
-    /// Client through which the blobs are listed.
-    pub blobs: Blobs,
+    /// Client through which the blobs are listed and held.
+    pub meta: MetaClient,
     /// Source of the placement groups.
     pub topology: TopologyCache,
-    /// Backup of the metadata on the server's disks.
-    pub metadata: Arc<dyn BackupStore>,
-    /// State that the server's workers follow.
-    pub activity: Arc<Activity>,
 }
 
-/// Effect of a running backup on the server.
+/// Progress of one backup, in bytes of blobs that are copied and of rows that are compared.
 #[derive(Debug, Default)]
-pub struct Activity {
-    holds_blobs: AtomicBool,
+pub(crate) struct SaveProgress {
     planned_bytes: AtomicU64,
+    done_bytes: AtomicU64,
 }
 
-impl Activity {
-    /// Whether freed blobs must stay on the disks.
-    pub fn holds_blobs(&self) -> bool {
-        self.holds_blobs.load(Ordering::SeqCst)
-    }
-
-    /// Returns the bytes of the blobs that the running backup has found to be lacking; 0 until it has counted them.
+impl SaveProgress {
+    /// Returns the estimate of all work, which each step corrects; 0 until the blobs are counted.
     pub(crate) fn planned_bytes(&self) -> u64 {
         self.planned_bytes.load(Ordering::Relaxed)
     }
+
+    pub(crate) fn done_bytes(&self) -> u64 {
+        self.done_bytes.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn advance(&self, bytes: u64) {
+        self.done_bytes.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    fn set_remaining(&self, bytes: u64) {
+        let planned = self.done_bytes() + bytes;
+        self.planned_bytes.store(planned, Ordering::Relaxed);
+    }
+}
+
+/// Blobs of a point in the archive.
+struct SavedBlobs {
+    tree: Tree,
+    /// Bytes that are needed of each volume.
+    needed: BTreeMap<String, usize>,
+    unreadable_count: u64,
 }
 
 impl Origin {
-    /// Returns a point for `Archive::commit`.
-    ///
-    /// `flush` makes the metadata's backup current, and returns the time up to which it is.
-    /// `trial` names an empty directory with room for the metadata. Memory: about 200 bytes for each blob.
+    /// Returns a point for `Archive::commit`. `scratch` is a directory for an index of the stored items.
     ///
     /// # Errors
-    /// When the place or the server fails. The next call uses the volumes that were finished.
+    /// When the place or the store fails, or the lease lapses. The next call, on any node, uses the volumes that were
+    /// finished. The same holds if the future is dropped.
     pub(crate) fn save<'a>(
         &'a self,
         archive: &'a Archive,
-        trial: &'a RestoreTarget,
-        flush: BoxFuture<'a, Result<u64, Error>>,
+        scratch: &'a Path,
+        progress: &'a SaveProgress,
+        freeze: BoxFuture<'a, Result<FrozenMetadata, Error>>,
     ) -> BoxFuture<'a, Result<Point, Error>> {
-        self.activity.planned_bytes.store(0, Ordering::Relaxed);
         Box::pin(async move {
-            let mut stored = StoredItems::load(archive).await?;
-            self.copy_running(archive, &mut stored).await?;
-            self.activity.holds_blobs.store(true, Ordering::SeqCst);
-            let saved = async { self.copy_point(archive, stored, trial, flush.await?).await }.await;
-            self.activity.holds_blobs.store(false, Ordering::SeqCst);
-            saved
-        })
-    }
-
-    /// Copies the blobs that the archive lacks, and those in volumes of which less than half is still needed.
-    async fn copy_running(&self, archive: &Archive, stored: &mut StoredItems) -> Result<(), Error> {
-        let mut needed = BTreeMap::new();
-        let mut all_bytes = 0;
-        let mut starts = first_blobs(self.topology.current().topology());
-        while let Some(page) = self.next_page(&mut starts).await? {
-            all_bytes += page.iter().map(|extent| extent.stored_len).sum::<u64>();
-            for (volume, len) in page
-                .iter()
-                .filter_map(|extent| stored.items.get(&extent.blob.to_string()))
-            {
-                *needed.entry(Arc::clone(volume)).or_insert(0) += len;
-            }
-        }
-        let len_of = |volume: &str| stored.sizes.get(volume).map(|size| size.items_len);
-        needed.retain(|volume, len| Some(2 * *len) >= len_of(volume));
-        let planned = all_bytes.saturating_sub(needed.values().sum::<usize>() as u64);
-        self.activity
-            .planned_bytes
-            .store(planned, Ordering::Relaxed);
-        let mut writer = Writer::new(archive);
-        let mut starts = first_blobs(self.topology.current().topology());
-        while let Some(mut page) = self.next_page(&mut starts).await? {
-            page.retain(|extent| {
-                stored
-                    .items
-                    .get(&extent.blob.to_string())
-                    .is_none_or(|(volume, _)| !needed.contains_key(volume))
-            });
-            self.copy_blobs(page, &mut writer).await?;
-        }
-        stored.add(writer.finish().await?);
-        Ok(())
-    }
-
-    async fn next_page(&self, starts: &mut Vec<BlobId>) -> Result<Option<Vec<Extent>>, Error> {
-        let Some(from) = starts.pop() else {
-            return Ok(None);
-        };
-        let (entries, next) = self.blobs.page(from.group(), from, PAGE_LEN).await?;
-        starts.extend(next);
-        Ok(Some(
-            entries.into_iter().map(|entry| entry.extent).collect(),
-        ))
-    }
-
-    async fn copy_point(
-        &self,
-        archive: &Archive,
-        mut stored: StoredItems,
-        trial: &RestoreTarget,
-        time_ms: u64,
-    ) -> Result<Point, Error> {
-        let recorder = Arc::new(Recorder(Arc::clone(&self.metadata), Mutex::default()));
-        let store: Arc<dyn BackupStore> = Arc::<Recorder>::clone(&recorder);
-        let restore = Restore::from_backup(&store, Some(archive.cluster), trial).await?;
-        if let Some(loss) = restore.report().losses.first() {
-            return Err(Error::Behind(loss.clone()));
-        }
-        let mut point = Point {
-            time_ms,
-            metadata_files: recorder.1.lock().clone(),
-            ..Point::default()
-        };
-        let mut writer = Writer::new(archive);
-        for name in &point.metadata_files {
-            if !stored.items.contains_key(name) {
-                let content = self.metadata.get(name).await?;
-                writer
-                    .append(
-                        content.ok_or_else(|| Error::Behind("it has a new snapshot".to_owned()))?,
-                    )
-                    .await?;
-                writer.end_item(name.clone()).await?;
-            }
-        }
-        stored.add(writer.finish().await?);
-
-        let mut writer = Writer::new(archive);
-        let mut blobs = Vec::new();
-        let restored = restore.blobs()?;
-        let mut starts = first_blobs(&restore.report().topology);
-        while let Some(from) = starts.pop() {
-            let (mut page, next) = restored.page(from, PAGE_LEN)?;
-            starts.extend(next);
-            blobs.extend(page.iter().map(|extent| extent.blob));
-            page.retain(|extent| !stored.items.contains_key(&extent.blob.to_string()));
-            self.copy_blobs(page, &mut writer).await?;
-        }
-        stored.add(writer.finish().await?);
-        let mut volumes = HashSet::new();
-        for name in blobs
-            .iter()
-            .map(BlobId::to_string)
-            .chain(point.metadata_files.clone())
-        {
-            if let Some((volume, len)) = stored.items.get(&name) {
-                volumes.insert(volume);
-                point.len_bytes += *len as u64;
-            } else {
-                point.unreadable_blobs += 1;
-            }
-        }
-        point.volumes = volumes.iter().map(ToString::to_string).collect();
-        let sizes = stored.sizes.iter().filter(|(id, _)| volumes.contains(id));
-        point.sizes = sizes.map(|(id, size)| (id.to_string(), *size)).collect();
-        point.sent_bytes = archive.written_bytes();
-        Ok(point)
-    }
-
-    /// Appends the blobs that can be read.
-    async fn copy_blobs(&self, extents: Vec<Extent>, writer: &mut Writer<'_>) -> Result<(), Error> {
-        let (small, large): (Vec<_>, Vec<_>) = extents
-            .into_iter()
-            .partition(|extent| extent.stored_len <= SMALL_ITEM_LEN as u64);
-        // No read is open while the place is slow, so that none keeps memory of the engine.
-        for batch in small.chunks(CONCURRENCY) {
-            let reads: Vec<_> = batch.iter().map(|extent| self.read_whole(extent)).collect();
-            let contents: Vec<_> = join_all(reads).await;
-            for (extent, content) in batch.iter().zip(contents) {
-                if let Some(content) = unless_lost(content)? {
-                    writer.append(content).await?;
-                    writer.end_item(extent.blob.to_string()).await?;
-                }
-            }
-        }
-        for extent in large {
-            let copying = async {
-                let mut blob = self.engine.read_blob(&extent).await?;
-                while let Some(bytes) = blob.next().await? {
-                    writer.append(bytes).await?;
-                }
-                Ok(extent.blob.to_string())
+            let stored = StoredItems::load(archive, scratch).await?;
+            let copier = BlobCopier {
+                engine: &self.engine,
+                archive,
+                stored: &stored,
+                progress,
             };
-            let name = unless_lost(copying.await)?;
-            writer.end_item(name.unwrap_or_default()).await?;
+            Box::pin(self.copy_running(&copier)).await?;
+            let copying = Box::pin(copy_frozen(&copier, freeze));
+            let (frozen, topology) = BlobLease::hold(&self.meta, copying).await??;
+
+            progress.set_remaining(frozen.len_bytes());
+            let mut trees = TreeWriter::new(archive, &stored);
+            let list = BlobList::new(BlobSource::Frozen(&frozen), &topology, &stored);
+            let blobs = Box::pin(self.store_places(list, &mut trees)).await?;
+            let (rows, groups) = Box::pin(store_rows(&frozen, &mut trees, progress)).await?;
+            let mut needed = trees.finish().await?;
+
+            let sparse = needed
+                .iter()
+                .filter(|(id, len)| stored.is_sparse(id, **len));
+            let contents = Contents {
+                groups,
+                rows,
+                blobs: blobs.tree,
+                metadata_volumes: needed.keys().cloned().collect(),
+                sparse_volumes: sparse.map(|(id, _)| id.clone()).collect(),
+            };
+            needed.extend(blobs.needed);
+            let with_size = |id: &String| Some((id.clone(), stored.size(id)?));
+            Ok(Point {
+                time_ms: frozen.time_ms(),
+                len_bytes: needed.values().map(|len| *len as u64).sum(),
+                sent_bytes: archive.written_bytes(),
+                unreadable_blobs: blobs.unreadable_count,
+                contents: Some(contents),
+                sizes: needed.keys().filter_map(with_size).collect(),
+                volumes: needed.into_keys().collect(),
+                ..Point::default()
+            })
+        })
+    }
+
+    async fn copy_running(&self, copier: &BlobCopier<'_>) -> Result<(), Error> {
+        let blobs = Blobs::new(self.meta.clone());
+        let list = || {
+            let layout = self.topology.current();
+            BlobList::new(
+                BlobSource::Running(&blobs),
+                layout.topology(),
+                copier.stored,
+            )
+        };
+        for _ in 0..PASSES_MAX {
+            let start = self.meta.clock().monotonic();
+            let plan = copier.plan(list()).await?;
+            if !has_work(&plan, copier) {
+                break;
+            }
+            copier.copy(list(), &plan).await?;
+            if self.meta.clock().monotonic() < start + LONG_PASS {
+                break;
+            }
         }
         Ok(())
     }
 
-    async fn read_whole(&self, extent: &Extent) -> Result<Bytes, Error> {
-        let mut blob = self.engine.read_blob(extent).await?;
-        let mut content = Vec::new();
-        while let Some(bytes) = blob.next().await? {
-            content.extend_from_slice(&bytes);
-        }
-        Ok(content.into())
-    }
-}
-
-/// Returns `None` for the failure of a blob that was deleted meanwhile or has lost too many shards.
-fn unless_lost<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
-    match result {
-        Err(Error::Read(error @ (ReadError::Stripe { .. } | ReadError::Record { .. }))) => {
-            tracing::debug!(%error, "left an unreadable blob out of the backup");
-            Ok(None)
-        }
-        result => result.map(Some),
-    }
-}
-
-/// Returns the start of each data group's list for each placement group.
-fn first_blobs(topology: &Topology) -> Vec<BlobId> {
-    let groups = topology.placement_groups.iter();
-    groups
-        .flat_map(|group| {
-            topology
-                .data_groups
-                .iter()
-                .map(|data| BlobId::new(group.id, *data, 0, 0))
-        })
-        .collect()
-}
-
-/// Items that a new point may refer to.
-#[derive(Default)]
-struct StoredItems {
-    /// Volume and length, by name.
-    items: HashMap<String, (Arc<str>, usize)>,
-    sizes: HashMap<Arc<str>, VolumeSize>,
-}
-
-impl StoredItems {
-    /// Reads the lists of the volumes that have the present master key, and whose files have their lengths.
-    async fn load(archive: &Archive) -> Result<Self, Error> {
-        let inventory = Inventory::take(archive).await?;
-        let key = archive.key_id().to_string();
-        let mut ids: Vec<_> = inventory.volumes().filter(|id| key_of(id) == key).collect();
-        // Of two copies of an item, the later one counts. The other is in a volume that is about to expire.
-        if let Some(number) = archive.numbers().await?.pop_last()
-            && let Ok(newest) = archive.point(number).await
-        {
-            ids.sort_by_key(|id| newest.volumes.contains(*id));
-        }
-        let mut stored = Self::default();
-        for id in ids {
-            match Volume::load(archive, id).await {
-                Ok(volume) if inventory.first_damage(id, volume.size()).is_none() => {
-                    stored.add(vec![volume]);
-                }
-                Ok(_) | Err(Error::Damaged(_)) => {}
-                Err(error) => return Err(error),
+    /// Stores the tree with the places of the blobs.
+    ///
+    /// # Errors
+    /// `Removed` if a blob is lacking that the store no longer has either. The next point will not need it.
+    async fn store_places(
+        &self,
+        mut list: BlobList<'_>,
+        trees: &mut TreeWriter<'_>,
+    ) -> Result<SavedBlobs, Error> {
+        let blobs = Blobs::new(self.meta.clone());
+        let mut needed = BTreeMap::<String, usize>::new();
+        let mut unreadable_count = 0;
+        trees.begin_tree(Leaves::Long);
+        while let Some(page) = list.next_page().await? {
+            let mut rows = Vec::new();
+            let mut lacking = Vec::new();
+            for (extent, place) in page {
+                let Some(place) = place else {
+                    lacking.push(extent.blob);
+                    continue;
+                };
+                let key = Bytes::copy_from_slice(&extent.blob.get().to_be_bytes());
+                rows.push((key, place.encode().into()));
+                *needed.entry(place.volume).or_default() += place.len;
             }
+            if let Some(first) = lacking.first()
+                && !blobs
+                    .unreferenced(first.group(), &lacking)
+                    .await?
+                    .is_empty()
+            {
+                return Err(Error::Removed);
+            }
+            unreadable_count += lacking.len() as u64;
+            trees.add(rows).await?;
         }
-        Ok(stored)
-    }
-
-    fn add(&mut self, volumes: Vec<Volume>) {
-        for volume in volumes {
-            let id: Arc<str> = volume.id.as_str().into();
-            self.sizes.insert(Arc::clone(&id), volume.size());
-            self.items.extend(
-                volume
-                    .items
-                    .into_iter()
-                    .map(|(name, len)| (name, (Arc::clone(&id), len))),
-            );
-        }
+        Ok(SavedBlobs {
+            tree: trees.end_tree().await?,
+            needed,
+            unreadable_count,
+        })
     }
 }
 
-/// Store that records the names of the files that are read from another one.
-struct Recorder(Arc<dyn BackupStore>, Mutex<BTreeSet<String>>);
-
-#[tonic::async_trait]
-impl BackupStore for Recorder {
-    fn location(&self) -> String {
-        self.0.location()
+/// Freezes the metadata, and copies those of its blobs that are lacking. Returns it with its topology.
+async fn copy_frozen(
+    copier: &BlobCopier<'_>,
+    freeze: BoxFuture<'_, Result<FrozenMetadata, Error>>,
+) -> Result<(FrozenMetadata, Topology), Error> {
+    let frozen = freeze.await?;
+    let known = Epoch::new(0);
+    let view = frozen.query(GroupId::ROOT, Query::Root(RootQuery::Topology { known }));
+    let View::Root(RootView::Topology(Some(topology))) = view.await? else {
+        return Err(io::Error::other("the metadata has no topology").into());
+    };
+    let list = || BlobList::new(BlobSource::Frozen(&frozen), &topology, copier.stored);
+    for _ in 0..READ_ATTEMPTS {
+        let plan = copier.plan(list()).await?.without_sparse_volumes();
+        if !has_work(&plan, copier) {
+            break;
+        }
+        copier.copy(list(), &plan).await?;
     }
+    Ok((frozen, topology))
+}
 
-    async fn put(&self, _: &str, _: Bytes) -> io::Result<()> {
-        Err(io::ErrorKind::ReadOnlyFilesystem.into())
-    }
+/// Publishes the size of a plan, and returns whether anything is to be copied.
+fn has_work(plan: &CopyPlan, copier: &BlobCopier<'_>) -> bool {
+    copier.progress.set_remaining(plan.remaining_bytes());
+    plan.remaining_bytes() > 0
+}
 
-    async fn get(&self, name: &str) -> io::Result<Option<Bytes>> {
-        let content = self.0.get(name).await?;
-        self.1
-            .lock()
-            .extend(content.is_some().then(|| name.to_owned()));
-        Ok(content)
+/// Stores the tree with the rows of all groups.
+async fn store_rows(
+    frozen: &FrozenMetadata,
+    trees: &mut TreeWriter<'_>,
+    progress: &SaveProgress,
+) -> Result<(Tree, Vec<GroupContents>), Error> {
+    let mut groups = Vec::new();
+    trees.begin_tree(Leaves::Short);
+    for (number, position) in (0..=u16::MAX).zip(frozen.positions()) {
+        let mut row_count = 0;
+        let mut after = Bytes::new();
+        loop {
+            let mut rows = frozen.rows(GroupId::new(number), after).await?;
+            let Some((last, _)) = rows.last() else {
+                break;
+            };
+            after = last.clone();
+            row_count += rows.len() as u64;
+            let mut len = 0;
+            for (key, value) in &mut rows {
+                len += key.len() + value.len();
+                *key = [&number.to_be_bytes(), &key[..]].concat().into();
+            }
+            trees.add(rows).await?;
+            progress.advance(len as u64);
+        }
+        groups.push(GroupContents {
+            position: hex::encode(position),
+            row_count,
+        });
     }
-
-    async fn list(&self, folder: &str) -> io::Result<Vec<String>> {
-        self.0.list(folder).await
-    }
-
-    async fn delete(&self, _: &str) -> io::Result<()> {
-        Err(io::ErrorKind::ReadOnlyFilesystem.into())
-    }
+    Ok((trees.end_tree().await?, groups))
 }

@@ -1,0 +1,273 @@
+//! Copies the blobs that an archive lacks, in several *lanes* that each fill volumes of their own.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io;
+
+use bytes::Bytes;
+use cairn_client::Blobs;
+use cairn_engine::{Engine, ReadError};
+use cairn_meta::FrozenMetadata;
+use cairn_types::cluster::Topology;
+use cairn_types::id::BlobId;
+use cairn_types::namespace::{DataQuery, DataView, Query, View};
+use cairn_types::object::Extent;
+use futures::future::{join_all, try_join_all};
+use tokio::sync::Mutex;
+
+use super::SaveProgress;
+use crate::archive::volume::{CONCURRENCY, ItemPlace, SMALL_ITEM_LEN, Writer};
+use crate::archive::{Archive, StoredItems};
+use crate::error::Error;
+
+/// Number of blobs per query.
+const PAGE_LEN: u32 = 500;
+
+/// Number of lanes. Each takes up to 20 MiB of memory.
+const LANES: usize = 6;
+
+/// Number of lanes in a process that has at most `SMALL_MEMORY_BYTES`.
+const LANES_IN_SMALL_MEMORY: usize = 2;
+const SMALL_MEMORY_BYTES: u64 = 1 << 30;
+
+/// Bytes from which a batch of small blobs takes no further one.
+const BATCH_BYTES: u64 = 2 * 1024 * 1024;
+
+/// Metadata whose blobs are listed.
+#[derive(Clone, Copy)]
+pub(super) enum BlobSource<'a> {
+    Running(&'a Blobs),
+    Frozen(&'a FrozenMetadata),
+}
+
+/// Listing of all referenced blobs, in the order of their ids.
+pub(super) struct BlobList<'a> {
+    source: BlobSource<'a>,
+    stored: &'a StoredItems,
+    /// Starts of the remaining pages, last first.
+    starts: Vec<BlobId>,
+}
+
+/// Copier of the blobs of one backup.
+pub(super) struct BlobCopier<'a> {
+    pub(super) engine: &'a Engine,
+    pub(super) archive: &'a Archive,
+    pub(super) stored: &'a StoredItems,
+    pub(super) progress: &'a SaveProgress,
+}
+
+/// Result of comparing the blobs with the archive.
+#[derive(Default)]
+pub(super) struct CopyPlan {
+    /// Bytes of all blobs.
+    store_bytes: u64,
+    /// Bytes of the blobs that the archive lacks. No blob is empty.
+    lacking_bytes: u64,
+    /// Volumes of which less than half is needed, with the needed bytes. Their blobs are copied again, so that the
+    /// volumes can expire.
+    sparse_volumes: BTreeMap<String, usize>,
+}
+
+/// Blobs that the lanes have not taken yet.
+struct Backlog<'a> {
+    list: BlobList<'a>,
+    plan: &'a CopyPlan,
+    listed: VecDeque<Extent>,
+}
+
+impl<'a> BlobList<'a> {
+    pub(super) fn new(
+        source: BlobSource<'a>,
+        topology: &Topology,
+        stored: &'a StoredItems,
+    ) -> Self {
+        let mut starts = Vec::new();
+        for group in &topology.placement_groups {
+            let data_groups = topology.data_groups.iter();
+            starts.extend(data_groups.map(|data| BlobId::new(group.id, *data, 0, 0)));
+        }
+        starts.sort_unstable_by(|one, other| other.cmp(one));
+        Self {
+            source,
+            stored,
+            starts,
+        }
+    }
+
+    /// Returns the next blobs, each with its place in the archive; `None` at the end. A page may be empty.
+    pub(super) async fn next_page(
+        &mut self,
+    ) -> Result<Option<Vec<(Extent, Option<ItemPlace>)>>, Error> {
+        let Some(from) = self.starts.pop() else {
+            return Ok(None);
+        };
+        let (entries, next) = match self.source {
+            BlobSource::Running(blobs) => blobs.page(from.group(), from, PAGE_LEN).await?,
+            BlobSource::Frozen(frozen) => {
+                let limit = PAGE_LEN;
+                let query = Query::Data(DataQuery::Blobs { from, limit });
+                match frozen.query(from.group(), query).await? {
+                    View::Data(DataView::Blobs { entries, next }) => (entries, next),
+                    _ => return Err(io::Error::other("the metadata has no list of blobs").into()),
+                }
+            }
+        };
+        self.starts.extend(next);
+        let names = entries.iter().map(|entry| entry.extent.blob.to_string());
+        let places = self.stored.places(names.collect()).await?;
+        let extents = entries.into_iter().map(|entry| entry.extent);
+        Ok(Some(extents.zip(places).collect()))
+    }
+}
+
+impl CopyPlan {
+    /// Returns the bytes that are to be copied.
+    pub(super) fn remaining_bytes(&self) -> u64 {
+        let again: usize = self.sparse_volumes.values().sum();
+        self.lacking_bytes + again as u64
+    }
+
+    pub(super) fn without_sparse_volumes(mut self) -> Self {
+        self.sparse_volumes.clear();
+        self
+    }
+}
+
+impl BlobCopier<'_> {
+    /// Finds out how much is to be copied.
+    pub(super) async fn plan(&self, mut list: BlobList<'_>) -> Result<CopyPlan, Error> {
+        let mut plan = CopyPlan::default();
+        let mut needed = BTreeMap::<String, usize>::new();
+        while let Some(page) = list.next_page().await? {
+            for (extent, place) in page {
+                plan.store_bytes += extent.stored_len;
+                match place {
+                    Some(place) => *needed.entry(place.volume).or_default() += place.len,
+                    None => plan.lacking_bytes += extent.stored_len,
+                }
+            }
+        }
+        needed.retain(|volume, len| self.stored.is_sparse(volume, *len));
+        plan.sparse_volumes = needed;
+        Ok(plan)
+    }
+
+    /// Copies the blobs that the archive lacks or has in a sparse volume, as far as they can be read.
+    pub(super) async fn copy(&self, list: BlobList<'_>, plan: &CopyPlan) -> Result<(), Error> {
+        let backlog = Mutex::new(Backlog {
+            list,
+            plan,
+            listed: VecDeque::new(),
+        });
+        let lanes = if cairn_runtime::process::memory_bytes() > SMALL_MEMORY_BYTES {
+            LANES
+        } else {
+            LANES_IN_SMALL_MEMORY
+        };
+        let mut running = Vec::new();
+        for _ in 0..lanes {
+            running.push(self.run_lane(&backlog, plan.store_bytes));
+        }
+        try_join_all(running).await.map(drop)
+    }
+
+    async fn run_lane(&self, backlog: &Mutex<Backlog<'_>>, store_bytes: u64) -> Result<(), Error> {
+        let mut writer = Writer::for_store(self.archive, store_bytes);
+        loop {
+            let batch = backlog.lock().await.next_batch().await?;
+            match batch.as_slice() {
+                [] => return self.stored.add(writer.finish().await?).await,
+                [only] if !is_small(only) => self.copy_large(only, &mut writer).await?,
+                small => self.copy_small(small, &mut writer).await?,
+            }
+            self.stored.add(writer.take_finished()).await?;
+        }
+    }
+
+    /// Reads all blobs first, so that no read keeps memory of the engine while the place is slow.
+    async fn copy_small(&self, batch: &[Extent], writer: &mut Writer<'_>) -> Result<(), Error> {
+        let reads: Vec<_> = batch.iter().map(|extent| self.read_whole(extent)).collect();
+        for (extent, content) in batch.iter().zip(join_all(reads).await) {
+            if let Some(content) = unless_unreadable(content)? {
+                writer.append(content).await?;
+                writer.end_item(extent.blob.to_string()).await?;
+            }
+            self.progress.advance(extent.stored_len);
+        }
+        Ok(())
+    }
+
+    async fn copy_large(&self, extent: &Extent, writer: &mut Writer<'_>) -> Result<(), Error> {
+        let copying = async {
+            let mut blob = self.engine.read_blob(extent).await?;
+            while let Some(bytes) = blob.next().await? {
+                self.progress.advance(bytes.len() as u64);
+                writer.append(bytes).await?;
+            }
+            Ok(extent.blob.to_string())
+        };
+        let name = unless_unreadable(copying.await)?;
+        writer.end_item(name.unwrap_or_default()).await.map(drop)
+    }
+
+    async fn read_whole(&self, extent: &Extent) -> Result<Bytes, Error> {
+        let mut blob = self.engine.read_blob(extent).await?;
+        let mut content = Vec::new();
+        while let Some(bytes) = blob.next().await? {
+            content.extend_from_slice(&bytes);
+        }
+        Ok(content.into())
+    }
+}
+
+impl Backlog<'_> {
+    /// Returns one large blob or several small ones; none at the end.
+    async fn next_batch(&mut self) -> Result<Vec<Extent>, Error> {
+        let mut batch = Vec::new();
+        let mut batch_bytes = 0;
+        while batch.len() < CONCURRENCY && batch_bytes < BATCH_BYTES {
+            let Some(extent) = self.next_blob().await? else {
+                break;
+            };
+            if !is_small(&extent) {
+                if batch.is_empty() {
+                    return Ok(vec![extent]);
+                }
+                self.listed.push_front(extent);
+                break;
+            }
+            batch_bytes += extent.stored_len;
+            batch.push(extent);
+        }
+        Ok(batch)
+    }
+
+    async fn next_blob(&mut self) -> Result<Option<Extent>, Error> {
+        while self.listed.is_empty()
+            && let Some(page) = self.list.next_page().await?
+        {
+            for (extent, place) in page {
+                if place.is_none_or(|place| self.plan.sparse_volumes.contains_key(&place.volume)) {
+                    self.listed.push_back(extent);
+                }
+            }
+        }
+        Ok(self.listed.pop_front())
+    }
+}
+
+fn is_small(extent: &Extent) -> bool {
+    extent.stored_len <= SMALL_ITEM_LEN as u64
+}
+
+/// Returns `None` for the failure of a blob that was deleted meanwhile or lacks too many shards.
+fn unless_unreadable<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
+    match result {
+        Err(Error::Read(
+            error @ (ReadError::Stripe { .. } | ReadError::Record { .. } | ReadError::Superseded),
+        )) => {
+            tracing::debug!(%error, "left an unreadable blob out of the backup");
+            Ok(None)
+        }
+        result => result.map(Some),
+    }
+}
