@@ -23,7 +23,7 @@ pub(crate) mod tests;
 pub(crate) mod tree;
 pub(crate) mod volume;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -156,10 +156,6 @@ impl Archive {
 
     pub(crate) fn key_id(&self) -> KeyId {
         self.key.id()
-    }
-
-    pub(crate) async fn lengths(&self, folder: &str) -> Result<BTreeMap<String, u64>, Error> {
-        Ok(self.store.lengths(&self.path(folder)).await?)
     }
 
     pub(crate) async fn delete(&self, name: &str) -> Result<(), Error> {

@@ -35,7 +35,7 @@ impl Location {
     pub fn open(&self) -> Arc<dyn BackupStore> {
         match self {
             Self::Directory(path) => Arc::new(DirectoryStore::new(path.clone())),
-            Self::Bucket { client, .. } => Arc::new(BucketStore(client.clone())),
+            Self::Bucket { client, .. } => Arc::new(BucketStore::new(client.clone())),
         }
     }
 

@@ -25,6 +25,7 @@ mod segments;
 mod snapshots;
 mod store;
 mod upkeep;
+mod versions;
 
 use std::io;
 use std::sync::{Arc, MutexGuard};
@@ -45,6 +46,7 @@ pub use frozen::FrozenMetadata;
 pub(crate) use frozen::GroupPosition;
 pub use store::BackupStore;
 pub use upkeep::{DiskUpkeep, UpkeepReport};
+pub use versions::{FileVersion, FileVersions, LockSupport, VersionLock, VersionedFile};
 
 /// Interval at which both tasks check whether work is due.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

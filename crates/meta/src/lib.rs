@@ -56,7 +56,8 @@ mod upgrade;
 mod watermark;
 
 pub use backup::{
-    BackupConfig, BackupError, BackupStore, DiskUpkeep, FrozenMetadata, UpkeepReport,
+    BackupConfig, BackupError, BackupStore, DiskUpkeep, FileVersion, FileVersions, FrozenMetadata,
+    LockSupport, UpkeepReport, VersionLock, VersionedFile,
 };
 pub use config::{Dial, MeasureMemory, MetaConfig};
 pub use damage::{recorded_damage, set_aside};

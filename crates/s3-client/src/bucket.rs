@@ -1,8 +1,8 @@
 //! Named objects under one prefix of a bucket, as backups and cold tiers store them.
 
 mod uploads;
+mod versions;
 
-use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
@@ -11,15 +11,26 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use cairn_runtime::threads;
 use cairn_s3::xml::Reply;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
 use http::Method;
 use md5::{Digest, Md5};
 
 use crate::error::if_found;
-use crate::{Client, Listing, ListingKind, Marker, Object, Page, Request, Response, Walker};
+use crate::{Client, Error, Listing, ListingKind, Marker, Object, Page, Request, Response};
 pub(crate) use uploads::OpenUpload;
+pub use versions::{LockSettings, StoredRetention};
 
 /// Maximum number of pages of a listing, each with up to 1,000 names.
-const PAGES_MAX: usize = 10_000;
+const PAGES_MAX: usize = 10_000_000;
+
+/// Maximum number of pages of a listing that is returned as a whole.
+const COLLECTED_PAGES_MAX: usize = 10_000;
+
+/// Length from which the signature covers only the MD5 of an object. Both sides then hash it once instead of twice.
+const UNSIGNED_LEN_MIN: usize = 1 << 20;
+
+const ENDLESS: &str = "the listing does not end";
 
 /// Objects under one prefix of a bucket. The *name* of an object is its key without the prefix.
 ///
@@ -54,7 +65,7 @@ impl Bucket {
     /// # Errors
     /// When the server does not reply, or rejects the request.
     pub async fn put(&self, name: &str, content: Bytes) -> io::Result<()> {
-        let request = self.request(Method::PUT, name);
+        let request = self.put_request(name, &content);
         self.store(request, content).await.map(drop)
     }
 
@@ -74,33 +85,38 @@ impl Bucket {
     pub async fn list(&self, folder: &str) -> io::Result<Vec<String>> {
         let prefix = self.key(folder);
         let mut names = Vec::new();
-        let add = |page: Page| {
+        let mut pages = self.pages(prefix.clone(), ListingKind::Objects);
+        for _ in 0..=COLLECTED_PAGES_MAX {
+            let Some(page) = pages.try_next().await? else {
+                return Ok(names);
+            };
             let keys = page.versions.into_iter().map(|object| object.key);
             names.extend(keys.chain(page.prefixes).filter_map(|key| {
                 let name = key.strip_prefix(&prefix)?.trim_end_matches('/');
                 (!name.is_empty()).then(|| name.to_owned())
             }));
-        };
-        self.for_each_page(&prefix, add).await?;
-        Ok(names)
+        }
+        Err(io::Error::other(ENDLESS))
     }
 
-    /// Returns the lengths of the objects directly in `folder`, by their last components.
-    ///
-    /// # Errors
-    /// As for [`Self::list`].
-    pub async fn lengths(&self, folder: &str) -> io::Result<BTreeMap<String, u64>> {
+    /// Returns the last components and the lengths of the objects directly in `folder`. Holds one page at a time, and
+    /// ends after an error.
+    pub fn lengths(&self, folder: &str) -> BoxStream<'_, io::Result<(String, u64)>> {
         let prefix = self.key(folder);
-        let mut lengths = BTreeMap::new();
-        let add = |page: Page| {
-            lengths.extend(page.versions.into_iter().filter_map(|object| {
+        let pages = self.pages(prefix.clone(), ListingKind::Objects);
+        let measure = move |page: Page| {
+            let lengths = page.versions.into_iter().filter_map(|object| {
                 let name = object.key.strip_prefix(&prefix)?;
                 let len = object.len?;
                 (!name.is_empty()).then(|| (name.to_owned(), len))
-            }));
+            });
+            stream::iter(lengths.collect::<Vec<_>>()).map(Ok::<_, Error>)
         };
-        self.for_each_page(&prefix, add).await?;
-        Ok(lengths)
+        pages
+            .map_ok(measure)
+            .try_flatten()
+            .map_err(io::Error::from)
+            .boxed()
     }
 
     /// Deletes an object, if it exists. Old versions stay, because operators keep them as a protection.
@@ -145,31 +161,37 @@ impl Bucket {
         len.ok_or_else(|| io::Error::other("the response has no Content-Length"))
     }
 
-    /// Stores an object or a part with `Content-MD5`, which AWS requires in a bucket with a default retention.
+    /// Stores an object or a part.
     async fn store(&self, request: Request, content: Bytes) -> io::Result<Response> {
-        let hashed = content.clone();
-        let md5 = threads::spawn_blocking(move || Md5::digest(hashed)).await?;
-        let request = request.content_md5(md5.into()).plain_body(content);
+        let request = with_content(request, content).await?;
         Ok(self.client.send(request).await?)
     }
 
-    /// Calls `add` with each page of the keys and folders directly below `prefix`.
-    async fn for_each_page(&self, prefix: &str, mut add: impl FnMut(Page)) -> io::Result<()> {
-        let listing = Listing {
-            prefix: Some(prefix),
-            delimiter: "/",
-            // The names need no encoding, and a server that encodes without reporting it would seem to have none.
-            encodes_keys: false,
-            ..Listing::new(&self.name, ListingKind::Objects)
-        };
-        let mut walker = Walker::new(&self.client, listing, Marker::default());
-        for _ in 0..PAGES_MAX {
-            add(walker.next_page().await?.unwrap_or_default());
-            if walker.is_finished() {
-                return Ok(());
+    /// Returns the pages of the keys and folders directly below `prefix`. Ends after an error.
+    fn pages(&self, prefix: String, kind: ListingKind) -> BoxStream<'_, Result<Page, Error>> {
+        let next = move |(after, count): (Option<Marker>, usize)| {
+            let prefix = prefix.clone();
+            async move {
+                let Some(after) = after else {
+                    return Ok(None);
+                };
+                let listing = Listing {
+                    prefix: Some(&prefix),
+                    delimiter: "/",
+                    // Our names need no encoding, and a server that encodes without reporting it would seem to have
+                    // none. But among locked versions, nobody could delete a foreign key that XML cannot express.
+                    encodes_keys: kind == ListingKind::Versions,
+                    ..Listing::new(&self.name, kind)
+                };
+                let page = self.client.list(&listing, &after).await?;
+                if count == PAGES_MAX || page.next.as_ref() == Some(&after) {
+                    return Err(Error::malformed(Method::GET, ENDLESS));
+                }
+                let after = page.next.clone();
+                Ok(Some((page, (after, count + 1))))
             }
-        }
-        Err(io::Error::other("the listing does not end"))
+        };
+        stream::try_unfold((Some(Marker::default()), 0), next).boxed()
     }
 
     /// Returns whether a readable lifecycle rule expires the noncurrent versions under the prefix.
@@ -187,6 +209,12 @@ impl Bucket {
         })
     }
 
+    fn put_request(&self, name: &str, content: &Bytes) -> Request {
+        let payload = (content.len() >= UNSIGNED_LEN_MIN).then_some("UNSIGNED-PAYLOAD");
+        self.request(Method::PUT, name)
+            .optional_header("x-amz-content-sha256", payload)
+    }
+
     fn request(&self, method: Method, name: &str) -> Request {
         Object::new(&self.name, &self.key(name)).request(method)
     }
@@ -194,6 +222,13 @@ impl Bucket {
     fn key(&self, name: &str) -> String {
         format!("{}{name}", self.prefix)
     }
+}
+
+/// Adds a body with `Content-MD5`, which AWS requires for an object with a retention.
+async fn with_content(request: Request, content: Bytes) -> io::Result<Request> {
+    let hashed = content.clone();
+    let md5 = threads::spawn_blocking(move || Md5::digest(hashed)).await?;
+    Ok(request.content_md5(md5.into()).plain_body(content))
 }
 
 impl std::fmt::Debug for Bucket {

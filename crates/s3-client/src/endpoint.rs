@@ -1,7 +1,7 @@
 //! Transport to another S3 server, over HTTP.
 //!
-//! The signature of a request covers the SHA-256 of its body, or the MD5 of a streamed one, so the server rejects
-//! a body that was damaged on its way.
+//! The signature of a request covers the SHA-256 of its body, or the MD5 of a long or streamed one, so the server
+//! rejects a body that was damaged on its way.
 
 use std::io;
 use std::sync::Arc;
@@ -71,9 +71,16 @@ impl Transport for HttpTransport {
                 head.headers
                     .insert(header::CONTENT_LENGTH, body.len().into());
             }
-            let hashed = body.clone();
-            let hashing = threads::spawn_blocking(move || payload_hash(&hashed));
-            let payload = hashing.await.map_err(io::Error::from)?;
+            let is_covered = head.headers.contains_key("content-md5")
+                && (head.headers.get("x-amz-content-sha256"))
+                    .is_some_and(|declared| declared == "UNSIGNED-PAYLOAD");
+            let payload = if is_covered {
+                UNSIGNED_PAYLOAD
+            } else {
+                let hashed = body.clone();
+                let hashing = threads::spawn_blocking(move || payload_hash(&hashed));
+                hashing.await.map_err(io::Error::from)?
+            };
             self.sign(&mut head, payload, service).await?;
             let request = http::Request::from_parts(head, body);
             let response = self.endpoint.http.send(request, response_len_max).await?;

@@ -36,7 +36,7 @@ mod version;
 mod volumes;
 
 pub use acl::{Acl, Grant};
-pub use bucket::Bucket;
+pub use bucket::{Bucket, LockSettings, StoredRetention};
 pub use cairn_remote::ByteStream;
 pub use client::{Client, Retries};
 pub use condition::Condition;

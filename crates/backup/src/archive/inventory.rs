@@ -2,17 +2,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use futures::TryStreamExt;
+
 use super::volume::{Volume, VolumeSize};
 use super::{Archive, file_len};
 use crate::error::Error;
 use crate::points::Point;
 
-/// Listing of the volumes and packs of a history.
+/// Number under which a volume's list is entered among its packs.
+const LIST: u32 = u32::MAX;
+
+/// Listing of the volumes and packs of a history. Takes 8 bytes for each pack, and about 100 for each volume.
 pub(crate) struct Inventory {
     archive: Archive,
-    /// Lengths of the files, by name.
-    lists: BTreeMap<String, u64>,
-    packs: BTreeMap<String, u64>,
+    /// Numbers and lengths of the files of each volume, sorted. A file has an entry for each length of its versions.
+    files: BTreeMap<String, Vec<(u32, u32)>>,
+    len_bytes: u64,
     /// Volumes in which reading has found damage.
     damaged: BTreeSet<String>,
 }
@@ -27,18 +32,27 @@ impl Inventory {
     /// # Errors
     /// When the place fails.
     pub(crate) async fn take(archive: &Archive) -> Result<Self, Error> {
-        Ok(Self {
+        let mut inventory = Self {
             archive: archive.clone(),
-            // A list is written after its packs, so the packs of each listed volume are found.
-            lists: archive.lengths("volumes/").await?,
-            packs: archive.lengths("packs/").await?,
-            damaged: archive.list("damaged/").await?,
-        })
+            files: BTreeMap::new(),
+            len_bytes: 0,
+            damaged: BTreeSet::new(),
+        };
+        // A list is written after its packs, so the packs of each listed volume are found.
+        inventory.add("volumes/", |name| Some((name, LIST))).await?;
+        inventory.add("packs/", parse_pack).await?;
+        for files in inventory.files.values_mut() {
+            files.sort_unstable();
+            files.dedup();
+            files.shrink_to_fit();
+        }
+        inventory.damaged = archive.list("damaged/").await?;
+        Ok(inventory)
     }
 
     /// Returns the bytes of all volumes and packs.
     pub(crate) fn len_bytes(&self) -> u64 {
-        self.lists.values().chain(self.packs.values()).sum()
+        self.len_bytes
     }
 
     /// Checks that all files of a point exist, have their lengths, and are not known to be damaged. Completes a point
@@ -68,7 +82,9 @@ impl Inventory {
 
     /// Returns the ids of all volumes that have a list.
     pub(crate) fn volumes(&self) -> impl Iterator<Item = &String> {
-        self.lists.keys()
+        let has_list = |files: &[(u32, u32)]| files.last().is_some_and(|last| last.0 == LIST);
+        let all = self.files.iter();
+        all.filter_map(move |(id, files)| has_list(files).then_some(id))
     }
 
     /// Returns the name of the first file of a volume that is missing, has another length, or is marked as damaged.
@@ -76,11 +92,40 @@ impl Inventory {
         if self.damaged.contains(id) {
             return Some(format!("packs/{id}-*"));
         }
-        if self.lists.get(id) != Some(&file_len(size.list_len)) {
+        let files = self.files.get(id).map_or(&[][..], Vec::as_slice);
+        let has = |number: u32, len: u64| {
+            u32::try_from(len).is_ok_and(|len| files.binary_search(&(number, len)).is_ok())
+        };
+        if !has(LIST, file_len(size.list_len)) {
             return Some(format!("volumes/{id}"));
         }
-        let mut packs = size.packs(id);
-        let (pack, _) = packs.find(|(pack, len)| self.packs.get(pack) != Some(len))?;
+        let mut packs = size.packs(id).zip(0..);
+        let ((pack, _), _) = packs.find(|((_, len), number)| !has(*number, *len))?;
         Some(format!("packs/{pack}"))
     }
+
+    /// Enters the files of a folder, whose names `parse` turns into a volume and a number.
+    async fn add(
+        &mut self,
+        folder: &str,
+        parse: fn(&str) -> Option<(&str, u32)>,
+    ) -> Result<(), Error> {
+        let path = self.archive.path(folder);
+        let mut lengths = self.archive.store.lengths(&path);
+        while let Some((name, len)) = lengths.try_next().await? {
+            self.len_bytes += len;
+            if let (Some((id, number)), Ok(len)) = (parse(&name), u32::try_from(len)) {
+                let files = self.files.entry(id.to_owned()).or_default();
+                files.push((number, len));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the volume and the number of a pack; `None` for any other name.
+fn parse_pack(name: &str) -> Option<(&str, u32)> {
+    let (id, digits) = name.split_once('-')?;
+    let number: u32 = digits.parse().ok()?;
+    (number != LIST && number.to_string() == digits).then_some((id, number))
 }

@@ -5,13 +5,13 @@
 //! mark of its twin puts a note beside it, named like the mark with `-note`. In the other places, a promotion leaves a
 //! file of its own. The state directory has only that file.
 
-use std::collections::BTreeMap;
+mod files;
+
 use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use bytes::Bytes;
 use cairn_census::history::{Cause, History, PlaceObstacle, PlaceRecord};
 use cairn_client::{MetaClient, TopologyCache, WorkRecords};
 use cairn_meta::BackupStore;
@@ -19,6 +19,7 @@ use cairn_runtime::polling;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{Control, MaintenanceMutation, QUIET_VERSION};
 use cairn_workers::IsResponsible;
+use futures::TryStreamExt;
 
 use super::mark::{Author, Mark, OwnMarks};
 use super::promotion::Promotion;
@@ -33,7 +34,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 /// that becomes quiet. Each replacement leaves a version in a versioned bucket.
 const ADVANCE_INTERVAL: Duration = Duration::from_mins(10);
 
-/// Time for which one check covers the many small requests of a clean-up, or of transitions.
+/// Time for which one check covers the many requests of a clean-up, of transitions, or of a backup to a bucket.
 const BATCH_GRACE: Duration = Duration::from_secs(1);
 
 /// Content of a note, for a person who finds the file.
@@ -175,8 +176,12 @@ impl Place {
         let connection = connection.ok_or_else(|| io::Error::other("the server is starting"))?;
         let mut progress = self.progress.lock().await;
         let now = connection.meta.clock().monotonic();
-        // A directory may be unmounted at any moment, so each file of a backup has a check of its own.
-        let is_batched = access == Access::Delete || matches!(self.kind, Kind::Tier(_));
+        // A directory may be unmounted at any moment, so each file of a backup there has a check of its own.
+        let is_batched = access == Access::Delete
+            || matches!(self.kind, Kind::Tier(_))
+            || (access == Access::Write
+                && matches!(self.kind, Kind::FullBackup)
+                && self.files.versions().is_some());
         let covers = |(at, checked)| checked == access && now < at + BATCH_GRACE;
         if is_batched && progress.passed.is_some_and(covers) {
             return Ok(None);
@@ -367,10 +372,24 @@ impl Place {
 
     /// Whether the last mark of the store is gone. After a new history, that mark lies in another folder.
     async fn has_lost(&self, record: &PlaceRecord) -> io::Result<bool> {
-        match &record.mark {
-            Some(path) => Ok(self.files.get(path).await?.is_none()),
-            None => Ok(false),
+        let Some(path) = &record.mark else {
+            return Ok(false);
+        };
+        Ok(self.files.get(path).await?.is_none() && !self.has_points_under_lock(path).await?)
+    }
+
+    /// Whether the place has Object Lock, and points beside this mark. They show that it is the same place, even if
+    /// somebody has deleted all that is not locked.
+    async fn has_points_under_lock(&self, mark: &str) -> io::Result<bool> {
+        let (Kind::FullBackup, Some(versions)) = (&self.kind, self.files.versions()) else {
+            return Ok(false);
+        };
+        let points = format!("{}points/", mark.trim_end_matches("mark"));
+        if !versions.has_object_lock().await? {
+            return Ok(false);
         }
+        let first = versions.files(&points).try_next().await?;
+        Ok(first.is_some())
     }
 
     /// Stops the deletions of the twin whose mark, in this or another place, has made the store quiet.
@@ -414,43 +433,5 @@ impl Place {
             Kind::MetadataBackup => Some(format!("{cluster}/promotion")),
             Kind::Tier(_) => None,
         }
-    }
-}
-
-#[tonic::async_trait]
-impl BackupStore for Place {
-    fn location(&self) -> String {
-        self.files.location()
-    }
-
-    async fn put(&self, name: &str, content: Bytes) -> io::Result<()> {
-        self.require(Access::Write, name).await?;
-        self.files.put(name, content).await
-    }
-
-    async fn get(&self, name: &str) -> io::Result<Option<Bytes>> {
-        self.files.get(name).await
-    }
-
-    async fn list(&self, folder: &str) -> io::Result<Vec<String>> {
-        self.files.list(folder).await
-    }
-
-    async fn lengths(&self, folder: &str) -> io::Result<BTreeMap<String, u64>> {
-        self.files.lengths(folder).await
-    }
-
-    async fn delete(&self, name: &str) -> io::Result<()> {
-        self.require(Access::Delete, name).await?;
-        self.files.delete(name).await
-    }
-
-    fn is_paused(&self) -> bool {
-        let connection = self.connection.get();
-        connection.is_some_and(|own| own.topology.current().controls().is_quiet)
-    }
-
-    async fn confirm(&self) -> io::Result<()> {
-        self.require(Access::Write, "").await
     }
 }

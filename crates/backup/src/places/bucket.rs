@@ -1,37 +1,62 @@
 //! Backup in a bucket of any S3 server.
 
-use std::collections::BTreeMap;
+mod versions;
+
 use std::io;
+use std::ops::Range;
 
 use bytes::Bytes;
-use cairn_meta::BackupStore;
+use cairn_meta::{BackupStore, FileVersions};
+use cairn_runtime::Mutex;
 use cairn_s3_client::Bucket;
+use futures::stream::BoxStream;
 
-pub(super) struct BucketStore(pub(super) Bucket);
+pub(super) struct BucketStore {
+    bucket: Bucket,
+    /// Last answer to `FileVersions::has_object_lock`; `None` before the first one, and after a denied read.
+    has_object_lock: Mutex<Option<bool>>,
+}
+
+impl BucketStore {
+    pub(super) fn new(bucket: Bucket) -> Self {
+        Self {
+            bucket,
+            has_object_lock: Mutex::default(),
+        }
+    }
+}
 
 #[tonic::async_trait]
 impl BackupStore for BucketStore {
     fn location(&self) -> String {
-        self.0.location()
+        self.bucket.location()
     }
 
     async fn put(&self, name: &str, content: Bytes) -> io::Result<()> {
-        self.0.put(name, content).await
+        self.bucket.put(name, content).await
     }
 
     async fn get(&self, name: &str) -> io::Result<Option<Bytes>> {
-        self.0.get(name).await
+        self.bucket.get(name).await
+    }
+
+    async fn get_range(&self, name: &str, range: Range<u64>) -> io::Result<Option<Bytes>> {
+        self.bucket.read(name, None, Some(range)).await
     }
 
     async fn list(&self, folder: &str) -> io::Result<Vec<String>> {
-        self.0.list(folder).await
+        self.bucket.list(folder).await
     }
 
-    async fn lengths(&self, folder: &str) -> io::Result<BTreeMap<String, u64>> {
-        self.0.lengths(folder).await
+    fn lengths<'a>(&'a self, folder: &'a str) -> BoxStream<'a, io::Result<(String, u64)>> {
+        self.bucket.lengths(folder)
     }
 
     async fn delete(&self, name: &str) -> io::Result<()> {
-        self.0.delete(name).await
+        self.bucket.delete(name).await
+    }
+
+    fn versions(&self) -> Option<&dyn FileVersions> {
+        Some(self)
     }
 }

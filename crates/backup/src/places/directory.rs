@@ -1,8 +1,8 @@
 //! Backup in a directory, usually of a network file system.
 
-use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{self, Read};
+use std::fs::{self, File, ReadDir};
+use std::io::{self, Read, Seek, SeekFrom};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,14 +10,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_meta::BackupStore;
 use cairn_runtime::{atomic_file, threads};
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
 use rustix::fs::{Advice, fadvise};
 use tokio::sync::Semaphore;
 
 /// Time after which a call gives up, so that a network file system that hangs shows as a failure.
 const OPERATION_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// Maximum number of threads that a hanging file system can hold.
-const THREADS_MAX: usize = 4;
+/// Maximum number of threads that a hanging file system can hold. Each file that is on its way takes one.
+const THREADS_MAX: usize = 16;
 
 /// Number of files whose lengths are read within one timeout.
 const LENGTHS_PER_CALL: usize = 1_000;
@@ -28,6 +30,9 @@ const UNCACHED_LEN_MIN: u64 = 4 * 1024 * 1024;
 
 /// Permissions of the files, which contain small objects and the names of all.
 const FILE_MODE: u32 = 0o600;
+
+/// Names and lengths of files.
+type Lengths = Vec<(String, u64)>;
 
 pub(super) struct DirectoryStore {
     root: PathBuf,
@@ -94,6 +99,11 @@ impl BackupStore for DirectoryStore {
         Ok(content.map(Bytes::from))
     }
 
+    async fn get_range(&self, name: &str, range: Range<u64>) -> io::Result<Option<Bytes>> {
+        let reading = self.run(name, |_, path| if_present(read_range(path, range)));
+        Ok(reading.await?.map(Bytes::from))
+    }
+
     async fn list(&self, folder: &str) -> io::Result<Vec<String>> {
         self.run(folder, |_, path| {
             let entries = if_present(fs::read_dir(path))?.into_iter().flatten();
@@ -104,21 +114,19 @@ impl BackupStore for DirectoryStore {
         .await
     }
 
-    async fn lengths(&self, folder: &str) -> io::Result<BTreeMap<String, u64>> {
-        let mut lengths = BTreeMap::new();
-        for names in self.list(folder).await?.chunks(LENGTHS_PER_CALL) {
-            let names = names.to_vec();
-            let measure = move |_: &Path, folder: &Path| {
-                let mut found = Vec::new();
-                for name in names {
-                    let metadata = if_present(fs::metadata(folder.join(&name)))?;
-                    found.extend(metadata.map(|metadata| (name, metadata.len())));
-                }
-                Ok(found)
-            };
-            lengths.extend(self.run(folder, measure).await?);
-        }
-        Ok(lengths)
+    fn lengths<'a>(&'a self, folder: &'a str) -> BoxStream<'a, io::Result<(String, u64)>> {
+        let next = move |entries: Option<ReadDir>| async move {
+            match entries {
+                Some(entries) => self.run(folder, |_, _| measure(entries)).await.map(Some),
+                None => Ok(None),
+            }
+        };
+        stream::once(self.run(folder, |_, path| if_present(fs::read_dir(path))))
+            .map_ok(move |entries| stream::try_unfold(entries, next))
+            .try_flatten()
+            .map_ok(|lengths| stream::iter(lengths).map(Ok))
+            .try_flatten()
+            .boxed()
     }
 
     async fn delete(&self, name: &str) -> io::Result<()> {
@@ -141,6 +149,31 @@ fn read(path: &Path) -> io::Result<Vec<u8>> {
     let mut content = Vec::new();
     file.read_to_end(&mut content)?;
     Ok(content)
+}
+
+fn read_range(path: &Path, range: Range<u64>) -> io::Result<Vec<u8>> {
+    let mut file = File::open(path)?;
+    let end = range.end.min(file.metadata()?.len());
+    let len = end.saturating_sub(range.start);
+    let mut content = Vec::with_capacity(usize::try_from(len).unwrap_or(0));
+    file.seek(SeekFrom::Start(range.start))?;
+    file.take(len).read_to_end(&mut content)?;
+    Ok(content)
+}
+
+/// Returns the lengths of the next files, and the rest of the entries unless they have ended.
+fn measure(mut entries: ReadDir) -> io::Result<(Lengths, Option<ReadDir>)> {
+    let mut lengths = Vec::new();
+    for _ in 0..LENGTHS_PER_CALL {
+        // The folder may have been removed with its last file.
+        let Some(entry) = if_present(entries.next().transpose())?.flatten() else {
+            return Ok((lengths, None));
+        };
+        let name = entry.file_name().to_string_lossy().into_owned();
+        let metadata = if_present(fs::metadata(entry.path()))?;
+        lengths.extend(metadata.map(|metadata| (name, metadata.len())));
+    }
+    Ok((lengths, Some(entries)))
 }
 
 fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use cairn_meta::BackupStore;
 use cairn_s3_client::{Bucket, Client};
+use futures::TryStreamExt;
 
 use super::memory::MemoryStore;
 use super::{Location, disks};
@@ -18,11 +19,17 @@ async fn sorted_list(store: &dyn BackupStore, folder: &str) -> Vec<String> {
     names
 }
 
+async fn sorted_lengths(store: &dyn BackupStore, folder: &str) -> Vec<(String, u64)> {
+    let mut lengths: Vec<_> = store.lengths(folder).try_collect().await.unwrap();
+    lengths.sort();
+    lengths
+}
+
 /// Checks a place that is empty at first.
 async fn check_contract(store: &dyn BackupStore) {
     assert!(store.list("").await.unwrap().is_empty());
     assert!(store.list("a/").await.unwrap().is_empty());
-    assert!(store.lengths("a/").await.unwrap().is_empty());
+    assert!(sorted_lengths(store, "a/").await.is_empty());
     assert_eq!(store.get("a/b/one").await.unwrap(), None);
     store.delete("a/b/one").await.unwrap();
 
@@ -40,7 +47,18 @@ async fn check_contract(store: &dyn BackupStore) {
     assert_eq!(sorted_list(store, "a/").await, ["b", "file"]);
     assert_eq!(sorted_list(store, "a/b/").await, ["empty", "one"]);
     let lengths = [("empty".to_owned(), 0), ("one".to_owned(), 3)];
-    assert_eq!(store.lengths("a/b/").await.unwrap(), lengths.into());
+    assert_eq!(sorted_lengths(store, "a/b/").await, lengths);
+    for (range, part) in [
+        (1..3, "il"),
+        (2..9, "le"),
+        (4..9, ""),
+        (7..9, ""),
+        (1..1, ""),
+    ] {
+        let read = store.get_range("a/file", range).await.unwrap();
+        assert_eq!(read.unwrap(), part);
+    }
+    assert_eq!(store.get_range("a/none", 0..1).await.unwrap(), None);
 
     store.delete("a/b/one").await.unwrap();
     assert_eq!(store.get("a/b/one").await.unwrap(), None);
