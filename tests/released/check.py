@@ -256,19 +256,31 @@ def check_changes(server: Server, manifest: Json, release: Path) -> Iterator[str
     yield from check_user_policies(server, manifest)
 
 
-def check_restore(binary: Path, manifest: Json, release: Path, scratch: Path) -> Iterator[str]:
-    """Restores the backup onto one empty directory, with only the master key of the original server."""
+def check_restore(binary: Path, manifest: Json, release: Path, scratch: Path, name: str) -> Iterator[str]:
+    """Restores the newest backup onto one empty directory, with only the master key of the original server."""
     backup, key_file = scratch / manifest["backup"], scratch / manifest["serve"]["master_key_file"]
-    disk = scratch / "restored-disk"
+    disk = scratch / f"{name}-disk"
     disk.mkdir()
-    server = ProductionServer(binary, scratch / "restored-home", [disk], manifest["root"], key_file)
+    server = ProductionServer(binary, scratch / f"{name}-home", [disk], manifest["root"], key_file)
     restore = server.run("restore", "--from", backup, "--master-key-file", key_file, disk)
     if restore.returncode != 0:
         yield f"`cairn restore` exited with {restore.returncode}: {restore.stderr.strip()}"
         return
     with server:
-        yield from check_contents(server, manifest, release, "restored backup")
-        yield from differences(0, server.stop(), "exit code on the restored backup")
+        yield from check_contents(server, manifest, release, f"{name} backup")
+        yield from differences(0, server.stop(), f"exit code on the {name} backup")
+
+
+def check_continued_backup(server: Server, backup: Path) -> Iterator[str]:
+    """Adds a point to the release's backup, which must build on the volumes that are there."""
+    released = {path.name for path in backup.glob("*/volumes/*")}
+    released_bytes = sum(path.stat().st_size for path in backup.glob("*/packs/*"))
+    result = server.run("admin", "backup", "verify", "--wait")
+    yield from differences(0, result.returncode, f"exit code of a new backup: {result.stdout}{result.stderr}")
+    packs = [path for path in backup.glob("*/packs/*") if path.name.split("-")[0] not in released]
+    sent_bytes = sum(path.stat().st_size for path in packs)
+    if not 0 < sent_bytes < released_bytes / 2:
+        yield f"a new backup has sent {sent_bytes} bytes to one of {released_bytes} bytes"
 
 
 def recorded_server(binary: Path, manifest: Json, release: Path, scratch: Path) -> Server:
@@ -290,14 +302,21 @@ def check(binary: Path, release: Path, scratch: Path) -> Iterator[str]:
     # Only for the checks of expiration: in short days, even a rule of 30,000 days would expire its objects.
     if EXPIRING_BUCKET in manifest["buckets"] or RULES_BUCKET in manifest["buckets"]:
         server.variables["CAIRN_LIFECYCLE_DAY"] = "200ms"
+    backup = scratch / manifest["backup"] if "backup" in manifest else None
+    if backup:
+        yield from check_restore(binary, manifest, release, scratch, "released")
+        server.variables["CAIRN_BACKUP_URL"] = backup
     for start in ("first start", "second start"):
         with server:
             yield from check_contents(server, manifest, release, start)
             if start == "second start":
                 yield from check_changes(server, manifest, release)
+            elif backup:
+                yield from check_continued_backup(server, backup)
             yield from differences(0, server.stop(), f"exit code after the {start}")
-    if "backup" in manifest:
-        yield from check_restore(binary, manifest, release, scratch)
+        server.variables.pop("CAIRN_BACKUP_URL", None)
+    if backup:
+        yield from check_restore(binary, manifest, release, scratch, "continued")
 
 
 def main() -> int:

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cairn_crypto::{KeyRing, MasterKey};
 use cairn_types::id::ClusterId;
 
-use super::volume::{Reader, Writer};
+use super::volume::{ItemPlace, Reader, Writer};
 use super::{Archive, Inventory, KnownSizes};
 use crate::error::Error;
 use crate::places::memory::MemoryStore;
@@ -90,6 +90,27 @@ async fn items_are_read_back_and_no_file_shows_them() {
     }
     for file in place.files.lock().values() {
         assert!(!String::from_utf8_lossy(file).contains("secret"));
+    }
+}
+
+#[tokio::test]
+async fn one_item_is_read_from_a_volume_with_or_without_frames() {
+    let (_, archive) = archive();
+    let content: Vec<u8> = (0..251).cycle().take(200_000).collect();
+    for volume in ["1".repeat(32), "1".repeat(33)] {
+        let pack = format!("packs/{volume}-0");
+        archive.put(&pack, content.clone()).await.unwrap();
+        for (offset, len) in [(0, 1), (65_535, 2), (131_072, 68_928), (199_999, 2)] {
+            let volume = volume.clone();
+            let place = ItemPlace {
+                volume,
+                offset,
+                len,
+            };
+            let read = Reader::of_item(&archive, place).read_all().await;
+            let read = read.ok().map(|parts| parts.concat());
+            assert_eq!(read.as_deref(), content.get(offset..offset + len));
+        }
     }
 }
 
