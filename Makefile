@@ -136,8 +136,11 @@ bench: $(BUILD_UNLESS_GIVEN)
 	@.ci/setup peers
 	$(if $(findstring --warp,$(ARGS)),,.ci/setup && $(CARGO) build --release $$LOCKED --workspace --bin cairn-bench)
 	. .ci/environment; tests/bench/tools/$(ARGS)
+else ifeq ($(firstword $(ARGS)),backups)
+bench: setup-test $(BUILD_UNLESS_GIVEN)
+	. .ci/environment; "$$CAIRN_TEST_PYTHON" tests/bench/tools/$(ARGS)
 else
-bench: build ### benchmark a new server (ARGS=--help, or ARGS='peers --help')
+bench: build ### benchmark a new server (ARGS=--help, or 'peers|backups --help')
 	$(if $(findstring active-storage,$(ARGS)),@.ci/setup active-storage-bench)
 	$(call RUN,cairn-bench) $(or $(ARGS),suite)
 endif

@@ -4,16 +4,18 @@ import math
 import random
 from pathlib import Path
 
+from client import Client
+from ledger import read
 from machine import Configuration, Machine
 from owner import Owner
-from play import AREAS, Claim
+from play import AREAS, Claim, Operator
 from shell import last_lines
 from status import Status
 from violation import Violation
 
 # Findings that report a fault of the key files, of the backup of everything, and of the backup on the disks.
 KEY_FINDINGS = {"master-key", "restart-blocked"}
-BACKUP_FINDINGS = {"backup-stale", "place-missing", "other-copy"}
+BACKUP_FINDINGS = {"backup-stale", "backup-misconfigured", "place-missing", "other-copy"}
 DISK_BACKUP_FINDINGS = {"backup-failing", "backup-missing"}
 
 
@@ -59,17 +61,49 @@ def lose_disks(owner: Owner, promise: tuple[int, bool]) -> str | None:
         return start_and_compare(owner, copy)
 
 
-def read_backup(_owner: Owner, status: Status) -> int | None:
-    return None if status.reports(BACKUP_FINDINGS | KEY_FINDINGS) else status.field("server", "backup", "restorable_ms")
+def read_backup(_operator: Operator, status: Status) -> int | None:
+    return None if status.reports(BACKUP_FINDINGS | KEY_FINDINGS) else status.field("full_backup", "restorable_ms")
 
 
-def restore(owner: Owner, machine: Machine, point_ms: int) -> str | None:
-    """Restores the backup into a machine's directories, with the keys that exist on the server. Returns the fault."""
+def find_miscount(status: Status, point_ms: int, restored: Client) -> str | None:
+    """Compares the number of objects that the status gives for a point with that of its restore."""
+    claimed, count = status.field("full_backup", "objects"), len(read(restored, "").keys())
+    if status.field("full_backup", "restorable_ms") == point_ms and claimed not in (None, count):
+        return f"the status counts {claimed} objects in the backup, but the restore has {count}"
+    return None
+
+
+def gaps(status: Status) -> set[str]:
+    return {gap["kind"] for gap in status.field("not_covered") or []}
+
+
+def read_coverage(_operator: Operator, status: Status) -> bool | None:
+    """A healthy status that names no such gap promises that the backup has the objects."""
+    return (status.is_healthy and not gaps(status) & {"metadata", "objects"}) or None
+
+
+def find_unnamed_gap(owner: Owner, _is_covered: bool) -> str | None:
+    if not owner.backup:
+        return "the server has no backup.destination"
+    if owner.tier and "cold-tiers" not in gaps(owner.status()):
+        return "the objects in the cold tier are not in the backup"
+    return None
+
+
+def restore(owner: Owner, machine: Machine, point_ms: int, patience_seconds: float | None = None) -> str | None:
+    """Restores the backup into a machine's directories, with the keys that exist on the server. Returns the fault.
+
+    With `patience_seconds`, a first attempt is killed after that time.
+    """
     key_file = machine.configuration.key_file
     lines = (line for file in owner.key_files() for line in file.read_text(errors="replace").split())
     keys = dict.fromkeys(line for line in lines if len(line) == 64)
     owner.shell.run(f"umask 077; printf '%s\\n' {' '.join(keys)} > {machine.outside(key_file)}")
     command = ["restore", "--from", owner.backup, *machine.configuration.arguments()]
+    if patience_seconds is not None:
+        command += ["--point", point_ms]
+        if machine.run_for(patience_seconds, *command) == 0:
+            return None
     result = machine.cairn(*command)
     if result.returncode and "--point" in result.stderr:
         result = machine.cairn(*command, "--point", point_ms)
@@ -83,7 +117,11 @@ def spare_configuration(place: Path) -> Configuration:
 def restore_elsewhere(owner: Owner, point_ms: int) -> str | None:
     machine = owner.new_machine(owner.new_place("spare").name, spare_configuration(owner.root))
     with owner.discarding(machine):
-        return restore(owner, machine, point_ms) or start_and_compare(owner, machine, owner.true_time(point_ms))
+        return (
+            restore(owner, machine, point_ms)
+            or start_and_compare(owner, machine, owner.true_time(point_ms))
+            or find_miscount(owner.status(), point_ms, machine.client)
+        )
 
 
 def read_disk_backup(owner: Owner, status: Status) -> bool | None:
@@ -112,5 +150,6 @@ CLAIMS = [
     Claim("survives", read_survival, lose_disks, ["disks", "keys"]),
     Claim("restart", lambda _, status: status.is_healthy or None, restart_a_copy, ["disks", "keys"]),
     Claim("backup", read_backup, restore_elsewhere, ["backup", "keys"]),
+    Claim("covered", read_coverage, find_unnamed_gap, []),
     Claim("backup-on-disks", read_disk_backup, restore_metadata, ["disks", "keys"]),
 ]

@@ -40,18 +40,19 @@ class Response:
 
 @dataclass(frozen=True)
 class Client:
-    """Client of the bucket `BUCKET`."""
+    """Client of one bucket."""
 
     address: str
     clock_offset_seconds: int = 0
     access_key: str = ACCESS_KEY
     secret_key: str = SECRET_KEY
+    bucket: str = BUCKET
 
     def request(
         self, method: str, key: str = "", content: bytes = b"", subresource: str = "", headers: dict | None = None
     ) -> Response:
         """`subresource` is one parameter of the query, with or without a value."""
-        path = f"/{BUCKET}/{key}"
+        path = f"/{self.bucket}/{key}"
         query = f"{subresource}=" if subresource and "=" not in subresource else subresource
         headers = {"content-md5": base64.b64encode(hashlib.md5(content).digest()).decode(), **(headers or {})}
         connection = http.client.HTTPConnection(self.address, timeout=TIMEOUT_SECONDS)

@@ -3,11 +3,13 @@
 A copy of a cluster would need its addresses, so these claims are cashed on the cluster itself.
 """
 
+import itertools
 import json
 import os
 import subprocess
 import sys
 import time
+from pathlib import Path
 
 from client import BUCKET, Client
 from machine import TIMERS
@@ -22,6 +24,7 @@ ACTIONS = Repertoire()
 action = ACTIONS.add
 # Sequences that run at the same time have different ranges of ports.
 FIRST_PORT, PORTS_PER_SEED, PORT_RANGES = 10_240, 60, 96
+DESTINATION = "CAIRN_BACKUP_DESTINATION"
 
 
 class ClusterOperator(Operator):
@@ -40,11 +43,17 @@ class ClusterOperator(Operator):
         # Processes that the operator has stopped, and those that it has removed for good.
         self.down: set[str] = set()
         self.removed: set[str] = set()
+        # Settings that only some processes have, by the name of the process.
+        self.variables: dict[str, dict[str, str]] = {}
+        self.backup = shell.directory / "share/backup"
+        self.numbers = itertools.count(1)
 
     def set_up(self) -> None:
         self.shell.heading("set up")
         size = ["--meta", self.random.choice((1, 3)), "--storage", 3, "--gateways", self.random.choice((1, 2))]
-        self.script("up", *size, "--no-tls", "--set", "meta.data_groups=1")
+        self.shell.run(f"mkdir -p {self.backup}")
+        backup = ["--set", f"backup.destination={self.backup}"] if self.random.random() < 0.6 else []
+        self.script("up", *size, "--no-tls", "--set", "meta.data_groups=1", *backup)
         self.shell.record(f"aws s3 mb s3://{BUCKET}")
         assert self.client().request("PUT").is_success
         self.write(6)
@@ -55,11 +64,14 @@ class ClusterOperator(Operator):
             with self.shell.kept_on_failure():
                 self.script("kill", *(process["name"] for process in self.state()["processes"]))
 
-    def script(self, *arguments: object) -> None:
+    def new_place(self, name: str) -> Path:
+        return self.shell.directory / f"{name}{next(self.numbers)}"
+
+    def script(self, *arguments: object, **variables: str) -> None:
         """Runs `deploy/local/cluster`, which must succeed."""
         words = ["--dir", str(self.directory), *map(str, arguments)]
-        shown = f"deploy/local/cluster {quoted(words)}"
-        result = self.shell.call([sys.executable, CLUSTER_SCRIPT, *words], self.environment, shown)
+        shown = quoted([*(f"{name}={value}" for name, value in variables.items()), "deploy/local/cluster", *words])
+        result = self.shell.call([sys.executable, CLUSTER_SCRIPT, *words], self.environment | variables, shown)
         if result.returncode:
             raise Violation("start", result.stderr.strip())
 
@@ -112,6 +124,8 @@ class ClusterOperator(Operator):
         self.down.update(names)
 
     def start(self, *names: str) -> None:
+        for name in self.variables.keys() & names:
+            self.script("start", name, **self.variables[name])
         self.script("start", *names)
         self.down.difference_update(names)
 
@@ -137,7 +151,7 @@ def lose_all_gateways(operator: ClusterOperator) -> None:
     operator.leave_down(*operator.running("gateway"))
 
 
-@action(2, AREAS, when=lambda operator: len(operator.running("storage")) == 3 and not operator.mistakes)
+@action(2, AREAS, when=lambda operator: not operator.mistakes)
 def lose_a_storage_node(operator: ClusterOperator) -> None:
     operator.leave_down(operator.random.choice(operator.running("storage")))
 

@@ -93,7 +93,7 @@ class Machine:
         places = self.configuration.places
         self.server.arguments = [*self.configuration.arguments(), *flags]
         self.server.variables |= places
-        shown = [f"{name}={value}" for name, value in places.items() if name.endswith("_URL")]
+        shown = [f"{name}={value}" for name, value in places.items() if name.endswith(("_URL", "_DESTINATION"))]
         self.shell.record(f"{self.name}: {quoted([*shown, 'cairn', 'serve', *self.server.arguments])} &")
         try:
             self.server.start(START_TIMEOUT_SECONDS)
@@ -130,12 +130,19 @@ class Machine:
     def confirm_clock(self) -> None:
         self.admin("clock", "confirm", time.strftime("%F", time.gmtime(time.time() + self.clock.offset_seconds)))
 
+    def run_for(self, seconds: float, *arguments: object) -> int | None:
+        """Runs a command of Cairn. Returns its exit code, or kills it after `seconds`."""
+        self.shell.record(f"{self.name}: timeout -s KILL {seconds:.3f} cairn {quoted(arguments)}")
+        command, environment = [*self.launcher, BINARY, *map(str, arguments)], self.server.environment()
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            return subprocess.run(
+                command, env=environment, capture_output=True, timeout=seconds, check=False
+            ).returncode
+        return None
+
     def kill_during(self, seconds: float, *arguments: object) -> None:
         """Begins an admin command, and kills the server and the command after `seconds`, or when the command ends."""
-        self.shell.record(f"{self.name}: timeout {seconds:.3f} cairn admin {quoted(arguments)}")
-        command = [*self.launcher, BINARY, "admin", *map(str, arguments)]
-        with contextlib.suppress(subprocess.TimeoutExpired):
-            subprocess.run(command, env=self.server.environment(), capture_output=True, timeout=seconds, check=False)
+        self.run_for(seconds, "admin", *arguments)
         self.kill()
 
     def copy_to(self, target: Path) -> None:

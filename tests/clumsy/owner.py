@@ -64,7 +64,8 @@ class Owner(Operator):
         places = self.machine.configuration.places
         if self.backup:
             self.shell.run(f"mkdir -p {self.backup}")
-            places["CAIRN_BACKUP_URL"] = str(self.backup)
+            # On one server, the earlier name of the setting means the same.
+            places["CAIRN_BACKUP_DESTINATION" if self.seed % 4 else "CAIRN_BACKUP_URL"] = str(self.backup)
         if self.random.random() < 0.2:
             places |= self.start_tier()
         # Some stores have grown, and their configuration names only the first disks.

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import actions  # noqa: F401 - adds the actions of the owner
+import cluster_backups  # noqa: F401 - adds actions and claims of the cluster's operator
 from claims import CLAIMS
 from cluster import ClusterOperator
 from importing import Importer
@@ -47,7 +48,7 @@ def draw_operator(seed: int, shell: Shell) -> Operator:
 
 
 def check_logs(directory: Path) -> None:
-    for log in [*directory.glob("logs/*/*.log"), *directory.glob("cluster/logs/*.log")]:
+    for log in [*directory.glob("logs/*/*.log"), *directory.glob("cluster*/logs/*.log")]:
         _, panic, rest = log.read_text(errors="replace").partition("panicked")
         if panic:
             raise Violation("process", f"{log.relative_to(directory)}: {panic}{last_lines(rest[:500], 10)}")

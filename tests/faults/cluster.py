@@ -4,9 +4,11 @@ import contextlib
 import json
 import os
 import re
+import shutil
 import signal
 import subprocess
-from collections.abc import Iterable
+import tempfile
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -48,14 +50,25 @@ class Cluster:
         self.variables: dict[str, dict[str, str]] = {}
         self.children: dict[str, subprocess.Popen[bytes]] = {}
 
-    def create(self) -> None:
+    @property
+    def master_key(self) -> Path:
+        return self.directory / "master.key"
+
+    def write_files(self) -> None:
+        """Creates the disks and the configuration, and starts nothing."""
+        self.set_up("--no-start")
+
+    def set_up(self, *options: str) -> None:
         for name in (f"meta-{number}" for number in range(1, self.shape.meta_nodes + 1)):
             self.disks[name] = [Disk(self.directory / name, META_DISK_BYTES)]
         for _ in range(self.shape.nodes):
             self.add_disks()
         size = [f"--storage={self.shape.nodes}", f"--disks={self.shape.disks_per_node}"]
         size += [f"--meta={self.shape.meta_nodes}", f"--profile={self.shape.profile}"]
-        self.script("up", *size, *(f"--set={key}={value}" for key, value in self.shape.settings.items()))
+        self.script("up", *size, *options, *(f"--set={key}={value}" for key, value in self.shape.settings.items()))
+
+    def create(self) -> None:
+        self.set_up()
         create = self.gateways()[0].request
         wait_until(lambda: create("PUT").status in (200, 409), "the bucket exists", timeout_seconds=60)
         # The first placement groups are made as soon as six nodes have registered.
@@ -124,6 +137,9 @@ class Cluster:
         keys = {"CAIRN_ROOT_ACCESS_KEY": self.state["access_key"], "CAIRN_ROOT_SECRET_KEY": self.state["secret_key"]}
         return inherited | keys
 
+    def environment_of(self, name: str) -> dict[str, str]:
+        return self.environment() | self.variables.get(name, {})
+
     def start(self, names: Iterable[str]) -> None:
         """Starts those that do not run. Unlike the script, it neither waits nor needs time of its own."""
         for name in names:
@@ -131,7 +147,7 @@ class Cluster:
                 process = self.processes[name]
                 with self.log(name).open("ab") as log:
                     command = [BINARY, process["role"], "--config", process["config"]]
-                    environment = self.environment() | self.variables.get(name, {})
+                    environment = self.environment_of(name)
                     self.children[name] = subprocess.Popen(command, stdout=log, stderr=log, env=environment)
                 process["pid"] = self.children[name].pid
 
@@ -145,6 +161,23 @@ class Cluster:
 
     def log(self, name: str) -> Path:
         return self.directory / "logs" / f"{name}.log"
+
+    def keep_logs(self) -> None:
+        with contextlib.suppress(OSError):
+            logs = shutil.copytree(self.directory / "logs", f"{self.directory}-logs")
+            print(f"  the logs of the cluster are in {logs}")
+
+    def restore_command(self, *arguments: str) -> list[str | Path]:
+        return [BINARY, "restore", "--config", self.processes[self.names("meta")[0]]["config"], *arguments]
+
+    def restore(self, *arguments: str) -> str:
+        """Runs `cairn restore` on the first metadata node, and returns its output."""
+        command, environment = self.restore_command(*arguments), self.environment_of(self.names("meta")[0])
+        result = subprocess.run(
+            command, env=environment, capture_output=True, text=True, check=False, timeout=HEALING_TIMEOUT_SECONDS
+        )
+        assert result.returncode == 0, f"restore {arguments}: {result.stderr[-1500:]}{result.stdout[-1500:]}"
+        return result.stdout
 
     # --- what operators see
 
@@ -176,9 +209,14 @@ class Cluster:
 
         return wait_until(leaders, f"group {group} has a leader", timeout_seconds=60)[0]
 
+    def admin_command(self, *arguments: str) -> list[str | Path]:
+        return [BINARY, "admin", "--cluster", self.directory / "cluster.json", *arguments]
+
     def try_admin(self, *arguments: str) -> subprocess.CompletedProcess[str]:
-        command = [BINARY, "admin", "--cluster", self.directory / "cluster.json", *arguments]
-        return subprocess.run(command, capture_output=True, text=True, check=False, timeout=HEALING_TIMEOUT_SECONDS)
+        command, environment = self.admin_command(*arguments), self.environment()
+        return subprocess.run(
+            command, env=environment, capture_output=True, text=True, check=False, timeout=HEALING_TIMEOUT_SECONDS
+        )
 
     def admin(self, *arguments: str, exit_codes: tuple[int, ...] = (0,)) -> Any:
         """Returns the JSON output of a command. Repeats it while the metadata has no leader."""
@@ -211,3 +249,19 @@ class Cluster:
             interval_seconds=1,
             details=lambda: self.try_admin("status").stdout,
         )
+
+
+@contextlib.contextmanager
+def machines(shape: Shape, kind: type[Cluster] = Cluster) -> Iterator[Cluster]:
+    """Yields a cluster that is not set up yet. Afterwards checks that no process has panicked, and removes it."""
+    cluster = kind(Path(tempfile.mkdtemp(prefix="cairn-faults-")), shape)
+    try:
+        yield cluster
+        for name in cluster.processes:
+            assert "panicked" not in cluster.log(name).read_text(), f"{name} has panicked"
+    except Exception:
+        cluster.keep_logs()
+        raise
+    finally:
+        cluster.close()
+        shutil.rmtree(cluster.directory, ignore_errors=True)

@@ -1,6 +1,7 @@
 """S3 client without retries, and object bodies that describe themselves."""
 
 import base64
+import copy
 import hashlib
 import http.client
 import random
@@ -9,7 +10,7 @@ import threading
 import urllib.parse
 import zlib
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from xml.etree import ElementTree
 
 from botocore.auth import S3SigV4Auth
@@ -18,6 +19,7 @@ from botocore.credentials import Credentials
 
 KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
 BUCKET = "faults"
+VERSIONING = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
 TIMEOUT_SECONDS = 60
 BODY_BYTES_MAX = 16 * MIB
 # Bodies are slices of these bytes, which is much faster than generating each of them.
@@ -47,6 +49,8 @@ class Response:
     content: bytes = b""
     reason: str = ""
     is_refused: bool = False
+    # The names are in lower case.
+    headers: dict[str, str] = field(default_factory=dict, repr=False)
 
     @property
     def outcome(self) -> str:
@@ -75,6 +79,12 @@ class Gateway:
         self.signer = Signer(Credentials(access_key, secret_key), "s3", "us-east-1")
         self.connections = threading.local()
 
+    def for_bucket(self, bucket: str) -> "Gateway":
+        """Returns a client of another bucket, which shares the connections."""
+        other = copy.copy(self)
+        other.bucket = bucket
+        return other
+
     def request(
         self, method: str, key: str = "", content: bytes = b"", query: str = "", headers: dict[str, str] | None = None
     ) -> Response:
@@ -93,7 +103,8 @@ class Gateway:
             connection.request(method, path, content, dict(request.headers))
             response = connection.getresponse()
             is_refused = 400 <= response.status < 500 or response.getheader("x-cairn-effect") == "none"
-            return Response(response.status, response.read(), response.getheader("x-cairn-reason", ""), is_refused)
+            fields = {name.lower(): value for name, value in response.getheaders()}
+            return Response(response.status, response.read(), fields.get("x-cairn-reason", ""), is_refused, fields)
         except (OSError, http.client.HTTPException) as error:
             connection.close()
             return Response(0, reason=type(error).__name__, is_refused=isinstance(error, ConnectionRefusedError))
@@ -103,7 +114,7 @@ class Gateway:
         assert response.status == 200, f"cannot set the {subresource}: {response}"
 
     def enable_versioning(self) -> None:
-        self.configure("versioning", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
+        self.configure("versioning", VERSIONING)
 
     def versions(self) -> Iterator[tuple[str, ...]]:
         """Yields key, id, time and ETag of every version and delete marker; those of a key newest first."""
@@ -114,7 +125,7 @@ class Gateway:
             page = ElementTree.fromstring(response.content)
             for entry in page:
                 if entry.tag.endswith(("}Version", "}DeleteMarker")):
-                    fields = {field.tag.partition("}")[2]: field.text or "" for field in entry}
+                    fields = {child.tag.partition("}")[2]: child.text or "" for child in entry}
                     yield tuple(fields.get(name, "") for name in ("Key", "VersionId", "LastModified", "ETag"))
             if page.findtext("{*}IsTruncated") != "true":
                 return

@@ -3,14 +3,12 @@
 import contextlib
 import math
 import random
-import shutil
-import tempfile
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from cluster import Cluster, Shape
+from cluster import Cluster, Shape, machines
 from history import History
 
 
@@ -51,36 +49,20 @@ class Run:
 
     @contextlib.contextmanager
     def cluster(self, shape: Shape) -> Iterator[tuple[Cluster, History]]:
-        """Starts a cluster. Afterwards checks its history and that no process has panicked, and removes it."""
-        directory = Path(tempfile.mkdtemp(prefix="cairn-faults-"))
-        cluster = Cluster(directory, shape)
-        try:
+        """Starts a cluster on new `machines`. Afterwards checks its history."""
+        with machines(shape) as cluster:
             cluster.create()
             history = History(cluster.gateways())
             try:
                 yield cluster, history
             finally:
                 # After another failure, the diagram may show its cause.
-                checked = history.timeline.check(Path(f"{directory}-history.html"))
-            for name in cluster.processes:
-                assert "panicked" not in cluster.log(name).read_text(), f"{name} has panicked"
+                checked = history.timeline.check(Path(f"{cluster.directory}-history.html"))
             if history.keys:
                 self.report(str(history))
                 self.report(f"{checked:,} operations linearizable", is_met=checked > 0)
             if self.missed:
-                keep_logs(directory)
-        except Exception:
-            keep_logs(directory)
-            raise
-        finally:
-            cluster.close()
-            shutil.rmtree(directory, ignore_errors=True)
-
-
-def keep_logs(directory: Path) -> None:
-    with contextlib.suppress(OSError):
-        logs = shutil.copytree(directory / "logs", f"{directory}-logs")
-        print(f"  the logs of the cluster are in {logs}")
+                cluster.keep_logs()
 
 
 def check_all(cluster: Cluster, history: History) -> None:

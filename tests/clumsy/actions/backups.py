@@ -1,5 +1,6 @@
 """Backups of everything: made, interrupted, damaged, unmounted, and restored after the loss of the machine."""
 
+from bringing_back import bring_back_files
 from claims import BACKUP_FINDINGS, read_backup, restore
 from machine import Configuration
 from owner import Owner, action
@@ -23,9 +24,7 @@ def back_up(owner: Owner) -> None:
             owner.expect(lambda status: status.reports(BACKUP_FINDINGS), "unnoticed", "a backup has failed")
         return
     owner.expect(
-        lambda status: (
-            owner.true_time(status.field("server", "backup", "restorable_ms") or 0) >= last_write_time - 0.002
-        ),
+        lambda status: owner.true_time(status.field("full_backup", "restorable_ms") or 0) >= last_write_time - 0.002,
         "command",
         "the backup has succeeded, but the status names none that has the last write",
     )
@@ -70,6 +69,11 @@ def unmount_the_backup(owner: Owner) -> None:
         owner.mistakes.append(Mistake(UNMOUNTED, mount, ["backup"]))
 
 
+@action(1.5, when=lambda owner: owner.backup and not owner.mistakes)
+def bring_back_a_part(owner: Owner) -> None:
+    bring_back_files(owner, owner.machine.admin)
+
+
 @action(1.5, ["disks", "keys", "backup"], when=lambda owner: owner.backup and not owner.mistakes)
 def lose_the_machine(owner: Owner) -> None:
     """The backup is restored onto a new machine with another number of disks, which takes the server's place."""
@@ -82,7 +86,8 @@ def lose_the_machine(owner: Owner) -> None:
     owner.write_keys([key_file])
     owner.disks = [owner.new_disk() for _ in range(owner.random.randint(1, 4))]
     owner.machine.configuration = Configuration(list(owner.disks), key_file, owner.machine.configuration.places)
-    if fault := restore(owner, owner.machine, point_ms):
+    patience_seconds = owner.random.choice((None, owner.random.uniform(0.05, 0.8)))
+    if fault := restore(owner, owner.machine, point_ms, patience_seconds):
         raise Violation("backup", fault)
     owner.start()
     owner.give_up(owner.true_time(point_ms))

@@ -24,7 +24,7 @@ def belongings(owner: Owner) -> set[str]:
 
 
 def wait_for_idle_backup(owner: Owner) -> None:
-    owner.watch(lambda status: not status.field("server", "backup", "activity"))
+    owner.watch(lambda status: not status.field("full_backup", "activity"))
 
 
 def play_with(owner: Owner, copy: Machine) -> None:

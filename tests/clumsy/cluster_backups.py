@@ -1,0 +1,248 @@
+"""The backup of a cluster: its set-up, its claims, and the restore after the loss of all machines.
+
+Importing this module adds its actions and claims to those of `cluster`.
+"""
+
+import contextlib
+import subprocess
+from collections.abc import Callable, Iterator
+
+from bringing_back import bring_back_files
+from claims import BACKUP_FINDINGS, find_miscount, read_backup, read_coverage
+from cluster import CLAIMS, DESTINATION, ClusterOperator, action
+from machine import Configuration, Machine
+from paths import BINARY
+from play import AREAS, RECOVERY_SECONDS, Claim, Mistake
+from shell import last_lines, quoted
+from violation import Violation
+
+# Numbers of storage nodes, with profiles that survive the loss of one.
+LAYOUTS = ((3, "2+1"), (3, "1+1"), (4, "2+2"), (4, "2+1"))
+SOME_NODES = "only some metadata nodes have backup.destination"
+
+
+def has_backup(operator: ClusterOperator) -> bool:
+    return "backup.destination" in operator.state()["settings"]
+
+
+def is_at_ease(operator: ClusterOperator) -> bool:
+    return has_backup(operator) and not operator.mistakes
+
+
+def must_succeed(result: subprocess.CompletedProcess[str], kind: str = "backup") -> None:
+    if result.returncode:
+        raise Violation(kind, f"exit {result.returncode}: {last_lines(result.stdout + result.stderr, 8)}")
+
+
+def restart_each(operator: ClusterOperator, names: list[str]) -> None:
+    for name in names:
+        operator.halt(name)
+        operator.start(name)
+
+
+@action(8, when=lambda operator: not has_backup(operator) and not operator.mistakes)
+def set_up_a_backup(operator: ClusterOperator) -> None:
+    def give_to_all() -> None:
+        operator.variables.clear()
+        operator.correct_members()
+        operator.script("up", "--no-start", "--set", f"backup.destination={operator.backup}")
+        restart_each(operator, operator.running("meta"))
+
+    nodes = operator.running("meta")
+    some = operator.random.sample(nodes, operator.random.randint(1, len(nodes)))
+    if len(some) == len(nodes):
+        give_to_all()
+        return
+    operator.variables = {name: {DESTINATION: str(operator.backup)} for name in some}
+    restart_each(operator, some)
+    operator.admin("backup", "now", "--wait", "--timeout", "20s")
+    operator.mistakes.append(Mistake(SOME_NODES, give_to_all))
+
+
+@action(3, when=has_backup)
+def back_up(operator: ClusterOperator) -> None:
+    last_write_time = operator.ledger.last_write_time
+    result = operator.admin("backup", operator.random.choice(("now", "now", "verify")), "--wait", "--timeout", "30s")
+    if not operator.mistakes:
+        must_succeed(result, "command")
+    if not result.returncode:
+        operator.expect(
+            lambda status: (status.field("full_backup", "restorable_ms") or 0) / 1000 >= last_write_time - 0.002,
+            "command",
+            "the backup has succeeded, but the status names none that has the last write",
+        )
+
+
+@action(1.5, AREAS, when=is_at_ease)
+def interrupt_a_backup(operator: ClusterOperator) -> None:
+    names = operator.running(operator.random.choice(("meta", "storage", "")))
+    operator.admin("backup", "now")
+    operator.halt(*names)
+    operator.start(*names)
+
+
+@action(2, when=is_at_ease)
+def bring_back_a_part(operator: ClusterOperator) -> None:
+    bring_back_files(operator, operator.admin)
+
+
+@action(6, AREAS, when=is_at_ease)
+def lose_everything(operator: ClusterOperator) -> None:
+    """The backup is restored onto new machines, sometimes after a detour through a single server."""
+    if operator.random.random() < 0.7:
+        must_succeed(operator.admin("backup", "now", "--wait"), "command")
+        operator.write()
+    point_ms = read_backup(operator, operator.status())
+    if point_ms is None:
+        return
+    if operator.random.random() < 0.3:
+        must_refuse(operator, "the old cluster still runs", "--point", point_ms)
+    operator.close()
+    if operator.random.random() < 0.3:
+        point_ms = work_on_a_server(operator, point_ms)
+    get_new_machines(operator)
+    restore = operator.random.choice((restore_by_setting, restore_after_a_start, restore_in_any_order, restore_slowly))
+    operator.counts[f"way: {restore.__name__.replace('_', ' ')}"] += 1
+    restore(operator, point_ms)
+    operator.script("up")
+    must_succeed(operator.admin("restore", "--wait", "--timeout", f"{RECOVERY_SECONDS}s"))
+    if difference := operator.ledger.give_up(point_ms / 1000, operator.client()):
+        raise Violation("backup", f"in the restored cluster, {difference.description}")
+    operator.expect(lambda status: status.reports({"quiet"}), "unnoticed", "the restored cluster is not quiet")
+    must_succeed(operator.admin("promote"), "command")
+
+
+def get_new_machines(operator: ClusterOperator) -> None:
+    """Writes the files of a cluster with another layout, and with the operator's copy of the master key."""
+    scrap = operator.new_place("cluster-lost")
+    operator.shell.run(f"mv {operator.directory} {scrap}; mkdir {operator.directory}")
+    operator.shell.run(f"cp -p {scrap}/master.key {operator.directory}")
+    operator.removed.clear()
+    nodes, profile = operator.random.choice(LAYOUTS)
+    size = ["--meta", operator.random.choice((1, 3)), "--storage", nodes, "--gateways", 1, "--profile", profile]
+    operator.script("up", *size, "--no-tls", "--no-start", "--set", f"backup.destination={operator.backup}")
+
+
+def run_restore(operator: ClusterOperator, node: str, *arguments: object) -> subprocess.CompletedProcess[str]:
+    words = ["restore", "--config", operator.process(node)["config"], *map(str, arguments)]
+    return operator.shell.call([BINARY, *words], operator.environment, f"cairn {quoted(words)}")
+
+
+def must_refuse(operator: ClusterOperator, reason: str, *arguments: object) -> None:
+    if run_restore(operator, operator.running("meta")[0], *arguments).returncode != 1:
+        raise Violation("guess", f"`cairn restore` does not refuse, although {reason}")
+
+
+def restore_metadata(operator: ClusterOperator, node: str, point_ms: int) -> None:
+    """Names the point only if the command demands it. Without one, it must not take that of another cluster."""
+    arguments: list[object] = []
+    result = run_restore(operator, node)
+    if result.returncode and "--point" in result.stderr:
+        arguments = ["--point", point_ms]
+        result = run_restore(operator, node, *arguments)
+    must_succeed(result)
+    if operator.random.random() < 0.3:
+        must_succeed(run_restore(operator, node, *arguments))
+
+
+def restore_by_setting(operator: ClusterOperator, point_ms: int) -> None:
+    """The setting stays, so later restarts must ignore it."""
+    operator.script("up", "--no-start", "--set", f'backup.restore_point="{point_ms}"')
+
+
+def restore_after_a_start(operator: ClusterOperator, point_ms: int) -> None:
+    """Starts the new machines first, which found an empty cluster, and back it up to the same place."""
+    operator.script("up")
+    operator.admin("backup", "now", "--wait", "--timeout", "20s")
+    must_refuse(operator, "a new cluster runs on these machines", "--point", point_ms)
+    operator.script("down")
+    must_refuse(operator, "the directory holds a new cluster", "--point", point_ms)
+    directories = [directory for process in operator.state()["processes"] for directory in process["data"]]
+    operator.shell.run(f"find {quoted(directories)} -mindepth 1 -delete")
+    restore_metadata(operator, "meta-1", point_ms)
+
+
+def restore_in_any_order(operator: ClusterOperator, point_ms: int) -> None:
+    """Begins with a wrong key, while other processes of the new cluster are waiting already."""
+    key_file = operator.directory / "master.key"
+    operator.shell.run(f"cp -p {key_file} safe.key; echo {operator.random.randbytes(32).hex()} > {key_file}")
+    must_refuse(operator, "the master key is wrong", "--point", point_ms)
+    operator.shell.run(f"cp -p safe.key {key_file}")
+    node = operator.random.choice(operator.running("meta"))
+    for role in ("gateway", "storage", "meta"):
+        if early := [name for name in operator.running(role) if name != node and operator.random.random() < 0.7]:
+            operator.start(*early)
+    restore_metadata(operator, node, point_ms)
+
+
+def restore_slowly(operator: ClusterOperator, point_ms: int) -> None:
+    """Forgets the storage nodes at first, and kills processes while the objects are on their way."""
+    restore_metadata(operator, "meta-1", point_ms)
+    operator.start(*operator.running("gateway"))
+    operator.start(*operator.running("meta"))
+    operator.expect(lambda status: status.reports({"restoring"}), "unnoticed", "the restore cannot go on")
+    if operator.admin("restore").returncode != 2:
+        raise Violation("command", "the restore is reported as finished, but no storage node has run")
+    if not (response := operator.client().request("GET")).is_unavailable:
+        raise Violation("acknowledged", f"during the restore, a listing returns {response}")
+    operator.start(*operator.running("storage"))
+    operator.script("kill", *operator.running(operator.random.choice(("meta", "storage", ""))))
+
+
+@contextlib.contextmanager
+def restored_server(operator: ClusterOperator, point_ms: int) -> Iterator[tuple[Machine, Callable[[], str | None]]]:
+    """Yields a new single server, and a function that restores and starts it, and returns the fault."""
+    root = operator.new_place("server")
+    configuration = Configuration([root / "disk"], root / "master.key", {DESTINATION: str(operator.backup)})
+    server = Machine(operator.shell, root.name, root, root, configuration)
+    operator.shell.run(f"cp -p {operator.directory}/master.key {root}")
+
+    def restore() -> str | None:
+        result = server.cairn("restore", "--from", operator.backup, "--point", point_ms, *configuration.arguments())
+        if result.returncode:
+            return f"the restore onto one server fails: {last_lines(result.stderr)}"
+        if refusal := server.start():
+            return f"the restored server does not start: {refusal}"
+        difference = operator.ledger.compare(server.client, point_ms / 1000)
+        return difference and f"on the restored server, {difference.description}"
+
+    try:
+        yield server, restore
+    finally:
+        server.kill()
+        operator.shell.run(f"rm -r {root}")
+
+
+def work_on_a_server(operator: ClusterOperator, point_ms: int) -> int:
+    """Replaces the lost cluster by one server for a while. Returns the point of that server's last backup."""
+    with restored_server(operator, point_ms) as (server, restore):
+        if fault := restore():
+            raise Violation("backup", fault)
+        assert not operator.ledger.give_up(point_ms / 1000, server.client)
+        must_succeed(server.admin("promote"), "command")
+        operator.shell.comment(f"{server.name} gets the object from-the-server")
+        operator.ledger.write(server.client, "from-the-server", operator.random.randbytes(70_000))
+        must_succeed(server.admin("backup", "now", "--wait"), "command")
+        return server.status().field("full_backup", "restorable_ms")
+
+
+def restore_onto_a_server(operator: ClusterOperator, point_ms: int) -> str | None:
+    with restored_server(operator, point_ms) as (server, restore):
+        return restore() or find_miscount(operator.status(), point_ms, server.client)
+
+
+def find_missing_backup(operator: ClusterOperator, _is_covered: bool) -> str | None:
+    status = operator.status()
+    leader = next((group["leader"] for group in status.field("groups") or [] if group["group"] == 0), None)
+    if not has_backup(operator) and leader not in operator.variables:
+        return f"the leader {leader} has no backup.destination"
+    if not status.reports(BACKUP_FINDINGS) and not any(operator.backup.glob("*/points/[0-9]*")):
+        return "the destination has no point"
+    return None
+
+
+CLAIMS += [
+    # No step of a cluster's operator harms the place, so a point is restored only once.
+    Claim("backup", read_backup, restore_onto_a_server, []),
+    Claim("covered", read_coverage, find_missing_backup, AREAS),
+]
