@@ -1,8 +1,8 @@
 //! Histories of a store, and the places that it may share with copies of itself.
 //!
 //! A restore, a salvage, a copy and `--accept-outdated` each begin a new history, and make the store quiet until an
-//! operator promotes it. A clone of a whole machine shows only in the places that both use: `backup.url` and the cold
-//! tiers (`shared_places`). Each is a `place` with a `mark`. A `promotion` makes the other copies quiet, through these
+//! operator promotes it. A clone of a whole machine shows only in the places that both use: that of the backup and the
+//! cold tiers (`shared_places`). Each is a `place` with a `mark`. A `promotion` makes the other copies quiet, through these
 //! places and through the state directory.
 //!
 //! `choice` selects among the histories in a backup of the metadata, and `crate::points` among those in a backup of

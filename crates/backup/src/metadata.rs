@@ -1,4 +1,4 @@
-//! Choice of the place for the metadata's backup: the cluster's own disks, or `backup.url`.
+//! Choice of the place for the metadata's backup: the cluster's own disks, or a cluster's `backup.url`.
 //!
 //! The snapshots and log segments themselves, with their schedule and retention, are in `cairn_meta::backup`.
 
@@ -21,8 +21,8 @@ pub struct MetadataSettings {
     pub elsewhere: Option<Arc<dyn BackupStore>>,
     /// Whether the disks are the place if there is no other. They need a master key.
     pub may_use_disks: bool,
-    /// Whether `backup.url` is set. Without `elsewhere`, it is the place for the backup of everything.
-    pub has_url: bool,
+    /// Whether there is a backup of everything too, which the gauges then show.
+    pub has_full_backup: bool,
     /// Time between two shipments of the log.
     pub interval: Duration,
     /// Time between two snapshots.
@@ -45,15 +45,13 @@ impl MetadataBackup {
         let disks = Arc::new(DiskStore::default());
         let default: Arc<dyn BackupStore> = Arc::<DiskStore>::clone(&disks);
         let default = settings.may_use_disks.then_some(default);
-        // If there is a backup of everything, the gauges show that one.
-        let exports_times = settings.elsewhere.is_some() || !settings.has_url;
         let config = settings.elsewhere.or(default).map(|store| BackupConfig {
             store,
             interval: settings.interval,
             snapshot_interval: settings.snapshot_interval,
             retention: settings.retention,
             max_held_bytes: settings.max_held_bytes,
-            exports_times,
+            exports_times: !settings.has_full_backup,
         });
         Self { config, disks }
     }

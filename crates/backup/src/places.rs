@@ -17,7 +17,7 @@ use cairn_s3_client::Bucket;
 use bucket::BucketStore;
 use directory::DirectoryStore;
 
-/// Place outside the store, as `backup.url` or a cold tier names it.
+/// Place outside the store, as `backup.destination` or a cold tier names it.
 pub enum Location {
     /// Directory that an operator has created or mounted. It is never created here.
     Directory(PathBuf),

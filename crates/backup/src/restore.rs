@@ -35,7 +35,7 @@ pub use stopped_server::StoppedServer;
 /// Last lines of every restore.
 const QUIET: &str = "\
 The restored store is quiet: it expires nothing, and holds back replication, events, imports, cold
-tiers and backup.url. If it replaces the original, check its lifecycle rules, and then run
+tiers and backups. If it replaces the original, check its lifecycle rules, and then run
 `cairn admin promote`.";
 
 /// Describes the metadata node that a restore creates in `dir` now. `name` and `address` are empty for a single server.

@@ -1,37 +1,47 @@
-//! Schedule of the backup of everything.
+//! Schedule of the backup of everything. It runs in each process with metadata, and works while that process leads the
+//! root group.
 //!
-//! This module makes the points, and has `verification` read them back and `retention` delete them. Only `lookout`
-//! reports what can be restored, and only from the files that it has found in the place.
+//! `run` makes a point, and has `verification` read it back and `retention` delete the old ones. Only `lookout` reports
+//! what can be restored, and only from the files that it has found in the place. `agenda` passes unfinished work to the
+//! next leader.
+//!
+//! Two leaders never work against each other. A deposed one drops its work, and a majority confirms the term before
+//! each change of the place. That leaves the requests that are already on their way. A late write only adds a file.
+//! A late deletion hits a file that is gone anyway, because the successor first finishes an interrupted clean-up.
 
+mod agenda;
+mod local;
 mod lookout;
+mod progress;
+mod run;
+mod scratch;
 mod site;
 #[cfg(test)]
 mod tests;
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
-use cairn_admin::status::{BackupActivity, FullBackup, ServerStatus};
-use cairn_census::history::History;
-use cairn_client::{Buckets, MetaClient, WorkRecords};
+use cairn_admin::ChangeError;
+use cairn_admin::status::FullBackup;
 use cairn_crypto::KeyRing;
-use cairn_meta::RestoreTarget;
-use cairn_runtime::{Backoff, Metrics, millis, polling};
-use futures::future::BoxFuture;
-use tokio::sync::watch;
+use cairn_runtime::{Backoff, Metrics, Mutex, Tasks, millis, polling};
+use cairn_types::namespace::BLOB_LEASE_VERSION;
 
-use crate::archive::Archive;
-use crate::error::Error;
 use crate::histories::SharedPlaces;
-use crate::points::{LastPoint, Lineage, Origin, Point, dependencies};
+use crate::points::Origin;
 use crate::verification::Verification;
+use agenda::Agenda;
+pub use local::{LocalMetadata, LocalNode};
 pub(crate) use lookout::{Depth, Lookout};
+pub(crate) use progress::Progress;
 pub(crate) use site::Site;
-pub use site::{LocalMetadata, RootLeader};
 
 /// Interval at which requests are noticed, and progress is published.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Interval at which a change of the leader is noticed.
+const TERM_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Pause between two searches for volumes that are due to be read back.
 const READ_BACK_INTERVAL: Duration = Duration::from_secs(10);
@@ -39,8 +49,8 @@ const READ_BACK_INTERVAL: Duration = Duration::from_secs(10);
 /// Pauses after failures.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_hours(1));
 
-/// Timeout for the metadata's backup to become current.
-const FLUSH_TIMEOUT: Duration = Duration::from_mins(1);
+const UPGRADE_UNFINISHED: &str =
+    "it needs all processes to run this release: finish the upgrade, and see `cairn admin status`";
 
 /// Times of the backup of everything.
 #[derive(Debug, Clone, Copy)]
@@ -55,71 +65,133 @@ pub struct ScheduleSettings {
 
 /// Parts of a running store that the schedule uses.
 pub struct ScheduleParts {
-    /// Source of the blobs and of the metadata's files.
+    /// Source of the blobs, and client of the metadata.
     pub origin: Origin,
-    /// Client for the records and settings that describe a point.
-    pub meta: MetaClient,
     /// Metadata nodes of this process.
-    pub local: Box<dyn LocalMetadata>,
+    pub local: LocalMetadata,
     /// Master keys, of which the first encrypts new files.
     pub keys: KeyRing,
-    /// Name under which the list of points shows this store: see [`crate::histories::server_name`].
-    pub server_name: String,
-    /// Status whose field `backup` shows the progress, and brings the requests of operators.
-    pub status: watch::Sender<ServerStatus>,
     /// Registry for the backup's counters and gauges.
     pub metrics: Metrics,
+    /// Tasks with which the schedule and its calls stop.
+    pub tasks: Tasks,
 }
 
 /// Task that makes points when they are due or requested, and reads them back in between.
-pub struct Schedule {
-    site: Arc<Site>,
+pub(crate) struct Schedule {
+    pub(crate) site: Arc<Site>,
+    pub(crate) lookout: Lookout,
+    pub(crate) tasks: Tasks,
+    /// Reason why this node could not continue the backup as the leader.
+    pub(crate) fault: Mutex<Option<String>>,
+    places: SharedPlaces,
     settings: ScheduleSettings,
-    server_name: String,
-    origin: Origin,
-    lookout: Lookout,
+    agenda: Agenda,
 }
 
 impl Schedule {
-    /// Enters the backup in the status. Returns `None` if `places` has no place for backups.
-    pub fn new(
+    /// Returns `None` if `places` has no place for backups.
+    pub(crate) fn new(
         places: &SharedPlaces,
         settings: ScheduleSettings,
         parts: ScheduleParts,
     ) -> Option<Self> {
-        let site = Arc::new(Site {
-            store: places.backup()?,
-            keys: parts.keys,
-            clock: Arc::clone(parts.meta.clock()),
-            meta: parts.meta,
-            local: parts.local,
-            status: parts.status,
-            metrics: parts.metrics,
-        });
-        site.update(|backup| {
-            *backup = FullBackup {
-                location: site.store.location(),
-                interval_ms: millis(settings.interval),
-                ..FullBackup::default()
-            };
-        });
+        let tasks = parts.tasks.clone();
+        let site = Arc::new(Site::new(places.backup()?, parts));
+        let writer = Arc::downgrade(&site);
+        places.fence_backup(Box::new(move || {
+            let site = writer.upgrade();
+            Box::pin(async move {
+                match site {
+                    Some(site) => site.is_writer().await,
+                    None => false,
+                }
+            })
+        }));
         Some(Self {
             lookout: Lookout::new(Arc::clone(&site), places.backup_directory()),
+            agenda: Agenda::new(Arc::clone(&site)),
             site,
+            tasks,
+            fault: Mutex::default(),
+            places: places.clone(),
             settings,
-            server_name: parts.server_name,
-            origin: parts.origin,
         })
     }
 
+    /// Leads and follows in turn, forever.
+    pub(crate) async fn run(&self) {
+        loop {
+            self.site.stand_down();
+            scratch::remove_all(&self.site.local).await;
+            let term = self.site.local.term();
+            let work = async {
+                match term {
+                    Some(term) => Box::pin(self.lead(term)).await,
+                    None => Box::pin(self.follow()).await,
+                }
+            };
+            let change = async {
+                while self.site.local.term() == term {
+                    tokio::time::sleep(TERM_INTERVAL).await;
+                }
+            };
+            tokio::select! {
+                biased;
+                () = change => {}
+                () = work => {}
+            }
+        }
+    }
+
+    /// Stores a request for a backup, and returns its time.
+    pub(crate) async fn request(&self, verifies: bool) -> Result<u64, ChangeError> {
+        if let Some(obstacle) = self.site.state().obstacle {
+            let reason = format!("the backup cannot begin: {obstacle}");
+            return Err(ChangeError::Refused(reason));
+        }
+        let stored = self.agenda.request(verifies).await;
+        stored.map_err(|error| ChangeError::Unavailable(format!("{error:#}")))
+    }
+
+    /// Checks that this node reaches the place that the leader writes to, forever.
+    async fn follow(&self) {
+        let report = |fault| *self.fault.lock() = fault;
+        self.places.watch_backup_as_follower(report).await;
+    }
+
     /// Watches the place, and makes and reads back backups, forever.
-    pub fn run(self) -> BoxFuture<'static, ()> {
-        Box::pin(async move {
-            tokio::join!(
-                Box::pin(self.lookout.keep_looking()),
-                Box::pin(self.keep_working())
-            );
-        })
+    async fn lead(&self, term: u64) {
+        *self.fault.lock() = None;
+        self.lookout.forget().await;
+        while self.take_over(term).await.is_none() {
+            polling::pause(POLL_INTERVAL).await;
+        }
+        tokio::join!(
+            Box::pin(self.lookout.keep_looking()),
+            Box::pin(self.keep_working())
+        );
+    }
+
+    /// Publishes the state that the former leader has left. Returns `None` if the work cannot begin yet.
+    async fn take_over(&self, term: u64) -> Option<()> {
+        let site = &self.site;
+        site.local.confirm_term().await?;
+        let mut state = FullBackup {
+            location: site.store.location(),
+            interval_ms: millis(self.settings.interval),
+            ..FullBackup::default()
+        };
+        // A node of an earlier release would neither keep the blobs of a running backup, nor continue it.
+        if site.local.is_in_cluster() && site.meta.apply_version().await.ok()? < BLOB_LEASE_VERSION
+        {
+            state.obstacle = Some(UPGRADE_UNFINISHED.to_owned());
+            site.take_over(term, state);
+            return None;
+        }
+        self.agenda.load(&mut state).await.ok()?;
+        site.take_over(term, state);
+        Some(())
     }
 
     async fn keep_working(&self) {
@@ -164,17 +236,22 @@ impl Schedule {
             && !state.is_unreachable
             && !self.site.store.is_paused()
             && self.site.clock.monotonic() >= not_before;
-        state.requested_ms != state.served_ms || (is_due && may_start)
+        state.is_requested() || (is_due && may_start)
     }
 
     /// Makes a backup for the requests in `state`, publishes the outcome, and returns whether it has succeeded.
     async fn serve(&self, state: &FullBackup) -> bool {
-        let result = self
-            .back_up(state.check_requested_ms > state.served_ms)
-            .await;
+        let result = Box::pin(self.back_up(state)).await;
+        scratch::remove_all(&self.site.local).await;
         let error = result.err().map(|error| format!("{error:#}"));
         let has_succeeded = error.is_none();
         if let Some(error) = &error {
+            if !self.site.is_writer().await {
+                // The request stays open, for this node if it still leads, and else for its successor.
+                tracing::info!(error, "a change of the leader interrupted the backup");
+                self.site.update(Progress::clear);
+                return false;
+            }
             tracing::warn!(error, "failed to back up everything");
             self.site.count_failure();
             self.lookout.look(Depth::All).await;
@@ -182,107 +259,9 @@ impl Schedule {
         self.site.update(|backup| {
             backup.served_ms = state.requested_ms;
             backup.error = error;
-            backup.activity = None;
+            Progress::clear(backup);
         });
         has_succeeded
-    }
-
-    async fn back_up(&self, is_verify: bool) -> Result<()> {
-        self.lookout.look(Depth::All).await;
-        let mends = self.lookout.has_damage().await;
-        let archive = self.site.archive()?;
-        let trial = self.site.trial_target()?;
-        let saved = Box::pin(self.save(&archive, &trial)).await;
-        self.site.count_written(archive.written_bytes());
-        let point = saved?;
-        let mut checks = archive.checks().await?;
-        checks.add_point(&point);
-        if mends {
-            checks.mending_point = Some(point.number);
-        }
-        archive.set_checks(&checks).await?;
-        LastPoint::record(&self.site.meta, &archive, &point).await?;
-        self.lookout.look(Depth::All).await;
-        self.site
-            .update(|backup| backup.sent_bytes = point.sent_bytes);
-        if let Some(defect) = self.site.state().defect {
-            bail!(defect);
-        }
-        ensure!(
-            point.unreadable_blobs == 0,
-            "it lacks {} unreadable blobs, so older backups are kept: see `cairn admin fsck`",
-            point.unreadable_blobs
-        );
-        tracing::info!(
-            bytes = point.len_bytes,
-            sent_bytes = point.sent_bytes,
-            "backed up everything"
-        );
-        if is_verify {
-            let verified = Box::pin(self.verification().verify(&archive, &point, &trial)).await;
-            verified.context("its check has failed")?;
-        }
-        let expired = archive
-            .expire(&point, millis(self.settings.retention))
-            .await;
-        self.lookout.look(Depth::Point).await;
-        expired.context("delete old backups")
-    }
-
-    /// Writes a point, and publishes the progress meanwhile.
-    async fn save(&self, archive: &Archive, trial: &RestoreTarget) -> Result<Point> {
-        // An import counts as finished only if it was so before the point's time.
-        let mut needs = dependencies::read(&self.site.meta, &self.site.keys).await?;
-        let objects = OnceLock::new();
-        // The count precedes the point's time, so that a point without objects never claims some.
-        let flush = async {
-            if let Ok(count) = Buckets::new(self.site.meta.clone()).count_objects().await {
-                objects.get_or_init(|| count);
-            }
-            self.flush().await
-        };
-        let mut saving = self.origin.save(archive, trial, Box::pin(flush));
-        let mut point = loop {
-            self.site.update(|backup| {
-                backup.activity = Some(BackupActivity::Snapshot.into());
-                backup.sent_bytes = archive.written_bytes();
-                backup.activity_bytes = backup.sent_bytes;
-                backup.activity_total_bytes = self.origin.activity.planned_bytes();
-            });
-            if let Ok(point) = tokio::time::timeout(POLL_INTERVAL, &mut saving).await {
-                break point?;
-            }
-        };
-        let later = dependencies::read(&self.site.meta, &self.site.keys).await?;
-        needs.master_keys.extend(later.master_keys);
-        needs.open_imports.extend(later.open_imports);
-        point.dependencies = Some(needs);
-        point.objects = objects.get().copied();
-        let last = LastPoint::load(&self.site.meta).await?;
-        let history = History::load(&WorkRecords::new(self.site.meta.clone())).await?;
-        point.lineage = Lineage {
-            cause: history.cause.map(|cause| cause.name().to_owned()),
-            server: self.server_name.clone(),
-            parent: last.and_then(|last| last.parent_of(archive)),
-        };
-        Ok(archive.commit(point).await?)
-    }
-
-    /// Waits until the metadata's backup has all changes from before this call, and returns the time of the call.
-    async fn flush(&self) -> Result<u64, Error> {
-        let now_ms = self.site.now_ms();
-        let deadline = self.site.clock.monotonic() + FLUSH_TIMEOUT;
-        loop {
-            self.site.local.flush_backup().await;
-            let backup = self.origin.blobs.backup().await;
-            match backup.map_err(|error| Error::Behind(error.to_string()))? {
-                Some(backup) if backup.restorable_ms >= now_ms => return Ok(now_ms),
-                _ if self.site.clock.monotonic() > deadline => {
-                    return Err(Error::Behind("see `cairn admin status`".to_owned()));
-                }
-                _ => polling::pause(POLL_INTERVAL).await,
-            }
-        }
     }
 
     fn verification(&self) -> Verification<'_> {

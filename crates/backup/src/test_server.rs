@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_admin::status::{FullBackup, ServerStatus};
-use cairn_client::{Blobs, Buckets, MetaClient, Peers, ShardClient, TopologyCache};
+use cairn_admin::status::FullBackup;
+use cairn_client::{Buckets, MetaClient, Peers, ShardClient, TopologyCache};
 use cairn_crypto::KeyRing;
 use cairn_engine::{
     Config, DeclaredChecksums, Dependencies, Engine, ObjectMetadata, Source, StageOptions, Target,
 };
-use cairn_meta::{BackupStore, Meta, MetaConfig};
+use cairn_meta::{Meta, MetaConfig};
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::in_process::{Services, in_process};
 use cairn_rpc::socket::Dialer;
@@ -24,15 +24,12 @@ use cairn_types::id::{ClusterId, NodeId, PoolId};
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::RootMutation;
 use cairn_types::namespace::data::WriteCondition;
-use futures::future::BoxFuture;
-use tokio::sync::watch;
 
 use crate::histories::{BackupContents, PlaceSettings, SharedPlaces};
-use crate::metadata::{MetadataBackup, MetadataSettings};
 use crate::places::Location;
-use crate::places::memory::MemoryStore;
 use crate::points::Origin;
-use crate::schedule::{LocalMetadata, RootLeader, Schedule, ScheduleParts, ScheduleSettings};
+use crate::schedule::{LocalMetadata, LocalNode, Schedule, ScheduleParts, ScheduleSettings};
+use crate::service::BackupService;
 
 const CLUSTER: ClusterId = ClusterId::new(77);
 const STORAGE_NODE: NodeId = NodeId::new(1);
@@ -48,17 +45,10 @@ pub(crate) struct TestServer {
     pub(crate) meta: MetaClient,
     pub(crate) topology: TopologyCache,
     pub(crate) engine: Engine,
-    pub(crate) status: watch::Sender<ServerStatus>,
-    node: Node,
+    backup: Arc<BackupService>,
+    node: LocalNode,
     storage: Storage,
     tasks: Tasks,
-}
-
-#[derive(Clone)]
-struct Node {
-    meta: Arc<Meta>,
-    directory: PathBuf,
-    backup: Arc<dyn BackupStore>,
 }
 
 struct Body(Option<Bytes>);
@@ -69,7 +59,7 @@ impl TestServer {
         let tasks = Tasks::new();
         let metrics = Metrics::new();
         let clock = SystemClock::shared();
-        let node = Node::start(directory.join("meta"), &tasks, &metrics).await;
+        let node = start_node(directory.join("meta"), &tasks, &metrics).await;
         let mut config =
             StorageConfig::new(["a", "b", "c"].map(|name| directory.join(name)).into());
         config.memory = Some(Memory::new(None));
@@ -111,7 +101,7 @@ impl TestServer {
             meta,
             topology,
             engine: Engine::new(parts, Config::default()),
-            status: watch::Sender::new(ServerStatus::default()),
+            backup: BackupService::new("/place"),
             node,
             storage,
             tasks,
@@ -174,33 +164,37 @@ impl TestServer {
             retention: LONG_INTERVAL,
             verify_period: LONG_INTERVAL,
         };
+        let node = self.node.clone();
         let parts = ScheduleParts {
             origin: Origin {
                 engine: self.engine.clone(),
-                blobs: Blobs::new(self.meta.clone()),
+                meta: self.meta.clone(),
                 topology: self.topology.clone(),
-                metadata: Arc::clone(&self.node.backup),
-                activity: Arc::default(),
             },
-            meta: self.meta.clone(),
-            local: Box::new(self.node.clone()),
+            local: LocalMetadata::Server(Box::new(move || vec![node.clone()])),
             keys: keys.clone(),
-            server_name: "server".to_owned(),
-            status: self.status.clone(),
             metrics: Metrics::new(),
+            tasks: self.tasks.clone(),
         };
-        let schedule = Schedule::new(&places, settings, parts).unwrap();
-        self.tasks.spawn("schedule", schedule.run());
+        self.backup.start(&places, settings, parts);
+    }
+
+    pub(crate) fn schedule(&self) -> Arc<Schedule> {
+        self.backup.schedule().unwrap()
     }
 
     /// Returns the state of the backup as soon as it meets a condition.
     pub(crate) async fn backup_when(&self, holds: impl Fn(&FullBackup) -> bool) -> FullBackup {
-        let mut changes = self.status.subscribe();
-        let waiting = changes.wait_for(|status| status.backup.as_ref().is_some_and(&holds));
-        let Ok(status) = tokio::time::timeout(TIMEOUT, waiting).await else {
-            panic!("timed out at {:?}", self.status.borrow().backup);
-        };
-        status.unwrap().backup.clone().unwrap()
+        let deadline = self.meta.clock().monotonic() + TIMEOUT;
+        loop {
+            let state = self.schedule().site.state();
+            if holds(&state) {
+                return state;
+            }
+            let is_in_time = self.meta.clock().monotonic() < deadline;
+            assert!(is_in_time, "timed out at {state:?}");
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
     }
 
     pub(crate) async fn stop(self) {
@@ -210,50 +204,21 @@ impl TestServer {
     }
 }
 
-impl Node {
-    async fn start(directory: PathBuf, tasks: &Tasks, metrics: &Metrics) -> Self {
-        let store: Arc<dyn BackupStore> = Arc::new(MemoryStore::default());
-        let backup = MetadataBackup::new(MetadataSettings {
-            elsewhere: Some(Arc::clone(&store)),
-            may_use_disks: false,
-            has_url: true,
-            interval: Duration::from_millis(100),
-            snapshot_interval: LONG_INTERVAL,
-            retention: LONG_INTERVAL,
-            max_held_bytes: u64::MAX,
-        });
-        let config = MetaConfig {
-            data_groups: 1,
-            backup: backup.config(),
-            ..MetaConfig::new(&directory)
-        };
-        let meta = Meta::open(config, SystemClock::shared(), tasks, metrics)
-            .await
-            .unwrap();
-        let members = [(meta.node(), String::new())].into();
-        meta.genesis(CLUSTER, "eu".to_owned(), members)
-            .await
-            .unwrap();
-        meta.keep_backup();
-        Self {
-            meta: Arc::new(meta),
-            directory,
-            backup: store,
-        }
-    }
-}
-
-impl LocalMetadata for Node {
-    fn root_leader(&self) -> Option<RootLeader> {
-        Some(RootLeader {
-            cluster: CLUSTER,
-            history_ms: self.meta.history_ms()?,
-            directory: self.directory.clone(),
-        })
-    }
-
-    fn flush_backup(&self) -> BoxFuture<'_, ()> {
-        Box::pin(self.meta.flush_backup())
+async fn start_node(directory: PathBuf, tasks: &Tasks, metrics: &Metrics) -> LocalNode {
+    let config = MetaConfig {
+        data_groups: 1,
+        ..MetaConfig::new(&directory)
+    };
+    let meta = Meta::open(config, SystemClock::shared(), tasks, metrics)
+        .await
+        .unwrap();
+    let members = [(meta.node(), String::new())].into();
+    meta.genesis(CLUSTER, "eu".to_owned(), members)
+        .await
+        .unwrap();
+    LocalNode {
+        meta: Arc::new(meta),
+        directory,
     }
 }
 

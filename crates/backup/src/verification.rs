@@ -12,10 +12,10 @@ use cairn_runtime::millis;
 use crate::archive::Archive;
 use crate::error::Error;
 use crate::points::{OpenPoint, Point};
-use crate::schedule::{Depth, Lookout, Site};
+use crate::schedule::{Depth, Lookout, Progress, Site};
 pub(crate) use checks::Checks;
 
-/// Time after which the results so far are stored, so that a restart repeats little.
+/// Time after which the results so far are stored, so that a restart or the next leader repeats little.
 const RECORD_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Reader of the points at one place.
@@ -55,19 +55,24 @@ impl Verification<'_> {
         self.lookout.look(Depth::All).await;
         self.site.update(|backup| {
             backup.verify_error = error;
-            backup.activity = None;
+            Progress::clear(backup);
         });
         has_succeeded
     }
 
-    /// Reads every file of a point, and restores its metadata into `trial`.
+    /// Reads every file of a point that was not read after `requested_ms`, as by a former leader, and restores its
+    /// metadata into `trial`.
     pub(crate) async fn verify(
         &self,
         archive: &Archive,
         point: &Point,
         trial: &RestoreTarget,
+        requested_ms: u64,
     ) -> Result<()> {
-        let volumes: Vec<_> = point.volumes().collect();
+        let read_ms = archive.checks().await?.read_ms;
+        let since = requested_ms + 1..=self.site.now_ms();
+        let mut volumes: Vec<_> = point.volumes().collect();
+        volumes.retain(|(id, _)| read_ms.get(*id).is_none_or(|time| !since.contains(time)));
         self.read_back(archive, point, &volumes, || false).await?;
         let open = OpenPoint::open(archive, point).await?;
         let restored = open.restore_metadata(trial).await.map(drop);
@@ -93,11 +98,10 @@ impl Verification<'_> {
         let mut checks = archive.checks().await?;
         let mut recorded_at = self.site.clock.monotonic();
         let mut outcome = Ok(());
-        self.site.update(|backup| {
-            backup.activity = Some(BackupActivity::Verify.into());
-            backup.activity_bytes = 0;
-            backup.activity_total_bytes = volumes.iter().map(|(_, len)| len).sum();
-        });
+        let progress = Progress::begin(self.site, BackupActivity::Verify);
+        let total_bytes = volumes.iter().map(|(_, len)| len).sum();
+        let mut done_bytes = 0;
+        progress.show(done_bytes, total_bytes);
         for &(volume, len) in volumes {
             match archive.read_back(volume).await {
                 Ok(()) => {
@@ -115,7 +119,8 @@ impl Verification<'_> {
                     break;
                 }
             }
-            self.site.update(|backup| backup.activity_bytes += len);
+            done_bytes += len;
+            progress.show(done_bytes, total_bytes);
             if gives_way() {
                 break;
             }

@@ -361,7 +361,7 @@ pub(crate) enum AdminCommand {
     PrepareStop(operator::stop::StopArguments),
     /// Show, make or verify the backup.
     ///
-    /// It has the metadata, and on a single server with backup.url the objects too.
+    /// It has the metadata, and with backup.destination the objects too.
     /// Exits with 2 if the backup is failing, out of date or not configured.
     Backup(operator::backup::BackupArguments),
     /// Rebuild the metadata after most of its copies are lost or damaged.
@@ -375,7 +375,7 @@ pub(crate) enum AdminCommand {
     ///
     /// After a restore, a copy or --accept-outdated, a store is quiet. It serves reads and writes, but its lifecycle
     /// rules expire and move nothing, it aborts no uploads, and it holds back replication, events, imports, changes of
-    /// cold tiers and backups to backup.url. This command lets all of that resume, and takes the cold tiers over from
+    /// cold tiers and backups to other places. This command lets all of that resume, and takes the cold tiers over from
     /// any other copy. Never run it on a trial whose original is in use.
     Promote {
         /// Only show what would resume.
@@ -642,7 +642,7 @@ pub struct FullRestoreArguments {
     /// Empty data directories, one per disk [default: serve.directories].
     #[arg(value_name = "DIR")]
     pub directories: Vec<PathBuf>,
-    /// Place of the backup: a path or `s3://bucket/prefix` [default: backup.url].
+    /// Place of the backup: a path or `s3://bucket/prefix` [default: backup.destination].
     #[arg(long, value_name = "URL")]
     pub from: Option<String>,
     /// Your copy of the master key [default: `cluster.master_key_file`].

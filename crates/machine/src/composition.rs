@@ -8,12 +8,14 @@ use anyhow::{Context, Result, bail};
 use cairn_admin::master_key::secret_counts;
 use cairn_admin::{Admin, SelfChecks};
 use cairn_backup::histories;
+use cairn_backup::schedule::LocalMetadata;
 use cairn_census::history::Cause;
 use cairn_client::MetaClient;
 use cairn_client::meta::DEFAULT_REQUEST_TIMEOUT;
 use cairn_config::Config;
 use cairn_engine::{Engine, WriteProbe};
 use cairn_federation::Federation;
+use cairn_process::backup::BackupParts;
 use cairn_process::clients::Clients;
 use cairn_process::clients::remotes::Remotes;
 use cairn_process::context::ProcessContext;
@@ -29,7 +31,6 @@ use cairn_types::id::{ClusterId, NodeId};
 use tokio::sync::watch;
 
 use self::storage::{connect_storage, open_storage, register_disks, serve_storage};
-use crate::backup;
 use crate::directories::{Directories, NewHistory};
 use crate::replicas::Replicas;
 use crate::supervisor::Supervisor;
@@ -208,7 +209,13 @@ impl Roles {
     }
 
     /// Starts the workers, and the backup of everything if it is configured.
-    pub(crate) fn start_workers(&self, config: &Config, secrets: &Secrets, remotes: &Remotes) {
+    pub(crate) fn start_workers(
+        &self,
+        config: &Config,
+        secrets: &Secrets,
+        remotes: &Remotes,
+        services: &Services,
+    ) {
         let all = Arc::new(|_| true);
         let tasks = &self.client_tasks;
         self.clients.start_workers(
@@ -218,12 +225,16 @@ impl Roles {
             all,
             tasks,
         );
-        let places = &remotes.places;
-        if let Some(schedule) =
-            backup::schedule(&config.backup, places, self, secrets, Arc::default())
-        {
-            tasks.spawn_essential("back up everything", schedule.run());
-        }
+        let running = self.supervisor.running.subscribe();
+        let parts = BackupParts {
+            config,
+            secrets,
+            remotes,
+            services,
+            engine: self.engine.clone(),
+            local: LocalMetadata::Server(Box::new(move || running.borrow().local_nodes())),
+        };
+        parts.start(self.supervisor.replicas.full_backup(), tasks);
     }
 
     /// Stops all roles in reverse order of their start, so that clients stop before the services they call.

@@ -20,15 +20,16 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use cairn_backup::metadata::MetadataBackup;
-use cairn_backup::schedule::RootLeader;
+use cairn_backup::schedule::LocalNode;
+use cairn_backup::service::BackupService;
 use cairn_config::{Config, values};
 use cairn_crypto::KeyRing;
-use cairn_meta::{BackupStore, ClusterIdentity, Meta};
+use cairn_meta::{ClusterIdentity, Meta};
 use cairn_process::clients::Clients;
 use cairn_rpc::channel::Channel;
 use cairn_rpc::in_process::InProcess;
 use cairn_runtime::{Tasks, random, threads};
-use cairn_types::id::{ClusterId, GroupId, NodeId};
+use cairn_types::id::{ClusterId, NodeId};
 use futures::future::join_all;
 
 use crate::directories::Directories;
@@ -110,22 +111,18 @@ impl Replicas {
         }
     }
 
-    /// Returns the files of the metadata's backup.
-    pub(crate) fn backup_store(&self) -> Option<Arc<dyn BackupStore>> {
-        Some(self.backup.config()?.store)
+    /// Returns the backup of everything, whose calls all replicas accept.
+    pub(crate) fn full_backup(&self) -> &BackupService {
+        &self.opener.full_backup
     }
 
-    /// Returns the replica that leads the root group; `None` during an election, or if its tables cannot be read.
-    pub(crate) fn root_leader(&self) -> Option<RootLeader> {
-        let leader = self
-            .running
-            .iter()
-            .find(|replica| replica.meta.leads(GroupId::ROOT))?;
-        Some(RootLeader {
-            cluster: self.cluster,
-            history_ms: leader.meta.history_ms()?,
-            directory: leader.dir.clone(),
-        })
+    /// Returns the running replicas, for the backup of everything.
+    pub(crate) fn local_nodes(&self) -> Vec<LocalNode> {
+        let describe = |replica: &Replica| LocalNode {
+            meta: Arc::clone(&replica.meta),
+            directory: replica.dir.clone(),
+        };
+        self.running.iter().map(describe).collect()
     }
 
     /// Tries for a moment to add the newest changes to the backup, so that a restore after a stop loses nothing.

@@ -34,11 +34,11 @@ pub fn run(arguments: &FullRestoreArguments) -> Result<()> {
     let environment = Environment::of_process()?;
     let mut config = Config::load(arguments.config.as_deref(), &environment)?;
     if let Some(from) = &arguments.from {
-        config.backup.url = if from.contains("://") {
+        config.backup.set_place(if from.contains("://") {
             from.clone()
         } else {
             std::path::absolute(from)?.display().to_string()
-        };
+        });
     }
     if let Some(file) = &arguments.master_key_file {
         config.cluster.master_key_file.clone_from(file);

@@ -307,7 +307,7 @@ async fn start(
             }
         }
         check_key_owners(&services, &plan.config, &roles.consumer_tasks);
-        roles.start_workers(&plan.config, &plan.secrets, &plan.remotes);
+        roles.start_workers(&plan.config, &plan.secrets, &plan.remotes, &services);
         anyhow::Ok((services, admin))
     };
     let opened = tokio::select! {

@@ -16,8 +16,10 @@
 //! | [`services`] | identities, keys and the admin API, with `cairn admin explain` |
 //! | [`gateway`] | the S3 gateway, with websites, web pages and the consumers of feeds |
 //! | [`workers`] | the background workers |
+//! | [`backup`] | the backup of everything |
 //! | [`monitoring`] | the audit log and the periodic checks of the cluster |
 
+pub mod backup;
 pub mod certificate;
 pub mod clients;
 pub mod context;

@@ -51,8 +51,10 @@ pub(super) fn run(
     );
     let environment = Environment::of_process()?;
     let mut config = Config::load(target.config.as_deref(), &environment)?;
+    // A backup of the metadata at that place would be from the time when it was `backup.url`.
+    config.backup.destination.clear();
     if let Some(url) = arguments.from_backup.as_ref().filter(|url| !url.is_empty()) {
-        config.backup.url.clone_from(url);
+        config.backup.set_place(url.clone());
     }
     if let Some(file) = &arguments.master_key_file {
         config.cluster.master_key_file.clone_from(file);
@@ -167,7 +169,8 @@ async fn build_node(
         MetadataDraft::from_replica(target)
     } else {
         let location = backup::location(&config.backup)?.context(
-            "backup.url is not set: use --from-disks, or give the location after --from-backup",
+            "backup.url is not set: use --from-disks, or give the location after --from-backup; for a backup at \
+             backup.destination, run `cairn restore`",
         )?;
         MetadataDraft::from_place(&location.open(), cluster, arguments.history, target).await
     }

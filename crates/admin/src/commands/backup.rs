@@ -1,19 +1,26 @@
-//! `cairn admin backup`: shows the backup of the metadata, and requests snapshots and trial restores. On a
-//! single server with `backup.url`, the commands concern the backup of everything.
+//! `cairn admin backup`: shows the backup, and requests new ones and checks. With `backup.destination`, the commands
+//! concern the backup of everything, and otherwise that of the metadata.
+
+mod calls;
+mod points;
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
-use crate::inspect::backup::everything;
 use crate::inspect::backup::history::{NO_BACKUP_WHILE_QUIET, follows_from_quiet};
 use crate::inspect::backup::metadata::writer;
 pub use crate::inspect::backup::metadata::{Backup, NO_BACKUP};
+use crate::inspect::backup::{everything, gaps, views};
 use crate::inspect::metadata::query::query_meta_nodes;
+use crate::inspect::metadata::report::MetadataReport;
 use crate::manage::ClusterManager;
 use crate::model::error::ChangeError;
-use crate::model::status::{FindingKind, FullBackup, ServerStatus};
+use crate::model::status::{FindingKind, FullBackup};
+pub use calls::{BackupCall, NO_DESTINATION};
+pub(crate) use points::points;
+pub use points::{POINTS_PATH, PointList, PointSummary, PointsRequest};
 
 /// Path of the endpoint that returns a [`Backup`].
 pub const STATUS_PATH: &str = "/admin/v1/backup";
@@ -41,12 +48,14 @@ pub struct BackupRequest {
 /// Returns the state of the backup. Needs no leader.
 pub(crate) async fn show(admin: &Admin) -> Result<Backup, ChangeError> {
     let manager = &admin.manager;
-    let (of_metadata, full) = futures::join!(of_metadata(manager), look_at_place(manager));
-    let mut backup = match full {
-        Some(full) => of_everything(full, of_metadata, manager.meta.clock().now().as_millis()),
-        None => of_metadata,
-    };
-    if admin.manager.topology.current().controls().is_quiet
+    let mut metadata = query(manager).await;
+    // A requested backup ends with a look of its own, and its progress is polled often.
+    if views::combine(&metadata).is_some_and(|full| !full.is_requested()) {
+        look(manager, &BackupCall::Look).await;
+        metadata = query(manager).await;
+    }
+    let mut backup = describe(manager, &metadata);
+    if manager.topology.current().controls().is_quiet
         && backup.location.is_some()
         && !backup.is_on_disks
     {
@@ -62,16 +71,11 @@ pub(crate) async fn show(admin: &Admin) -> Result<Backup, ChangeError> {
 
 /// Looks at the place again, and repeats a failed attempt, after an operator has removed an obstacle.
 pub(super) async fn resume(manager: &ClusterManager) {
-    if let Some(server) = &manager.server {
-        look_at_place(manager).await;
-        server.send_modify(|server| {
-            if let Some(full) = &mut server.backup {
-                full.repeat_failed(manager.meta.clock().now().as_millis());
-            }
-        });
-        return;
+    let metadata = query(manager).await;
+    if views::combine(&metadata).is_some() {
+        return look(manager, &BackupCall::Resume).await;
     }
-    let backup = of_metadata(manager).await;
+    let backup = Backup::of(&metadata);
     if !backup.is_on_disks && backup.log_error.is_some() {
         let is_verify_only = true;
         // Without the request, the writer tries again within its interval.
@@ -79,30 +83,13 @@ pub(super) async fn resume(manager: &ClusterManager) {
     }
 }
 
-/// Returns the state of the backup of everything after a new look at its place; `None` if there is no such backup.
-async fn look_at_place(manager: &ClusterManager) -> Option<FullBackup> {
-    let server = manager.server.as_ref()?;
-    let mut ticket = 0;
-    server.send_modify(|server| {
-        // A requested backup ends with a look of its own, and its progress is polled often.
-        let backup = server.backup.as_mut();
-        if let Some(full) = backup.filter(|full| full.requested_ms == full.served_ms) {
-            full.looks_requested += 1;
-            ticket = full.looks_requested;
-        }
-    });
-    let is_served = |server: &ServerStatus| {
-        let mut backup = server.backup.iter();
-        backup.all(|full| full.looks_served >= ticket)
-    };
-    let mut changes = server.subscribe();
-    drop(tokio::time::timeout(LOOK_TIMEOUT, changes.wait_for(is_served)).await);
-    manager.server()?.backup
+/// Sends a call that looks at the place, and waits briefly for its end. A failure leaves that to the regular looks.
+async fn look(manager: &ClusterManager, call: &BackupCall) {
+    drop(tokio::time::timeout(LOOK_TIMEOUT, manager.call_backup::<()>(call)).await);
 }
 
-async fn of_metadata(manager: &ClusterManager) -> Backup {
-    let metadata = query_meta_nodes(&manager.meta, &manager.topology.current()).await;
-    with_scope(manager, Backup::of(&metadata))
+async fn query(manager: &ClusterManager) -> MetadataReport {
+    query_meta_nodes(&manager.meta, &manager.topology.current()).await
 }
 
 /// Returns whether the metadata is not backed up because the store is quiet. Moves and new groups then wait.
@@ -110,38 +97,61 @@ pub(crate) async fn is_held_back(manager: &ClusterManager) -> bool {
     if !manager.topology.current().controls().is_quiet {
         return false;
     }
-    let backup = of_metadata(manager).await;
+    let backup = Backup::of(&query(manager).await);
     backup.location.is_some() && !backup.is_on_disks
 }
 
-/// Points out that this is not the backup of everything, which the same commands make with `backup.url`.
+/// Describes the backup of everything if there is one, and else that of the metadata.
+fn describe(manager: &ClusterManager, metadata: &MetadataReport) -> Backup {
+    let full = views::combine(metadata);
+    let not_covered = gaps::find(&manager.topology.current(), metadata, full.as_ref());
+    let backup = match full {
+        Some(full) => of_everything(manager, metadata, full),
+        None => with_scope(manager, Backup::of(metadata)),
+    };
+    Backup {
+        not_covered,
+        ..backup
+    }
+}
+
+/// Points out that this is not the backup of everything, which the same commands make with `backup.destination`.
 fn with_scope(manager: &ClusterManager, mut backup: Backup) -> Backup {
     if manager
         .server()
         .is_some_and(|server| server.mode.advises_full_backup())
     {
-        let scope = "this server, without objects: set backup.url to back them up";
+        let scope = "this server, without objects: set backup.destination to back them up";
         backup.node = backup.node.map(|_| scope.to_owned());
     }
     backup
 }
 
-/// Describes the backup of everything, with the findings of the metadata's backup, on which it builds.
-fn of_everything(full: FullBackup, mut of_metadata: Backup, now_ms: u64) -> Backup {
-    let is_requested = full.requested_ms > full.served_ms;
-    let mut findings = everything::check_state(&full, now_ms);
-    of_metadata.ignore_weak_files();
-    findings.append(&mut of_metadata.findings);
+fn of_everything(manager: &ClusterManager, metadata: &MetadataReport, full: FullBackup) -> Backup {
+    let now_ms = manager.meta.clock().now().as_millis();
+    let is_requested = full.is_requested();
+    let mut findings = views::check(metadata);
+    // A leader without the setting never begins.
+    let may_begin = findings.is_empty() || full.node.is_some();
+    findings.extend(everything::check_state(&full, now_ms));
     let scope = match (full.restorable_ms, full.lack()) {
         (None, _) => String::new(),
         (Some(_), None) => ", with all objects".to_owned(),
         (Some(_), Some(lack)) => format!(", without {lack}"),
     };
+    let writer = match manager.server {
+        Some(_) => Some("this server"),
+        None => full.node.as_deref(),
+    };
     Backup {
         findings,
-        location: Some(full.location),
         is_of_everything: true,
-        node: Some(format!("this server{scope}")),
+        is_starting: may_begin
+            && full.compared_ms.is_none()
+            && !full.is_quiet
+            && full.obstacle.is_none(),
+        node: writer.map(|writer| format!("{writer}{scope}")),
+        location: Some(full.location),
         now_ms,
         restorable_ms: full.restorable_ms,
         snapshot_ms: full.restorable_ms,
@@ -150,6 +160,7 @@ fn of_everything(full: FullBackup, mut of_metadata: Backup, now_ms: u64) -> Back
         activity: full.activity,
         activity_bytes: full.activity_bytes,
         activity_total_bytes: full.activity_total_bytes,
+        time_left_ms: full.time_left_ms,
         mended_ms: full.mended_ms,
         requested_ms: Some(full.requested_ms).filter(|time| *time > 0),
         is_requested,
@@ -167,30 +178,11 @@ pub(crate) async fn request(admin: &Admin, body: BackupRequest) -> Result<Backup
         }
     }
     let clock = admin.manager.meta.clock();
-    if let Some(server) = admin
-        .manager
-        .server
-        .as_ref()
-        .filter(|server| server.borrow().backup.is_some())
-    {
-        // The backup of everything needs that of the metadata, which some failures leave waiting for a request.
-        if of_metadata(&admin.manager).await.log_error.is_some() {
-            try_request(&admin.manager, body).await?;
-        }
-        server.send_modify(|server| {
-            if let Some(full) = &mut server.backup {
-                full.request(clock.now().as_millis());
-                if body.is_verify_only {
-                    full.check_requested_ms = full.requested_ms;
-                }
-            }
-        });
-        return show(admin).await;
-    }
     let deadline = clock.monotonic() + REQUEST_TIMEOUT;
     loop {
         match try_request(&admin.manager, body).await {
-            Err(ChangeError::Unavailable(_)) if clock.monotonic() < deadline => {
+            // A request that arrives twice causes at most one more backup.
+            Err(ChangeError::Unavailable(_) | ChangeError::Incomplete(_)) if clock.monotonic() < deadline => {
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
             result => return result,
@@ -200,23 +192,38 @@ pub(crate) async fn request(admin: &Admin, body: BackupRequest) -> Result<Backup
 
 async fn try_request(manager: &ClusterManager, body: BackupRequest) -> Result<Backup, ChangeError> {
     let metadata = query_meta_nodes(&manager.meta, &*manager.layout().await?).await;
-    if metadata.nodes().iter().all(|node| node.backup.is_none()) {
-        return Err(ChangeError::refused(NO_BACKUP));
-    }
-    let node = writer(&metadata).and_then(|(index, _)| metadata.nodes().get(index));
-    let reason = "no metadata node writes the backup at present: see `cairn admin backup`";
-    let node = node.ok_or_else(|| ChangeError::Unavailable(reason.to_owned()))?;
-    let requested = manager
-        .meta
-        .request_backup(node.id, body.is_verify_only)
-        .await;
-    let requested_ms = requested.map_err(|error| ChangeError::Unavailable(error.to_string()))?;
+    let requested_ms = if views::combine(&metadata).is_some() {
+        let verifies = body.is_verify_only;
+        let call = BackupCall::Request { verifies };
+        manager.call_backup(&call).await?
+    } else {
+        request_snapshot(manager, &metadata, body).await?
+    };
     Ok(Backup {
         requested_ms: Some(requested_ms),
         is_requested: true,
         request_error: None,
         // The request causes a new attempt.
         log_error: None,
-        ..with_scope(manager, Backup::of(&metadata))
+        ..describe(manager, &metadata)
     })
+}
+
+/// Passes a request to the backup of the metadata, and returns its time.
+async fn request_snapshot(
+    manager: &ClusterManager,
+    metadata: &MetadataReport,
+    body: BackupRequest,
+) -> Result<u64, ChangeError> {
+    if metadata.nodes().iter().all(|node| node.backup.is_none()) {
+        return Err(ChangeError::refused(NO_BACKUP));
+    }
+    let node = writer(metadata).and_then(|(index, _)| metadata.nodes().get(index));
+    let reason = "no metadata node writes the backup at present: see `cairn admin backup`";
+    let node = node.ok_or_else(|| ChangeError::Unavailable(reason.to_owned()))?;
+    let requested = manager
+        .meta
+        .request_backup(node.id, body.is_verify_only)
+        .await;
+    requested.map_err(|error| ChangeError::Unavailable(error.to_string()))
 }

@@ -51,7 +51,7 @@ pub struct Promotion {
     pub consumers: Vec<ConsumerStatus>,
     /// Cold tiers to which storage classes are mapped.
     pub tiers: Vec<String>,
-    /// Value of `backup.url`.
+    /// Place of the backup, unless that is on the store's own disks.
     pub backup: Option<String>,
     /// Description of another copy that was promoted after this one, and that this promotion makes quiet.
     pub displaced: Option<String>,

@@ -1,6 +1,8 @@
-//! Checks of the backups: that of the `metadata`, a single server's backup of `everything`, and the `history` of a
-//! store that was restored or copied.
+//! Checks of the backups: that of the `metadata`, that of `everything`, the `gaps` that they leave, and the `history`
+//! of a store that was restored or copied.
 
 pub(crate) mod everything;
+pub(crate) mod gaps;
 pub(crate) mod history;
 pub(crate) mod metadata;
+pub(crate) mod views;

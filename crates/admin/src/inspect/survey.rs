@@ -50,7 +50,11 @@ impl Inspector {
             keys::root::check(&self.keys, report, self.meta.clock().now()),
             self.check_keys(list, report),
         );
-        let server = self.server_status();
+        let full_backup = backup::views::combine(report);
+        let server = self.server_status().map(|server| ServerStatus {
+            backup: full_backup.clone(),
+            ..server
+        });
         let mut storage = StorageReport::new(&inventory, &summary, &counts, server.as_ref());
 
         let pending = responses.pending_work;
@@ -93,6 +97,8 @@ impl Inspector {
             hints: Vec::new(),
             feeds: None,
             backup: Backup::of(report).summary(),
+            not_covered: backup::gaps::find(layout, report, full_backup.as_ref()),
+            full_backup,
             survives: None,
             server,
         };
@@ -155,7 +161,6 @@ impl Inspector {
             &mut statuses,
             &self.keys.unused_keys,
             report,
-            server.as_ref(),
             self.meta.clock().now().as_millis(),
         ));
         findings.extend(server.iter().flat_map(keys::copies::check_files));
@@ -179,12 +184,13 @@ impl Inspector {
         );
         findings.extend(metadata::scrub::findings(report));
         let mut of_metadata = Backup::of(report);
-        let mut server = self.server.iter();
-        if server.any(|server| server.borrow().backup.is_some()) {
+        if backup::views::combine(report).is_some() {
             of_metadata.ignore_weak_files();
+            findings.extend(backup::views::check(report));
+        } else if !self.is_in_memory {
+            findings.extend(backup::metadata::check_exists(report));
         }
         findings.extend(of_metadata.into_status_findings());
-        findings.extend(backup::metadata::check_exists(report).filter(|_| !self.is_in_memory));
         findings
     }
 

@@ -212,6 +212,7 @@ endpoints! {
     }
     POST, UPKEEP_BODY_LIMIT {
         RequestBackup = backup::REQUEST_PATH => backup::request(admin, read(body)?),
+        BackupPoints = backup::POINTS_PATH => backup::points(admin, read(body)?),
         SwitchCollector = orphan_collector::SWITCH_PATH => orphan_collector::switch(admin, read(body)?),
         Promote = history::PROMOTE_PATH => history::promote(admin, read(body)?),
         AcceptPlace = history::ACCEPT_PLACE_PATH => history::accept_place(admin, read(body)?),

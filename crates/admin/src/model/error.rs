@@ -5,9 +5,10 @@ use std::fmt::Display;
 use cairn_client::{MutateError, QueryError};
 use cairn_identity::IdentityError;
 use cairn_keys::KeyError;
+use serde::{Deserialize, Serialize};
 
 /// Error of a cluster change. Each message is one line.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum ChangeError {
     /// No node, group, user or key matches the request, or several match.
     #[error("{0}")]

@@ -7,11 +7,13 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use serde::{Deserialize, Serialize};
+
 /// Maximum number of stacked devices that are followed, such as a logical volume on an encrypted RAID.
 const DEPTH_MAX: usize = 16;
 
 /// File system and disks of a directory, as far as Linux shows them to this process.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Medium {
     /// Device number of the directory.
     pub file_system: Option<u64>,

@@ -29,7 +29,7 @@ use super::json;
 pub use disks::{DiskStatus, PoolStatus, ServiceState, Sharing};
 pub use feeds::{ConsumerStatus, FeedsSummary};
 pub use finding::{Finding, FindingKind};
-pub use full_backup::{BackupActivity, FullBackup};
+pub use full_backup::{BackupActivity, BackupGap, BackupGapKind, BackupView, FullBackup};
 pub use keys::{EncryptionStatus, MasterKeyState, MasterKeyStatus};
 pub use metadata::{GroupBacklog, GroupStatus, MetaDiskStatus, ReplicaStatus};
 pub use nodes::{NodeRole, NodeState, NodeStatus};
@@ -102,6 +102,12 @@ pub struct ClusterStatus {
     /// Backup of the metadata; `None` if no reachable metadata node has one.
     #[serde(default)]
     pub backup: Option<BackupSummary>,
+    /// Backup of everything; `None` if no reachable metadata node has `backup.destination`.
+    #[serde(default)]
+    pub full_backup: Option<FullBackup>,
+    /// Parts of the store that no backup covers; empty if no metadata node is reachable.
+    #[serde(default)]
+    pub not_covered: Vec<BackupGap>,
     /// Further losses that all objects survive; `None` if the root group is unreachable, or there is no pool.
     #[serde(default)]
     pub survives: Option<Survival>,

@@ -6,6 +6,7 @@
 //! file of its own. The state directory has only that file.
 
 mod files;
+mod follower;
 
 use std::io;
 use std::sync::{Arc, OnceLock};
@@ -20,6 +21,7 @@ use cairn_types::id::GroupId;
 use cairn_types::namespace::{Control, MaintenanceMutation, QUIET_VERSION};
 use cairn_workers::IsResponsible;
 use futures::TryStreamExt;
+use futures::future::BoxFuture;
 
 use super::mark::{Author, Mark, OwnMarks};
 use super::promotion::Promotion;
@@ -42,6 +44,9 @@ const NOTE: &str =
     "Two copies of a store use this place. Run `cairn admin promote` on the real one.\n";
 
 const QUIET: &str = "the store is quiet: if it is the real one, run `cairn admin promote`";
+
+/// Function that returns whether this process is still the only one of its store that may change a place.
+pub(crate) type Fence = Box<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>;
 
 /// Use of a place.
 pub(super) enum Kind {
@@ -68,6 +73,7 @@ pub(super) struct Place {
     files: Arc<dyn BackupStore>,
     process: Arc<Process>,
     connection: OnceLock<Connection>,
+    fence: OnceLock<Fence>,
     /// Stays locked during a check.
     progress: tokio::sync::Mutex<Progress>,
 }
@@ -114,6 +120,7 @@ impl Place {
             files,
             process: Arc::clone(process),
             connection: OnceLock::new(),
+            fence: OnceLock::new(),
             progress: tokio::sync::Mutex::default(),
         })
     }
@@ -138,6 +145,10 @@ impl Place {
             records: WorkRecords::new(meta.clone()),
             since: meta.clock().monotonic(),
         });
+    }
+
+    pub(super) fn set_fence(&self, fence: Fence) {
+        self.fence.get_or_init(|| fence);
     }
 
     /// Checks the mark regularly while this process leads the root group, and at once after a promotion. Runs forever.
@@ -192,15 +203,18 @@ impl Place {
         Ok(refusal)
     }
 
-    /// Fails unless the store may access the file `name` in this way now.
+    /// Fails unless the store may access the file `name` in this way now. An empty name stands for no change.
     async fn require(&self, access: Access, name: &str) -> io::Result<()> {
         if let Some(refusal) = self.refusal(access).await? {
             return Err(io::Error::other(refusal));
         }
-        match &self.progress.lock().await.closed_folder {
-            Some(folder) if name.starts_with(folder) => {
-                Err(io::Error::other("the store has begun a new history"))
-            }
+        let closed = self.progress.lock().await.closed_folder.clone();
+        if closed.is_some_and(|folder| name.starts_with(&folder)) {
+            return Err(io::Error::other("the store has begun a new history"));
+        }
+        // The fence is last, because the checks above may take long.
+        match self.fence.get().filter(|_| !name.is_empty()) {
+            Some(fence) if !fence().await => Err(io::Error::other("this node no longer leads")),
             _ => Ok(()),
         }
     }
@@ -276,7 +290,7 @@ impl Place {
 
     /// Leaves the store's promotion for the other copies. In a tier, the mark does that.
     async fn announce(&self, connection: &Connection, history: &History) -> Result<()> {
-        let Some(path) = self.promotion_path(connection) else {
+        let Some(path) = self.promotion_paths(connection).into_iter().next() else {
             return Ok(());
         };
         let own = Promotion {
@@ -293,12 +307,13 @@ impl Place {
         connection: &Connection,
         history: &History,
     ) -> Result<Option<String>> {
-        let Some(path) = self.promotion_path(connection) else {
-            return Ok(None);
-        };
-        let found = Promotion::read(self.files.as_ref(), &path).await?;
-        let later = found.filter(|found| found.time_ms > history.promoted_ms);
-        Ok(later.as_ref().map(Promotion::describe))
+        for path in self.promotion_paths(connection) {
+            let found = Promotion::read(self.files.as_ref(), &path).await?;
+            if let Some(later) = found.filter(|found| found.time_ms > history.promoted_ms) {
+                return Ok(Some(later.describe()));
+            }
+        }
+        Ok(None)
     }
 
     /// Reads the mark, and replaces it if that is due and allowed. Enters the mark's name in `record`.
@@ -425,13 +440,17 @@ impl Place {
         }
     }
 
-    /// Returns the name of the file with the last promotion, which all histories share; `None` in a tier.
-    fn promotion_path(&self, connection: &Connection) -> Option<String> {
+    /// Returns the names of the files with the last promotion, which all histories share; none in a tier. This store
+    /// writes the first. A copy of a cluster may use the same place for the other kind of backup.
+    fn promotion_paths(&self, connection: &Connection) -> Vec<String> {
         let cluster = connection.topology.current().topology().cluster;
+        let of_everything = format!("promotion-{cluster}");
+        let of_metadata = format!("{cluster}/promotion");
         match self.kind {
-            Kind::FullBackup | Kind::StateDirectory => Some(format!("promotion-{cluster}")),
-            Kind::MetadataBackup => Some(format!("{cluster}/promotion")),
-            Kind::Tier(_) => None,
+            Kind::FullBackup => vec![of_everything, of_metadata],
+            Kind::MetadataBackup => vec![of_metadata, of_everything],
+            Kind::StateDirectory => vec![of_everything],
+            Kind::Tier(_) => Vec::new(),
         }
     }
 }

@@ -14,13 +14,13 @@ use cairn_types::id::GroupId;
 use cairn_workers::{IsResponsible, TierAccess, TierGuard};
 use futures::future::{BoxFuture, join_all};
 
-use super::place::{Access, Kind, LEADER_INTERVAL, Place, Process};
+use super::place::{Access, Fence, Kind, LEADER_INTERVAL, Place, Process};
 use crate::places::Location;
 
 /// Time for which a start or an operator's command waits for the places.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Backup that a process writes to `backup.url`. Each has its own folders, in which the mark lies.
+/// Backup that a process writes to the place in its settings. Each has its own folders, in which the mark lies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BackupContents {
     /// Points with the metadata and all objects.
@@ -35,7 +35,7 @@ pub struct PlaceSettings {
     pub server_name: String,
     /// State directory of a single server, which copies on the same machine share.
     pub state_directory: Option<PathBuf>,
-    /// Place that `backup.url` names.
+    /// Place that `backup.destination` or `backup.url` names.
     pub backup: Option<Location>,
     /// Backup that is written to `backup`.
     pub backup_contents: BackupContents,
@@ -46,6 +46,7 @@ pub struct PlaceSettings {
 /// Shared places of a process with metadata. Clones share them, and the default has none.
 #[derive(Clone, Default)]
 pub struct SharedPlaces {
+    server_name: String,
     backup: Option<Arc<Place>>,
     backup_directory: Option<PathBuf>,
     tiers: Vec<Arc<Place>>,
@@ -56,7 +57,7 @@ impl SharedPlaces {
     /// Creates the places, but accesses none.
     pub fn new(settings: PlaceSettings) -> Self {
         let process = Arc::new(Process {
-            name: settings.server_name,
+            name: settings.server_name.clone(),
             ..Process::default()
         });
         let place = |kind, location: &Location| {
@@ -69,6 +70,7 @@ impl SharedPlaces {
         let state = settings.state_directory.map(Location::Directory);
         let tiers = settings.tiers.into_iter();
         Self {
+            server_name: settings.server_name,
             backup: settings
                 .backup
                 .as_ref()
@@ -84,14 +86,35 @@ impl SharedPlaces {
         }
     }
 
-    /// Returns the files at `backup.url`. They can be changed only after `keep`, and while the mark is the store's own.
+    /// Returns the files of the backup. They can be changed only after `keep`, and while the mark is the store's own.
     pub fn backup(&self) -> Option<Arc<dyn BackupStore>> {
         Some(Arc::<Place>::clone(self.backup.as_ref()?))
     }
 
-    /// Returns the path of `backup.url`; `None` unless that is a directory.
+    /// Returns the path of the backup's place; `None` unless that is a directory.
     pub(crate) fn backup_directory(&self) -> Option<PathBuf> {
         self.backup_directory.clone()
+    }
+
+    /// Returns the name by which other copies and the list of points describe this store.
+    pub(crate) fn server_name(&self) -> &str {
+        &self.server_name
+    }
+
+    /// Makes `fence` the last check before each change of the backup's files.
+    pub(crate) fn fence_backup(&self, fence: Fence) {
+        if let Some(place) = &self.backup {
+            place.set_fence(fence);
+        }
+    }
+
+    /// Checks regularly that the backup's place has the mark of the leader, and reports the reason if not. Runs
+    /// forever.
+    pub(crate) async fn watch_backup_as_follower(&self, report: impl Fn(Option<String>)) {
+        match &self.backup {
+            Some(place) => place.follow(self.backup_directory.is_some(), report).await,
+            None => std::future::pending().await,
+        }
     }
 
     /// Returns the check that precedes each change of a cold tier.

@@ -73,7 +73,7 @@ impl Histories {
             all.with_context(|| format!("cannot read the backup at {place} as this user"))?;
         ensure!(
             all.iter().any(|history| !history.numbers.is_empty()),
-            "found no backup at {place}: name the place that was the server's backup.url"
+            "found no backup at {place}: name the place that was the store's backup.destination"
         );
         all.sort_by_key(|history| history.last);
         Ok(Self { place, all })

@@ -120,7 +120,9 @@ impl FullRestore {
         show(
             "Restored. Start `cairn serve` with these directories and the same --master-key-file.",
         );
-        show("Its configuration file is not part of the backup: set backup.url and HTTPS again.");
+        show(
+            "Its configuration file is not part of the backup: set backup.destination and HTTPS again.",
+        );
         show(QUIET);
         Ok(())
     }

@@ -9,7 +9,7 @@ use cairn_runtime::SystemClock;
 /// Last lines after a salvage that has begun a new history.
 const QUIET: &str = "\
 The store may have gone back in time, so it is quiet: it expires nothing, and holds back replication,
-events, imports, cold tiers and backup.url. Check its objects, and then run `cairn admin promote`.
+events, imports, cold tiers and backups. Check its objects, and then run `cairn admin promote`.
 ";
 
 /// Risks that the operator has accepted.

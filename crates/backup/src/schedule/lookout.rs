@@ -9,9 +9,8 @@ use cairn_admin::Medium;
 use cairn_admin::status::FullBackup;
 use cairn_admin::units::Time;
 use cairn_crypto::KeyId;
-use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{error_chain, polling, threads};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 
 use super::Site;
 use crate::archive::{Archive, Inventory, KnownSizes};
@@ -57,6 +56,15 @@ pub(crate) struct Lookout {
     directory: Option<PathBuf>,
     /// Locked during a look, so that an earlier look never publishes after a later one.
     memory: Mutex<Memory>,
+    tickets: watch::Sender<Tickets>,
+}
+
+/// Numbers of the operators' commands that need a look.
+#[derive(Clone, Copy, Default)]
+struct Tickets {
+    requested: u64,
+    /// Value of `requested` at the start of the last look that has ended.
+    served: u64,
 }
 
 /// Newest point, whose files are in the place.
@@ -71,9 +79,11 @@ struct Memory {
     history_ms: Option<u64>,
     /// Time of the next read of the newest point, on the monotonic clock.
     next_point_read: Duration,
+    /// Time of the last read of the newest point, in milliseconds since 1970.
+    compared_ms: Option<u64>,
     files_pace: Pace,
     dependencies_pace: Pace,
-    /// Dependencies of the running server.
+    /// Dependencies of the running store.
     present: Dependencies,
     /// Number of the last point whose files were listed, with the outcome.
     compared: Option<(u64, Result<Arc<NewestPoint>, String>)>,
@@ -126,7 +136,28 @@ impl Lookout {
             site,
             directory,
             memory: Mutex::default(),
+            tickets: watch::Sender::default(),
         }
+    }
+
+    /// Discards the results of earlier looks, because another leader may have changed the place since.
+    pub(super) async fn forget(&self) {
+        *self.memory.lock().await = Memory::default();
+    }
+
+    /// Waits for a look that begins after this call. If the future is dropped, the look goes on.
+    pub(crate) async fn look_soon(&self) {
+        let mut ticket = 0;
+        self.tickets.send_modify(|tickets| {
+            tickets.requested += 1;
+            ticket = tickets.requested;
+        });
+        self.tickets_when(|tickets| tickets.served >= ticket).await;
+    }
+
+    async fn tickets_when(&self, holds: impl FnMut(&Tickets) -> bool) {
+        let mut changes = self.tickets.subscribe();
+        drop(changes.wait_for(holds).await);
     }
 
     /// Returns the newest point if the last look has found it intact.
@@ -153,18 +184,18 @@ impl Lookout {
     /// Looks at the place periodically and for each operator's command, forever.
     pub(crate) async fn keep_looking(&self) {
         loop {
-            let state = self.site.state();
-            let is_requested = state.looks_requested > state.looks_served;
-            self.look(if is_requested {
+            let Tickets { requested, served } = *self.tickets.borrow();
+            self.look(if requested > served {
                 Depth::Cheap
             } else {
                 Depth::Due
             })
             .await;
-            self.site
-                .update(|backup| backup.looks_served = state.looks_requested);
+            self.tickets
+                .send_modify(|tickets| tickets.served = requested);
             let pause = polling::scaled(LOOK_INTERVAL);
-            drop(tokio::time::timeout(pause, self.site.look_requested()).await);
+            let next = self.tickets_when(|tickets| tickets.requested > requested);
+            drop(tokio::time::timeout(pause, next).await);
         }
     }
 
@@ -213,8 +244,7 @@ impl Lookout {
             memory.verdict = verdict;
             memory.next_point_read =
                 self.site.clock.monotonic() + polling::scaled(self.in_bucket(pause));
-            self.site
-                .update(|backup| backup.compared_ms = Some(self.site.now_ms()));
+            memory.compared_ms = Some(self.site.now_ms());
         }
         self.publish(&memory);
     }
@@ -297,20 +327,14 @@ impl Lookout {
             if (backup.is_quiet || backup.is_unreachable) && !is_quiet && !is_unreachable {
                 backup.repeat_failed(self.site.now_ms());
             }
+            backup.compared_ms = memory.compared_ms.or(backup.compared_ms);
             backup.is_quiet = is_quiet;
             backup.is_unreachable = is_unreachable;
             backup.defect = defect.cloned();
             backup.open_imports = Vec::from_iter(memory.present.open_imports.clone());
             self.describe(backup, newest, memory);
         });
-        let state = self.site.state();
-        for (name, time_ms) in [
-            ("cairn_backup_restorable_time_seconds", state.restorable_ms),
-            ("cairn_backup_verified_time_seconds", state.verified_ms),
-        ] {
-            let seconds = time_ms.unwrap_or(0) / 1000;
-            self.site.metrics.gauge(name, &[]).set(gauge_value(seconds));
-        }
+        self.site.export_times();
     }
 
     /// Enters the facts about the newest point, or their absence.
@@ -319,6 +343,7 @@ impl Lookout {
         backup.restorable_ms = point.map(|point| point.time_ms);
         backup.verified_ms = newest.and_then(|newest| newest.checks.verified_ms(&newest.point));
         backup.len_bytes = point.map_or(0, |point| point.len_bytes);
+        backup.objects = point.and_then(|point| point.objects);
         backup.unreadable_blobs = point.map_or(0, |point| point.unreadable_blobs);
         let unsaved = point.map(|point| dependencies::unsaved_imports(point, &memory.present));
         backup.unsaved_imports = unsaved.unwrap_or_default();

@@ -1,74 +1,114 @@
-//! Place, metadata and status, which the schedule, the lookout and the verification share.
+//! Place, metadata and published state, which the schedule, the lookout, the verification and the calls share.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use cairn_admin::status::{FullBackup, ServerStatus};
+use cairn_admin::status::FullBackup;
 use cairn_client::MetaClient;
 use cairn_crypto::KeyRing;
-use cairn_meta::{BackupStore, RestoreTarget};
-use cairn_runtime::{Metrics, SharedClock};
-use cairn_types::id::ClusterId;
-use futures::future::BoxFuture;
-use tokio::sync::watch;
+use cairn_meta::BackupStore;
+use cairn_runtime::metrics::gauge_value;
+use cairn_runtime::{Metrics, Mutex, SharedClock};
 
+use super::{LocalMetadata, ScheduleParts};
 use crate::archive::Archive;
-use crate::restore::new_target;
+use crate::error::Error;
+use crate::points::Origin;
 
 /// Labels that distinguish the counters of the backup of everything from those of the metadata's backup.
 const LABELS: &[(&str, &str)] = &[("kind", "everything")];
-
-/// Metadata nodes that run in the process of the schedule.
-pub trait LocalMetadata: Send + Sync {
-    /// Returns the node that leads the root group; `None` if no node of this process does.
-    fn root_leader(&self) -> Option<RootLeader>;
-
-    /// Tries to add all acknowledged changes to the metadata's backup. Ends within a few seconds.
-    fn flush_backup(&self) -> BoxFuture<'_, ()>;
-}
-
-/// Metadata node that leads the root group.
-pub struct RootLeader {
-    /// Id under which the backup files its points, apart from those of other clusters.
-    pub cluster: ClusterId,
-    /// Beginning of the present history in milliseconds since 1970; 0 for the first one.
-    pub history_ms: u64,
-    /// Directory of the node, which also takes the trial restores.
-    pub directory: PathBuf,
-}
 
 /// Surroundings of a backup of everything.
 pub(crate) struct Site {
     pub(crate) store: Arc<dyn BackupStore>,
     pub(crate) clock: SharedClock,
-    pub(super) keys: KeyRing,
-    pub(super) meta: MetaClient,
-    pub(super) local: Box<dyn LocalMetadata>,
-    pub(super) status: watch::Sender<ServerStatus>,
-    pub(super) metrics: Metrics,
+    pub(crate) keys: KeyRing,
+    pub(crate) meta: MetaClient,
+    pub(crate) origin: Origin,
+    pub(super) local: LocalMetadata,
+    metrics: Metrics,
+    /// Term in which this process writes the backup, and the state of the backup; `None` while it does not.
+    published: Mutex<Option<(u64, FullBackup)>>,
 }
 
 impl Site {
-    /// Returns the files of the store's present history.
-    pub(super) fn archive(&self) -> Result<Archive> {
-        let leader = self.leader()?;
-        let store = Arc::clone(&self.store);
-        Ok(Archive::new(
+    pub(super) fn new(store: Arc<dyn BackupStore>, parts: ScheduleParts) -> Self {
+        Self {
             store,
+            clock: Arc::clone(parts.origin.meta.clock()),
+            keys: parts.keys,
+            meta: parts.origin.meta.clone(),
+            origin: parts.origin,
+            local: parts.local,
+            metrics: parts.metrics,
+            published: Mutex::default(),
+        }
+    }
+
+    /// Returns the files of the store's present history. Fails during an election.
+    pub(crate) fn archive(&self) -> Result<Archive> {
+        let history_ms = self.local.root_leader()?.meta.history_ms();
+        Ok(Archive::new(
+            Arc::clone(&self.store),
             &self.keys,
-            leader.cluster,
-            leader.history_ms,
+            self.origin.topology.current().topology().cluster,
+            history_ms.context("the metadata cannot be read")?,
         ))
     }
 
-    /// Returns the place for trial restores, and creates its directory.
-    pub(super) fn trial_target(&self) -> Result<RestoreTarget> {
-        let trial = self.leader()?.directory.join("full-backup");
-        if !trial.exists() {
-            std::fs::create_dir(&trial)?;
+    /// Returns the files of all histories of the store.
+    pub(crate) async fn archives(&self) -> Result<Vec<Archive>, Error> {
+        let cluster = self.origin.topology.current().topology().cluster;
+        let mut archives = Archive::find(&self.store, &self.keys).await?;
+        archives.retain(|archive| archive.cluster == cluster);
+        Ok(archives)
+    }
+
+    /// Makes this process the writer of the backup for a term.
+    pub(super) fn take_over(&self, term: u64, state: FullBackup) {
+        *self.published.lock() = Some((term, state));
+    }
+
+    /// Withdraws the state and the gauges, which the next leader publishes.
+    pub(super) fn stand_down(&self) {
+        *self.published.lock() = None;
+        self.export_times();
+    }
+
+    /// Whether a majority confirms that no other process has taken over since this one did.
+    pub(super) async fn is_writer(&self) -> bool {
+        let term = self.published.lock().as_ref().map(|(term, _)| *term);
+        term.is_some() && self.local.confirm_term().await == term
+    }
+
+    /// Returns the term and the state of the backup; `None` unless this process writes it.
+    pub(crate) fn published(&self) -> Option<(u64, FullBackup)> {
+        self.published.lock().clone()
+    }
+
+    /// Returns the published state of the backup.
+    pub(crate) fn state(&self) -> FullBackup {
+        let published = self.published();
+        published.map(|(_, state)| state).unwrap_or_default()
+    }
+
+    /// Changes the published state of the backup. `change` must not read the state through this value.
+    pub(crate) fn update(&self, change: impl FnOnce(&mut FullBackup)) {
+        if let Some((_, state)) = self.published.lock().as_mut() {
+            change(state);
         }
-        Ok(new_target(&trial, String::new(), String::new()))
+    }
+
+    /// Copies the times of the newest point from the published state into the gauges.
+    pub(super) fn export_times(&self) {
+        let state = self.state();
+        for (name, time_ms) in [
+            ("cairn_backup_restorable_time_seconds", state.restorable_ms),
+            ("cairn_backup_verified_time_seconds", state.verified_ms),
+        ] {
+            let seconds = time_ms.unwrap_or(0) / 1000;
+            self.metrics.gauge(name, &[]).set(gauge_value(seconds));
+        }
     }
 
     pub(super) fn count_written(&self, len_bytes: u64) {
@@ -85,32 +125,5 @@ impl Site {
 
     pub(crate) fn now_ms(&self) -> u64 {
         self.clock.now().as_millis()
-    }
-
-    /// Returns the published state of the backup.
-    pub(crate) fn state(&self) -> FullBackup {
-        self.status.borrow().backup.clone().unwrap_or_default()
-    }
-
-    /// Changes the published state of the backup.
-    pub(crate) fn update(&self, change: impl FnOnce(&mut FullBackup)) {
-        self.status
-            .send_modify(|status| change(status.backup.get_or_insert_default()));
-    }
-
-    /// Waits until an operator's command needs a look at the place. Cancel safe.
-    pub(super) async fn look_requested(&self) {
-        let has_request = |status: &ServerStatus| {
-            let mut backup = status.backup.iter();
-            backup.any(|backup| backup.looks_requested > backup.looks_served)
-        };
-        let mut changes = self.status.subscribe();
-        drop(changes.wait_for(has_request).await);
-    }
-
-    fn leader(&self) -> Result<RootLeader> {
-        self.local
-            .root_leader()
-            .context("the metadata has no leader")
     }
 }

@@ -10,14 +10,8 @@ const OBJECT_LEN: u32 = 300_000;
 
 /// Requests a backup with a check, as `cairn admin backup verify` does, and returns the state after it.
 async fn request(server: &TestServer) -> FullBackup {
-    server.status.send_modify(|status| {
-        let backup = status.backup.as_mut().unwrap();
-        backup.requested_ms += 1;
-        backup.check_requested_ms = backup.requested_ms;
-    });
-    let state = server
-        .backup_when(|backup| backup.served_ms == backup.requested_ms)
-        .await;
+    server.schedule().request(true).await.unwrap();
+    let state = server.backup_when(|backup| !backup.is_requested()).await;
     assert_eq!(state.error, None);
     assert!(state.verified_ms.is_some());
     state
@@ -45,5 +39,28 @@ async fn object_is_sent_once_and_again_only_after_the_place_has_lost_it() {
         std::fs::remove_dir_all(history.unwrap().path().join("packs")).unwrap();
     }
     assert!(request(&server).await.mended_ms.is_some());
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn former_writer_changes_neither_the_place_nor_the_agenda() {
+    let directory = tempfile::tempdir().unwrap();
+    let place = tempfile::tempdir().unwrap();
+    let server = TestServer::start(directory.path()).await;
+    server.start_schedule(place.path(), &KeyRing::new(vec![MasterKey::generate()]));
+    let state = server
+        .backup_when(|backup| backup.verified_ms.is_some())
+        .await;
+    let schedule = server.schedule();
+    let store = &schedule.site.store;
+    store.put("file", "kept".into()).await.unwrap();
+
+    let (term, _) = schedule.site.published().unwrap();
+    schedule.site.take_over(term + 1, state);
+
+    assert!(store.put("file", "late".into()).await.is_err());
+    assert!(store.delete("file").await.is_err());
+    assert!(schedule.request(false).await.is_err());
+    assert_eq!(store.get("file").await.unwrap().unwrap(), "kept");
     server.stop().await;
 }

@@ -1,4 +1,6 @@
-//! `cairn admin backup`: shows the backup of the metadata, and requests snapshots and trial restores.
+//! `cairn admin backup`: shows the backup, lists its points, and requests new ones and checks.
+
+mod points;
 
 use std::fmt;
 use std::process::ExitCode;
@@ -25,10 +27,12 @@ pub(crate) struct BackupArguments {
 enum BackupCommand {
     /// Show up to which time the backup can be restored (the default).
     Status,
-    /// Back up the newest changes, take a new snapshot, and verify it.
+    /// List the points in time that the backup of everything can restore.
+    List,
+    /// Make a backup now.
     ///
-    /// A single server with backup.url sends all that has changed or is damaged there, and reads it back afterwards in
-    /// the background.
+    /// With backup.destination, this sends all that has changed or is damaged there, and reads it back afterwards in
+    /// the background. Otherwise it takes a snapshot of the metadata, and verifies it.
     Now(WaitArguments),
     /// Test the backup by restoring it into a temporary directory.
     ///
@@ -41,6 +45,7 @@ pub(super) fn run(cli: &Cli, arguments: &BackupArguments) -> Result<ExitCode> {
     let (wait, is_verify_only) = match &arguments.command {
         Some(BackupCommand::Now(wait)) => (wait, false),
         Some(BackupCommand::Verify(wait)) => (wait, true),
+        Some(BackupCommand::List) => return points::run(cli),
         Some(BackupCommand::Status) | None => {
             let backup = request(show())?;
             cli.print(&backup, || backup.text())?;
@@ -51,7 +56,8 @@ pub(super) fn run(cli: &Cli, arguments: &BackupArguments) -> Result<ExitCode> {
     let mut begun: Option<Backup> = None;
     let poll = async || {
         let current = match &begun {
-            Some(begun) => Some(show().await?).filter(|current| current.has_request_of(begun)),
+            Some(begun) => Some(show().await?)
+                .filter(|current| current.is_starting || current.has_request_of(begun)),
             None => None,
         };
         if let Some(current) = current {
@@ -63,7 +69,8 @@ pub(super) fn run(cli: &Cli, arguments: &BackupArguments) -> Result<ExitCode> {
         Ok(requested)
     };
     let waited = wait.follow("backup", poll, |backup| {
-        (backup.is_requested && backup.log_error.is_none()).then(|| progress(backup))
+        let is_pending = backup.is_requested || backup.is_starting;
+        (is_pending && backup.log_error.is_none()).then(|| progress(backup))
     })?;
     let backup = &waited.last;
     cli.print(backup, || backup.text())?;
@@ -119,11 +126,16 @@ impl Text for Backup {
             writeln!(f, "old copies  {held}, limit {limit}")?;
         }
         match activity_text(self) {
-            Some(activity) => writeln!(f, "now         {activity}")?,
+            Some(activity) => {
+                writeln!(f, "now         {activity}{}", time_left(self.time_left_ms))?
+            }
             None if self.is_requested => {
                 writeln!(f, "now         requested work is about to begin")?;
             }
             None => {}
+        }
+        for gap in &self.not_covered {
+            writeln!(f, "not covered {}", gap.message)?;
         }
         let messages = self.findings.iter().map(|finding| &finding.message);
         for message in messages.clone() {
@@ -136,6 +148,11 @@ impl Text for Backup {
             _ => Ok(()),
         }
     }
+}
+
+/// Returns the clause with the time left; empty if that is not known.
+pub(super) fn time_left(time_left_ms: Option<u64>) -> String {
+    time_left_ms.map_or_else(String::new, |ms| format!(", about {} left", span(ms)))
 }
 
 fn progress(backup: &Backup) -> Progress {
@@ -164,6 +181,9 @@ fn activity_text(backup: &Backup) -> Option<String> {
         total => format!("{done} of {}", Size(total)),
     };
     Some(match backup.activity.as_ref()?.known() {
+        Some(BackupActivity::Snapshot) if backup.is_of_everything => {
+            format!("backing up, {amount}")
+        }
         Some(BackupActivity::Snapshot) => format!("writing a snapshot, {amount}"),
         Some(BackupActivity::Verify) | None => format!("verifying, {amount}"),
     })

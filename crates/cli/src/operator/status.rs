@@ -208,7 +208,9 @@ fn write_summary(status: &ClusterStatus, f: &mut fmt::Formatter<'_>) -> fmt::Res
     }
     if let Some(server) = &status.server {
         writeln!(f, "{}", safety::master_key_line(server))?;
-        writeln!(f, "{}", safety::backup_line(server))?;
+    }
+    if let Some(line) = safety::backup_line(status) {
+        writeln!(f, "{line}")?;
     }
     match &status.encryption {
         Some(state) if state.is_on => writeln!(f, "encryption of new objects: on")?,

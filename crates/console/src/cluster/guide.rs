@@ -94,6 +94,7 @@ guides! {
     ReplicaStopped => replica_stopped, Cause, fewer_copies, Operator, "activity";
     MetadataDamaged => metadata_damaged, Cause, fewer_copies, Operator, "scrub";
     BackupStale => backup_stale, Cause, old_backup, Resumes, "backup";
+    BackupMisconfigured => backup_misconfigured, Cause, old_backup, Operator, "backup";
     PlaceMissing => place_missing, Cause, place_unused, Resumes, "status";
     OtherCopy => other_copy, Cause, two_copies, Operator, "promote --dry-run";
     ClockStepped => clock_stepped, Cause, expiry_held, Operator, "clock status";

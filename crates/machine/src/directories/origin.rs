@@ -1,7 +1,7 @@
 //! Distinguishes the directories of a store from copies of their files.
 //!
 //! A clone of a whole disk or machine looks like the original here. Such a clone is found by the marks
-//! in the places that it shares with the original, such as `backup.url`.
+//! in the places that it shares with the original, such as `backup.destination`.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;

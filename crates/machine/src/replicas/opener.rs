@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use cairn_backup::service::BackupService;
 use cairn_config::Config;
 use cairn_meta::{BackupConfig, Dial, Frontiers, Meta, MetaConfig, OpenError, Resources};
 use cairn_process::context::ProcessContext;
@@ -29,6 +30,7 @@ pub(super) struct Opener {
     pub(super) config: Config,
     pub(super) frontiers: Frontiers,
     pub(super) context: ProcessContext,
+    pub(super) full_backup: Arc<BackupService>,
     backup: Option<BackupConfig>,
     resources: Resources,
     connectors: Connectors,
@@ -46,6 +48,7 @@ impl Opener {
             config: config.clone(),
             frontiers: Frontiers::default(),
             context: context.clone(),
+            full_backup: BackupService::new(config.backup.place()),
             backup,
             resources: shared_resources(config),
             connectors: Connectors::default(),
@@ -100,6 +103,7 @@ impl Opener {
         let clock = Arc::clone(&self.context.clock);
         let metrics = &self.context.metrics;
         let meta = Meta::open(meta_config, clock, &self.tasks, metrics).await?;
+        self.full_backup.attach(&meta);
         let (metadata, replication) = meta.services();
         let services = Services::new(metrics)
             .add_service(metadata)

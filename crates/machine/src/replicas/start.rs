@@ -43,7 +43,7 @@ impl Replicas {
         let cluster = directories
             .cluster
             .unwrap_or_else(|| ClusterId::new(random::u128()));
-        // `backup.url` is the place for the backup of everything, which builds on the metadata's backup on the disks.
+        // On a single server, `backup.url` too names the place for the backup of everything.
         let backup = Arc::new(backup::of_metadata(
             &config.backup,
             None,

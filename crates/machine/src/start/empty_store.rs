@@ -61,7 +61,7 @@ async fn end_if_used(meta: &MetaClient) -> bool {
     count.is_ok_and(|count| count > 0) && records.delete(RECORD).await.is_ok()
 }
 
-/// Describes a store other than `own` that the state directory or `backup.url` shows.
+/// Describes a store other than `own` that the state directory or the backup's place shows.
 async fn find_other(plan: &Plan, own: ClusterId) -> Option<String> {
     let state = plan.config.state_directory();
     let on_machine = threads::spawn_blocking(move || other_store(&state?, own));

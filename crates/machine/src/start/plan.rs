@@ -50,8 +50,9 @@ impl Plan {
     ) -> Result<(Self, Option<MemoryDirectory>)> {
         let unused = config.check_one_server()?;
         anyhow::ensure!(
-            config.backup.url.is_empty() || (config.backup.on_disks && !config.dev.in_memory),
-            "backup.url needs the backup of the metadata on the disks: remove backup.on_disks and dev.in_memory"
+            config.backup.place().is_empty() || !config.dev.in_memory,
+            "a store in memory has no backup: remove {} or dev.in_memory",
+            config.backup.setting()
         );
         let hand_over = arguments.hand_over.as_deref().map(canonical);
         expand_directories(&mut config, hand_over.as_deref())?;

@@ -29,7 +29,7 @@ const SECRET_FILE_LEN_MAX: u64 = 4096;
 pub struct Remotes {
     pub(crate) vault: Option<VaultConfig>,
     pub(crate) tiers: BTreeMap<String, Bucket>,
-    /// `backup.url` and the tiers, with their marks.
+    /// Places of the backup and the tiers, with their marks.
     pub places: SharedPlaces,
     pub(crate) targets: Targets,
     pub(crate) replication: cairn_replication::Remotes,
@@ -65,11 +65,16 @@ impl Remotes {
         for target in common.targets.iter() {
             tracing::info!(arn = target.arn(), "read the settings of a target");
         }
+        let contents = if config.backup.url.is_empty() {
+            BackupContents::Everything
+        } else {
+            BackupContents::Metadata
+        };
         Ok(match role {
             Role::Meta => Self {
                 vault: vault(config)?,
                 tiers: tiers(config)?,
-                places: SharedPlaces::new(place_settings(config, BackupContents::Metadata)?),
+                places: SharedPlaces::new(place_settings(config, contents)?),
                 ..common
             },
             Role::Gateway => Self {

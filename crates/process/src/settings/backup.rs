@@ -11,7 +11,7 @@ use cairn_meta::BackupStore;
 
 use crate::clients::remotes;
 
-/// Returns the place that `backup.url` names; `None` if that is empty. Does not access the place. Blocks.
+/// Returns the place of the backup; `None` if the settings name none. Does not access the place. Blocks.
 ///
 /// # Errors
 /// When a setting is invalid, or a file with keys or certificates cannot be read.
@@ -31,9 +31,9 @@ pub fn of_metadata(
     can_use_disks: bool,
 ) -> MetadataBackup {
     MetadataBackup::new(MetadataSettings {
+        has_full_backup: elsewhere.is_none() && !section.place().is_empty(),
         elsewhere,
         may_use_disks: section.on_disks && can_use_disks,
-        has_url: !section.url.is_empty(),
         interval: section.interval.get(),
         snapshot_interval: section.snapshot_interval.get(),
         retention: section.retention.get(),

@@ -11,11 +11,13 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use cairn_admin::status::{NotReadyReason, Readiness};
+use cairn_backup::service::BackupService;
 use cairn_client::MutateError;
 use cairn_config::Config;
 use cairn_meta::{Dial, Meta, MetaConfig};
 use cairn_process::clients::Clients;
 use cairn_process::clients::attempts::Attempts;
+use cairn_process::services::Services;
 use cairn_process::settings::backup;
 use cairn_process::settings::meta_resources;
 use cairn_process::system::open_files::{self, ReservedFiles};
@@ -31,7 +33,7 @@ use tonic::service::interceptor::InterceptedService;
 
 use self::addresses::{Addresses, dial, follow_topology};
 use self::joining::JoiningNode;
-use self::workers::start_workers;
+use self::workers::{start_backup, start_workers};
 use super::members::MemberFiles;
 use super::stopping::{Neighborhood, Neighbors, TurnsService, Work};
 use super::{Process, registration, reporting, unless_stopped};
@@ -49,7 +51,10 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
     let (address, incoming) = process.transport.listen(&process.config).await?;
     let addresses = Addresses::default();
     let master_keys = process.secrets.ring();
-    let elsewhere = process.remotes.places.backup();
+    cairn_process::backup::check_node(&process.config, &process.secrets)?;
+    let full_backup = BackupService::new(&process.config.backup.destination);
+    let place = process.remotes.places.backup();
+    let elsewhere = place.filter(|_| !full_backup.has_destination());
     let backup = backup::of_metadata(&process.config.backup, elsewhere, master_keys.is_some());
     let meta_config = MetaConfig {
         backup: backup.config(),
@@ -59,11 +64,13 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
     let Some(meta) = unless_stopped(signals, opening).await?.map(Arc::new) else {
         return Ok(());
     };
+    full_backup.attach(&meta);
     let turns = serve_grpc(&meta, incoming, &process, &services);
     tracing::info!(%address, node = %meta.node(), "the metadata node is listening");
     let joining = join(&process, &dialer, &meta, &addresses, turns, &clients);
     let serving = async {
-        if let Some(joined) = unless_stopped(signals, joining).await? {
+        if let Some(started) = unless_stopped(signals, joining).await? {
+            let joined = &started.clients;
             if let Some(keys) = master_keys {
                 backup.connect(
                     &joined.meta,
@@ -74,6 +81,7 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
                 );
             }
             meta.keep_backup();
+            start_backup(&process, &started, &meta, &full_backup, &clients)?;
             let signal = signals.stop_requested().await?;
             tracing::info!(signal, "stopping");
         }
@@ -105,7 +113,7 @@ async fn join(
     addresses: &Addresses,
     (turns, served_cluster): (TurnsService, ClusterCell),
     tasks: &Tasks,
-) -> Result<Clients> {
+) -> Result<Services> {
     process
         .readiness
         .set(|| Readiness::NotReady(NotReadyReason::NoCluster));
@@ -165,7 +173,7 @@ async fn join(
         .run(Work::Meta(Arc::clone(meta)), Some(neighbors));
     tasks.spawn_essential("prepare stop", preparing);
     process.readiness.set(readiness(meta));
-    Ok(clients)
+    Ok(services)
 }
 
 /// Creates the readiness probe of a node that has joined its cluster.

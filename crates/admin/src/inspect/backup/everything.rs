@@ -1,4 +1,4 @@
-//! Findings about a single server's backup of everything. Does no I/O.
+//! Findings about the backup of everything. Does no I/O.
 
 use crate::model::status::{ClusterStatus, Finding, FindingKind, FullBackup, ServerStatus};
 use crate::model::units::{listed, span};
@@ -8,11 +8,11 @@ const GRACE_MS: u64 = 60 * 60 * 1000;
 
 /// Returns the findings of the status: those of the backup itself, and whether one disk holds all copies.
 pub(crate) fn check(status: &ClusterStatus, now_ms: u64) -> Vec<Finding> {
-    let Some(server) = &status.server else {
-        return Vec::new();
-    };
-    let backup = server.backup.iter();
+    let backup = status.full_backup.iter();
     let mut findings: Vec<_> = backup.flat_map(|one| check_state(one, now_ms)).collect();
+    let Some(server) = &status.server else {
+        return findings;
+    };
     // Where a failure has used up the redundancy, that failure is reported instead.
     let is_degraded =
         server.directories.len() > 1 && status.findings.iter().any(|one| !one.warning);
@@ -25,11 +25,15 @@ pub(crate) fn check(status: &ClusterStatus, now_ms: u64) -> Vec<Finding> {
 
 /// Returns the findings about the state of the backup.
 pub(crate) fn check_state(backup: &FullBackup, now_ms: u64) -> Vec<Finding> {
-    // A quiet server has a warning of its own.
+    // A quiet store has a warning of its own.
     if backup.is_quiet {
         return Vec::new();
     }
     let place = &backup.location;
+    if let Some(obstacle) = &backup.obstacle {
+        let message = format!("the backup at {place} cannot begin: {obstacle}");
+        return vec![FindingKind::BackupMisconfigured.about(place, message)];
+    }
     let mut findings = Vec::from_iter(check_point(backup, now_ms));
     let is_reported = |error: &&String| findings.iter().any(|one| one.message.contains(*error));
     if let Some(error) = backup.error.as_ref().filter(|error| !is_reported(error)) {
@@ -87,8 +91,8 @@ fn check_point(backup: &FullBackup, now_ms: u64) -> Option<Finding> {
 /// Warns if the loss of one disk would leave neither the objects nor a backup of them.
 fn check_exposure(server: &ServerStatus, spare_disks: usize) -> Option<Finding> {
     let Some(backup) = &server.backup else {
-        let message = "one failing disk would lose objects, and they have no backup: set backup.url to a directory on \
-                       another disk or to a bucket, and restart the server";
+        let message = "one failing disk would lose objects, and they have no backup: set backup.destination to a \
+                       directory on another disk or to a bucket, and restart the server";
         return (spare_disks == 0).then(|| FindingKind::NoBackup.about_store(message));
     };
     let place = &backup.location;
@@ -101,7 +105,7 @@ fn check_exposure(server: &ServerStatus, spare_disks: usize) -> Option<Finding> 
     (beside.len() > spare_disks && !backup.is_unreachable).then(|| {
         let message = format!(
             "the backup at {place} is on the same disk as {}, so the loss of that disk would take both the objects and their \
-             backup: set backup.url to another disk or to a bucket",
+             backup: set backup.destination to another disk or to a bucket",
             listed(&beside)
         );
         FindingKind::DisksShared.about(place, message)

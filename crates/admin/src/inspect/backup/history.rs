@@ -7,7 +7,7 @@ use crate::model::status::{Finding, FindingKind, Subject};
 use crate::model::units::Time;
 
 /// Explanation for the backup of a quiet store.
-pub(crate) const NO_BACKUP_WHILE_QUIET: &str = "a quiet store writes nothing to backup.url: if this is the real one, run `cairn admin promote`";
+pub(crate) const NO_BACKUP_WHILE_QUIET: &str = "a quiet store writes nothing to the place of its backup: if this is the real one, run `cairn admin promote`";
 
 /// Adds the findings of `history` to all others, and removes those that only follow from them.
 pub(crate) fn add(findings: &mut Vec<Finding>, history: &History, is_quiet: bool) {
@@ -34,7 +34,7 @@ pub(crate) fn add(findings: &mut Vec<Finding>, history: &History, is_quiet: bool
         findings.retain(|finding| !follows_from_quiet(finding));
         let message = format!(
             "the store is quiet, because {}: it expires nothing, and holds back replication, events, imports, cold \
-             tiers and backup.url. If it is the real one, run `cairn admin promote`",
+             tiers and backups. If it is the real one, run `cairn admin promote`",
             reason(history)
         );
         findings.push(FindingKind::Quiet.about_store(message));

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::inspect::metadata::report::{MetaNodeReport, MetadataReport};
 use crate::model::json;
-use crate::model::status::{BackupActivity, BackupSummary, Finding, FindingKind};
+use crate::model::status::{BackupActivity, BackupGap, BackupSummary, Finding, FindingKind};
 use crate::model::units::{Size, span};
 
 /// The backup is stale when it lags by this many milliseconds more than three intervals.
@@ -19,16 +19,20 @@ const DISKS_GRACE_MS: u64 = 30_000;
 const MARKER_GRACE_MS: u64 = 6_000;
 
 /// Explanation for a cluster without a backup.
-pub const NO_BACKUP: &str = "the metadata has no backup: give its nodes the master key and leave backup.on_disks on, or set backup.url";
+pub const NO_BACKUP: &str = "the metadata has no backup: give its nodes the master key and leave backup.on_disks on, or set backup.destination";
 
 /// State of the backup, in the format of `cairn admin backup --json`. Times are in milliseconds since 1970.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Backup {
     /// Path or URL; `None` if no reachable metadata node has one.
     pub location: Option<String>,
-    /// Whether this is a single server's backup of everything.
+    /// Whether this is the backup of everything.
     #[serde(default)]
     pub is_of_everything: bool,
+    /// Whether the state of the backup of everything is not known yet, as after a start or an election.
+    #[serde(default)]
+    pub is_starting: bool,
     /// Whether the backup is on the cluster's own disks.
     #[serde(default)]
     pub is_on_disks: bool,
@@ -59,6 +63,9 @@ pub struct Backup {
     /// Estimate of the bytes of all of the work in progress; 0 if there is none.
     #[serde(default)]
     pub activity_total_bytes: u64,
+    /// Estimate of the time that the work in progress still takes, in milliseconds.
+    #[serde(default)]
+    pub time_left_ms: Option<u64>,
     /// Time of the last backup of everything that has replaced a damaged one, while earlier ones are kept.
     #[serde(default)]
     pub mended_ms: Option<u64>,
@@ -76,6 +83,9 @@ pub struct Backup {
     /// Value of `held_bytes` above which conversions and transitions wait.
     #[serde(default)]
     pub max_held_bytes: u64,
+    /// Parts of the store that no backup covers.
+    #[serde(default)]
+    pub not_covered: Vec<BackupGap>,
     /// Problems and warnings, as in `cairn admin status`.
     pub findings: Vec<Finding>,
 }
@@ -105,7 +115,6 @@ impl Backup {
         Self {
             location: Some(view.location.clone()),
             node: metadata.nodes().get(index).map(MetaNodeReport::name),
-            is_of_everything: false,
             is_on_disks: view.is_on_disks,
             stored_bytes: view.stored_bytes,
             weak_files: view.weak_files,
@@ -116,8 +125,6 @@ impl Backup {
             verified_ms: time(view.verified_ms),
             activity: text(&view.activity).map(|word| Extensible::from_word(&word)),
             activity_bytes: view.done_bytes,
-            activity_total_bytes: 0,
-            mended_ms: None,
             requested_ms: time(view.requested_ms),
             is_requested,
             request_error: text(&view.served_error).filter(|_| !is_requested),
@@ -125,6 +132,7 @@ impl Backup {
             held_bytes: view.held_bytes,
             max_held_bytes: view.max_held_bytes,
             findings: findings(metadata, view),
+            ..Self::default()
         }
     }
 
@@ -138,7 +146,7 @@ impl Backup {
         })
     }
 
-    /// Drops the warning about missing redundancy, for a server whose backup of everything has the metadata too. The
+    /// Drops the warning about missing redundancy, for a store whose backup of everything has the metadata too. The
     /// disk that causes it has a finding of its own.
     pub(crate) fn ignore_weak_files(&mut self) {
         let ignored = weak_files_warning();
@@ -166,7 +174,7 @@ impl Backup {
 
     /// Whether the node that writes the backup has received the request that returned `begun`.
     pub fn has_request_of(&self, begun: &Self) -> bool {
-        // The backup of everything has one writer, whose description changes with the contents.
+        // The writers of the backup of everything pass their requests on.
         (self.is_of_everything || self.node == begun.node)
             && self.requested_ms >= begun.requested_ms
     }

@@ -11,7 +11,6 @@ pub(crate) fn check_backups(
     keys: &mut [MasterKeyStatus],
     unused: &UnusedKeys,
     metadata: &MetadataReport,
-    server: Option<&ServerStatus>,
     now_ms: u64,
 ) -> Vec<Finding> {
     let writer = backup::metadata::writer(metadata).map(|(_, view)| view);
@@ -21,9 +20,10 @@ pub(crate) fn check_backups(
             .iter()
             .find_map(|node| node.backup.as_ref())
     };
+    let full = backup::views::combine(metadata);
     let backups = Backups {
         metadata: writer.or_else(any_view),
-        full: server.and_then(|server| server.backup.as_ref()),
+        full: full.as_ref(),
     };
     backups.hold_keys(keys, unused, now_ms);
     backups.check_keys(keys)

@@ -6,7 +6,7 @@ use cairn_client::meta::{MetaBackup, MetaDisk, MetaScrubStatus, NodeError, Repli
 use cairn_types::cluster::{MetaNode, ReplicaState};
 use cairn_types::id::{GroupId, NodeId};
 
-use crate::model::status::{self, MetaDiskStatus};
+use crate::model::status::{self, BackupView, MetaDiskStatus};
 use crate::model::units::name_order;
 
 /// Reports of all metadata nodes, collected at about the same time.
@@ -27,6 +27,8 @@ pub(crate) struct MetaNodeReport {
     pub(crate) disk: Option<MetaDisk>,
     /// `None` if the node did not report a backup.
     pub(crate) backup: Option<MetaBackup>,
+    /// `None` if the node did not report a backup of everything.
+    pub(crate) full_backup: Option<BackupView>,
     /// `None` if the node did not report a scrub.
     pub(crate) scrub: Option<MetaScrubStatus>,
 }
@@ -218,6 +220,7 @@ pub(crate) mod tests {
                 .ok_or_else(unreachable),
             disk: None,
             backup: None,
+            full_backup: None,
             scrub: None,
         }
     }

@@ -87,6 +87,8 @@ kinds! {
     MetadataDamaged = "metadata-damaged", PROBLEM;
     /// The backup lacks changes that it should have by now.
     BackupStale = "backup-stale", PROBLEM;
+    /// Not every metadata node could write the backup of everything.
+    BackupMisconfigured = "backup-misconfigured", PROBLEM;
     /// The backup's place or a cold tier lacks the mark that the store has left there.
     PlaceMissing = "place-missing", PROBLEM;
     /// Another copy of the store uses the backup's place or a cold tier.

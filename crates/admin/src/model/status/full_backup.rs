@@ -1,4 +1,4 @@
-//! State of a single server's backup of everything.
+//! State of the backup of everything, and the parts of a store that no backup covers.
 
 use cairn_crypto::KeyId;
 use cairn_types::word::Extensible;
@@ -8,18 +8,22 @@ use crate::model::json;
 use crate::model::medium::Medium;
 use crate::model::units::{counted, listed};
 
-/// Backup of everything that a single server stores. Times are in milliseconds since 1970.
+/// Backup of everything, as the process that writes it reports it. Times are in milliseconds since 1970.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct FullBackup {
     /// Path or URL.
     pub location: String,
+    /// Metadata node that writes the backup; `None` on a single server, and during an election.
+    pub node: Option<String>,
+    /// Reason why no backup can begin.
+    pub obstacle: Option<String>,
     /// Storage below the place; `None` for a bucket.
     #[serde(skip)]
     pub medium: Option<Medium>,
     /// Time between two backups in milliseconds.
     pub interval_ms: u64,
-    /// Whether no backup is made, because the server is quiet.
+    /// Whether no backup is made, because the store is quiet.
     pub is_quiet: bool,
     /// Time at which the newest point was last read from the place; `None` just after a start.
     pub compared_ms: Option<u64>,
@@ -33,13 +37,15 @@ pub struct FullBackup {
     pub mended_ms: Option<u64>,
     /// Bytes that a restore of the newest point needs.
     pub len_bytes: u64,
+    /// Number of objects in the newest point; `None` if it is unknown.
+    pub objects: Option<u64>,
     /// Ids of the master keys that a restore of the newest point needs.
     #[serde(with = "json")]
     pub master_keys: Vec<KeyId>,
     /// Ids of the master keys that only older points need.
     #[serde(with = "json")]
     pub older_master_keys: Vec<KeyId>,
-    /// Number of blobs that the newest point lacks, because the server could not read them.
+    /// Number of blobs that the newest point lacks, because the store could not read them.
     pub unreadable_blobs: u64,
     /// Buckets that are being imported.
     pub open_imports: Vec<String>,
@@ -60,6 +66,8 @@ pub struct FullBackup {
     pub activity_bytes: u64,
     /// Estimate of the bytes of all of the work in progress; 0 if there is none.
     pub activity_total_bytes: u64,
+    /// Estimate of the time that the work in progress still takes, in milliseconds.
+    pub time_left_ms: Option<u64>,
     /// Time of the last request of an operator.
     pub requested_ms: u64,
     /// Time of the last request for a check.
@@ -68,12 +76,52 @@ pub struct FullBackup {
     pub served_ms: u64,
     /// Failure of the last run that has ended.
     pub error: Option<String>,
-    /// Number of the commands that have requested a look at the place.
-    #[serde(skip)]
-    pub looks_requested: u64,
-    /// Value of `looks_requested` at the start of the last look that has ended.
-    #[serde(skip)]
-    pub looks_served: u64,
+}
+
+/// Part of a store that a restore from its backups would lack.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupGap {
+    /// Category for scripts. Releases may add kinds.
+    #[serde(with = "json")]
+    pub kind: Extensible<BackupGapKind>,
+    /// Cold tiers or buckets that the gap consists of; empty for the other kinds.
+    pub names: Vec<String>,
+    /// Noun phrase that describes the part, usually followed by the action to take.
+    pub message: String,
+}
+
+/// One metadata node's view of the backup of everything, which travels in the node's status as JSON.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct BackupView {
+    /// Value of `backup.destination` on the node.
+    pub location: String,
+    /// Reason why the node could not continue the backup as the leader.
+    pub fault: Option<String>,
+    /// Term in which the node leads the root group, and so writes the backup.
+    pub term: u64,
+    /// State of the backup; `None` unless the node writes it.
+    pub state: Option<FullBackup>,
+    /// Value of `FullBackup::medium`, which the JSON of `state` omits.
+    pub medium: Option<Medium>,
+}
+
+cairn_types::words! {
+    /// Kind of a [`BackupGap`].
+    pub enum BackupGapKind {
+        /// The store has no backup at all.
+        Metadata = "metadata",
+        /// Only the metadata has a backup, which includes the objects up to the inline limit.
+        Objects = "objects",
+        /// Objects in cold tiers are not copied.
+        ColdTiers = "cold-tiers",
+        /// Objects that an import has not copied yet are only at its source.
+        OpenImports = "open-imports",
+        /// The newest point lacks blobs that could not be read.
+        UnreadableBlobs = "unreadable-blobs",
+        /// The master key, the root keys and the configuration files are never part of a backup.
+        KeysAndSettings = "keys-and-settings",
+    }
 }
 
 cairn_types::words! {
@@ -87,15 +135,15 @@ cairn_types::words! {
 }
 
 impl FullBackup {
-    /// Requests a backup.
-    pub(crate) fn request(&mut self, now_ms: u64) {
-        self.requested_ms = now_ms.max(self.requested_ms + 1);
+    /// Whether the work for the last request has not ended yet.
+    pub fn is_requested(&self) -> bool {
+        self.requested_ms > self.served_ms
     }
 
     /// Replaces the failure of the last run by a request, because its cause has ended.
     pub fn repeat_failed(&mut self, now_ms: u64) {
         if self.error.take().is_some() {
-            self.request(now_ms);
+            self.requested_ms = now_ms.max(self.requested_ms + 1);
         }
     }
 

@@ -55,7 +55,7 @@ pub struct ServerStatus {
     /// Mode of the server. JSON has only whether that is `cairn serve`, so a reader takes any other for `cairn dev`.
     #[serde(rename = "is_for_real_data", with = "reported_mode")]
     pub mode: Mode,
-    /// Backup of everything; `None` if `backup.url` is not set.
+    /// Copy of `ClusterStatus::full_backup`.
     pub backup: Option<FullBackup>,
     /// Clause about another store that was known when this one was created, while this one has had no object.
     #[serde(skip)]

@@ -11,7 +11,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{
-    BackupActivity, ClusterStatus, Finding, FindingKind, MasterKeyState, NodeRole, NodeState,
+    BackupActivity, BackupGapKind, ClusterStatus, Finding, FindingKind, MasterKeyState, NodeRole, NodeState,
     NotReadyReason, ServiceState, Subject, Writes, example,
 };
 
@@ -52,6 +52,10 @@ fn states_have_their_released_words() {
          no-disk-in-service, no-metadata-leader, metadata-disk-full, no-write-quorum, writes-refused",
     );
     assert_words(BackupActivity::ALL, "snapshot, verify");
+    assert_words(
+        BackupGapKind::ALL,
+        "metadata, objects, cold-tiers, open-imports, unreadable-blobs, keys-and-settings",
+    );
     assert_words(&Profile::ALL, "1+0, 1+1, 2+1, 2+2, 4+2, 8+4");
     assert_words(
         &StorageClass::ALL,
@@ -82,8 +86,9 @@ fn kinds_of_findings_have_their_released_words() {
         FindingKind::ALL,
         "no-leader, no-gateway, not-checked, check-pending, restart-blocked, certificate-expiring, \
          certificate-renewal-due, meta-node-unreachable, not-voter, replica-behind, replica-stopped, \
-         replicas-differ, histories-differ, meta-disk-full, metadata-damaged, backup-stale, place-missing, \
-         other-copy, empty-store, backup-failing, backup-missing, no-backup, backup-holding, \
+         replicas-differ, histories-differ, meta-disk-full, metadata-damaged, backup-stale, \
+         backup-misconfigured, place-missing, other-copy, empty-store, backup-failing, \
+         backup-missing, no-backup, backup-holding, \
          storage-node-unreachable, storage-node-cut-off, disk-missing, disk-replaced, disk-out-of-service, \
          disk-full, damaged-cells, redundancy-unconfirmed, degraded-blobs, unreadable-blobs, pool-degraded, \
          no-write-quorum, writes-refused, master-key, vault-token-rejected, disk-nearly-full, \

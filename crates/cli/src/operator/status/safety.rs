@@ -1,11 +1,13 @@
 //! First lines of the status: the losses that are survived, the space that is left, and the directories of a server.
 
 use cairn_admin::status::{
-    ClusterStatus, DirectoryStatus, Finding, FindingKind, ServerStatus, ServiceState, Survival,
+    BackupActivity, ClusterStatus, DirectoryStatus, Finding, FindingKind, ServerStatus,
+    ServiceState, Survival,
 };
 use cairn_admin::units::{Size, Time, counted};
 
 use super::tables::disk_state;
+use crate::operator::backup::time_left;
 use crate::text::Table;
 
 /// Returns the lines on the losses that all objects survive, and on the space for more.
@@ -63,12 +65,25 @@ pub(super) fn master_key_line(server: &ServerStatus) -> String {
     }
 }
 
-pub(super) fn backup_line(server: &ServerStatus) -> String {
-    let Some(backup) = &server.backup else {
-        return "backup of everything: none, because backup.url is not set".to_owned();
+/// Describes the backup of everything; `None` if a cluster does not report whether it has one.
+pub(super) fn backup_line(status: &ClusterStatus) -> Option<String> {
+    // A server of an earlier release reports only the copy.
+    let of_server = status
+        .server
+        .as_ref()
+        .and_then(|server| server.backup.as_ref());
+    let Some(backup) = status.full_backup.as_ref().or(of_server) else {
+        let reason = match status.server {
+            Some(_) => "because backup.destination is not set".to_owned(),
+            None => format!(
+                "so a restore would lack {}",
+                status.not_covered.first()?.message
+            ),
+        };
+        return Some(format!("backup of everything: none, {reason}"));
     };
     let state = match backup.restorable_ms {
-        None if backup.is_quiet => "none while the server is quiet".to_owned(),
+        None if backup.is_quiet => "none while the store is quiet".to_owned(),
         None if backup.defect.is_some() => "not restorable".to_owned(),
         None => "none yet".to_owned(),
         Some(time) => {
@@ -84,7 +99,19 @@ pub(super) fn backup_line(server: &ServerStatus) -> String {
             )
         }
     };
-    format!("backup of everything: at {}, {state}", backup.location)
+    let work = backup.activity.as_ref().map(|activity| {
+        let verb = match activity.known() {
+            Some(BackupActivity::Snapshot) => "backing up",
+            Some(BackupActivity::Verify) | None => "verifying",
+        };
+        let done = Size(backup.activity_bytes);
+        format!("; {verb}, {done} so far{}", time_left(backup.time_left_ms))
+    });
+    let work = work.unwrap_or_default();
+    Some(format!(
+        "backup of everything: at {}, {state}{work}",
+        backup.location
+    ))
 }
 
 /// Returns a table with one line for each directory.

@@ -1,0 +1,104 @@
+//! Lists the points of the running store, in pages.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+use anyhow::Result;
+use cairn_admin::ChangeError;
+use cairn_admin::backup::{PointList, PointSummary, PointsRequest};
+use cairn_admin::units::counted;
+
+use crate::archive::{Archive, Inventory, KnownSizes};
+use crate::error::Error;
+use crate::points::lacking_imports;
+use crate::schedule::Site;
+
+/// Maximum number of points on a page. Each is read from the place.
+const PAGE_LEN_MAX: usize = 100;
+
+/// Returns a page of the points of all histories. Cost: a listing of the files of each history on the page.
+pub(super) async fn list(site: &Site, request: PointsRequest) -> Result<PointList, ChangeError> {
+    let present = site.archive();
+    let present = present.map_err(|error| ChangeError::Unavailable(error.to_string()))?;
+    let page = read_page(site, present.history_ms, request).await;
+    page.map_err(|error| {
+        let place = site.store.location();
+        ChangeError::Refused(format!("cannot read the backup at {place}: {error:#}"))
+    })
+}
+
+async fn read_page(site: &Site, present_ms: u64, request: PointsRequest) -> Result<PointList> {
+    let archives = site.archives().await?;
+    let mut all = Vec::new();
+    for archive in &archives {
+        for number in archive.numbers().await? {
+            all.push((number, archive));
+        }
+    }
+    let mut list = PointList {
+        location: site.store.location(),
+        total: all.len() as u64,
+        ..PointList::default()
+    };
+    all.retain(|(number, _)| request.before.is_none_or(|before| *number < before));
+    all.sort_by_key(|(number, _)| Reverse(*number));
+    let limit = request.limit.unwrap_or(PAGE_LEN_MAX).clamp(1, PAGE_LEN_MAX);
+    if all.len() > limit {
+        all.truncate(limit);
+        list.next = all.last().map(|(number, _)| *number);
+    }
+    let mut inventories = BTreeMap::new();
+    let mut sizes = KnownSizes::default();
+    for (number, archive) in all {
+        let inventory = match inventories.entry(archive.history_ms) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => new.insert(Inventory::take(archive).await?),
+        };
+        list.points.push(PointSummary {
+            number,
+            history_ms: archive.history_ms,
+            is_of_present_history: archive.history_ms == present_ms,
+            ..summarize(archive, number, inventory, &mut sizes).await?
+        });
+    }
+    Ok(list)
+}
+
+/// Describes the contents and the defects of a point.
+async fn summarize(
+    archive: &Archive,
+    number: u64,
+    inventory: &Inventory,
+    sizes: &mut KnownSizes,
+) -> Result<PointSummary, Error> {
+    let mut point = match archive.point(number).await {
+        Err(error @ (Error::Damaged(_) | Error::Key(_))) => {
+            return Ok(PointSummary {
+                time_ms: number,
+                defects: vec![error.to_string()],
+                ..PointSummary::default()
+            });
+        }
+        read => read?,
+    };
+    let mut defects = Vec::new();
+    match inventory.check(&mut point, sizes).await {
+        Err(error @ (Error::Damaged(_) | Error::Key(_))) => defects.push(error.to_string()),
+        checked => checked?,
+    }
+    if point.unreadable_blobs > 0 {
+        let blobs = counted(point.unreadable_blobs, "unreadable blob");
+        defects.push(format!("lacks {blobs}"));
+    }
+    defects.extend(lacking_imports(&point));
+    Ok(PointSummary {
+        time_ms: point.time_ms,
+        len_bytes: point.len_bytes,
+        objects: point.objects,
+        sent_bytes: point.sent_bytes,
+        defects,
+        can_browse: point.contents.is_some(),
+        ..PointSummary::default()
+    })
+}

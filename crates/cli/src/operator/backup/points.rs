@@ -1,0 +1,55 @@
+//! `cairn admin backup list`: the points of the running store.
+
+use std::process::ExitCode;
+
+use anyhow::Result;
+use cairn_admin::backup::{POINTS_PATH, PointList, PointSummary, PointsRequest};
+use cairn_admin::units::{Size, Time};
+
+use crate::operator::{Cli, request};
+use crate::text::Table;
+
+pub(super) fn run(cli: &Cli) -> Result<ExitCode> {
+    let page = |before| -> Result<PointList> {
+        let body = PointsRequest {
+            before,
+            limit: None,
+        };
+        request(async || cli.api.post(POINTS_PATH, &body).await)
+    };
+    let mut list = page(None)?;
+    while let Some(before) = list.next {
+        let more = page(Some(before))?;
+        list.points.extend(more.points);
+        list.next = more.next.filter(|next| *next < before);
+    }
+    cli.print(&list, || text(&list))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Returns a table with the newest point last, as in `cairn restore --list`.
+fn text(list: &PointList) -> String {
+    let place = &list.location;
+    if list.points.is_empty() {
+        return format!("There is no backup at {place} yet: see `cairn admin backup`.\n");
+    }
+    let points: Vec<&PointSummary> = list.points.iter().rev().collect();
+    let table = Table::of(&points)
+        .column("POINT", |point| point.number)
+        .column("TIME", |point| Time(point.time_ms))
+        .column("SIZE", |point| Size(point.len_bytes))
+        .optional("OBJECTS", |point| point.objects)
+        .column("SENT", |point| Size(point.sent_bytes))
+        .optional("LOCKED UNTIL", |point| point.locked_until_ms.map(Time))
+        .optional("NOTES", |point| notes(point))
+        .finish();
+    format!("Backups at {place}. --point takes a number or a time, which is in UTC.\n\n{table}")
+}
+
+fn notes(point: &PointSummary) -> Option<String> {
+    let mut notes = point.defects.clone();
+    if !point.is_of_present_history {
+        notes.push("of another history of the store".to_owned());
+    }
+    (!notes.is_empty()).then(|| notes.join("; "))
+}
