@@ -102,6 +102,19 @@ def press(page: Page, *buttons: str) -> None:
         settle(page)
 
 
+def follow(page: Page, name: str) -> None:
+    page.get_by_role("main").get_by_role("link", name=name, exact=True).first.click()
+    settle(page)
+
+
+def fact(within: Page | Locator, term: str) -> Locator:
+    return within.locator(f"dt:text-is('{term}') + dd")
+
+
+def rows(page: Page, table: str) -> Locator:
+    return page.get_by_role("table", name=table, exact=True).get_by_role("row")
+
+
 def refusal(page: Page) -> Locator:
     return page.get_by_role("main").get_by_role("alert")
 

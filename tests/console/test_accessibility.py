@@ -46,7 +46,7 @@ def test_every_linked_page_is_accessible(start_server: Callable[..., DevServer],
         findings += page_findings(page)
     assert not findings, "\n".join(findings)
     assert routes >= {"uploads", "settings", "access", "usage", "people", "cluster", "nodes", "disk", "activity"}
-    assert routes >= {"imports", "start-import"}
+    assert routes >= {"backups", "imports", "start-import"}
 
 
 @pytest.mark.full

@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 from botocore.exceptions import ClientError
-from browsing import Browsers, check_page, confirm, notice, press, refusal, settle, shown_command
+from browsing import Browsers, check_page, confirm, fact, follow, notice, press, refusal, rows, shown_command
 from paths import REPOSITORY
 from playwright.sync_api import Locator, Page, expect
 from servers import TIMEOUT_SECONDS, Cluster, DevServer, Server
@@ -24,19 +24,6 @@ def fill(server: Server) -> None:
     s3.create_bucket(Bucket="data")
     for number in range(24):
         s3.put_object(Bucket="data", Key=str(number), Body=BODY)
-
-
-def follow(page: Page, name: str) -> None:
-    page.get_by_role("main").get_by_role("link", name=name, exact=True).first.click()
-    settle(page)
-
-
-def fact(within: Page | Locator, term: str) -> Locator:
-    return within.locator(f"dt:text-is('{term}') + dd")
-
-
-def rows(page: Page, table: str) -> Locator:
-    return page.get_by_role("table", name=table, exact=True).get_by_role("row")
 
 
 def reload_until(page: Page, element: Locator) -> None:

@@ -141,7 +141,9 @@ SERVICES = [
          span="is authorized as the other calls are, and each case would cost a key derivation", like=OWN_ACTIONS,
          hoard=Hoard(services.encrypted_minio_request, 150, is_refused=True)),
     Door("admin API and test controls",
-         {"gateway": "NonS3Endpoint", "console": "edit-user imports import start-import"},
+         {"gateway": "NonS3Endpoint",
+          "console": """edit-user imports import start-import backups request-backup backup-points browse-backup
+              restore-backup restore-backup-step"""},
          span=ROOT_ONLY, like=ROOT_ONLY, hoard=ROOT_ONLY),
 ]
 

@@ -25,6 +25,7 @@ pub(crate) enum Place {
     Health,
     Nodes,
     Activity,
+    Backups,
     Imports,
     /// No entry: signing in, and errors.
     Elsewhere,
@@ -51,6 +52,7 @@ const PLACES: Menu<Place> = &[
     (Place::Health, "cluster", "health", text::layout::health()),
     (Place::Nodes, "nodes", "server", text::layout::nodes()),
     (Place::Activity, "activity", "activity", text::layout::activity()),
+    (Place::Backups, "backups", "archive", text::backup::title()),
     (Place::Imports, "imports", "download", text::imports::title()),
 ];
 
@@ -176,7 +178,7 @@ impl Place {
             Self::People => people::is_offered(context).await,
             Self::MyKeys => people::offers_own_keys(context).await,
             Self::Health | Self::Nodes | Self::Activity => context.may_view_cluster(),
-            Self::Imports => context.is_operator(),
+            Self::Backups | Self::Imports => context.is_operator(),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The web console: pages for buckets, objects, people and the health of the cluster.
+//! The web console: pages for buckets, objects, people, backups and the health of the cluster.
 //!
 //! `router` makes the checks that all requests share, and calls the handler of a `Route`. A handler has no
 //! rights of its own: its `Context` sends S3, IAM and admin requests as the person who is signed in. The bytes of
@@ -9,6 +9,7 @@
 
 mod access;
 mod assets;
+mod backups;
 mod buckets;
 mod chart;
 mod clients;
@@ -38,6 +39,8 @@ mod session;
 mod settings;
 mod shown;
 mod sign_in;
+mod steps;
+mod time_field;
 mod uploads;
 mod usage;
 

@@ -8,7 +8,7 @@ mod delete;
 mod folder;
 mod go;
 mod head;
-mod icon;
+pub(crate) mod icon;
 mod item;
 mod links;
 mod listing;

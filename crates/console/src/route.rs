@@ -6,6 +6,7 @@ use crate::{Context, PageError, Response};
 
 const AREAS: &[&[Route]] = &[
     crate::access::ROUTES,
+    crate::backups::ROUTES,
     crate::buckets::ROUTES,
     crate::cluster::ROUTES,
     crate::imports::ROUTES,

@@ -21,7 +21,8 @@ use crate::layout::{Layout, Place};
 use crate::objects::Archive;
 use crate::route::{Audience, Handler};
 use crate::{
-    Context, Link, PageError, Pages, Response, Route, assets, notice, response, session, text,
+    Context, Link, PageError, Pages, Response, Route, assets, backups, notice, response, session,
+    text,
 };
 
 /// Maximum length of a body in bytes.
@@ -39,6 +40,8 @@ struct ErrorPage<'a> {
     title: &'a str,
     error: &'a PageError,
     retry: Option<Link>,
+    /// Way to the backups of a bucket that does not exist.
+    restore: Option<Link>,
 }
 
 impl Pages {
@@ -199,6 +202,8 @@ async fn report(context: &Context, error: &PageError) -> Response {
             title,
             error,
             retry,
+            restore: backups::offer(context, context.query("bucket"), "")
+                .filter(|_| error.code() == "NoSuchBucket"),
         };
         let page = Layout::new(Place::Elsewhere, title)
             .render(context, &page)

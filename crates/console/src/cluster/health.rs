@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use askama::Template;
 use cairn_admin::ClusterStatus;
-use cairn_admin::status::{FindingKind, FullBackup, NodeState};
+use cairn_admin::status::{FindingKind, NodeState};
 
 use super::action::Action;
 use super::guide::Rank;
@@ -18,6 +18,7 @@ use crate::{Command, Context, PageError, Response, format, text};
 struct HealthPage<'a> {
     csrf: &'a str,
     may_change: bool,
+    is_operator: bool,
     status: &'a ClusterStatus,
     problems: Vec<Problem<'a>>,
     /// Problems that usually follow from one of `problems`. They are folded away.
@@ -105,15 +106,10 @@ impl HealthPage<'_> {
         Vec::from_iter(profiles).join(", ")
     }
 
-    fn full_backup(&self) -> Option<&FullBackup> {
-        self.status.server.as_ref()?.backup.as_ref()
-    }
-
     /// Returns a sentence on the objects that no backup has, if there are any.
     fn backup_note(&self) -> Option<String> {
-        match self.full_backup() {
-            None if self.status.server.is_some() => Some(text::backup::none().to_owned()),
-            None => Some(text::backup::of_cluster().to_owned()),
+        match &self.status.full_backup {
+            None => Some(text::backup::none().to_owned()),
             Some(backup) if backup.is_quiet => Some(text::backup::quiet().to_owned()),
             Some(backup) => backup
                 .restorable_ms
@@ -176,6 +172,7 @@ pub(super) async fn show(context: &Context) -> Result<Response, PageError> {
     let page = HealthPage {
         csrf: context.csrf(),
         may_change: context.may_change_cluster(),
+        is_operator: context.is_operator(),
         status,
         problems,
         effects,

@@ -9,10 +9,11 @@ use cairn_types::cluster::DiskState;
 use cairn_types::id::DiskId;
 use cairn_types::time::Timestamp;
 
+use crate::format::Number;
 use crate::{Link, text};
 
-pub(crate) fn time(millis: impl Borrow<u64>) -> Timestamp {
-    Timestamp::from_millis(*millis.borrow())
+pub(crate) fn time(millis: impl Number) -> Timestamp {
+    Timestamp::from_millis(millis.widen())
 }
 
 /// Returns the beginning of a disk's id, which `cairn admin` accepts too.

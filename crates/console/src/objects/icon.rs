@@ -12,7 +12,7 @@ const ICONS: [(&str, &str); 7] = [
     ("document", "doc docx epub log md odp odt pdf ppt pptx rtf txt"),
 ];
 
-pub(super) fn of(key: &str) -> &'static str {
+pub(crate) fn of(key: &str) -> &'static str {
     if key.ends_with('/') {
         return "folder";
     }

@@ -78,7 +78,7 @@ impl Folder {
     }
 
     /// Returns the name and the prefix of each folder from the bucket down to this one.
-    pub(super) fn trail(&self) -> Vec<(&str, &str)> {
+    pub(crate) fn trail(&self) -> Vec<(&str, &str)> {
         let ends = self.prefix.match_indices('/');
         let prefixes = ends.filter_map(|(end, _)| self.prefix.get(..=end));
         let names = self
