@@ -27,6 +27,7 @@ pub mod rebalance;
 pub mod removal;
 pub mod repair;
 pub mod replication;
+pub mod restore;
 pub mod rewind;
 pub mod scrub;
 pub mod storage_classes;

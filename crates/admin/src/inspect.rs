@@ -142,9 +142,11 @@ impl Inspector {
         status.findings.extend(self.denials.findings());
         let now = self.meta.clock().now();
         let mut history = History::default();
+        let mut restore = None;
         match records {
             Ok(Ok(None)) => {}
-            Ok(Ok(Some((records, recorded_history)))) => {
+            Ok(Ok(Some((records, recorded_history, recorded_restore)))) => {
+                restore = recorded_restore;
                 history = recorded_history;
                 let counted = records.census.clone();
                 census::add(&mut status, &layout, records, now);
@@ -173,6 +175,7 @@ impl Inspector {
         status
             .findings
             .extend(census::check_age(&status, self.uptime()));
+        backup::restore::add(&mut status.findings, restore.as_ref());
         let problems = status.findings.iter().filter(|finding| !finding.warning);
         status.problems = problems.map(|problem| problem.message.clone()).collect();
         status

@@ -43,7 +43,7 @@ pub use commands::{
     Admin, Authenticate, Outbound, access, accounts, activity, add_groups, backup, census, clock,
     convert, disks, drain, events, explain, feeds, history, iam, import, keys, move_group,
     orphan_collector, partial_restore, placement, provision, quotas, rebalance, removal, repair,
-    replication, rewind, scrub, storage_classes, usage,
+    replication, restore, rewind, scrub, storage_classes, usage,
 };
 pub use inspect::SelfChecks;
 pub use model::error::{ChangeError, NEEDS_GATEWAY};

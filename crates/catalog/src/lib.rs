@@ -39,5 +39,6 @@ pub use record::blob::ReplacedBytes;
 pub use record::cluster::GroupFounding;
 pub use restore::feed::restore_feeds;
 pub use restore::quota::restore_shares;
+pub use restore::storage::forget_storage;
 pub use restore::{RestoredRoot, StoredBucket, restore_root, stored_buckets};
 pub use store::{Cursor, Overlay, OverlayCursor, Store, StoreError, Txn, Writes};

@@ -6,6 +6,7 @@
 
 pub(crate) mod feed;
 pub(crate) mod quota;
+pub(crate) mod storage;
 
 use std::collections::BTreeMap;
 
@@ -127,7 +128,7 @@ pub fn restore_root<T: Txn>(
         txn.put(retired.into_bytes(), bytes::Bytes::new());
     }
     // Replicas that share a process with the other roles have no address, and are not registered.
-    if !former.is_empty() || !node.address.is_empty() {
+    if !node.address.is_empty() {
         put(txn, key::root::meta_node(node.id), &MetaNodeRow(node));
     }
     Ok(restored)

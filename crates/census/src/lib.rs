@@ -5,7 +5,7 @@
 //!
 //! The plans that the workers share with the admin API are here too: [`planning`] of pools, [`placement`] of
 //! members that move, [`filling`] and [`retirement`] of groups, [`conversion`] of blobs, and the mapping of
-//! [`storage_classes`]. So are the records of the store's [`history`].
+//! [`storage_classes`]. So are the records of the store's [`history`], and those of its [`restore`].
 
 mod comparison;
 pub mod conversion;
@@ -17,6 +17,7 @@ pub mod placement;
 pub mod planning;
 mod presence;
 pub mod reports;
+pub mod restore;
 pub mod retirement;
 mod scan;
 pub mod schedule;

@@ -95,10 +95,16 @@ pub enum Command {
     Healthcheck(ConsoleArguments),
     /// Show and manage a running server or cluster.
     Admin(AdminArguments),
-    /// Restore the backup of a single server into empty directories.
+    /// Restore a backup onto a new server or a new cluster.
     ///
-    /// Their number may differ from the original's. Run this as the user of the server, and then start the server.
-    /// Exits with 1 if objects are missing; the others are restored.
+    /// The backup may be of either, and the machines and disks may differ from the original's. Run this as the user of
+    /// the server. After an interruption, repeat it.
+    ///
+    /// For a single server, name its empty directories, and start it afterwards. Exits with 1 if objects are missing;
+    /// the others are restored.
+    ///
+    /// For a cluster, run this on one stopped metadata node with its configuration. That restores the metadata. Then
+    /// start all processes: they restore the objects, which `cairn admin restore --wait` follows.
     Restore(FullRestoreArguments),
     /// Rebuild damaged metadata that no other copy can replace.
     ///
@@ -371,6 +377,11 @@ pub(crate) enum AdminCommand {
     /// then start with empty directories. Changes that the backup or this node's copy lacks are lost.
     /// For a single server, stop it, and use --from-disks.
     RestoreMetadata(RestoreArguments),
+    /// Show how far `cairn restore` has come with the objects of a cluster.
+    ///
+    /// Exits with 2 while the restore has not ended, and if the backup has lacked objects. For single buckets or files,
+    /// see `cairn admin backup restore`.
+    Restore(operator::wait::WaitArguments),
     /// Declare a restored or copied store to be the real one.
     ///
     /// After a restore, a copy or --accept-outdated, a store is quiet. It serves reads and writes, but its lifecycle
@@ -648,7 +659,7 @@ pub struct FullRestoreArguments {
     /// Your copy of the master key [default: `cluster.master_key_file`].
     #[arg(long, value_name = "FILE")]
     pub master_key_file: Option<PathBuf>,
-    /// Configuration file of the new server.
+    /// Configuration file of the new server, or of a metadata node of the new cluster.
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
     /// Only list the points in time that can be restored.

@@ -28,6 +28,7 @@ pub(crate) mod rebalance;
 pub(crate) mod repair;
 pub(crate) mod replication;
 mod reports;
+mod restore;
 pub(crate) mod rewind;
 pub(crate) mod scrub;
 mod status;
@@ -35,7 +36,7 @@ mod steps;
 pub(crate) mod stop;
 pub(crate) mod storage_classes;
 mod users;
-mod wait;
+pub(crate) mod wait;
 pub(crate) mod watch;
 
 use std::fmt::Display;
@@ -172,6 +173,7 @@ pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<Exit
         }
         AdminCommand::Convert(convert) => return convert::run(&cli()?, convert),
         AdminCommand::Backup(backup) => return backup::run(&cli()?, backup),
+        AdminCommand::Restore(wait) => return restore::run(&cli()?, wait),
         AdminCommand::RestoreMetadata(restore) => {
             (server.restore_metadata)(&arguments.target, json, restore)?;
         }

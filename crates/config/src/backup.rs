@@ -17,6 +17,8 @@ pub struct BackupSection {
     pub destination: String,
     /// Earlier name of `destination` on a single server. In a cluster, the place for a backup of the metadata alone.
     pub url: String,
+    /// Point of `destination` from which a store starts instead of empty: `latest`, a number or a time; may be empty.
+    pub restore_point: String,
     /// Whether the metadata's backup is on the store's own disks, unless a cluster has `url`.
     pub on_disks: bool,
     /// Time between two shipments of the log.
@@ -69,6 +71,7 @@ impl Default for BackupSection {
         Self {
             destination: String::new(),
             url: String::new(),
+            restore_point: String::new(),
             on_disks: true,
             interval: Period::from_secs(10),
             snapshot_interval: Period::from_secs(86_400),

@@ -5,6 +5,7 @@
 //! retired, nodes report the time of their last restore, and storage nodes refuse metadata nodes that are not in
 //! a restored topology.
 
+mod new_machines;
 mod rows;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -281,14 +282,6 @@ fn adapt(
         is_voter: true,
     };
     let former_nodes = crate::keeper::registered_in(root).map_err(io::Error::other)?;
-    if former_nodes.is_empty() != target.address.is_empty() {
-        return Err(io::Error::other(if former_nodes.is_empty() {
-            "this is the metadata of `cairn dev`, or of a cluster that never ran. For `cairn dev`, name its directories \
-             after --from-disks"
-        } else {
-            "this is the metadata of a cluster: use --config, and name no directories"
-        }));
-    }
     let restored = edit_rows(groups, node.clone(), &(target.root_user)(cluster), now)?;
     let mut durable = BTreeMap::new();
     for tables in groups {

@@ -11,7 +11,7 @@ use cairn_types::storage_class::ClassTarget;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
-use super::{Admin, backup};
+use super::{Admin, backup, restore};
 use crate::inspect::feeds;
 use crate::model::error::ChangeError;
 use crate::model::status::ConsumerStatus;
@@ -143,6 +143,7 @@ pub(super) async fn finish_metadata_restore(admin: &Admin) -> Result<(), ChangeE
 }
 
 async fn end_quiet(admin: &Admin) -> Result<(), ChangeError> {
+    restore::require_ended(admin).await?;
     let manager = &admin.manager;
     let records = WorkRecords::new(manager.meta.clone());
     let history = History::load(&records).await?;

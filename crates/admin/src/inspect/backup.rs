@@ -6,3 +6,4 @@ pub(crate) mod gaps;
 pub(crate) mod history;
 pub(crate) mod metadata;
 pub(crate) mod views;
+pub(crate) mod restore;

@@ -19,7 +19,7 @@ use crate::commands::provision::{self, ProvisionCall};
 use crate::commands::{
     Admin, access, accounts, activity, add_groups, backup, clock, convert, disks, drain, events,
     explain, history, iam, import, move_group, orphan_collector, placement, quotas, rebalance,
-    removal, repair, replication, rewind, scrub, storage_classes, upgrade_without, usage,
+    removal, repair, replication, restore, rewind, scrub, storage_classes, upgrade_without, usage,
 };
 use crate::model::ChangeResult;
 use crate::model::error::ChangeError;
@@ -187,6 +187,7 @@ endpoints! {
         Collector = orphan_collector::PATH => orphan_collector::show(admin),
         Conversions = convert::LIST_PATH => convert::list(admin),
         PlacementGroups = placement::PATH => placement::list(admin),
+        Restore = restore::PATH => restore::show(admin),
         Scrub = scrub::STATUS_PATH => scrub::show(admin),
         StorageClasses = storage_classes::LIST_PATH => storage_classes::list(admin),
         Targets = events::TARGETS_PATH => std::future::ready(events::targets(admin)),

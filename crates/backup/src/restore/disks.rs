@@ -67,7 +67,7 @@ pub(super) async fn build(
         }
         Err(error) => return Err(anyhow!(error)),
     };
-    let mut draft = MetadataDraft::new(restore);
+    let mut draft = MetadataDraft::new(restore, target)?;
     let report = draft.restore.report();
     let restored = &mut draft.restored;
     restored.source = "disks";

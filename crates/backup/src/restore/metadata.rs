@@ -30,9 +30,23 @@ pub enum Outcome {
 }
 
 impl MetadataDraft {
-    pub(super) fn new(restore: Restore) -> Self {
+    /// Fails for the metadata of a cluster on a single server, and the other way round: its disks would not fit.
+    pub(super) fn new(restore: Restore, target: &RestoreTarget) -> Result<Self> {
+        let is_of_server = restore.report().former_nodes.is_empty();
+        if target.address.is_empty() {
+            ensure!(
+                is_of_server,
+                "this is the metadata of a cluster: use --config, and name no directories"
+            );
+        } else {
+            ensure!(
+                !is_of_server,
+                "this is the metadata of `cairn dev`, or of a cluster that never ran. For `cairn dev`, name its directories \
+                 after --from-disks"
+            );
+        }
         let restored = Restored::new(restore.report());
-        Self { restore, restored }
+        Ok(Self { restore, restored })
     }
 
     /// Builds a draft from the stopped node in the target's directory.
@@ -40,7 +54,7 @@ impl MetadataDraft {
     /// # Errors
     /// When the node runs, or its files cannot be salvaged.
     pub fn from_replica(target: &RestoreTarget) -> Result<Self> {
-        Ok(Self::new(Restore::from_replica(target)?))
+        Self::new(Restore::from_replica(target)?, target)
     }
 
     /// Builds a draft from the backup in a directory or bucket. `cluster` and `history` select among several.
@@ -58,7 +72,7 @@ impl MetadataDraft {
             let saved = Restore::histories(store, cluster).await?;
             let history = choice::choose(&saved, history)?;
             let restore = Restore::from_history(store, cluster, Some(history), target).await?;
-            Ok(Self::new(restore))
+            Self::new(restore, target)
         })
     }
 

@@ -79,6 +79,7 @@ macro_rules! guides {
 guides! {
     NoLeader => no_leader, Outage, requests_fail, Resumes, "groups";
     NoGateway => no_gateway, Outage, no_clients, Operator, "nodes";
+    Restoring => restoring, Outage, no_clients, Automatic, "restore --wait";
     UnreadableBlobs => unreadable_blobs, Outage, reads_fail, Resumes, "fsck";
     UnreadableVersions => unreadable_versions, Outage, reads_fail, Operator, "fsck";
     NoWriteQuorum => no_write_quorum, Outage, uploads_fail, Resumes, "disks";

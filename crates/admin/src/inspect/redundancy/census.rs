@@ -5,6 +5,7 @@ use std::time::Duration;
 use cairn_census::conversion::{self, Conversion, Conversions};
 use cairn_census::history::History;
 use cairn_census::reports::{CENSUS_RECORD, REPAIR_RECORD};
+use cairn_census::restore::RestoreState;
 use cairn_census::{Census, RepairReport};
 use cairn_client::topology::Layout;
 use cairn_client::{MetaClient, QueryError, WorkRecords};
@@ -28,28 +29,29 @@ pub(crate) struct Records {
     pub(crate) conversions: Vec<Conversion>,
 }
 
-/// Returns the coordinator's records and the history; `None` if the root group has no leader, or a format without
-/// these records.
+/// Returns the coordinator's records, the history and the last restore; `None` if the root group has no leader, or a
+/// format without these records.
 pub(crate) async fn read_records(
     meta: &MetaClient,
     is_root_led: bool,
-) -> Result<Option<(Records, History)>, QueryError> {
+) -> Result<Option<(Records, History, Option<RestoreState>)>, QueryError> {
     if !is_root_led || !meta.has_maintenance().await? {
         return Ok(None);
     }
     let records = WorkRecords::new(meta.clone());
-    let (census, repair, conversions, history) = futures::try_join!(
+    let (census, repair, conversions, history, restore) = futures::try_join!(
         records.get(CENSUS_RECORD),
         records.get(REPAIR_RECORD),
         Conversions::load(&records),
-        History::load(&records)
+        History::load(&records),
+        RestoreState::load(&records)
     )?;
     let records = Records {
         census: census.and_then(|record| Census::from_record(&record)),
         repair: repair.and_then(|record| RepairReport::from_record(&record)),
         conversions: conversions.unfinished(),
     };
-    Ok(Some((records, history)))
+    Ok(Some((records, history, restore)))
 }
 
 /// Adds the finding that the records could not be read, unless the status has a problem already.

@@ -59,6 +59,8 @@ kinds! {
     NoLeader = "no-leader", PROBLEM;
     /// No gateway has called the leader of the root group lately.
     NoGateway = "no-gateway", PROBLEM;
+    /// A restore of everything has not written all objects yet.
+    Restoring = "restoring", PROBLEM;
     /// A part of the status that may hide problems could not be collected.
     NotChecked = "not-checked", PROBLEM;
     /// A part of the status could not be collected yet.

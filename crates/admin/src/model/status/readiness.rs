@@ -22,6 +22,8 @@ cairn_types::words! {
         NoCluster = "no-cluster",
         /// The metadata node has not been entered in the topology yet.
         NotRegisteredYet = "not-registered-yet",
+        /// The gateway waits until a restore has written all objects.
+        Restoring = "restoring",
         /// The cluster uses a metadata format that this release does not support.
         ReleaseTooOld = "release-too-old",
         /// The gateway cannot decrypt the cluster's secrets.

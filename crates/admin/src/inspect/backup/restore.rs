@@ -1,0 +1,46 @@
+//! Finding about a restore of everything that has not ended. Does no I/O.
+
+use cairn_census::restore::RestoreState;
+
+use crate::model::status::{Finding, FindingKind};
+use crate::model::units::{Seconds, Size, Time};
+
+/// Kinds of findings that every unfinished restore may cause, and that end with it.
+const CONSEQUENCES: [FindingKind; 12] = [
+    FindingKind::BackupFailing,
+    FindingKind::BackupHolding,
+    FindingKind::BackupMissing,
+    FindingKind::BackupStale,
+    FindingKind::CensusMissing,
+    FindingKind::CensusOutdated,
+    FindingKind::CollectorOff,
+    FindingKind::DegradedBlobs,
+    FindingKind::NoBackup,
+    FindingKind::NoWriteQuorum,
+    FindingKind::Quiet,
+    FindingKind::WritesRefused,
+];
+
+/// Puts the finding of a running restore in place of those that only follow from it.
+pub(crate) fn add(findings: &mut Vec<Finding>, restore: Option<&RestoreState>) {
+    if let Some(restore) = restore.filter(|restore| restore.is_running) {
+        findings.retain(|finding| !finding.is_among(&CONSEQUENCES));
+        findings.insert(0, FindingKind::Restoring.about_store(describe(restore)));
+    }
+}
+
+/// Describes a running restore on one line.
+pub(crate) fn describe(restore: &RestoreState) -> String {
+    let progress = &restore.progress;
+    let left = progress.seconds_left;
+    let left = left.map(|seconds| format!(", about {} left", Seconds(seconds)));
+    let advice = progress.obstacle.as_deref();
+    format!(
+        "the backup of {} is being restored, and no object is served until that ends: {} of {}{}; {}",
+        Time(restore.plan.time_ms),
+        Size(progress.done_bytes),
+        Size(restore.plan.total_bytes),
+        left.unwrap_or_default(),
+        advice.unwrap_or("`cairn admin restore --wait` follows it")
+    )
+}
