@@ -33,7 +33,4 @@ pub(crate) enum Error {
     /// A blob cannot be read from the disks.
     #[error("read an object")]
     Read(#[from] cairn_engine::ReadError),
-    /// A blob cannot be written to the disks.
-    #[error("restore an object")]
-    Write(#[source] Box<cairn_engine::RestoreError<Self>>),
 }

@@ -66,16 +66,6 @@ pub fn begin<'a>(
     })
 }
 
-/// Records that the history which a restore of the metadata has begun is that of a restore of everything.
-pub(crate) async fn record_full_restore(meta: &MetaClient) -> Result<()> {
-    let records = WorkRecords::new(meta.clone());
-    let history = History {
-        cause: Some(Cause::Restored),
-        ..History::load(&records).await?
-    };
-    Ok(history.store(&records).await?)
-}
-
 /// Returns the name that distinguishes copies of a store: the host, and a server's first directory. Blocks.
 pub fn server_name(first: Option<&Path>) -> String {
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();

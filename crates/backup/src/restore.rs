@@ -1,20 +1,25 @@
-//! Restores, which work on the directories of a stopped store.
+//! Restores of a whole store.
 //!
-//! - `cairn restore` makes a new server of a point: `everything`, with `directories` and `old_disks`.
+//! - `cairn restore` makes a new server or cluster of a point. `source` installs the metadata, for a `new_server` in its
+//!   `directories` or for a `new_node` of a cluster, guarded by a `marker`. The `job` then writes the blobs.
 //! - `cairn admin restore-metadata` replaces the metadata: `metadata`, with `disks`, `stopped_server`, `copies` and
 //!   `report`.
 //! - `cairn salvage` rebuilds damaged metadata from its own files: [`salvage`].
 //!
-//! All of them block, so they need a runtime of their own. `cairn_meta` builds the databases.
+//! All but the job work on the directories of a stopped store and block, so they need a runtime of their own.
+//! `cairn_meta` builds the databases.
 
 mod copies;
 mod directories;
 mod disks;
-mod everything;
+mod job;
+mod marker;
 mod metadata;
-mod old_disks;
+mod new_node;
+mod new_server;
 mod report;
 pub mod salvage;
+mod source;
 mod stopped_server;
 #[cfg(test)]
 mod tests;
@@ -27,9 +32,12 @@ use cairn_types::account::CanonicalId;
 
 pub use copies::ReadableCopies;
 pub use directories::{NewDirectories, check_complete};
-pub use everything::FullRestore;
+pub use job::{OpenPlace, RestoreJob, last_restore};
 pub use metadata::{MetadataDraft, Outcome};
+pub use new_node::NodeContents;
+pub use new_server::ServerRestore;
 pub use report::Restored;
+pub use source::RestoreSource;
 pub use stopped_server::StoppedServer;
 
 /// Last lines of every restore.

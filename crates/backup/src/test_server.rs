@@ -44,6 +44,7 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 pub(crate) struct TestServer {
     pub(crate) meta: MetaClient,
     pub(crate) topology: TopologyCache,
+    pub(crate) shards: ShardClient,
     pub(crate) engine: Engine,
     backup: Arc<BackupService>,
     node: LocalNode,
@@ -100,6 +101,7 @@ impl TestServer {
         Self {
             meta,
             topology,
+            shards: parts.shards.clone(),
             engine: Engine::new(parts, Config::default()),
             backup: BackupService::new("/place"),
             node,

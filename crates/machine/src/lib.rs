@@ -8,7 +8,7 @@
 //! | [`replicas`] | the copies of the metadata in these directories |
 //! | `supervisor` | the rounds that follow directories and disks as they come and go |
 //! | [`test_controls`] | the HTTP calls with which tests reset `cairn dev` and inject faults |
-//! | [`restore`] | `cairn restore`, which starts a server to fill it from a backup |
+//! | [`restore`] | `cairn restore` and `backup.restore_point`, which start a server to fill it from a backup |
 //!
 //! The parts that a role of a cluster starts too, such as clients, keys and the gateway, are in `cairn-process`.
 //! The roles themselves are in `cairn-server`.

@@ -44,7 +44,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time for which a stop waits for the followers of a group, whose disks may hang.
 const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Number of data groups: one suffices on one machine.
+/// Number of data groups of a new store: one suffices on one machine. The backup of a cluster brings more.
 const DATA_GROUPS: u16 = 1;
 
 /// Running metadata replicas of this process.
@@ -191,9 +191,11 @@ impl Replicas {
     }
 
     fn identity(&self) -> ClusterIdentity {
+        let mut replicas = self.running.iter();
+        let joined = replicas.find_map(|replica| replica.meta.cluster_identity());
         ClusterIdentity {
             id: self.cluster,
-            data_groups: DATA_GROUPS,
+            data_groups: joined.map_or(DATA_GROUPS, |joined| joined.data_groups),
         }
     }
 

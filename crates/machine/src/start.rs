@@ -2,7 +2,7 @@
 //!
 //! 1. `plan` reads and checks the settings, the keys and the files for provisioning.
 //! 2. `ports` reserves the ports, and `frontend` opens the console, which reports `starting`.
-//! 3. `crate::directories` finds out what the directories contain.
+//! 3. `crate::directories` finds out what the directories contain. `crate::restore` may fill empty ones first.
 //! 4. `crate::composition` starts metadata, storage and engine. The users and buckets of `setup` are created.
 //! 5. `frontend` creates the gateway. The ports open, the scripts of `init_directory` run, and `banner` is printed.
 //! 6. `crate::supervisor` follows the directories until a signal arrives. Then the parts stop in reverse order.
@@ -50,6 +50,7 @@ use self::ports::ReservedPort;
 use self::setup::Setup;
 use crate::composition::Roles;
 use crate::directories::{Directories, replica_count};
+use crate::restore;
 
 /// Runs `cairn serve` until SIGTERM or SIGINT.
 ///
@@ -124,6 +125,9 @@ async fn serve_until_stopped(
         pages.use_certificate(tls);
     }
     let sites = websites::bind(&plan.config, &plan.checks, &frontend.s3_tasks).await?;
+    if !restore_unless_stopped(&plan, context, &mut signals).await? {
+        return Ok(());
+    }
     let mut directories = prepare_directories(&plan.config, plan.kept_history.as_deref())?;
     directories.memory = plan.memory.clone();
     directories.accepts_outdated = plan.accepts_outdated;
@@ -198,12 +202,33 @@ async fn reload_on_hangups(
     Ok(())
 }
 
+/// Restores `backup.restore_point` if that is due. Returns `false` if the process receives a stop signal first.
+async fn restore_unless_stopped(
+    plan: &Plan,
+    context: &ProcessContext,
+    signals: &mut Signals,
+) -> Result<bool> {
+    let restoring = restore::instead_of_new_store(&plan.config, &plan.secrets, &context.tasks);
+    tokio::select! {
+        biased;
+        restored = Box::pin(restoring) => restored.map(|()| true),
+        stop = signals.stop_requested() => {
+            tracing::info!(signal = stop?, "stopping during the restore, which the next start continues");
+            Ok(false)
+        }
+    }
+}
+
 /// Prepares the directories, and checks the region if they contain no cluster yet.
 fn prepare_directories(config: &Config, kept_history: Option<&Path>) -> Result<Directories> {
     let directories = Directories::discover_keeping(config, kept_history)?;
     check_complete(directories.responsive().map(|one| one.path.as_path()))?;
     let directories = directories.prepare()?;
     if directories.are_new() {
+        ensure!(
+            config.backup.restore_point.is_empty(),
+            "the directories are empty, but backup.restore_point was not restored: start the server again"
+        );
         config.check_new_region()?;
     }
     Ok(directories)

@@ -17,6 +17,7 @@
 //! | [`gateway`] | the S3 gateway, with websites, web pages and the consumers of feeds |
 //! | [`workers`] | the background workers |
 //! | [`backup`] | the backup of everything |
+//! | [`restore`] | the source and the job of a restore of everything |
 //! | [`monitoring`] | the audit log and the periodic checks of the cluster |
 
 pub mod backup;
@@ -27,6 +28,7 @@ pub mod gateway;
 pub mod keys;
 pub mod monitoring;
 pub mod nodes;
+pub mod restore;
 pub mod services;
 pub mod settings;
 pub mod system;

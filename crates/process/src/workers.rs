@@ -140,13 +140,18 @@ impl Clients {
         let config = cairn_engine::Config {
             narrow_len_max: config.engine.small_limit_bytes,
             budget_bytes: BUDGET_BYTES,
-            stragglers: StragglerLimits {
-                min_grace: STRAGGLER_GRACE,
-                grace: STRAGGLER_GRACE,
-                ..StragglerLimits::default()
-            },
+            stragglers: patient_limits(),
             ..cairn_engine::Config::default()
         };
         Ok(Engine::new(parts, config))
+    }
+}
+
+/// Returns the limits of an engine whose blobs need all their shards.
+pub(crate) fn patient_limits() -> StragglerLimits {
+    StragglerLimits {
+        min_grace: STRAGGLER_GRACE,
+        grace: STRAGGLER_GRACE,
+        ..StragglerLimits::default()
     }
 }

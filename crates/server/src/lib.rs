@@ -56,7 +56,7 @@ pub fn run(commit: Option<&str>) -> ExitCode {
         Command::Meta(role) => exit(roles::run(Role::Meta, role.config.as_deref())),
         Command::Storage(role) => exit(roles::run(Role::Storage, role.config.as_deref())),
         Command::Salvage(salvage) => exit(restore::salvage(salvage)),
-        Command::Restore(arguments) => exit(cairn_machine::restore::run(arguments)),
+        Command::Restore(arguments) => exit(restore::everything(arguments)),
         Command::Healthcheck(console) => operator::healthcheck(console),
         Command::Admin(admin) => operator::admin(admin, &SERVER_COMMANDS),
         Command::Completions { shell } => manual::print_completions(*shell),

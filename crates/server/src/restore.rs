@@ -1,6 +1,7 @@
-//! `cairn admin restore-metadata` and `cairn salvage`: their arguments, and the settings and roles that they need.
+//! `cairn restore`, `cairn admin restore-metadata` and `cairn salvage`: their arguments, and the settings and roles that
+//! they need.
 //!
-//! Both work on the directories of a stopped metadata node or server. `cairn_backup::restore` does the work.
+//! They work on the directories of a stopped metadata node or server. `cairn_backup::restore` does the work.
 
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -9,21 +10,57 @@ use anyhow::{Context, Result, ensure};
 use cairn_backup::restore::{
     MetadataDraft, Outcome, ReadableCopies, Restored, StoppedServer, new_target, salvage, unchanged,
 };
-use cairn_cli::arguments::{RestoreArguments, SalvageArguments, TargetArguments};
+use cairn_cli::arguments::{
+    FullRestoreArguments, RestoreArguments, SalvageArguments, TargetArguments,
+};
 use cairn_cli::operator::{block_on, print};
 use cairn_config::{Config, Environment, Member, Role};
 use cairn_machine::directories::{check_one_history, ellipsis};
 use cairn_machine::replicas::move_aside;
 use cairn_meta::RestoreTarget;
 use cairn_process::keys::master_key::existing_keys;
+use cairn_process::restore;
 use cairn_process::settings::backup;
 use cairn_process::system::shutdown;
 use cairn_runtime::Tasks;
 
-use crate::roles::{check_nobody_runs, offered_disks};
+use crate::roles::{check_members_are_new, check_nobody_runs, offered_disks};
 
 const NO_KEY: &str = "the backup is encrypted, but there is no master key: put master.key back, or name \
                       your copy with --master-key-file";
+
+/// Runs `cairn restore`: for a cluster if the configuration has members and no directories are named.
+pub(super) fn everything(arguments: &FullRestoreArguments) -> Result<()> {
+    let environment = Environment::of_process()?;
+    let mut config = Config::load(arguments.config.as_deref(), &environment)?;
+    if let Some(from) = &arguments.from {
+        config.backup.set_place(if from.contains("://") {
+            from.clone()
+        } else {
+            std::path::absolute(from)?.display().to_string()
+        });
+    }
+    if let Some(file) = &arguments.master_key_file {
+        config.cluster.master_key_file.clone_from(file);
+    }
+    if arguments.list || !arguments.directories.is_empty() || config.cluster.members.is_empty() {
+        return cairn_machine::restore::run(arguments, config, &environment);
+    }
+    config.check_role(Role::Meta)?;
+    let keys = existing_keys(&config, &environment, &[])?;
+    let point = arguments.point.as_deref();
+    let source = restore::source(&config.backup, keys.as_ref(), point, restore::print)?;
+    cairn_process::system::open_files::raise();
+    let node = &config.node;
+    let target = new_target(&config.meta.directory, node.name.clone(), node.advertised());
+    let runtime = node.runtime().context("start the runtime")?;
+    let restored = runtime.block_on(Box::pin(async {
+        check_members_are_new(&config).await?;
+        source.restore_node(&target).await
+    }));
+    runtime.shutdown_timeout(shutdown::EXIT_TIMEOUT);
+    restored.map(|()| source.show_steps_for_cluster())
+}
 
 /// Runs `cairn salvage`.
 pub(super) fn salvage(arguments: &SalvageArguments) -> Result<()> {

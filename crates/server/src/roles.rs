@@ -52,7 +52,7 @@ use tokio::sync::watch;
 
 use discovery::DiscoveredCluster;
 use members::{KnownMembers, MemberFiles, MemberKeeper};
-pub(crate) use restore::{check_nobody_runs, offered_disks};
+pub(crate) use restore::{check_members_are_new, check_nobody_runs, offered_disks};
 use stopping::Stop;
 use transport::Transport;
 

@@ -5,5 +5,5 @@ pub(crate) mod everything;
 pub(crate) mod gaps;
 pub(crate) mod history;
 pub(crate) mod metadata;
-pub(crate) mod views;
 pub(crate) mod restore;
+pub(crate) mod views;

@@ -258,8 +258,6 @@ pub(crate) struct Reader {
     range: Range<usize>,
     /// Name and content; the content is empty if the pack is damaged.
     pack: (String, Bytes),
-    /// Bytes before `range` that `prefetch` has read, last first.
-    ahead: Vec<Bytes>,
     /// Whether only `range` is transferred, and not whole packs.
     is_selective: bool,
 }
@@ -271,7 +269,6 @@ impl Reader {
             volume: String::new(),
             range: 0..0,
             pack: Default::default(),
-            ahead: Vec::new(),
             is_selective: false,
         }
     }
@@ -299,20 +296,6 @@ impl Reader {
         }
         Ok(parts)
     }
-
-    /// Returns a second reader for the rest of the range. A small rest is read now, and handed to that reader.
-    pub(crate) async fn prefetch(&mut self) -> Result<Self, Error> {
-        let mut ahead = if self.range.len() <= SMALL_ITEM_LEN {
-            self.read_all().await?
-        } else {
-            Vec::new()
-        };
-        ahead.reverse();
-        Ok(Self {
-            ahead,
-            ..self.clone()
-        })
-    }
 }
 
 impl Source for Reader {
@@ -321,7 +304,7 @@ impl Source for Reader {
     /// Cancel safe.
     async fn next(&mut self) -> Result<Option<Bytes>, Error> {
         if self.range.is_empty() {
-            return Ok(self.ahead.pop());
+            return Ok(None);
         }
         if self.is_selective {
             let reading = self.archive.read_volume(&self.volume, self.range.clone());

@@ -1,16 +1,19 @@
 //! Directories of the server that `cairn restore` creates.
 
-use std::fs;
-use std::os::unix::fs::MetadataExt;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
-use cairn_runtime::atomic_file;
 
-/// File that keeps a server from starting with a part of its objects.
-const MARKER: &str = "restore-unfinished";
+use super::marker::{self, Marker};
 
-/// Directories of a new server. Each must be empty or missing.
+/// Folder of a directory that holds a replica of the metadata.
+const META: &str = "meta";
+
+/// Entries that an empty directory may have: that of a new file system, and a container's state directory.
+const TOLERATED_NAMES: [&str; 2] = ["lost+found", ".state"];
+
+/// Directories of a new server. Each must be empty or missing, or have the files of an interrupted restore.
 pub struct NewDirectories {
     /// Directories only for copies of the metadata; may be empty.
     pub metadata: Vec<PathBuf>,
@@ -19,47 +22,74 @@ pub struct NewDirectories {
 }
 
 impl NewDirectories {
-    /// Checks that the directories are empty, and marks them. Returns the place of the first replica. Blocks.
-    pub(super) fn claim(&self) -> Result<PathBuf> {
-        let first = self.all().next().filter(|_| !self.data.is_empty());
-        let meta = first
-            .context("name one empty directory for each disk")?
-            .join("meta");
+    /// Whether a restore into one of the directories has begun and not ended. Blocks.
+    pub fn are_unfinished(&self) -> bool {
+        self.all().any(|directory| Marker::is_in(directory))
+    }
+
+    /// Returns the stage that an earlier restore has reached, and checks that the other directories are empty. Blocks.
+    pub(super) fn inspect(&self) -> Result<Option<Marker>> {
+        ensure!(
+            !self.data.is_empty(),
+            "name one empty directory for each disk, or the configuration of a metadata node with --config"
+        );
+        let mut reached = None;
         for directory in self.all() {
+            reached = reached.max(Marker::read(directory)?);
+        }
+        if matches!(reached, Some(Marker::Written { .. })) {
+            return Ok(reached);
+        }
+        for directory in self.all().filter(|directory| !Marker::is_in(directory)) {
+            let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+            let mut names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
             ensure!(
-                !directory.join(MARKER).exists(),
-                "{} has the files of a restore that has not ended: if none is running, empty its directories and repeat it",
-                directory.display()
-            );
-            let mut entries = fs::read_dir(directory).into_iter().flatten().flatten();
-            ensure!(
-                entries.all(|entry| entry.file_name() == "lost+found"),
+                names.all(
+                    |name| TOLERATED_NAMES.contains(&name.as_str()) || Marker::owns_name(&name)
+                ),
                 "{} is not empty, and nothing was changed: a restore needs empty directories",
                 directory.display()
             );
-            let owner = fs::metadata(directory).map_or(0, |found| found.uid());
-            ensure!(
-                owner == 0 || !rustix::process::geteuid().is_root(),
-                "the owner of {} could not use files of root: run the restore as that user, as with `sudo -u cairn`",
-                directory.display()
-            );
         }
-        for directory in self.all() {
-            let marked = fs::create_dir_all(directory)
-                .and_then(|()| atomic_file::write(&directory.join(MARKER), 0o644, ""));
-            marked.with_context(|| format!("cannot use the directory {}", directory.display()))?;
-        }
-        fs::create_dir(&meta)?;
-        Ok(meta)
+        let has_replica =
+            |one: &PathBuf| matches!(cairn_meta::identify(&one.join(META)), Ok(Some(_)));
+        ensure!(
+            reached <= Some(Marker::Begun) || self.all().any(has_replica),
+            "the directories lack the metadata of the restore that was begun in them: name all its directories"
+        );
+        Ok(reached)
     }
 
-    /// Removes the marks, so that a server may start. Blocks.
-    pub(super) fn release(&self) -> Result<()> {
-        for directory in self.all() {
-            fs::remove_file(directory.join(MARKER))?;
-            fs::File::open(directory)?.sync_all()?;
+    /// Creates the missing directories, and keeps other restores out until the result is dropped. Blocks.
+    pub(super) fn lock(&self) -> Result<Vec<File>> {
+        self.all()
+            .map(|directory| marker::lock(directory))
+            .collect()
+    }
+
+    /// Records a stage in all directories. Blocks.
+    pub(super) fn mark(&self, marker: Marker) -> Result<()> {
+        self.all().try_for_each(|directory| marker.write(directory))
+    }
+
+    /// Removes the metadata of an interrupted installation, and returns an empty folder for the first replica. Blocks.
+    pub(super) fn clear_metadata(&self) -> Result<PathBuf> {
+        let folders: Vec<_> = self.all().map(|directory| directory.join(META)).collect();
+        for folder in folders.iter().filter(|folder| folder.exists()) {
+            fs::remove_dir_all(folder)?;
         }
-        Ok(())
+        let first = folders
+            .into_iter()
+            .next()
+            .context("there is no directory")?;
+        fs::create_dir(&first)?;
+        Ok(first)
+    }
+
+    /// Removes the markers, so that a server may start. Blocks.
+    pub(super) fn release(&self) -> Result<()> {
+        self.all()
+            .try_for_each(|directory| Marker::remove(directory))
     }
 
     /// Returns all directories, first those for the metadata.
@@ -73,9 +103,9 @@ impl NewDirectories {
 /// # Errors
 /// When a restore into one of the directories has not ended.
 pub fn check_complete<'a>(mut directories: impl Iterator<Item = &'a Path>) -> Result<()> {
-    match directories.find(|path| path.join(MARKER).exists()) {
+    match directories.find(|path| Marker::is_in(path)) {
         Some(path) => bail!(
-            "the restore into {} has not ended: wait for it, or empty all its directories and repeat `cairn restore`",
+            "the restore into {} has not ended: wait for it, or repeat `cairn restore`, which continues it",
             path.display()
         ),
         None => Ok(()),

@@ -6,7 +6,8 @@ use cairn_census::history::{Cause, History};
 use cairn_client::WorkRecords;
 use cairn_crypto::{KeyRing, MasterKey};
 
-use super::{FullRestore, NewDirectories, check_complete};
+use super::marker::Marker;
+use super::{NewDirectories, RestoreJob, RestoreSource, ServerRestore, check_complete};
 use crate::places::Location;
 use crate::test_server::TestServer;
 
@@ -35,15 +36,35 @@ async fn point_comes_back_on_new_disks_as_a_quiet_store() {
     original.stop().await;
 
     let directory = tempfile::tempdir().unwrap();
-    let store = Location::Directory(place.path().to_owned()).open();
-    let beginning = FullRestore::begin(&store, &keys, None, only(directory.path()), |_| {});
-    let restore = beginning.await.unwrap();
+    let source = RestoreSource {
+        store: Location::Directory(place.path().to_owned()).open(),
+        place: place.path().display().to_string(),
+        keys: keys.clone(),
+        point: None,
+        show: |_| {},
+    };
+    let begin = || ServerRestore::begin(&source, only(directory.path()));
+    let interrupted = begin().await.unwrap();
+    let refusal = begin().await.err().unwrap().to_string();
+    assert!(refusal.contains("is running"), "{refusal}");
+    drop(interrupted);
+    let restore = begin().await.unwrap();
     let server = TestServer::start(directory.path()).await;
-    let writing = restore.write_objects(&server.meta, &server.topology, &server.engine);
-    let missing = writing.await.unwrap();
-    restore.record(&server.meta).await.unwrap();
+    let job = |keys| RestoreJob {
+        meta: server.meta.clone(),
+        topology: server.topology.clone(),
+        shards: server.shards.clone(),
+        engine: server.engine.clone(),
+        keys: Some(keys),
+        configured_place: String::new(),
+        open_place: Box::new(|path: &str| Ok(Location::Directory(path.into()).open())),
+    };
+    let with_wrong_key = job(KeyRing::new(vec![MasterKey::generate()]));
+    let failure = with_wrong_key.run_on_server(|_| {}).await.unwrap_err();
+    assert!(format!("{failure:#}").contains("needs master key"));
+    assert_eq!(job(keys).run_on_server(|_| {}).await.unwrap(), 0);
     assert!(check_complete([directory.path()].into_iter()).is_err());
-    restore.finish(missing).unwrap();
+    restore.finish(0).unwrap();
 
     check_complete([directory.path()].into_iter()).unwrap();
     for (target, content) in objects {
@@ -58,16 +79,31 @@ async fn point_comes_back_on_new_disks_as_a_quiet_store() {
 }
 
 #[test]
-fn only_empty_directories_are_claimed() {
+fn only_empty_directories_and_those_of_an_interrupted_restore_are_taken() {
     let parent = tempfile::tempdir().unwrap();
-    let new = parent.path().join("new");
-    assert_eq!(only(&new).claim().unwrap(), new.join("meta"));
+    let path = parent.path().join("new");
+    let new = only(&path);
+    assert_eq!(new.inspect().unwrap(), None);
+    let _locks = new.lock().unwrap();
+    new.mark(Marker::Begun).unwrap();
+    let meta = new.clear_metadata().unwrap();
+    std::fs::write(meta.join("part"), "").unwrap();
+    assert_eq!(new.inspect().unwrap(), Some(Marker::Begun));
+    assert!(
+        new.clear_metadata()
+            .unwrap()
+            .read_dir()
+            .unwrap()
+            .next()
+            .is_none()
+    );
 
+    new.mark(Marker::Installed { point: 7 }).unwrap();
     for (directory, reason) in [
-        (new.as_path(), "a restore that has not ended"),
+        (path.as_path(), "name all its directories"),
         (parent.path(), "is not empty"),
     ] {
-        let refusal = only(directory).claim().unwrap_err().to_string();
+        let refusal = only(directory).inspect().unwrap_err().to_string();
         assert!(refusal.contains(reason), "{refusal}");
     }
     check_complete([parent.path()].into_iter()).unwrap();

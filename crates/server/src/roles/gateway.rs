@@ -181,7 +181,19 @@ async fn open(
     let gateway = parts.start(vec![s3_address], federation, None, consumers);
     let clock = context.clock.clone();
     WatchedFile::start(&process.config, admin, clock, &context.metrics, tasks);
+    await_restore(process, &clients).await;
     Ok((gateway, readiness(process, clients, identities)))
+}
+
+/// Waits until a restore of the cluster has written all objects.
+async fn await_restore(process: &Process, clients: &Clients) {
+    let mut attempts = Attempts::default();
+    while clients.is_restoring().await {
+        process
+            .readiness
+            .set(|| Readiness::NotReady(NotReadyReason::Restoring));
+        attempts.wait().await;
+    }
 }
 
 /// Loads the access keys and the cluster keys. Waits indefinitely for the root group.

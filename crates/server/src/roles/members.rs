@@ -102,7 +102,8 @@ impl MemberKeeper {
             let topology = layout.topology();
             let nodes = topology.meta_nodes.iter();
             let nodes: Vec<_> = nodes.map(|node| (member_of(node), node.is_voter)).collect();
-            if nodes != last_nodes || waited >= polling::scaled(RECHECK_INTERVAL) {
+            let is_due = nodes != last_nodes || waited >= polling::scaled(RECHECK_INTERVAL);
+            if is_due && self.files.may_follow(&layout) {
                 if let Err(error) = self.check(topology).await {
                     tracing::warn!(%error, "failed to check the addresses of the metadata nodes");
                 }

@@ -4,6 +4,7 @@ mod addresses;
 mod joining;
 mod leaving;
 mod opening;
+mod restoring;
 mod workers;
 
 use std::sync::Arc;
@@ -60,7 +61,10 @@ pub(super) async fn serve(process: Process, signals: &mut Signals) -> Result<()>
         backup: backup.config(),
         ..meta_config(&process.config, dial(&addresses, &dialer))
     };
-    let opening = Box::pin(opening::open(&process, meta_config, &dialer, &services));
+    let opening = Box::pin(async {
+        Box::pin(restoring::instead_of_new_cluster(&process, &dialer)).await?;
+        opening::open(&process, meta_config, &dialer, &services).await
+    });
     let Some(meta) = unless_stopped(signals, opening).await?.map(Arc::new) else {
         return Ok(());
     };
@@ -158,6 +162,7 @@ async fn join(
     let services = process.services(cluster, &clients, None);
     let admin = process.start_admin(super::Role::Meta, &services, tasks);
     process.console.open(admin);
+    restoring::start_job(process, &clients, meta, tasks).await?;
     turns.set_in_service();
     let voters = Neighborhood::Voters(clients.meta.clone());
     let neighbors = Neighbors::new(

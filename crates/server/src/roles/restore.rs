@@ -1,22 +1,25 @@
-//! Guards around a restore of the metadata: no metadata node may run during it, and none from before it may
-//! reach a disk afterwards.
+//! Guards around a restore: no metadata node of a cluster may run during it, none from before it may reach a disk
+//! afterwards, and the original's disks stay out of a restore onto new ones.
 
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use cairn_admin::SelfChecks;
 use cairn_backup::places::disks::{FoundDisks, collect_offers};
-use cairn_client::TopologyCache;
+use cairn_backup::restore::last_restore;
+use cairn_client::{MetaClient, TopologyCache};
 use cairn_config::{Config, Member, Role};
 use cairn_crypto::KeyRing;
 use cairn_rpc::identity::{self, CallerCheck, claimed_node, claimed_role};
 use cairn_rpc::status::refused;
 use cairn_runtime::{Metrics, Tasks};
+use cairn_types::id::NodeId;
 use tokio::net::TcpStream;
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
 use super::discovery;
+use super::members::MemberFiles;
 use super::transport::Transport;
 
 /// Timeout for finding out whether a process listens at an address.
@@ -41,6 +44,59 @@ pub(crate) async fn check_nobody_runs(config: &Config, members: Vec<Member>) -> 
              needs no restore. If the majority is lost for good, stop all processes first"
         );
     }
+    Ok(())
+}
+
+/// Fails if the configured node runs, or another member responds with the metadata of a cluster.
+pub(crate) async fn check_members_are_new(config: &Config) -> Result<()> {
+    let tasks = Tasks::new();
+    let transport = load_transport(config, &tasks).await;
+    tasks.stop();
+    let members = config.members()?.into_iter();
+    let responses = discovery::identify_members(members, &transport?.dialer()).await?;
+    for response in &responses {
+        let Member { name, address } = &response.member;
+        if let Some(cluster) = response.identity.as_ref().and_then(|one| one.cluster) {
+            bail!(
+                "nothing was changed: {name} at {address} runs as a metadata node of cluster {}. If that is the restored \
+                 cluster, `cairn admin restore` shows its progress. If it was created by mistake, stop all its processes, \
+                 empty the directories of its metadata nodes and its disks, and repeat the restore",
+                cluster.id
+            );
+        }
+    }
+    let name = &config.node.name;
+    let mut running = responses.iter().filter(|one| one.identity.is_some());
+    ensure!(
+        running.all(|one| one.member.name != *name),
+        "nothing was changed: stop the metadata node {name} first"
+    );
+    Ok(())
+}
+
+/// Fails for a storage node whose disks have served the original of a store that was restored onto new ones. The
+/// collector would remove their shards, which may be newer than the backup. Waits indefinitely for the root group.
+pub(super) async fn refuse_disks_of_original(
+    client: &MetaClient,
+    topology: &TopologyCache,
+    files: &MemberFiles,
+    node: NodeId,
+) -> Result<()> {
+    let layout = topology.current();
+    let cluster = layout.topology().cluster;
+    // No storage node is a metadata node, so the second test only shows whether the cluster was ever restored.
+    if layout.node(node).is_some() || !cairn_meta::is_superseded(layout.topology(), node) {
+        return Ok(());
+    }
+    let Some(restored_ms) = files.restored_ms(cluster).await else {
+        return Ok(());
+    };
+    let restore = last_restore(client).await;
+    ensure!(
+        restore.is_none_or(|restore| restore.plan.began_ms <= restored_ms),
+        "the disks are from before the cluster was restored from its backup, and nothing on them was changed: give \
+         this node empty directories. If the original still runs, correct cluster.members"
+    );
     Ok(())
 }
 

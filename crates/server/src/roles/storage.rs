@@ -127,6 +127,7 @@ async fn start(
     reporting::start(process, super::Role::Storage, &client, services).await?;
     let mut row = own_row(process, node);
     let topology = load_topology(&client).await;
+    super::restore::refuse_disks_of_original(&client, &topology, &files, node).await?;
     let layout = topology.current();
     let known = layout.topology().nodes.iter();
     let known = known.filter(|known| known.id == node);
@@ -166,7 +167,7 @@ async fn start(
     };
     running.register_at_start().await?;
     topology.watch(services);
-    process.remember_members(files, &topology, services);
+    process.remember_members(files.only_while_listed(node), &topology, services);
     let neighborhood = Neighborhood::PlacementGroups;
     let neighbors = Neighbors::new(node, neighborhood, topology, dialer, caller, turns.clone());
     Ok((running, neighbors))

@@ -5,10 +5,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use cairn_client::topology::Layout;
 use cairn_config::Member;
 use cairn_runtime::atomic_file;
 use cairn_runtime::threads;
-use cairn_types::id::ClusterId;
+use cairn_types::id::{ClusterId, NodeId};
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinHandle;
@@ -44,6 +45,8 @@ pub(in crate::roles) struct MemberFiles {
     copies: Vec<FileCopy>,
     /// Blocking function that makes a directory ready for the file. Returns `false` to leave the directory alone.
     prepare: fn(&Path) -> io::Result<bool>,
+    /// Storage node that the topology must list for the files to be changed.
+    node: Option<NodeId>,
 }
 
 struct FileCopy {
@@ -110,7 +113,19 @@ impl MemberFiles {
         Self {
             copies: copies.collect(),
             prepare,
+            node: None,
         }
+    }
+
+    /// Keeps the files as they are while the cluster does not list a storage node. If that node has run on through a
+    /// restore onto new disks, they then still show that its disks are those of the original.
+    pub(in crate::roles) fn only_while_listed(self, node: NodeId) -> Self {
+        let node = Some(node);
+        Self { node, ..self }
+    }
+
+    pub(super) fn may_follow(&self, layout: &Layout) -> bool {
+        self.node.is_none_or(|node| layout.node(node).is_some())
     }
 
     /// Returns the contents of the readable copies.
@@ -121,6 +136,16 @@ impl MemberFiles {
             async move { timeout(DISK_TIMEOUT, read).await.ok()?.ok()? }
         });
         join_all(reading).await.into_iter().flatten().collect()
+    }
+
+    /// Returns the time of the last restore of a cluster that the process has seen; `None` if it has no file of it.
+    pub(in crate::roles) async fn restored_ms(&self, cluster: ClusterId) -> Option<u64> {
+        let own = self
+            .read()
+            .await
+            .into_iter()
+            .filter(|seen| seen.is_of(cluster));
+        own.map(|seen| seen.restored_ms).max()
     }
 
     /// Writes the copies that differ from `seen`. Returns whether at least one is up to date.

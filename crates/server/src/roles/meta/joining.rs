@@ -3,8 +3,9 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use cairn_client::MetaClient;
+use cairn_config::Config;
 use cairn_meta::{ClusterIdentity, GenesisError, Meta, bootstrap};
 use cairn_process::clients::attempts::Attempts;
 use cairn_rpc::identity::{CallerIdentity, Role};
@@ -112,7 +113,8 @@ impl<'a> JoiningNode<'a> {
         {
             bail!(
                 "{} holds the metadata of cluster {}, but the other members belong to cluster {}: \
-                 correct cluster.members or meta.directory",
+                 correct cluster.members or meta.directory. After a restore, empty the directories of all metadata \
+                 nodes except the restored one",
                 self.process.config.meta.directory.display(),
                 joined.id,
                 existing.identity.id
@@ -129,7 +131,7 @@ impl<'a> JoiningNode<'a> {
                     identity,
                     nodes: existing.map_or_else(Vec::new, |existing| existing.nodes),
                 });
-                if self.is_first() {
+                if is_first(&self.process.config) {
                     // The groups have logs, but that does not prove that genesis is committed: this node may
                     // have been stopped before the commit.
                     self.join_or_finish(cluster, responses).await
@@ -139,7 +141,7 @@ impl<'a> JoiningNode<'a> {
             }
             // If genesis is committed, this node is registered and will receive the logs.
             (Some(_), Some(existing)) => self.join_or_finish(existing, responses).await,
-            (_, None) if self.is_first() && missing(responses).next().is_none() => {
+            (_, None) if is_first(&self.process.config) && missing(responses).next().is_none() => {
                 Box::pin(self.create(responses)).await
             }
             (_, None) => Ok(None),
@@ -155,7 +157,9 @@ impl<'a> JoiningNode<'a> {
     ) -> Result<Option<DiscoveredCluster>> {
         match self.is_created(&cluster).await {
             Some(true) => Ok(Some(cluster)),
-            Some(false) if self.is_first() && missing(responses).next().is_none() => {
+            Some(false)
+                if is_first(&self.process.config) && missing(responses).next().is_none() =>
+            {
                 Box::pin(self.create(responses)).await
             }
             Some(false) | None => Ok(None),
@@ -165,6 +169,11 @@ impl<'a> JoiningNode<'a> {
     /// Creates the cluster, or continues an interrupted creation. Returns `None` if a member became
     /// unavailable. The next attempt then continues the creation.
     async fn create(&self, responses: &[MemberResponse]) -> Result<Option<DiscoveredCluster>> {
+        ensure!(
+            self.process.config.backup.restore_point.is_empty(),
+            "backup.restore_point is set, so no empty cluster is created: stop all metadata nodes, empty their \
+             directories, and start them again"
+        );
         let mut interrupted = responses
             .iter()
             .filter_map(|response| response.identity.as_ref()?.cluster);
@@ -272,13 +281,6 @@ impl<'a> JoiningNode<'a> {
         }
     }
 
-    /// Whether this node is the first configured member, the only one that creates the cluster.
-    fn is_first(&self) -> bool {
-        let members = self.process.config.members().unwrap_or_default();
-        let first = members.first();
-        first.is_some_and(|first| first.name == self.process.config.node.name)
-    }
-
     /// Adds this node to the nodes of `cluster`, together with the members that its Raft log lists.
     fn with_self(&self, mut cluster: DiscoveredCluster) -> DiscoveredCluster {
         // The others report the former address of a node that has moved. If this node leads the root group, its
@@ -301,8 +303,15 @@ async fn propose(client: &MetaClient, genesis: RootMutation) -> Infallible {
     }
 }
 
+/// Whether a node is the first configured member, the only one that creates the cluster.
+pub(super) fn is_first(config: &Config) -> bool {
+    let members = config.members().unwrap_or_default();
+    let first = members.first();
+    first.is_some_and(|first| first.name == config.node.name)
+}
+
 /// Returns the names of the members that did not respond.
-fn missing(responses: &[MemberResponse]) -> impl Iterator<Item = &str> {
+pub(super) fn missing(responses: &[MemberResponse]) -> impl Iterator<Item = &str> {
     responses
         .iter()
         .filter(|response| response.identity.is_none())
@@ -316,7 +325,7 @@ mod tests {
     use std::sync::Arc;
 
     use cairn_admin::listener::AdminListener;
-    use cairn_config::{Aliases, Config, Environment, RootKeys};
+    use cairn_config::{Aliases, Environment, RootKeys};
     use cairn_process::context::ProcessContext;
     use cairn_process::keys::master_key::Secrets;
     use cairn_rpc::socket::{Incoming, listen};

@@ -14,6 +14,12 @@ use cairn_workers::{CallRecoder, IsResponsible, Planner};
 
 use crate::roles::Process;
 
+/// Returns the function that makes this process responsible for the groups that its node leads.
+pub(super) fn responsibility(meta: &Arc<Meta>) -> IsResponsible {
+    let meta = Arc::downgrade(meta);
+    Arc::new(move |group| meta.upgrade().is_some_and(|meta| meta.leads(group)))
+}
+
 /// Starts all background work that follows the leaderships of this node.
 pub(super) fn start_workers(
     process: &Process,
@@ -22,11 +28,7 @@ pub(super) fn start_workers(
     tasks: &Tasks,
 ) -> Result<()> {
     let config = &process.config;
-    let responsible = Arc::downgrade(meta);
-    let is_responsible: IsResponsible = Arc::new(move |group| {
-        let meta = responsible.upgrade();
-        meta.is_some_and(|meta| meta.leads(group))
-    });
+    let is_responsible = responsibility(meta);
     let planner = Planner {
         is_responsible: Arc::clone(&is_responsible),
         meta: clients.meta.clone(),

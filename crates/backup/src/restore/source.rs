@@ -1,0 +1,80 @@
+//! First step of a restore of everything: selects a point, and installs its metadata on one node.
+
+use std::sync::Arc;
+
+use anyhow::{Context, Result};
+use cairn_admin::units::{Size, Time};
+use cairn_census::restore::RestorePlan;
+use cairn_crypto::KeyRing;
+use cairn_meta::{BackupStore, RestoreTarget};
+
+use crate::archive::Archive;
+use crate::points::{Histories, OpenPoint, Point, lacking_imports};
+
+/// Backup that an operator has named for a restore.
+pub struct RestoreSource {
+    /// Files of the place.
+    pub store: Arc<dyn BackupStore>,
+    /// Path or URL of the place, in the form of `backup.destination`.
+    pub place: String,
+    /// Master keys of the original.
+    pub keys: KeyRing,
+    /// Number or time of the point; `None` for the newest one.
+    pub point: Option<String>,
+    /// Receiver of the lines for the operator.
+    pub show: fn(&str),
+}
+
+impl RestoreSource {
+    /// Finds the point. Changes nothing.
+    pub(super) async fn select(&self) -> Result<(Archive, Point)> {
+        let histories = Histories::read(&self.store, &self.keys).await?;
+        histories.select(self.point.as_deref()).await
+    }
+
+    /// Installs the metadata of a point with the plan for its blobs. Discards the files of the node in the target's
+    /// directory, which must not belong to a cluster. Blocks.
+    pub(super) async fn install(
+        &self,
+        archive: &Archive,
+        point: &Point,
+        target: &RestoreTarget,
+    ) -> Result<()> {
+        let size = Size(point.len_bytes);
+        (self.show)(&format!("Restoring {size} from {}.", Time(point.time_ms)));
+        if let Some(lack) = lacking_imports(point) {
+            (self.show)(&format!("This backup {lack}."));
+        }
+        let open = OpenPoint::open(archive, point).await?;
+        let draft = open.restore_metadata(target).await?;
+        let plan = RestorePlan {
+            source: self.place.clone(),
+            history_ms: archive.history_ms,
+            point: point.number,
+            time_ms: point.time_ms,
+            began_ms: target.now.as_millis(),
+            total_bytes: blob_volumes(point).iter().map(|(_, len)| len).sum(),
+            ..RestorePlan::leaving(&draft.report().topology)
+        };
+        let moved = draft.move_to_new_machines(plan.first_records());
+        moved.context("prepare the metadata for the new disks")?;
+        let installed = draft.install();
+        if let Some(former) = installed.context("move the restored files into place")? {
+            std::fs::remove_dir_all(former)?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the ids and the bytes of the volumes that may have blobs of a point, always in the same order.
+pub(super) fn blob_volumes(point: &Point) -> Vec<(String, u64)> {
+    // Points of the earliest releases have no sizes.
+    let average = point.len_bytes / point.volumes.len().max(1) as u64;
+    let contents = point.contents.as_ref();
+    let with_blobs = point
+        .volumes()
+        .filter(|(id, _)| contents.is_none_or(|all| !all.metadata_volumes.contains(*id)));
+    with_blobs
+        .map(|(id, len)| (id.to_owned(), if len == 0 { average } else { len }))
+        .collect()
+}

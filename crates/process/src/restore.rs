@@ -1,0 +1,98 @@
+//! Parts of a restore of everything that a single server and the roles of a cluster share.
+
+use std::io::{self, Write};
+
+use anyhow::{Context, Result};
+use cairn_backup::restore::{RestoreJob, RestoreSource, last_restore};
+use cairn_config::{BackupSection, Config};
+use cairn_crypto::KeyRing;
+use cairn_engine::{Dependencies, Engine};
+use cairn_runtime::{Metrics, Tasks, process};
+
+use crate::clients::Clients;
+use crate::settings::{self, backup};
+use crate::workers::patient_limits;
+
+/// Name of the newest point.
+const LATEST: &str = "latest";
+
+/// Returns the backup at the configured place. `point` is a number, a time or `latest`. Does not access the place.
+///
+/// # Errors
+/// When there is no place or no master key, or a setting is invalid.
+pub fn source(
+    section: &BackupSection,
+    keys: Option<&KeyRing>,
+    point: Option<&str>,
+    show: fn(&str),
+) -> Result<RestoreSource> {
+    let keys = keys.context(
+        "the backup is encrypted: name your copy of the master key with --master-key-file or cluster.master_key_file",
+    )?;
+    let location = backup::location(section)?;
+    let location =
+        location.context("name the place of the backup with --from or backup.destination")?;
+    Ok(RestoreSource {
+        store: location.open(),
+        place: section.place().to_owned(),
+        keys: keys.clone(),
+        point: point.filter(|name| *name != LATEST).map(str::to_owned),
+        show,
+    })
+}
+
+/// Prints a line of `cairn restore`.
+pub fn print(line: &str) {
+    // The restore goes on even if the output is closed.
+    let _ = writeln!(io::stdout(), "{}", cairn_admin::printable::text(line));
+}
+
+/// Logs a line of a restore that `backup.restore_point` has caused.
+pub fn log(line: &str) {
+    tracing::info!(step = line, "restoring from backup.restore_point");
+}
+
+impl Clients {
+    /// Whether a restore has objects left to write. Waits indefinitely for the root group, if the store is quiet.
+    pub async fn is_restoring(&self) -> bool {
+        // A store cannot be promoted before its restore has ended.
+        let is_quiet = self.topology.current().controls().is_quiet;
+        is_quiet && (last_restore(&self.meta).await).is_some_and(|restore| restore.is_running)
+    }
+
+    /// Creates the job of a restore, with an engine of its own whose tasks run in `tasks`.
+    ///
+    /// # Errors
+    /// When the engine's threads cannot be started.
+    pub fn restore_job(
+        &self,
+        config: &Config,
+        keys: Option<&KeyRing>,
+        tasks: &Tasks,
+    ) -> Result<RestoreJob> {
+        let parts = Dependencies {
+            // The published metrics of an engine describe the requests of clients.
+            metrics: Metrics::new(),
+            ..self.engine_parts(process::cores(), tasks)?
+        };
+        let engine_config = cairn_engine::Config {
+            stragglers: patient_limits(),
+            ..settings::engine_config(config)
+        };
+        let section = config.backup.clone();
+        Ok(RestoreJob {
+            meta: self.meta.clone(),
+            topology: self.topology.clone(),
+            shards: self.shards.clone(),
+            engine: Engine::new(parts, engine_config),
+            keys: keys.cloned(),
+            configured_place: section.place().to_owned(),
+            open_place: Box::new(move |place: &str| {
+                let mut section = section.clone();
+                section.set_place(place.to_owned());
+                let location = backup::location(&section)?;
+                Ok(location.context("the place has no name")?.open())
+            }),
+        })
+    }
+}
