@@ -5,7 +5,7 @@
 //! them to any number of disks.
 //!
 //! `save` creates a point, with `blobs`. `load` restores all of its metadata, and `read` looks up single rows and
-//! blobs. `list` shows the points at a place, and `selection` picks one.
+//! blobs. `list` shows the points at a place, and `selection` picks one. `stored` lets other programs check them.
 
 mod blobs;
 pub(crate) mod dependencies;
@@ -15,6 +15,7 @@ mod load;
 mod read;
 mod save;
 mod selection;
+mod stored;
 #[cfg(test)]
 mod tests;
 
@@ -31,6 +32,7 @@ pub(crate) use load::OpenPoint;
 pub(crate) use read::PointReader;
 pub use save::Origin;
 pub(crate) use save::SaveProgress;
+pub use stored::StoredPoint;
 
 /// State of a store that can be restored.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

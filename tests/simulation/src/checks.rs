@@ -7,5 +7,6 @@ pub(crate) mod linearizable;
 pub(crate) mod listings;
 pub(crate) mod locks;
 pub(crate) mod orphans;
+pub(crate) mod points;
 pub(crate) mod refused;
 pub(crate) mod shards;

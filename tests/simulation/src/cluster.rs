@@ -20,6 +20,8 @@ pub(crate) const S3_PORT: u16 = 9000;
 pub(crate) const CONSOLE_PORT: u16 = 9001;
 pub(crate) const ACCESS_KEY: &str = "simulation";
 pub(crate) const SECRET_KEY: &str = "secret-of-the-simulation";
+pub(crate) const MASTER_KEY: &str =
+    "6d1f0c9a4b7e2358a0c4e6f8123579bd02468ace13579bdf0f1e2d3c4b5a6978";
 
 /// Time that the manual allows a process after SIGTERM.
 const STOP_TIMEOUT: Duration = Duration::from_secs(75);
@@ -31,10 +33,7 @@ const PING_GRACE: Duration = Duration::from_secs(6);
 const FIXED_SETTINGS: &[(&str, &str)] = &[
     ("ROOT_ACCESS_KEY", ACCESS_KEY),
     ("ROOT_SECRET_KEY", SECRET_KEY),
-    (
-        "MASTER_KEY",
-        "6d1f0c9a4b7e2358a0c4e6f8123579bd02468ace13579bdf0f1e2d3c4b5a6978",
-    ),
+    ("MASTER_KEY", MASTER_KEY),
     ("S3_TRUSTED_PROXIES", "192.0.2.1/32"),
     ("S3_MAX_CONNECTIONS", "1000"),
     ("CONSOLE_PAGES", "false"),
@@ -237,7 +236,8 @@ impl Node {
         let shared = FIXED_SETTINGS
             .iter()
             .copied()
-            .chain(self.cluster.plan.settings.clone());
+            .chain(self.cluster.plan.settings.clone())
+            .chain(self.cluster.plan.backup_settings.clone());
         let all = own
             .iter()
             .map(|(name, value)| (*name, value.as_str()))

@@ -5,6 +5,7 @@
 
 use std::ops::Range;
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -106,6 +107,8 @@ pub(crate) struct Operation {
     /// Place of the start among all starts and ends. It also identifies the operation.
     pub(crate) start: u32,
     pub(crate) end: u32,
+    /// True times of the start and the end.
+    pub(crate) times: Range<Duration>,
     pub(crate) request: Request,
     pub(crate) outcome: Outcome,
 }

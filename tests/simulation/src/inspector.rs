@@ -23,7 +23,7 @@ use crate::history::Bucket;
 use crate::world::clock;
 
 pub(crate) struct Inspector {
-    meta: MetaClient,
+    pub(crate) meta: MetaClient,
     topology: TopologyCache,
     shards: ShardClient,
 }

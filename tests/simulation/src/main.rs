@@ -1,5 +1,6 @@
 //! A whole cluster with faults, on one thread and from one seed. See `docs/development/testing.md`.
 
+mod backups;
 mod batch;
 mod calls;
 mod checks;
@@ -12,6 +13,7 @@ mod history;
 mod inspector;
 mod operator;
 mod plan;
+mod point_reader;
 mod report;
 mod scenario;
 mod timeline;

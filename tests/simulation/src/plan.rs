@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::faults::{FAULTS, Fault};
-use crate::flood;
 use crate::operator::Change;
+use crate::{backups, flood};
 
 #[derive(Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a separate choice")]
@@ -36,6 +36,8 @@ pub(crate) struct Plan {
     /// Whether repair is paused until the shards have been checked once.
     pub(crate) pauses_repair: bool,
     pub(crate) change: Option<Change>,
+    /// Further `settings`, for the backup of everything; empty if there is none.
+    pub(crate) backup_settings: Vec<(&'static str, &'static str)>,
 }
 
 /// Settings, and the values among which a seed chooses. Small sizes give small objects several stripes, and short
@@ -120,7 +122,12 @@ impl Plan {
             has_flood,
             pauses_repair: !needs_repair && fastrand::bool(),
             change,
+            backup_settings: backups::draw_settings(),
         }
+    }
+
+    pub(crate) fn has_backups(&self) -> bool {
+        !self.backup_settings.is_empty()
     }
 }
 

@@ -1,23 +1,37 @@
 //! Course of one run: a healthy start, a storm of requests and faults, a calm, and the checks.
 
+use std::ops::Range;
+use std::time::Duration;
+
 use anyhow::{Context, Result, ensure};
 use cairn_admin::scrub::ScrubStatus;
 use futures::FutureExt;
 use serde_json::{Value, json};
 
+use crate::backups::{self, Backups};
 use crate::calls::{admin, eventually};
 use crate::cluster::Cluster;
 use crate::history::Bucket;
 use crate::inspector::Inspector;
 use crate::plan::Plan;
+use crate::point_reader::{self, PointContents};
 use crate::timeline::Timeline;
 use crate::workload::Workload;
-use crate::world::{databases, threads};
+use crate::world::{self, clock, databases, threads};
 use crate::{checks, faults, flood, operator};
 
 pub(crate) async fn run(plan: Plan) -> Result<()> {
     tracing::info!("{plan:?}");
+    let backups = Backups::create()?;
     let cluster = Cluster::start(plan)?;
+    tokio::select! {
+        biased;
+        Err(error) = backups.watch(cluster) => Err(error).context("points"),
+        result = Box::pin(take_course(cluster, &backups)) => result,
+    }
+}
+
+async fn take_course(cluster: &'static Cluster, backups: &Backups) -> Result<()> {
     faults::disturb_start(cluster).await?;
     let workload = Workload::prepare(cluster).await.context("start")?;
     let is_healthy = async || checks::health::check(cluster, &operator::status(cluster).await?);
@@ -29,11 +43,13 @@ pub(crate) async fn run(plan: Plan) -> Result<()> {
     }
 
     tracing::info!("the storm begins");
+    let storm = world::elapsed()..world::elapsed() + cluster.plan.storm;
     let operating = async { Box::pin(operator::run(cluster)).await.context("operator") };
     tokio::try_join!(
         Box::pin(workload.run()),
         Box::pin(faults::storm(cluster)),
         Box::pin(flood::run(cluster)),
+        Box::pin(backups::storm(cluster)),
         operator::meddle(cluster).map(Ok),
         operating
     )?;
@@ -60,6 +76,9 @@ pub(crate) async fn run(plan: Plan) -> Result<()> {
             .context("operator")?;
     }
     cluster.await_pings().await;
+    Box::pin(backups::make_one(cluster))
+        .await
+        .context("points")?;
     eventually(async || {
         workload.clean_up().await.context("health")?;
         let inventory = inspector.inventory().await.context("health")?;
@@ -70,10 +89,34 @@ pub(crate) async fn run(plan: Plan) -> Result<()> {
     .await?;
 
     tracing::info!("the cluster is whole");
+    let points = Box::pin(read_points(backups, &inspector, storm)).await?;
     for bucket in Bucket::ALL {
-        check_bucket(&workload, &inspector, bucket).await?;
+        check_bucket(&workload, &inspector, bucket, &points).await?;
     }
     threads::check_names()
+}
+
+/// Reads every point that the backup has had, and checks its blobs.
+async fn read_points(
+    backups: &Backups,
+    inspector: &Inspector,
+    storm: Range<Duration>,
+) -> Result<Vec<PointContents>> {
+    let points = point_reader::read_all(&inspector.meta, &backups.finish()?).await;
+    let points = points.context("points")?;
+    for point in &points {
+        let instant = clock::times_of_reading(point.time_ms);
+        let is_from_storm = instant.is_some_and(|instant| storm.contains(instant.start()));
+        tracing::info!(
+            versions = point.versions.values().map(Vec::len).sum::<usize>(),
+            missing_blobs = point.missing_blobs.len(),
+            "read the point {}, from {} the storm",
+            point.number,
+            if is_from_storm { "within" } else { "outside" }
+        );
+    }
+    checks::points::check_blobs(&points)?;
+    Ok(points)
 }
 
 /// Verifies all disks, because nothing else finds damage that no client reads.
@@ -97,7 +140,12 @@ async fn scrub(cluster: &Cluster) -> Result<()> {
     .await
 }
 
-async fn check_bucket(workload: &Workload, inspector: &Inspector, bucket: Bucket) -> Result<()> {
+async fn check_bucket(
+    workload: &Workload,
+    inspector: &Inspector,
+    bucket: Bucket,
+    points: &[PointContents],
+) -> Result<()> {
     workload.write_once_more(bucket).await.context("health")?;
     let calm_from = workload.history.borrow().last().map_or(0, |last| last.end);
     workload
@@ -117,5 +165,8 @@ async fn check_bucket(workload: &Workload, inspector: &Inspector, bucket: Bucket
     checks::acknowledged::check(&timeline, calm_from)?;
     checks::locks::check(&timeline)?;
     checks::linearizable::check(&timeline)?;
+    for point in points {
+        checks::points::check(&timeline, point)?;
+    }
     checks::listings::check(&timeline.last, &counters)
 }

@@ -213,6 +213,7 @@ impl Workload {
     async fn perform(&self, request: Request, patience: Duration) -> Result<Operation> {
         let next_event = || self.events.replace(self.events.get() + 1);
         let start = next_event();
+        let started = world::elapsed();
         tracing::info!("#{start} {request}");
         let sending = Box::pin(requests::send(self.cluster, start, &request));
         let outcome = match tokio::time::timeout(patience, sending).await {
@@ -225,6 +226,7 @@ impl Workload {
         let operation = Operation {
             start,
             end: next_event(),
+            times: started..world::elapsed(),
             request,
             outcome,
         };
