@@ -6,6 +6,7 @@
 //! <cluster>-<history>/packs/<volume>-<number>  the items' bytes, one after the other, cut every 8 MiB
 //! <cluster>-<history>/damaged/<volume>         empty; no new point may use the volume
 //! <cluster>-<history>/checks                   Checks, in JSON
+//! <cluster>-<history>/locks                    Ledger, in JSON; only in a place with Object Lock
 //! ```
 //!
 //! `history` is the time at which the store's history began, or 0, so that a restored or copied store never writes
@@ -16,14 +17,17 @@
 //! Earlier releases wrote volumes without the `f`, and stored the files of the metadata's backup in place of trees.
 
 mod inventory;
+mod locks;
 mod sealing;
 mod stored_items;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod tree;
+pub(crate) mod versions;
 pub(crate) mod volume;
 
 use std::collections::BTreeSet;
+use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -33,12 +37,15 @@ use cairn_crypto::{KeyId, KeyRing, MasterKey};
 use cairn_meta::BackupStore;
 use cairn_runtime::threads;
 use cairn_types::id::ClusterId;
+use futures::stream::BoxStream;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::error::Error;
 use crate::points::{Point, PointId};
 pub(crate) use inventory::{Inventory, KnownSizes};
+use locks::Locker;
+pub(crate) use locks::{Ledger, Lock};
 use sealing::file_len;
 pub(crate) use stored_items::StoredItems;
 
@@ -54,6 +61,8 @@ pub(crate) struct Archive {
     /// Key of all files that this value writes, so that a rotation does not divide a volume.
     key: MasterKey,
     written_bytes: Arc<AtomicU64>,
+    /// `None` except during a backup to a bucket.
+    locker: Option<Arc<Locker>>,
 }
 
 impl Archive {
@@ -74,6 +83,7 @@ impl Archive {
             key: keys.keys().into_iter().next().expect("a ring has a key"),
             keys: keys.clone(),
             written_bytes: Arc::default(),
+            locker: None,
         }
     }
 
@@ -89,9 +99,11 @@ impl Archive {
             let (cluster, history_ms) = folder.split_once('-')?;
             let cluster = ClusterId::parse(cluster).ok()?;
             let history_ms = history_ms.parse().ok()?;
-            Some(Self::new(Arc::clone(store), keys, cluster, history_ms))
+            let archive = Self::new(Arc::clone(store), keys, cluster, history_ms);
+            (archive.folder() == *folder).then_some(archive)
         };
-        Ok(store.list("").await?.iter().filter_map(open).collect())
+        let folders = versions::folders(store.as_ref()).await?;
+        Ok(folders.iter().filter_map(open).collect())
     }
 
     /// Returns the numbers of the points, which are in the order of writing.
@@ -99,6 +111,9 @@ impl Archive {
     /// # Errors
     /// When the place cannot be listed.
     pub(crate) async fn numbers(&self) -> Result<BTreeSet<u64>, Error> {
+        if let Some(versions) = self.versions().await? {
+            return Box::pin(versions.numbers()).await;
+        }
         let names = self.list("points/").await?;
         Ok(names.iter().filter_map(|name| name.parse().ok()).collect())
     }
@@ -108,21 +123,29 @@ impl Archive {
     /// # Errors
     /// `Damaged` or `Key` if the file cannot be decrypted, or the failure of the place.
     pub(crate) async fn point(&self, number: u64) -> Result<Point, Error> {
-        let point = self.get_json(&point_name(number)).await?;
+        let name = point_name(number);
+        if let Some(versions) = self.versions().await? {
+            let file = Box::pin(versions.file(&name)).await?;
+            return Box::pin(versions.point(number, &file)).await;
+        }
+        let mut point: Point = self.get_json(&name).await?;
+        // The files may be a copy of a locked backup.
+        point.lock.until_ms = None;
         Ok(Point { number, ..point })
     }
 
-    /// Stores a point as the newest one, if all its files are in the place. Returns it with its number.
+    /// Stores and locks a point as the newest one, if all its files are in the place. Returns it with its number.
     ///
     /// # Errors
     /// `Damaged` if a file has vanished or has another length by now, or the failure of the place.
     pub(crate) async fn commit(&self, mut point: Point) -> Result<Point, Error> {
         let last = self.numbers().await?.pop_last();
-        point.number = point.time_ms.max(last.map_or(0, |last| last + 1));
+        point.number = point.time_ms.max(last.map_or(0, |last| last.saturating_add(1)));
         let inventory = Inventory::take(self).await?;
         let mut known = KnownSizes::default();
         inventory.check(&mut point, &mut known).await?;
-        self.put_json(&point_name(point.number), &point).await?;
+        point.lock = Box::pin(self.lock_volumes(&point)).await?;
+        self.store_point(&mut point).await?;
         Ok(point)
     }
 
@@ -171,36 +194,27 @@ impl Archive {
             .collect())
     }
 
+    /// Returns the names and lengths of the files in a folder, as `path` returns it, in any order.
+    pub(crate) fn lengths<'a>(&'a self, path: &'a str) -> BoxStream<'a, io::Result<(String, u64)>> {
+        self.store.lengths(path)
+    }
+
     pub(crate) async fn put(&self, name: &str, content: Vec<u8>) -> Result<(), Error> {
-        let key = self.key.clone();
-        let path = self.path(name);
-        let file = blocking(move || sealing::seal(&key, &path, &content)).await?;
-        self.written_bytes
-            .fetch_add(file.len() as u64, Ordering::Relaxed);
-        Ok(self.store.put(&self.path(name), file.into()).await?)
+        let file = self.seal(name, content).await?;
+        self.store_file(name, file).await
     }
 
     pub(crate) async fn get(&self, name: &str) -> Result<Bytes, Error> {
-        let keys = self.keys.clone();
-        let path = self.path(name);
-        let file = self.store.get(&path).await?.unwrap_or_default();
-        blocking(move || sealing::open(&keys, &path, 0, &file)).await?
+        self.read(name, None).await
     }
 
     /// Returns the content of a file from the start of `range`, and transfers little more than `range` if the file has
     /// frames. The result may go on beyond `range`, and is shorter only at the file's end.
     pub(crate) async fn get_from(&self, name: &str, range: Range<usize>) -> Result<Bytes, Error> {
-        let keys = self.keys.clone();
-        let path = self.path(name);
-        let mut skipped_len = range.start;
-        let content = if let Some(frames) = sealing::frames(&path, range) {
-            skipped_len -= frames.start * sealing::FRAME_LEN;
-            let part = self.store.get_range(&path, sealing::stored_range(&frames));
-            let part = part.await?.unwrap_or_default();
-            blocking(move || sealing::open(&keys, &path, frames.start, &part)).await??
-        } else {
-            self.get(name).await?
-        };
+        let frames = sealing::frames(&self.path(name), range.clone());
+        let first_frame = frames.as_ref().map_or(0, |frames| frames.start);
+        let skipped_len = range.start - first_frame * sealing::FRAME_LEN;
+        let content = self.read(name, frames).await?;
         Ok(content.slice(skipped_len.min(content.len())..))
     }
 
@@ -210,7 +224,7 @@ impl Archive {
         name: &str,
         value: &impl Serialize,
     ) -> Result<usize, Error> {
-        let content = serde_json::to_vec(value).map_err(std::io::Error::from)?;
+        let content = serde_json::to_vec(value).map_err(io::Error::from)?;
         let len = content.len();
         self.put(name, content).await?;
         Ok(len)
@@ -223,6 +237,44 @@ impl Archive {
     pub(crate) fn path(&self, name: &str) -> String {
         format!("{}/{name}", self.folder())
     }
+
+    /// Returns the content of a file, or of some of its frames.
+    async fn read(&self, name: &str, frames: Option<Range<usize>>) -> Result<Bytes, Error> {
+        if let Some(versions) = self.versions().await? {
+            let file = Box::pin(versions.file(name)).await?;
+            let (_, content) = Box::pin(versions.read(name, &file, frames)).await?;
+            return Ok(content);
+        }
+        let path = self.path(name);
+        let Some(frames) = frames else {
+            return self.open(name, 0, self.store.get(&path).await?).await;
+        };
+        let part = self.store.get_range(&path, sealing::stored_range(&frames));
+        self.open(name, frames.start, part.await?).await
+    }
+
+    /// Encrypts a file, and counts it as written.
+    async fn seal(&self, name: &str, content: Vec<u8>) -> Result<Bytes, Error> {
+        let key = self.key.clone();
+        let path = self.path(name);
+        let file = blocking(move || sealing::seal(&key, &path, &content)).await?;
+        self.written_bytes
+            .fetch_add(file.len() as u64, Ordering::Relaxed);
+        Ok(file.into())
+    }
+
+    /// Decrypts a file from `first_frame` on. `sealed` is `None` if the file is missing.
+    async fn open(
+        &self,
+        name: &str,
+        first_frame: usize,
+        sealed: Option<Bytes>,
+    ) -> Result<Bytes, Error> {
+        let keys = self.keys.clone();
+        let path = self.path(name);
+        let sealed = sealed.unwrap_or_default();
+        blocking(move || sealing::open(&keys, &path, first_frame, &sealed)).await?
+    }
 }
 
 pub(crate) fn point_name(number: u64) -> String {
@@ -234,5 +286,5 @@ async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Error> {
     let result = threads::spawn_blocking(work).await;
-    Ok(result.map_err(std::io::Error::from)?)
+    Ok(result.map_err(io::Error::from)?)
 }

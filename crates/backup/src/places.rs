@@ -6,6 +6,8 @@ pub mod disks;
 #[cfg(test)]
 pub(crate) mod memory;
 #[cfg(test)]
+pub(crate) mod s3_server;
+#[cfg(test)]
 mod tests;
 
 use std::path::PathBuf;

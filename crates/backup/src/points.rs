@@ -23,6 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::archive::Lock;
 use crate::archive::tree::Tree;
 use crate::archive::volume::{VolumeSize, key_of};
 pub(crate) use last_point::LastPoint;
@@ -56,6 +57,9 @@ pub(crate) struct Point {
     /// Origin of the point's history; empty in points of earlier releases.
     #[serde(default)]
     pub(crate) lineage: Lineage,
+    /// Protection by Object Lock, which `Archive::commit` enters.
+    #[serde(default)]
+    pub(crate) lock: Lock,
     /// Rows and places of blobs; `None` in points of earlier releases.
     pub(crate) contents: Option<Contents>,
     /// Files of the metadata's backup, which points of earlier releases have in place of `contents`.

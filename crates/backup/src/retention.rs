@@ -1,12 +1,21 @@
 //! Deletes the old points of one history, and the files that only they need.
 //!
+//! A place with Object Lock is the subject of `locked`.
+//!
 //! Old snapshots of the metadata's own backup are deleted by `cairn_meta::backup::retention`.
 
+mod locked;
+
 use std::collections::{BTreeSet, VecDeque};
+
+use futures::TryStreamExt;
 
 use crate::archive::{Archive, point_name};
 use crate::error::Error;
 use crate::points::Point;
+
+/// Folders of files that belong to a volume, whose id begins their names.
+const VOLUME_FOLDERS: [&str; 3] = ["volumes/", "packs/", "damaged/"];
 
 /// Number of the newest points that stay at any age.
 const KEPT_MIN: usize = 2;
@@ -20,6 +29,9 @@ impl Archive {
     /// # Errors
     /// When the place fails.
     pub(crate) async fn expire(&self, newest: &Point, retention_ms: u64) -> Result<(), Error> {
+        if let Some(versions) = self.versions().await? {
+            return Box::pin(locked::expire(versions, newest, retention_ms)).await;
+        }
         let oldest_ms = newest.time_ms.saturating_sub(retention_ms);
         let mut expired = VecDeque::new();
         let mut needed = Some(BTreeSet::new());
@@ -54,16 +66,21 @@ impl Archive {
     }
 
     async fn keep_only(&self, volumes: &BTreeSet<String>) -> Result<(), Error> {
-        for folder in ["volumes/", "packs/", "damaged/"] {
-            for name in self.list(folder).await? {
-                let volume = name.split('-').next().unwrap_or_default();
-                if !volumes.contains(volume) {
+        for folder in VOLUME_FOLDERS {
+            let path = self.path(folder);
+            let mut files = self.lengths(&path);
+            while let Some((name, _)) = files.try_next().await? {
+                if !volumes.contains(volume_of(&name)) {
                     self.delete(&format!("{folder}{name}")).await?;
                 }
             }
         }
         Ok(())
     }
+}
+
+fn volume_of(file: &str) -> &str {
+    file.split('-').next().unwrap_or_default()
 }
 
 #[cfg(test)]

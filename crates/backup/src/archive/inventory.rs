@@ -1,8 +1,10 @@
 //! Compares the names and lengths of a history's files with those that a point needs.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 
-use futures::TryStreamExt;
+use cairn_meta::VersionedFile;
+use futures::{Stream, StreamExt, TryStreamExt, stream};
 
 use super::volume::{Volume, VolumeSize};
 use super::{Archive, file_len};
@@ -46,7 +48,10 @@ impl Inventory {
             files.dedup();
             files.shrink_to_fit();
         }
-        inventory.damaged = archive.list("damaged/").await?;
+        inventory.damaged = match archive.versions().await? {
+            Some(versions) => Box::pin(versions.damaged()).await?,
+            None => archive.list("damaged/").await?,
+        };
         Ok(inventory)
     }
 
@@ -111,7 +116,13 @@ impl Inventory {
         parse: fn(&str) -> Option<(&str, u32)>,
     ) -> Result<(), Error> {
         let path = self.archive.path(folder);
-        let mut lengths = self.archive.store.lengths(&path);
+        let mut lengths = match self.archive.versions().await? {
+            Some(versions) => {
+                let files = versions.place.files(&path);
+                files.map_ok(lengths_of).try_flatten().boxed()
+            }
+            None => self.archive.lengths(&path),
+        };
         while let Some((name, len)) = lengths.try_next().await? {
             self.len_bytes += len;
             if let (Some((id, number)), Ok(len)) = (parse(&name), u32::try_from(len)) {
@@ -121,6 +132,12 @@ impl Inventory {
         }
         Ok(())
     }
+}
+
+/// Returns the name of a file with the length of each of its versions.
+fn lengths_of(file: VersionedFile) -> impl Stream<Item = io::Result<(String, u64)>> {
+    let lengths = file.versions.into_iter().filter_map(|version| version.len);
+    stream::iter(lengths.map(move |len| Ok((file.name.clone(), len))))
 }
 
 /// Returns the volume and the number of a pack; `None` for any other name.

@@ -1,17 +1,14 @@
 //! The contract of `BackupStore`, which every place must meet.
 
-mod s3_server;
-
 use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
 
 use cairn_meta::BackupStore;
-use cairn_s3_client::{Bucket, Client};
 use futures::TryStreamExt;
 
 use super::memory::MemoryStore;
+use super::s3_server::S3Server;
 use super::{Location, disks};
-use s3_server::S3Server;
 
 async fn sorted_list(store: &dyn BackupStore, folder: &str) -> Vec<String> {
     let mut names = store.list(folder).await.unwrap();
@@ -80,18 +77,12 @@ async fn disks_meet_the_contract() {
 #[tokio::test]
 async fn bucket_meets_the_contract_within_its_prefix() {
     let server = Arc::new(S3Server::default());
-    server
-        .0
-        .lock()
-        .insert("foreign".to_owned(), "foreign".into());
-    let client = Client::new(Arc::<S3Server>::clone(&server));
-    let location = Location::Bucket {
-        client: Bucket::new(client, "bucket".to_owned(), "own/".to_owned()),
-        authority: "memory:9000".to_owned(),
-    };
+    server.0.lock().add("foreign", Some("foreign".into()), None);
+    let location = server.location();
     check_contract(location.open().as_ref()).await;
     assert_eq!(location.full_name(), "s3://bucket/own at memory:9000");
-    let keys: Vec<_> = server.0.lock().keys().cloned().collect();
+    server.0.lock().objects.retain(|_, versions| !versions.is_empty());
+    let keys: Vec<_> = server.0.lock().objects.keys().cloned().collect();
     assert_eq!(keys, ["foreign", "own/a-1/file", "own/a/file"]);
 }
 

@@ -15,6 +15,9 @@ use super::{Lineage, Point, PointId};
 use crate::archive::{Archive, Inventory, KnownSizes};
 use crate::error::Error;
 
+/// Time from a point to the arrival of its file beyond which the list shows both.
+const LATE_MS: u64 = 60 * 60 * 1000;
+
 /// Histories that have backups at a place, in the order of their last points.
 pub(crate) struct Histories {
     pub(super) place: String,
@@ -196,6 +199,11 @@ async fn contents(mut point: Point, inventory: &Inventory, sizes: &mut KnownSize
         parts.push(format!("lacks {}", counted(point.unreadable_blobs, "blob")));
     }
     parts.extend(lacking_imports(&point));
+    let lock = &point.lock;
+    parts.extend(lock.until_ms.map(|ms| format!("locked until {}", Time(ms))));
+    // Somebody with the master key could make up a point for any time.
+    let late_ms = (lock.received_ms).filter(|ms| ms.saturating_sub(point.time_ms) > LATE_MS);
+    parts.extend(late_ms.map(|ms| format!("stored only at {}", Time(ms))));
     let checked = inventory.check(&mut point, sizes).await;
     parts.extend(checked.err().map(|error| error.to_string()));
     parts.join("; ")

@@ -86,6 +86,11 @@ impl Histories {
                 }
             }
         }
+        if found.len() > 1
+            && let Some(first) = first_received(&found).await
+        {
+            return Ok(first);
+        }
         match found.as_slice() {
             [only] => Ok(*only),
             [] => bail!(
@@ -97,4 +102,21 @@ impl Histories {
             ),
         }
     }
+}
+
+/// Of points with the same name in a place with Object Lock, returns the real one: the others are in folders that
+/// somebody has made up later. Returns `None` in other places, and if readable points differ in their numbers.
+async fn first_received<'a>(found: &[(&'a History, u64)]) -> Option<(&'a History, u64)> {
+    found.first()?.0.archive.versions().await.ok()??;
+    let mut readable = Vec::new();
+    for &(history, number) in found {
+        match history.archive.point(number).await {
+            Ok(point) => readable.push((point.lock.received_ms?, history, number)),
+            Err(Error::Damaged(_) | Error::Key(_)) => {}
+            Err(_) => return None,
+        }
+    }
+    let &(_, history, number) = readable.iter().min_by_key(|one| one.0)?;
+    let is_clear = readable.iter().all(|one| one.2 == number);
+    is_clear.then_some((history, number))
 }

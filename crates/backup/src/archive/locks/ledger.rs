@@ -1,0 +1,224 @@
+//! Extends the locks of volumes, and remembers in the place until when each volume is locked.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::time::Duration;
+
+use cairn_admin::units::Time;
+use cairn_meta::VersionedFile;
+use futures::{FutureExt, StreamExt, TryStreamExt, future, stream};
+use serde::{Deserialize, Serialize};
+
+use super::{Locker, PUT_RETENTION};
+use crate::archive::Archive;
+use crate::archive::versions::{Versions, contents, is_rejection};
+use crate::archive::volume::VolumeSize;
+use crate::error::Error;
+
+const FILE: &str = "locks";
+
+/// Number of volumes whose locks are extended at the same time.
+const CONCURRENT_VOLUMES: usize = 8;
+
+/// Number of packs of one volume whose locks are extended at the same time.
+const CONCURRENT_PACKS: usize = 4;
+
+/// Number of volumes after which failures are dealt with.
+const BATCH_VOLUMES: usize = 64;
+
+/// Time after which the results so far are stored, so that an interrupted backup repeats little.
+const RECORD_INTERVAL: Duration = Duration::from_mins(5);
+
+/// Locks of volumes, by id. The file is encrypted, so the key of the place cannot forge it. If it is lost or put back,
+/// locks are only extended earlier than necessary.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Ledger(BTreeMap<String, VolumeLock>);
+
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct VolumeLock {
+    /// Version of the volume's list. In a copy of the place, the list has another one, and no lock.
+    version: String,
+    /// Time before which no file of the volume can be deleted.
+    until_ms: u64,
+}
+
+/// Reason why a volume has not got its lock.
+enum Failure {
+    /// The backup goes on without the lock. The text is for the status.
+    Refused(String),
+    Failed(Error),
+}
+
+/// Request to lock files until `wanted_ms`. A lock that lasts until `needed_ms` is enough.
+#[derive(Clone, Copy)]
+struct Extension<'a> {
+    versions: Versions<'a>,
+    needed_ms: u64,
+    wanted_ms: u64,
+}
+
+impl Ledger {
+    /// Reads the ledger. If its file is missing or damaged, no volume counts as locked.
+    ///
+    /// # Errors
+    /// When the place fails.
+    pub(crate) async fn load(archive: &Archive) -> Result<Self, Error> {
+        match archive.get_json(FILE).await {
+            Err(Error::Damaged(_)) => Ok(Self::default()),
+            read => read,
+        }
+    }
+
+    /// Whether a volume is known to be locked beyond a time.
+    pub(crate) fn is_locked_after(&self, volume: &str, time_ms: u64) -> bool {
+        self.0.get(volume).is_some_and(|one| one.until_ms > time_ms)
+    }
+
+    /// Returns the locks that have not ended, of the volumes that are in the place, and of those that were just written.
+    async fn updated(&self, versions: Versions<'_>, locker: &Locker) -> Result<Self, Error> {
+        let mut updated = Self::default();
+        let folder = versions.archive.path("volumes/");
+        let mut lists = versions.place.files(&folder);
+        while let Some(list) = lists.try_next().await? {
+            let until_ms = locker.written.lock().get(&list.name).copied();
+            let written = until_ms.zip(contents(&list).next());
+            let written = written.map(|(until_ms, version)| VolumeLock {
+                version: version.id.clone(),
+                until_ms,
+            });
+            let known = self.0.get(&list.name);
+            let known = known.filter(|lock| contents(&list).any(|one| one.id == lock.version));
+            if let Some(lock) = known.cloned().or(written)
+                && lock.until_ms > locker.now_ms()
+            {
+                updated.0.insert(list.name, lock);
+            }
+        }
+        Ok(updated)
+    }
+}
+
+/// Locks all files of `volumes` until at least `needed_ms`. Returns the reason if the place refuses that for some.
+/// Fails if a volume turns out to be damaged, and marks it, so that the next backup replaces it.
+pub(super) async fn extend(
+    versions: Versions<'_>,
+    locker: &Locker,
+    volumes: &BTreeMap<String, VolumeSize>,
+    needed_ms: u64,
+) -> Result<Option<String>, Error> {
+    let archive = versions.archive;
+    let mut stored = Ledger::load(archive).await?;
+    let mut ledger = stored.updated(versions, locker).await?;
+    let mut due = Vec::from_iter(volumes.clone());
+    due.retain(|(id, _)| !ledger.is_locked_after(id, needed_ms.saturating_sub(1)));
+    let mut outcome = Ok(None);
+    let mut recorded_at = locker.clock.monotonic();
+    for batch in due.chunks(BATCH_VOLUMES) {
+        let extension = Extension {
+            versions,
+            needed_ms,
+            wanted_ms: locker.volume_lock_ms().max(needed_ms),
+        };
+        let lock = move |(id, size): (String, VolumeSize)| {
+ async move { (extension.lock_volume(&id, size).await, id) }.boxed()
+};
+        let locking = stream::iter(batch.to_vec()).map(lock);
+        let results: Vec<_> = locking.buffer_unordered(CONCURRENT_VOLUMES).collect().await;
+        for (result, id) in results {
+            match result {
+                Ok(lock) => ledger.0.extend([(id, lock)]),
+                Err(Failure::Refused(reason)) => outcome = outcome.and(Ok(Some(reason))),
+                Err(Failure::Failed(error @ Error::Damaged(_))) => {
+                    archive.mark_damaged(&id).await?;
+                    outcome = Err(error);
+                }
+                Err(Failure::Failed(error)) => return Err(error),
+            }
+        }
+        if locker.clock.monotonic() > recorded_at + RECORD_INTERVAL {
+            archive.put_json(FILE, &ledger).await?;
+            stored.clone_from(&ledger);
+            recorded_at = locker.clock.monotonic();
+        }
+    }
+    if ledger != stored {
+        archive.put_json(FILE, &ledger).await?;
+    }
+    outcome
+}
+
+impl Extension<'_> {
+    /// Locks the packs of a volume, and then its list.
+    async fn lock_volume(self, id: &str, size: VolumeSize) -> Result<VolumeLock, Failure> {
+        let prefix = self.versions.archive.path(&format!("packs/{id}-"));
+        let names: BTreeSet<_> = size.packs(id).map(|(name, _)| name).collect();
+        let mut unlocked_count = names.len();
+        let is_own = move |pack: &VersionedFile| future::ready(names.contains(&pack.name));
+        let lock_pack = move |pack: VersionedFile| {
+            async move { self.lock_file(&format!("packs/{}", pack.name), &pack).await }.boxed()
+        };
+        let packs = self.versions.place.files(&prefix).try_filter(is_own);
+        let packs = packs.map_err(Failure::from).map_ok(lock_pack);
+        let mut packs = packs.try_buffer_unordered(CONCURRENT_PACKS).boxed();
+        let mut until_ms = u64::MAX;
+        while let Some(pack) = packs.try_next().await? {
+            until_ms = until_ms.min(pack.until_ms);
+            unlocked_count = unlocked_count.saturating_sub(1);
+        }
+        if unlocked_count > 0 {
+            return Err(Failure::Failed(Error::Damaged(format!("{prefix}*"))));
+        }
+        let name = format!("volumes/{id}");
+        let list = self.versions.file(&name).await.map_err(Failure::Failed)?;
+        let mut lock = self.lock_file(&name, &list).await?;
+        lock.until_ms = lock.until_ms.min(until_ms);
+        Ok(lock)
+    }
+
+    /// Locks the version of a file that counts.
+    async fn lock_file(self, name: &str, file: &VersionedFile) -> Result<VolumeLock, Failure> {
+        let place = self.versions.place;
+        let versions: Vec<_> = contents(file).collect();
+        let version = if let [only] = versions.as_slice() {
+            only.id.clone()
+        } else {
+            let read = self.versions.read(name, file, None).await;
+            read.map_err(Failure::Failed)?.0.id
+        };
+        let path = self.versions.archive.path(name);
+        let until_ms = match place.lock(&path, &version, self.wanted_ms).await {
+            Ok(()) => self.wanted_ms,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return Err(Failure::Failed(Error::Damaged(path)));
+            }
+            Err(error) if is_rejection(&error) => self.present_lock(&path, &version).await?,
+            Err(error) => return Err(error.into()),
+        };
+        Ok(VolumeLock { version, until_ms })
+    }
+
+    /// Returns the end of the lock of a version whose extension was rejected, if that lock is enough.
+    async fn present_lock(self, path: &str, version: &str) -> Result<u64, Failure> {
+        let reason = match self.versions.place.lock_of(path, version).await {
+            Ok(Some(lock)) if lock.is_compliance && lock.until_ms >= self.needed_ms => {
+                return Ok(lock.until_ms);
+            }
+            Ok(Some(lock)) if !lock.is_compliance => format!(
+                "earlier files are in governance mode until {}, which its key may not change",
+                Time(lock.until_ms)
+            ),
+            Ok(_) => format!("its key is denied {PUT_RETENTION} for earlier files"),
+            Err(error) if is_rejection(&error) => {
+                "the locks of earlier files can be neither extended nor read".to_owned()
+            }
+            Err(error) => return Err(error.into()),
+        };
+        Err(Failure::Refused(reason))
+    }
+}
+
+impl From<io::Error> for Failure {
+    fn from(error: io::Error) -> Self {
+        Self::Failed(error.into())
+    }
+}

@@ -1,0 +1,267 @@
+//! Tests of backups in a bucket with Object Lock, on a server in memory whose clock counts days.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_crypto::{KeyRing, MasterKey};
+use cairn_runtime::{ManualClock, SharedClock};
+use cairn_types::id::ClusterId;
+use cairn_types::time::Timestamp;
+
+use super::DAY_MS;
+use crate::archive::tests::draft;
+use crate::archive::{Archive, Inventory, KnownSizes, point_name};
+use crate::places::s3_server::S3Server;
+use crate::points::{Histories, Point};
+
+const RETENTION_DAYS: u64 = 10;
+
+struct Setup {
+    server: Arc<S3Server>,
+    keys: KeyRing,
+    archive: Archive,
+}
+
+impl Setup {
+    fn new() -> Self {
+        let server = Arc::new(S3Server::default());
+        server.0.lock().has_lock = true;
+        let keys = KeyRing::new(vec![MasterKey::generate()]);
+        Self {
+            archive: Archive::new(server.open(), &keys, ClusterId::new(1), 0),
+            server,
+            keys,
+        }
+    }
+
+    /// Makes a point with a new volume and those of `base`, and deletes the old ones.
+    async fn back_up(&self, day: u64, base: Option<&Point>) -> Point {
+        self.server.0.lock().now_ms = day * DAY_MS;
+        self.back_up_with(day, RETENTION_DAYS, base).await
+    }
+
+    /// Like `back_up`, but only the clock of the store shows `day`.
+    async fn back_up_with(&self, day: u64, retention_days: u64, base: Option<&Point>) -> Point {
+        let clock: SharedClock = ManualClock::new(Timestamp::from_millis(day * DAY_MS));
+        let retention_ms = retention_days * DAY_MS;
+        let retention = Duration::from_millis(retention_ms);
+        let archive = self.archive.clone().locking(retention, &clock);
+        let archive = archive.await.unwrap();
+        let mut point = draft(&archive, day * DAY_MS).await;
+        let reused = base.map(|base| base.volumes.clone());
+        point.volumes.extend(reused.unwrap_or_default());
+        let point = archive.commit(point).await.unwrap();
+        archive.expire(&point, retention_ms).await.unwrap();
+        point
+    }
+
+    /// Returns the days of the points, each of which must be intact.
+    async fn days(&self) -> Vec<u64> {
+        let inventory = Inventory::take(&self.archive).await.unwrap();
+        let mut days = Vec::new();
+        for number in self.archive.numbers().await.unwrap() {
+            let mut point = self.archive.point(number).await.unwrap();
+            let mut known = KnownSizes::default();
+            inventory.check(&mut point, &mut known).await.unwrap();
+            for volume in &point.volumes {
+                self.archive.read_back(volume).await.unwrap();
+            }
+            days.push(point.time_ms / DAY_MS);
+        }
+        days
+    }
+
+    /// Returns the days on which the locks of the versions in a folder end.
+    fn lock_days(&self, folder: &str) -> Vec<u64> {
+        let contents = self.server.0.lock();
+        let objects = contents.objects.iter();
+        let objects = objects.filter(|(key, _)| key.contains(folder));
+        let versions = objects.flat_map(|(_, versions)| versions);
+        let mut days: Vec<_> = versions.map(|one| one.locked_until_ms / DAY_MS).collect();
+        days.sort_unstable();
+        days
+    }
+
+    fn add(&self, name: &str, content: Option<Bytes>, until_ms: Option<u64>) {
+        let key = format!("own/{}", self.archive.path(name));
+        self.server.0.lock().add(&key, content, until_ms);
+    }
+
+    /// Deletes all that is not locked, and covers the rest with garbage, a valid forgery and a delete marker.
+    async fn attack(&self) {
+        let mut names = Vec::new();
+        {
+            let mut contents = self.server.0.lock();
+            let now_ms = contents.now_ms;
+            for (key, versions) in &mut contents.objects {
+                versions.retain(|version| version.locked_until_ms > now_ms);
+                names.push(key.splitn(3, '/').last().unwrap().to_owned());
+            }
+        }
+        for name in names {
+            self.add(&name, Some("garbage".into()), None);
+            self.archive.put(&name, b"{}".to_vec()).await.unwrap();
+            self.add(&name, None, None);
+        }
+    }
+}
+
+#[tokio::test]
+async fn reused_volume_is_extended_only_when_its_slack_is_used_up() {
+    let setup = Setup::new();
+    let first = setup.back_up(100, None).await;
+    assert_eq!(first.lock.until_ms, Some(110 * DAY_MS));
+    assert_eq!(first.lock.obstacle, None);
+    assert_eq!(setup.lock_days("/points/"), [110]);
+    assert_eq!(setup.lock_days("/packs/"), [117]);
+    assert_eq!(setup.lock_days("/locks"), [0]);
+
+    setup.back_up(107, Some(&first)).await;
+    assert_eq!(setup.server.0.lock().extensions, 0);
+    setup.back_up(108, Some(&first)).await;
+    assert_eq!(setup.server.0.lock().extensions, 2);
+    assert_eq!(setup.lock_days("/packs/"), [124, 125, 125]);
+    assert_eq!(setup.lock_days("/volumes/"), [124, 125, 125]);
+    assert_eq!(setup.lock_days("/locks"), [0]);
+}
+
+#[tokio::test]
+async fn points_outlast_all_that_the_key_can_do_and_still_expire() {
+    let setup = Setup::new();
+    let first = setup.back_up(100, None).await;
+    let second = setup.back_up(101, Some(&first)).await;
+    setup.attack().await;
+    for volume in &second.volumes {
+        setup.archive.mark_damaged(volume).await.unwrap();
+    }
+    for number in [102 * DAY_MS, u64::MAX] {
+        setup.add(&point_name(number), Some("garbage".into()), None);
+    }
+    assert_eq!(setup.days().await, [100, 101]);
+
+    let forged = Archive::new(setup.server.open(), &setup.keys, ClusterId::new(2), 0);
+    setup.server.0.lock().now_ms += 1000;
+    let copy = draft(&forged, first.time_ms).await;
+    forged.commit(copy).await.unwrap();
+    let histories = Histories::read(&setup.server.open(), &setup.keys).await;
+    let name = first.number.to_string();
+    let (_, found) = histories.unwrap().select(Some(&name)).await.unwrap();
+    assert_eq!(found.volumes, first.volumes);
+
+    let third = setup.back_up(109, Some(&first)).await;
+    assert_eq!(third.lock.until_ms, Some(119 * DAY_MS));
+    assert!(third.lock.obstacle.unwrap().contains("2 locked backups"));
+    setup.back_up(130, None).await;
+    setup.back_up(131, None).await;
+    assert_eq!(setup.days().await, [130, 131]);
+    let folder = setup.archive.folder();
+    assert_eq!(setup.lock_days(&format!("{folder}/packs/")), [147, 148]);
+    assert_eq!(setup.lock_days(&format!("{folder}/points/")), [140, 141]);
+    assert!(setup.lock_days("/damaged/").is_empty());
+}
+
+#[tokio::test]
+async fn repeated_request_and_backdated_garbage_leave_the_real_version_locked() {
+    let setup = Setup::new();
+    let first = setup.back_up(100, None).await;
+    for (key, versions) in &mut setup.server.0.lock().objects {
+        if key.contains("/packs/") {
+            let mut garbage = versions[0].clone();
+            let mut repeated = versions[0].clone();
+            garbage.id += 1000;
+            garbage.content = Some("garbage".into());
+            repeated.id += 2000;
+            versions.insert(0, garbage);
+            versions.push(repeated);
+        }
+    }
+    setup.back_up(115, Some(&first)).await;
+    setup.server.0.lock().now_ms = 124 * DAY_MS;
+    setup.attack().await;
+    assert_eq!(setup.days().await, [115]);
+}
+
+#[tokio::test]
+async fn wrong_clock_or_retention_neither_expires_points_nor_locks_for_long() {
+    let setup = Setup::new();
+    setup.back_up(100, None).await;
+    for day in 20_000..20_004 {
+        setup.back_up_with(day, RETENTION_DAYS, None).await;
+    }
+    setup.server.0.lock().now_ms += 1000;
+    setup.back_up_with(20_004, 0, None).await;
+    assert_eq!(setup.days().await[0], 100);
+    assert_eq!(setup.lock_days("").last(), Some(&117));
+
+    let point = setup.back_up_with(100, 30_000, None).await;
+    assert_eq!(point.lock.until_ms, Some(500 * DAY_MS));
+    assert!(point.lock.obstacle.unwrap().contains("400 days"));
+    assert_eq!(setup.lock_days("").last(), Some(&507));
+}
+
+#[tokio::test]
+async fn longer_default_retention_holds_and_keeps_points_whole() {
+    let setup = Setup::new();
+    setup.server.0.lock().default_days = 60;
+    let first = setup.back_up(100, None).await;
+    assert_eq!(setup.lock_days("/packs/"), [160]);
+    setup.server.0.lock().objects.retain(|key, _| !key.ends_with("/locks"));
+    for day in [130, 131] {
+        let point = setup.back_up(day, Some(&first)).await;
+        assert_eq!(point.lock.obstacle, None);
+    }
+    assert_eq!(setup.days().await, [100, 130, 131]);
+    setup.back_up(161, None).await;
+    assert_eq!(setup.days().await, [130, 131, 161]);
+}
+
+#[tokio::test]
+async fn point_that_an_earlier_release_has_expired_stays_hidden() {
+    let setup = Setup::new();
+    setup.server.0.lock().now_ms = 90 * DAY_MS;
+    let earlier = draft(&setup.archive, 90 * DAY_MS).await;
+    let earlier = setup.archive.commit(earlier).await.unwrap();
+    setup.add(&point_name(earlier.number), None, None);
+    setup.back_up(95, None).await;
+    assert_eq!(setup.days().await, [95]);
+    setup.back_up(101, None).await;
+    assert_eq!(setup.lock_days("/packs/"), [112, 118]);
+}
+
+#[tokio::test]
+async fn lacking_permission_is_named_and_fails_no_backup() {
+    for (action, is_locked) in [
+        ("GetBucketObjectLockConfiguration", false),
+        ("ListBucketVersions", false),
+        ("GetObjectVersion", false),
+        ("PutObjectRetention", false),
+        ("GetObjectRetention", true),
+        ("DeleteObjectVersion", true),
+    ] {
+        let setup = Setup::new();
+        setup.add("mark", Some("mark".into()), None);
+        setup.server.0.lock().denied = BTreeSet::from([action]);
+        let first = setup.back_up(100, None).await;
+        setup.back_up(130, Some(&first)).await;
+        let lock = setup.back_up(131, Some(&first)).await.lock;
+        assert_eq!(lock.until_ms.is_some(), is_locked, "{action}");
+        let obstacle = lock.obstacle.unwrap();
+        assert!(obstacle.ends_with(&format!(" s3:{action}")), "{obstacle}");
+        assert!(setup.days().await.ends_with(&[130, 131]));
+    }
+}
+
+#[tokio::test]
+async fn bucket_without_object_lock_needs_no_further_permission() {
+    for denied in [BTreeSet::new(), ["GetBucketObjectLockConfiguration"].into()] {
+        let setup = Setup::new();
+        setup.server.0.lock().has_lock = false;
+        setup.server.0.lock().denied = denied;
+        setup.back_up(100, None).await;
+        let point = setup.back_up(101, None).await;
+        assert_eq!(point.lock, super::Lock::default());
+        assert_eq!(setup.lock_days(""), [0; 6]);
+    }
+}
