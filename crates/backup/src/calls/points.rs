@@ -98,6 +98,7 @@ async fn summarize(
         objects: point.objects,
         sent_bytes: point.sent_bytes,
         defects,
+        locked_until_ms: point.lock.until_ms,
         can_browse: point.contents.is_some(),
         ..PointSummary::default()
     })

@@ -344,6 +344,8 @@ impl Lookout {
         backup.verified_ms = newest.and_then(|newest| newest.checks.verified_ms(&newest.point));
         backup.len_bytes = point.map_or(0, |point| point.len_bytes);
         backup.objects = point.and_then(|point| point.objects);
+        backup.locked_until_ms = point.and_then(|point| point.lock.until_ms);
+        backup.lock_obstacle = point.and_then(|point| point.lock.obstacle.clone());
         backup.unreadable_blobs = point.map_or(0, |point| point.unreadable_blobs);
         let unsaved = point.map(|point| dependencies::unsaved_imports(point, &memory.present));
         backup.unsaved_imports = unsaved.unwrap_or_default();

@@ -29,6 +29,8 @@ impl Schedule {
     pub(super) async fn back_up(&self, state: &FullBackup) -> Result<()> {
         self.lookout.look(Depth::All).await;
         let archive = self.site.archive()?;
+        let archive = archive.locking(self.settings.retention, &self.site.clock);
+        let archive = Box::pin(archive).await?;
         let recorded = self.agenda.current().await;
         let newest = self.lookout.newest().await;
         if let Some(newest) = newest.as_ref().filter(|_| recorded.is_deleting)

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use anyhow::Result;
 use cairn_admin::backup::{Backup, BackupRequest, NO_BACKUP, REQUEST_PATH, STATUS_PATH};
 use cairn_admin::status::BackupActivity;
-use cairn_admin::units::{Size, span};
+use cairn_admin::units::{Size, Time, span};
 use clap::{Args, Subcommand};
 
 use super::progress::{Progress, Unit};
@@ -107,6 +107,9 @@ impl Text for Backup {
             writeln!(f, "snapshot    {taken}, {size}")?;
             writeln!(f, "verified    {}", age(self.verified_ms, "not yet"))?;
         }
+        if self.is_of_everything && self.snapshot_ms.is_some() {
+            writeln!(f, "locked      {}", lock_text(self))?;
+        }
         if self.mended_ms.is_some() {
             writeln!(
                 f,
@@ -153,6 +156,14 @@ impl Text for Backup {
 /// Returns the clause with the time left; empty if that is not known.
 pub(super) fn time_left(time_left_ms: Option<u64>) -> String {
     time_left_ms.map_or_else(String::new, |ms| format!(", about {} left", span(ms)))
+}
+
+fn lock_text(backup: &Backup) -> String {
+    match backup.locked_until_ms {
+        Some(until_ms) if until_ms > backup.now_ms => format!("until {}", Time(until_ms)),
+        Some(_) => "no longer".to_owned(),
+        None => "no, so whoever can write there can also delete it".to_owned(),
+    }
 }
 
 fn progress(backup: &Backup) -> Progress {

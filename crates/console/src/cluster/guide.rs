@@ -130,6 +130,7 @@ guides! {
     EmptyStore => empty_store, Warning, wrong_store, Operator, "status";
     NoBackup => no_backup, Warning, only_copy, Operator, "backup";
     BackupHolding => backup_holding, Warning, old_copies, Resumes, "backup";
+    BackupLock => backup_lock, Warning, exposed_backup, Operator, "backup";
     CertificateRenewalDue => certificate_renewal_due, Warning, connections_refused, Operator, "status";
     UploadsAbandoned => uploads_abandoned, Warning, uploads_stay, Operator, "bucket list";
     CheckPending => check_pending, Warning, unknown_state, Resumes, "status";

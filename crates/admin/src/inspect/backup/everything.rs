@@ -46,6 +46,13 @@ pub(crate) fn check_state(backup: &FullBackup, now_ms: u64) -> Vec<Finding> {
         );
         findings.push(FindingKind::BackupFailing.about(place, message));
     }
+    if let Some(obstacle) = &backup.lock_obstacle {
+        let message = match backup.locked_until_ms {
+            Some(_) => format!("the backup at {place} is locked, but {obstacle}"),
+            None => format!("the backup at {place} is not locked: {obstacle}"),
+        };
+        findings.push(FindingKind::BackupLock.about(place, message));
+    }
     findings
 }
 

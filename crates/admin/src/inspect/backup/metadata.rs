@@ -69,6 +69,10 @@ pub struct Backup {
     /// Time of the last backup of everything that has replaced a damaged one, while earlier ones are kept.
     #[serde(default)]
     pub mended_ms: Option<u64>,
+    /// Time before which Object Lock keeps anybody from deleting the newest backup of everything; `None` if that is
+    /// not locked.
+    #[serde(default)]
+    pub locked_until_ms: Option<u64>,
     /// Time of the last request that the node has received.
     pub requested_ms: Option<u64>,
     /// Whether the work for the last request has not ended yet.

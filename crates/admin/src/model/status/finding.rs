@@ -105,6 +105,8 @@ kinds! {
     NoBackup = "no-backup", WARNING;
     /// Old copies of objects are kept for a backup that is behind.
     BackupHolding = "backup-holding", WARNING;
+    /// The backup cannot use the Object Lock of its bucket fully, or somebody has tried to destroy it.
+    BackupLock = "backup-lock", WARNING;
     /// A storage node does not respond.
     StorageNodeUnreachable = "storage-node-unreachable", PROBLEM;
     /// A storage node responds, but does not reach the leader of the root group.

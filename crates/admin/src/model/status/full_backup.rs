@@ -35,6 +35,10 @@ pub struct FullBackup {
     pub is_unreachable: bool,
     /// Time of the last point that has replaced a damaged one, while earlier points are kept.
     pub mended_ms: Option<u64>,
+    /// Time before which Object Lock keeps anybody from deleting the newest point; `None` if that is not locked.
+    pub locked_until_ms: Option<u64>,
+    /// Trouble with Object Lock that the last backup has met, such as a lacking permission.
+    pub lock_obstacle: Option<String>,
     /// Bytes that a restore of the newest point needs.
     pub len_bytes: u64,
     /// Number of objects in the newest point; `None` if it is unknown.
