@@ -140,7 +140,9 @@ impl Archive {
     /// `Damaged` if a file has vanished or has another length by now, or the failure of the place.
     pub(crate) async fn commit(&self, mut point: Point) -> Result<Point, Error> {
         let last = self.numbers().await?.pop_last();
-        point.number = point.time_ms.max(last.map_or(0, |last| last.saturating_add(1)));
+        point.number = point
+            .time_ms
+            .max(last.map_or(0, |last| last.saturating_add(1)));
         let inventory = Inventory::take(self).await?;
         let mut known = KnownSizes::default();
         inventory.check(&mut point, &mut known).await?;

@@ -183,7 +183,9 @@ pub(crate) async fn request(admin: &Admin, body: BackupRequest) -> Result<Backup
     loop {
         match try_request(&admin.manager, body).await {
             // A request that arrives twice causes at most one more backup.
-            Err(ChangeError::Unavailable(_) | ChangeError::Incomplete(_)) if clock.monotonic() < deadline => {
+            Err(ChangeError::Unavailable(_) | ChangeError::Incomplete(_))
+                if clock.monotonic() < deadline =>
+            {
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
             result => return result,

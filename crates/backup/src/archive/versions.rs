@@ -170,11 +170,7 @@ impl Versions<'_> {
     ///
     /// # Errors
     /// As for `Archive::point`.
-    pub(crate) async fn point(
-        self,
-        number: u64,
-        file: &VersionedFile,
-    ) -> Result<Point, Error> {
+    pub(crate) async fn point(self, number: u64, file: &VersionedFile) -> Result<Point, Error> {
         let name = point_name(number);
         let (version, content) = self.read(&name, file, None).await?;
         let point = serde_json::from_slice::<Point>(&content);

@@ -81,7 +81,11 @@ async fn bucket_meets_the_contract_within_its_prefix() {
     let location = server.location();
     check_contract(location.open().as_ref()).await;
     assert_eq!(location.full_name(), "s3://bucket/own at memory:9000");
-    server.0.lock().objects.retain(|_, versions| !versions.is_empty());
+    server
+        .0
+        .lock()
+        .objects
+        .retain(|_, versions| !versions.is_empty());
     let keys: Vec<_> = server.0.lock().objects.keys().cloned().collect();
     assert_eq!(keys, ["foreign", "own/a-1/file", "own/a/file"]);
 }

@@ -11,8 +11,8 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{
-    BackupActivity, BackupGapKind, ClusterStatus, Finding, FindingKind, MasterKeyState, NodeRole, NodeState,
-    NotReadyReason, ServiceState, Subject, Writes, example,
+    BackupActivity, BackupGapKind, ClusterStatus, Finding, FindingKind, MasterKeyState, NodeRole,
+    NodeState, NotReadyReason, ServiceState, Subject, Writes, example,
 };
 
 /// Checks that `values` are written as the comma-separated `released` words, and are read from them.

@@ -120,8 +120,8 @@ pub(super) async fn extend(
             wanted_ms: locker.volume_lock_ms().max(needed_ms),
         };
         let lock = move |(id, size): (String, VolumeSize)| {
- async move { (extension.lock_volume(&id, size).await, id) }.boxed()
-};
+            async move { (extension.lock_volume(&id, size).await, id) }.boxed()
+        };
         let locking = stream::iter(batch.to_vec()).map(lock);
         let results: Vec<_> = locking.buffer_unordered(CONCURRENT_VOLUMES).collect().await;
         for (result, id) in results {

@@ -207,7 +207,12 @@ async fn longer_default_retention_holds_and_keeps_points_whole() {
     setup.server.0.lock().default_days = 60;
     let first = setup.back_up(100, None).await;
     assert_eq!(setup.lock_days("/packs/"), [160]);
-    setup.server.0.lock().objects.retain(|key, _| !key.ends_with("/locks"));
+    setup
+        .server
+        .0
+        .lock()
+        .objects
+        .retain(|key, _| !key.ends_with("/locks"));
     for day in [130, 131] {
         let point = setup.back_up(day, Some(&first)).await;
         assert_eq!(point.lock.obstacle, None);
