@@ -12,6 +12,7 @@
 //! | [`schedule`] | the task that makes points, and reports what can be restored |
 //! | [`service`] | the schedule's part of a metadata node's status, and the entry of `calls` |
 //! | `calls` | requests of the admin API, which the leader of the root group serves |
+//! | `partial` | listing the contents of a point, and restoring a part of it into the running store |
 //! | `retention` | deletion of old points |
 //! | `verification` | reading points back, daily or on request |
 //! | [`histories`] | copies of a store: new histories, marks in shared places, and the choice between histories |
@@ -24,6 +25,7 @@ mod calls;
 mod error;
 pub mod histories;
 pub mod metadata;
+mod partial;
 pub mod places;
 pub mod points;
 pub mod restore;

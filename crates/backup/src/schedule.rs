@@ -25,10 +25,12 @@ use std::time::Duration;
 use cairn_admin::ChangeError;
 use cairn_admin::status::FullBackup;
 use cairn_crypto::KeyRing;
+use cairn_identity::IdentityService;
 use cairn_runtime::{Backoff, Metrics, Mutex, Tasks, millis, polling};
 use cairn_types::namespace::BLOB_LEASE_VERSION;
 
 use crate::histories::SharedPlaces;
+use crate::partial::PartialRestores;
 use crate::points::Origin;
 use crate::verification::Verification;
 use agenda::Agenda;
@@ -71,6 +73,8 @@ pub struct ScheduleParts {
     pub local: LocalMetadata,
     /// Master keys, of which the first encrypts new files.
     pub keys: KeyRing,
+    /// Users and encryption keys of the store, for restores into it.
+    pub identities: IdentityService,
     /// Registry for the backup's counters and gauges.
     pub metrics: Metrics,
     /// Tasks with which the schedule and its calls stop.
@@ -81,6 +85,7 @@ pub struct ScheduleParts {
 pub(crate) struct Schedule {
     pub(crate) site: Arc<Site>,
     pub(crate) lookout: Lookout,
+    pub(crate) partial: PartialRestores,
     pub(crate) tasks: Tasks,
     /// Reason why this node could not continue the backup as the leader.
     pub(crate) fault: Mutex<Option<String>>,
@@ -97,6 +102,8 @@ impl Schedule {
         parts: ScheduleParts,
     ) -> Option<Self> {
         let tasks = parts.tasks.clone();
+        let engine = parts.origin.engine.clone();
+        let partial = PartialRestores::new(engine, parts.identities.clone(), &tasks);
         let site = Arc::new(Site::new(places.backup()?, parts));
         let writer = Arc::downgrade(&site);
         places.fence_backup(Box::new(move || {
@@ -112,6 +119,7 @@ impl Schedule {
             lookout: Lookout::new(Arc::clone(&site), places.backup_directory()),
             agenda: Agenda::new(Arc::clone(&site)),
             site,
+            partial,
             tasks,
             fault: Mutex::default(),
             places: places.clone(),

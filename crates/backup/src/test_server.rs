@@ -12,7 +12,10 @@ use cairn_crypto::KeyRing;
 use cairn_engine::{
     Config, DeclaredChecksums, Dependencies, Engine, ObjectMetadata, Source, StageOptions, Target,
 };
+use cairn_identity::{IdentityConfig, IdentityService, Limits};
+use cairn_keys::{Keys, KeysConfig};
 use cairn_meta::{Meta, MetaConfig};
+use cairn_policy::{CanonicalId, Credential, Identity, SecretKey};
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::in_process::{Services, in_process};
 use cairn_rpc::socket::Dialer;
@@ -175,10 +178,32 @@ impl TestServer {
             },
             local: LocalMetadata::Server(Box::new(move || vec![node.clone()])),
             keys: keys.clone(),
+            identities: self.identities(),
             metrics: Metrics::new(),
             tasks: self.tasks.clone(),
         };
         self.backup.start(&places, settings, parts);
+    }
+
+    fn identities(&self) -> IdentityService {
+        let keys = Keys::new(
+            self.meta.clone(),
+            None,
+            KeysConfig::default(),
+            &Metrics::new(),
+        );
+        let config = IdentityConfig {
+            root_key: "root".to_owned(),
+            root: Credential {
+                secret: SecretKey::new("secret"),
+                identity: Arc::new(Identity::root(CanonicalId::of_root(CLUSTER))),
+            },
+            further_root_keys: Vec::new(),
+            is_ceph: false,
+            limits: Limits::default(),
+            configured_providers: Vec::new(),
+        };
+        IdentityService::new(self.meta.clone(), keys, config)
     }
 
     pub(crate) fn schedule(&self) -> Arc<Schedule> {

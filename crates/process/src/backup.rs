@@ -51,6 +51,7 @@ impl BackupParts<'_> {
             },
             local: self.local,
             keys: keys.clone(),
+            identities: self.services.identities.clone(),
             metrics: clients.context.metrics.clone(),
             tasks: tasks.clone(),
         };
@@ -71,7 +72,12 @@ pub fn check_node(config: &Config, secrets: &Secrets) -> Result<()> {
         secrets.ring().is_some(),
         "backup.destination needs the master key, which encrypts the backup: set cluster.master_key_file"
     );
-    for own in config.storage.directories.iter().chain([&config.meta.directory]) {
+    for own in config
+        .storage
+        .directories
+        .iter()
+        .chain([&config.meta.directory])
+    {
         ensure!(
             !(own.is_absolute() && Path::new(destination).starts_with(own)),
             "backup.destination is inside {}, so the backup would be lost with the cluster: name a place outside it",

@@ -9,9 +9,31 @@ pub use self::messages::{
     Action, Change, Cursor, ListRequest, ListedBucket, ListedFile, Listing, Plan, Position,
     Restore, Stage, Step, StepRequest, Totals,
 };
+use super::Admin;
+use super::backup::BackupCall;
+use crate::model::error::ChangeError;
 
 /// Path that takes a [`ListRequest`] and returns a [`Listing`].
 pub const LIST_PATH: &str = "/admin/v1/browse-backup";
 
 /// Path that takes a [`StepRequest`] and returns a [`Step`].
 pub const STEP_PATH: &str = "/admin/v1/restore-from-backup";
+
+pub(crate) async fn list(admin: &Admin, request: ListRequest) -> Result<Listing, ChangeError> {
+    let call = BackupCall::Browse(request);
+    admin.manager.call_backup(&call).await
+}
+
+pub(crate) async fn step(admin: &Admin, request: StepRequest) -> Result<Step, ChangeError> {
+    let call = BackupCall::RestoreStep(Box::new(request));
+    let step: Step = admin.manager.call_backup(&call).await?;
+    let plan = &step.position.plan;
+    // The first step changes nothing, so this refusal is in time.
+    if plan.creates_bucket && (admin.buckets.options().is_reserved_name)(&plan.to_bucket) {
+        return Err(ChangeError::Refused(format!(
+            "the server needs the name {} for a path of its own: restore under another name",
+            plan.to_bucket
+        )));
+    }
+    Ok(step)
+}

@@ -18,8 +18,9 @@ use crate::commands::keys::{self, reseal};
 use crate::commands::provision::{self, ProvisionCall};
 use crate::commands::{
     Admin, access, accounts, activity, add_groups, backup, clock, convert, disks, drain, events,
-    explain, history, iam, import, move_group, orphan_collector, placement, quotas, rebalance,
-    removal, repair, replication, restore, rewind, scrub, storage_classes, upgrade_without, usage,
+    explain, history, iam, import, move_group, orphan_collector, partial_restore, placement,
+    quotas, rebalance, removal, repair, replication, restore, rewind, scrub, storage_classes,
+    upgrade_without, usage,
 };
 use crate::model::ChangeResult;
 use crate::model::error::ChangeError;
@@ -214,6 +215,8 @@ endpoints! {
     POST, UPKEEP_BODY_LIMIT {
         RequestBackup = backup::REQUEST_PATH => backup::request(admin, read(body)?),
         BackupPoints = backup::POINTS_PATH => backup::points(admin, read(body)?),
+        BrowseBackup = partial_restore::LIST_PATH => partial_restore::list(admin, read(body)?),
+        RestoreFromBackup = partial_restore::STEP_PATH => partial_restore::step(admin, read(body)?),
         SwitchCollector = orphan_collector::SWITCH_PATH => orphan_collector::switch(admin, read(body)?),
         Promote = history::PROMOTE_PATH => history::promote(admin, read(body)?),
         AcceptPlace = history::ACCEPT_PLACE_PATH => history::accept_place(admin, read(body)?),

@@ -1,6 +1,8 @@
-//! `cairn admin backup`: shows the backup, lists its points, and requests new ones and checks.
+//! `cairn admin backup`: shows the backup, lists its points, requests new ones and checks, and restores files.
 
+mod browse;
 mod points;
+mod restore;
 
 use std::fmt;
 use std::process::ExitCode;
@@ -29,6 +31,13 @@ enum BackupCommand {
     Status,
     /// List the points in time that the backup of everything can restore.
     List,
+    /// List the buckets in a point, or the contents of a folder.
+    Browse(browse::BrowseArguments),
+    /// Bring back a bucket, folder or file from a point into the running store.
+    ///
+    /// Objects that were added since are never deleted. A deleted bucket is created again. Repeat the command to resume
+    /// it. Exits with 2 if an object was kept or skipped.
+    Restore(restore::RestoreArguments),
     /// Make a backup now.
     ///
     /// With backup.destination, this sends all that has changed or is damaged there, and reads it back afterwards in
@@ -45,6 +54,8 @@ pub(super) fn run(cli: &Cli, arguments: &BackupArguments) -> Result<ExitCode> {
     let (wait, is_verify_only) = match &arguments.command {
         Some(BackupCommand::Now(wait)) => (wait, false),
         Some(BackupCommand::Verify(wait)) => (wait, true),
+        Some(BackupCommand::Browse(arguments)) => return browse::run(cli, arguments),
+        Some(BackupCommand::Restore(arguments)) => return restore::run(cli, arguments),
         Some(BackupCommand::List) => return points::run(cli),
         Some(BackupCommand::Status) | None => {
             let backup = request(show())?;

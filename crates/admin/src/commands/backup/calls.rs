@@ -7,6 +7,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::PointsRequest;
+use crate::commands::partial_restore::{ListRequest, StepRequest};
 use crate::manage::ClusterManager;
 use crate::model::error::ChangeError;
 
@@ -14,7 +15,8 @@ use crate::model::error::ChangeError;
 const CALL_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// Reason why a leader without a destination refuses a call.
-pub const NO_DESTINATION: &str = "there is no backup of everything: set backup.destination, in a cluster on all metadata nodes";
+pub const NO_DESTINATION: &str =
+    "there is no backup of everything: set backup.destination, in a cluster on all metadata nodes";
 
 /// Request to the backup of everything. It travels as JSON, and so does its `Result<_, ChangeError>`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -30,6 +32,10 @@ pub enum BackupCall {
     },
     /// Returns a [`super::PointList`].
     Points(PointsRequest),
+    /// Returns a [`crate::partial_restore::Listing`].
+    Browse(ListRequest),
+    /// Returns a [`crate::partial_restore::Step`].
+    RestoreStep(Box<StepRequest>),
 }
 
 impl ClusterManager {

@@ -1,0 +1,141 @@
+//! Lists what a point contains, and restores one bucket, folder or file of it into the running store.
+//!
+//! The client drives a restore in steps: see `cairn_admin::partial_restore`. The first step makes the `plan`, the second
+//! one may create a bucket (`new_bucket`), and each further one is a `pass` over some keys. For each key, `key` compares
+//! the point (`saved`) with the running store (`destination`), and `copy` writes what is missing or different. Nothing
+//! is recorded, because a repeated comparison finds the finished keys identical.
+//!
+//! A copy can take longer than a call may, so steps run in the background (`jobs`).
+
+mod copy;
+mod destination;
+mod failure;
+mod jobs;
+mod key;
+mod listing;
+mod new_bucket;
+mod pass;
+mod plan;
+mod saved;
+mod sealing;
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use cairn_admin::ChangeError;
+use cairn_admin::partial_restore::{ListRequest, Listing, Step, StepRequest};
+use cairn_client::QueryError;
+use cairn_client::settings::BucketWithSettings;
+use cairn_engine::Engine;
+use cairn_identity::IdentityService;
+use cairn_runtime::{Mutex, SharedClock, Tasks};
+use cairn_types::name::BucketName;
+use cairn_types::namespace::Refusal;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+
+use self::jobs::Jobs;
+use self::saved::{PointIndex, SavedPoint};
+use crate::schedule::Site;
+
+/// Time for which an opened point keeps its cache for further calls.
+const OPEN_POINT_GRACE: Duration = Duration::from_mins(1);
+
+/// State that the calls of all partial restores share.
+pub(crate) struct PartialRestores {
+    store: RunningStore,
+    tasks: Tasks,
+    jobs: Jobs,
+    last_point: Mutex<Weak<SavedPoint>>,
+}
+
+/// Clients of the store that is restored into.
+#[derive(Clone)]
+struct RunningStore {
+    engine: Engine,
+    identities: IdentityService,
+}
+
+impl PartialRestores {
+    /// Creates the state, without any request. Steps will run as members of `tasks`.
+    pub(crate) fn new(engine: Engine, identities: IdentityService, tasks: &Tasks) -> Self {
+        let store = RunningStore { engine, identities };
+        Self {
+            jobs: Jobs::new(tasks.clone(), Arc::clone(store.clock())),
+            store,
+            tasks: tasks.clone(),
+            last_point: Mutex::default(),
+        }
+    }
+
+    /// Returns a page of the buckets of a point, or of one folder.
+    pub(crate) fn list<'a>(
+        &'a self,
+        site: &'a Site,
+        request: ListRequest,
+    ) -> BoxFuture<'a, Result<Listing, ChangeError>> {
+        Box::pin(async move {
+            let point = self.open(site, request.point.as_deref()).await?;
+            listing::page(&self.store, &point, &request).await
+        })
+    }
+
+    /// Runs or continues one step of a restore, and returns within seconds. Cancel safe.
+    pub(crate) fn step<'a>(
+        &'a self,
+        site: &'a Site,
+        request: StepRequest,
+    ) -> BoxFuture<'a, Result<Step, ChangeError>> {
+        Box::pin(async move {
+            let StepRequest { restore, position } = request;
+            let Some(position) = position else {
+                let point = self.open(site, restore.point.as_deref()).await?;
+                return plan::first_step(&self.store, site, &point, &restore).await;
+            };
+            let number = position.plan.point.to_string();
+            let point = self.open(site, Some(&number)).await?;
+            let work = |pending| {
+                let store = self.store.clone();
+                pass::step(store, point, restore.clone(), position.clone(), pending).boxed()
+            };
+            self.jobs.follow(&restore, &position, work).await
+        })
+    }
+
+    /// Opens the point with this number or time, or else the newest one.
+    async fn open(&self, site: &Site, name: Option<&str>) -> Result<Arc<SavedPoint>, ChangeError> {
+        let number = name.and_then(|name| name.parse().ok());
+        let last = self.last_point.lock().upgrade();
+        if let Some(last) = last.filter(|last| Some(last.number) == number) {
+            return Ok(last);
+        }
+        let point = Arc::new(PointIndex::read(site).await?.open(name).await?);
+        *self.last_point.lock() = Arc::downgrade(&point);
+        let kept = Arc::clone(&point);
+        self.tasks.spawn("keep a point open", async move {
+            tokio::time::sleep(OPEN_POINT_GRACE).await;
+            drop(kept);
+        });
+        Ok(point)
+    }
+}
+
+impl RunningStore {
+    fn clock(&self) -> &SharedClock {
+        self.engine.buckets().meta().clock()
+    }
+
+    /// Returns the present settings of a bucket; `None` if the bucket does not exist.
+    async fn bucket(&self, name: &BucketName) -> Result<Option<BucketWithSettings>, QueryError> {
+        let buckets = self.engine.buckets();
+        let reading = async { buckets.settings(&buckets.fetch(name).await?.value).await };
+        match reading.await {
+            Err(QueryError::Refused(Refusal::NoSuchBucket)) => Ok(None),
+            read => Ok(Some(read?.value)),
+        }
+    }
+}
+
+fn bucket_name(text: &str) -> Result<BucketName, ChangeError> {
+    BucketName::parse(text).map_err(|error| ChangeError::Refused(format!("{text:?}: {error}")))
+}

@@ -1,0 +1,258 @@
+//! Copies one version from a point into the running store.
+
+mod parts;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::Bytes;
+use cairn_engine::{DeclaredChecksums, ObjectMetadata, Source, StageOptions, StagedBody, Target};
+use cairn_types::id::Order;
+use cairn_types::name::ObjectKey;
+use cairn_types::namespace::data::{PartContent, WriteCondition, extents};
+use cairn_types::namespace::root::BucketEntry;
+use cairn_types::object::{Content, Extent, ObjectVersion};
+use cairn_types::replication::{Replica, ReplicationState};
+use tokio::sync::Semaphore;
+
+use super::destination::Destination;
+use super::failure::Failure;
+use super::saved::{Entry, SavedBucket};
+use super::sealing::Sealing;
+use crate::archive::volume::Reader;
+use crate::error::Error;
+use crate::points::PointReader;
+
+/// Length from which a body counts as long.
+const LONG_BODY_LEN: u64 = 1 << 20;
+
+/// Number of long bodies that travel at the same time. Each holds a pack of the backup and a few stripes.
+const LONG_BODIES_MAX: usize = 4;
+
+/// Both ends of the copies of a step.
+pub(super) struct Copier<'a> {
+    pub(super) saved: &'a SavedBucket<'a>,
+    pub(super) destination: &'a Destination,
+    copied_bytes: &'a AtomicU64,
+    long_bodies: Semaphore,
+}
+
+/// Version whose bytes are in the point, and whose key is usable.
+pub(super) struct Original<'a> {
+    version: &'a ObjectVersion,
+    bodies: Vec<PartContent>,
+    sealing: Sealing,
+    /// Headers and settings of the copy, without its encryption.
+    metadata: ObjectMetadata,
+}
+
+/// Place of a copy.
+pub(super) struct Placement<'a> {
+    pub(super) key: &'a ObjectKey,
+    /// Id and date to keep; `None` for a new write.
+    pub(super) identity: Option<Replica>,
+    pub(super) condition: WriteCondition,
+    /// Order of the key's newest version when it was compared.
+    pub(super) newest: Order,
+}
+
+/// Stored bytes of one body in a point.
+struct SavedBytes<'a> {
+    point: &'a PointReader,
+    body: &'a PartContent,
+    inline: Option<Bytes>,
+    /// Blobs that are not opened yet.
+    extents: &'a [Extent],
+    blob: Option<Reader>,
+    copied_bytes: &'a AtomicU64,
+}
+
+impl<'a> Copier<'a> {
+    pub(super) fn new(
+        saved: &'a SavedBucket<'a>,
+        destination: &'a Destination,
+        copied_bytes: &'a AtomicU64,
+    ) -> Self {
+        Self {
+            saved,
+            destination,
+            copied_bytes,
+            long_bodies: Semaphore::new(LONG_BODIES_MAX),
+        }
+    }
+
+    /// Checks that a version can come back, without reading its bytes.
+    pub(super) async fn prepare<'v>(
+        &self,
+        version: &'v ObjectVersion,
+    ) -> Result<Original<'v>, Failure> {
+        if version
+            .archive
+            .as_ref()
+            .is_some_and(|archive| !archive.is_restored())
+        {
+            return Err(Failure::skip(
+                "it was in a cold tier, which the backup does not copy",
+            ));
+        }
+        let bodies = self.saved.bodies(version).await?;
+        for body in &bodies {
+            for extent in extents(&body.content) {
+                if self.saved.point.reader.blob(extent.blob).await?.is_none() {
+                    return Err(Failure::skip(
+                        "it could not be read when the backup was made",
+                    ));
+                }
+            }
+        }
+        let encryption = version.headers.encryption.as_deref();
+        Ok(Original {
+            version,
+            bodies,
+            sealing: self.destination.sealer.choose(encryption).await?,
+            metadata: self.destination.metadata(version),
+        })
+    }
+
+    pub(super) async fn write(
+        &self,
+        original: Original<'_>,
+        placement: &Placement<'_>,
+    ) -> Result<(), Failure> {
+        let target = Target {
+            bucket: Arc::clone(self.bucket()?),
+            key: placement.key.clone(),
+        };
+        match original.bodies.as_slice() {
+            [whole] if whole.number == 0 => {
+                self.write_whole(&original, whole, &target, placement).await
+            }
+            _ => self.write_parts(original, &target, placement).await,
+        }
+    }
+
+    pub(super) async fn write_marker(
+        &self,
+        key: &ObjectKey,
+        identity: &Replica,
+        entry: &Entry,
+    ) -> Result<(), Failure> {
+        let owner = self.destination.owner(entry.owner.as_ref());
+        let objects = self.destination.engine.objects();
+        let writing = objects.restore_marker(self.bucket()?, key, identity, owner.as_ref());
+        writing.await?;
+        Ok(())
+    }
+
+    async fn write_whole(
+        &self,
+        original: &Original<'_>,
+        body: &PartContent,
+        target: &Target,
+        placement: &Placement<'_>,
+    ) -> Result<(), Failure> {
+        let mut staged = self.stage(original, body, target).await?;
+        // The ETag of an imported version need not derive from its bytes, and encrypted bytes do not show that.
+        let state = original.version.settings.replication.as_deref();
+        let was_kept = state.and_then(ReplicationState::kept_etag).is_some();
+        let metadata = original.stored_metadata(placement, was_kept || staged.etag() != body.etag);
+        let engine = &self.destination.engine;
+        let committing = engine.commit(target, &mut staged, &metadata, &placement.condition);
+        committing.await?;
+        Ok(())
+    }
+
+    async fn stage(
+        &self,
+        original: &Original<'_>,
+        body: &PartContent,
+        target: &Target,
+    ) -> Result<StagedBody, Failure> {
+        let _permit = if body.len < LONG_BODY_LEN {
+            None
+        } else {
+            self.long_bodies.acquire().await.ok()
+        };
+        let source = SavedBytes {
+            point: &self.saved.point.reader,
+            body,
+            inline: match &body.content {
+                Content::Inline(bytes) if !bytes.is_empty() => Some(bytes.clone()),
+                _ => None,
+            },
+            extents: extents(&body.content),
+            blob: None,
+            copied_bytes: self.copied_bytes,
+        };
+        let mut options = StageOptions {
+            storage_class: original.metadata.headers.storage_class,
+            encryption: None,
+            part: body.number,
+        };
+        let engine = &self.destination.engine;
+        let sealing = &original.sealing;
+        Ok(match sealing.encryption.clone() {
+            Some(encryption) if sealing.is_encrypted_already => {
+                let sealed = (encryption, sealing.etag(&body.etag));
+                Box::pin(engine.stage_sealed(target, body.len, source, &options, sealed)).await?
+            }
+            encryption => {
+                options.encryption = sealing.key.clone().zip(encryption);
+                Box::pin(engine.stage(target, body.len, source, &options)).await?
+            }
+        })
+    }
+
+    fn bucket(&self) -> Result<&Arc<BucketEntry>, Failure> {
+        let bucket = self.destination.bucket.as_ref();
+        bucket.ok_or_else(|| Failure::skip("the bucket does not exist"))
+    }
+}
+
+impl Original<'_> {
+    /// Returns the complete metadata of the copy. With `keeps_etag`, the original's ETag replaces the computed one.
+    fn stored_metadata(&self, placement: &Placement<'_>, keeps_etag: bool) -> ObjectMetadata {
+        let state = ReplicationState {
+            restored: placement.identity.clone(),
+            restored_etag: keeps_etag.then(|| self.version.etag.clone()),
+            ..ReplicationState::default()
+        };
+        let mut metadata = self.metadata.clone();
+        metadata.headers.encryption = self.sealing.encryption.clone().map(Box::new);
+        metadata.settings.replication = state.is_restored().then(|| Box::new(state));
+        metadata
+    }
+}
+
+impl Source for SavedBytes<'_> {
+    type Error = Error;
+
+    /// Cancel safe.
+    async fn next(&mut self) -> Result<Option<Bytes>, Error> {
+        loop {
+            let bytes = match &mut self.blob {
+                Some(blob) => blob.next().await?,
+                None => self.inline.take(),
+            };
+            if let Some(bytes) = bytes {
+                self.copied_bytes
+                    .fetch_add(bytes.len() as u64, Ordering::Relaxed);
+                return Ok(Some(bytes));
+            }
+            let Some((next, rest)) = self.extents.split_first() else {
+                return Ok(None);
+            };
+            let blob = self.point.blob(next.blob).await?;
+            self.blob = Some(blob.ok_or_else(|| Error::Damaged(next.blob.to_string()))?);
+            self.extents = rest;
+        }
+    }
+
+    /// The files of the backup are authenticated, so the checksum needs no second check.
+    fn declared(&self) -> DeclaredChecksums {
+        DeclaredChecksums {
+            checksum: self.body.checksum.clone(),
+            ..DeclaredChecksums::default()
+        }
+    }
+}

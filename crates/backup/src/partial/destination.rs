@@ -1,0 +1,209 @@
+//! The bucket that a restore writes to: what it holds, and the attributes that its settings give to a copy.
+
+use std::sync::Arc;
+
+use cairn_admin::ChangeError;
+use cairn_admin::partial_restore::{Plan, Restore};
+use cairn_client::QueryError;
+use cairn_engine::{Engine, ObjectMetadata};
+use cairn_policy::ownership::Ownership;
+use cairn_policy::public_access::PublicAccessBlock;
+use cairn_s3::error::S3Error;
+use cairn_s3::xml::encryption::parse_encryption;
+use cairn_s3::xml::ownership_controls::parse_ownership_controls;
+use cairn_s3::xml::public_access_block::parse_public_access_block;
+use cairn_types::account::CanonicalId;
+use cairn_types::id::{Order, VersionId};
+use cairn_types::lock::{LegalHold, ObjectLock};
+use cairn_types::name::ObjectKey;
+use cairn_types::namespace::feed::Origin;
+use cairn_types::namespace::root::BucketEntry;
+use cairn_types::namespace::{Refusal, SettingsGuard};
+use cairn_types::object::ObjectVersion;
+use cairn_types::settings::{BucketSettings, DocumentKind, ObjectSettings};
+use cairn_types::storage_class::StorageClass;
+use cairn_types::version::{NamedVersion, Versioning};
+
+use super::new_bucket::NewBucket;
+use super::plan::check_writable;
+use super::saved::SavedBucket;
+use super::sealing::Sealer;
+use super::{RunningStore, bucket_name};
+
+/// Bucket with its settings at the start of a step.
+pub(super) struct Destination {
+    /// `None` in a dry run, if the bucket would be created.
+    pub(super) bucket: Option<Arc<BucketEntry>>,
+    /// Engine whose requests are refused once the settings have changed.
+    pub(super) engine: Engine,
+    pub(super) sealer: Sealer,
+    settings: BucketSettings,
+    /// Whether objects get their owners and ACLs back. That takes their own names in a bucket of the same owner.
+    has_old_access: bool,
+    public_access: PublicAccessBlock,
+}
+
+/// State of a key in the running store.
+pub(super) struct PresentKey {
+    /// Order of the newest version or delete marker; 0 if there is none.
+    pub(super) newest: Order,
+    pub(super) current: Option<Box<ObjectVersion>>,
+}
+
+impl Destination {
+    pub(super) async fn open(
+        store: &RunningStore,
+        saved: &SavedBucket<'_>,
+        restore: &Restore,
+        plan: &Plan,
+    ) -> Result<Self, ChangeError> {
+        let name = bucket_name(&plan.to_bucket)?;
+        let mut engine = store.engine.with_origin(Arc::new(Origin {
+            principal: store.identities.config().root.identity.id.to_string(),
+            ..Origin::default()
+        }));
+        let (bucket, owner, settings) = match store.bucket(&name).await? {
+            Some(present) => {
+                check_writable(plan, &present.settings)?;
+                engine = engine.guarded(SettingsGuard {
+                    bucket: present.bucket.bucket,
+                    settings: present.settings.epoch,
+                });
+                let owner = present.bucket.owner.clone();
+                (Some(present.bucket), owner, present.settings)
+            }
+            None if restore.is_dry_run => {
+                let new = NewBucket::plan(store, saved, plan).await?;
+                (None, new.owner, new.settings)
+            }
+            None => {
+                let reason = format!("bucket {name} was deleted during the restore");
+                return Err(ChangeError::Refused(reason));
+            }
+        };
+        let ownership = parse(
+            &settings,
+            DocumentKind::OwnershipControls,
+            parse_ownership_controls,
+        )?;
+        let public_access = parse(
+            &settings,
+            DocumentKind::PublicAccessBlock,
+            parse_public_access_block,
+        )?;
+        let encryption = parse(&settings, DocumentKind::Encryption, parse_encryption)?;
+        Ok(Self {
+            bucket,
+            engine,
+            sealer: Sealer::new(store.identities.keys(), encryption.unwrap_or_default()),
+            settings,
+            has_old_access: name == saved.entry.name
+                && plan.to_path == plan.from_path
+                && owner == saved.entry.owner
+                && ownership.is_none_or(Ownership::has_acls),
+            public_access: public_access.unwrap_or_default(),
+        })
+    }
+
+    pub(super) async fn look_up(&self, key: &ObjectKey) -> Result<PresentKey, QueryError> {
+        self.head(key, None).await
+    }
+
+    pub(super) async fn has_version(
+        &self,
+        key: &ObjectKey,
+        id: VersionId,
+    ) -> Result<bool, QueryError> {
+        let Some(bucket) = &self.bucket else {
+            return Ok(false);
+        };
+        let listed = self
+            .engine
+            .objects()
+            .listed_version(bucket, key, id)
+            .await?;
+        Ok(listed.is_some())
+    }
+
+    /// Whether a write would remove an object for good: the null version, which need not be the current one.
+    pub(super) async fn would_lose(
+        &self,
+        key: &ObjectKey,
+        present: &PresentKey,
+    ) -> Result<bool, QueryError> {
+        match self.settings.versioning {
+            Some(Versioning::Enabled) => Ok(false),
+            None => Ok(present.current.is_some()),
+            Some(Versioning::Suspended) => {
+                let null = self.head(key, Some(NamedVersion::Null)).await?;
+                Ok(null.current.is_some())
+            }
+        }
+    }
+
+    /// Returns the owner of a restored object or delete marker.
+    pub(super) fn owner(&self, saved: Option<&CanonicalId>) -> Option<CanonicalId> {
+        saved.filter(|_| self.has_old_access).cloned()
+    }
+
+    /// Returns the headers and settings of a copy, without its encryption.
+    pub(super) fn metadata(&self, saved: &ObjectVersion) -> ObjectMetadata {
+        let mut headers = saved.headers.clone();
+        headers.encryption = None;
+        if saved.archive.is_some() {
+            // The copy of a retrieved version must stay readable.
+            headers.storage_class = StorageClass::Standard;
+        }
+        let old = &saved.settings;
+        let now = self.engine.buckets().meta().clock().now();
+        let lock = self.settings.lock.map(|_| ObjectLock {
+            retention: old.lock.retention.filter(|one| one.is_in_force(now, false)),
+            legal_hold: old.lock.legal_hold.filter(|hold| *hold == LegalHold::On),
+        });
+        let acl = old.acl.clone().filter(|_| self.has_old_access);
+        let settings = ObjectSettings {
+            owner: self.owner(old.owner.as_ref()),
+            acl: acl.filter(|acl| self.public_access.check_acl(acl).is_ok()),
+            tags: old.tags.clone(),
+            lock: lock.unwrap_or_default(),
+            replication: None,
+        };
+        ObjectMetadata { headers, settings }
+    }
+
+    async fn head(
+        &self,
+        key: &ObjectKey,
+        version: Option<NamedVersion>,
+    ) -> Result<PresentKey, QueryError> {
+        let mut present = PresentKey {
+            newest: Order::new(0),
+            current: None,
+        };
+        let Some(bucket) = &self.bucket else {
+            return Ok(present);
+        };
+        match self.engine.objects().head(bucket, key, version).await {
+            Ok(found) => {
+                present.newest = found.value.version.order();
+                present.current = Some(Box::new(found.value));
+            }
+            Err(QueryError::Refused(Refusal::DeleteMarker { version, .. })) => {
+                present.newest = version.order();
+            }
+            Err(QueryError::Refused(Refusal::NoSuchKey | Refusal::NoSuchVersion)) => {}
+            Err(error) => return Err(error),
+        }
+        Ok(present)
+    }
+}
+
+fn parse<T>(
+    settings: &BucketSettings,
+    kind: DocumentKind,
+    parser: fn(&[u8]) -> Result<T, S3Error>,
+) -> Result<Option<T>, ChangeError> {
+    let document = settings.documents.get(&kind);
+    let parsed = document.map(|document| parser(document.text()));
+    parsed.transpose().map_err(ChangeError::refused)
+}
