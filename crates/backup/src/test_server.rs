@@ -154,8 +154,8 @@ impl TestServer {
         content
     }
 
-    /// Starts the backup of everything into the directory `place`.
-    pub(crate) fn start_schedule(&self, place: &Path, keys: &KeyRing) {
+    /// Returns the places of a process whose destination is the directory `place`.
+    pub(crate) fn places(&self, place: &Path) -> SharedPlaces {
         let places = SharedPlaces::new(PlaceSettings {
             server_name: "server".to_owned(),
             state_directory: None,
@@ -164,6 +164,12 @@ impl TestServer {
             tiers: [].into(),
         });
         places.connect(&self.meta, &self.topology);
+        places
+    }
+
+    /// Starts the backup of everything into the directory `place`.
+    pub(crate) fn start_schedule(&self, place: &Path, keys: &KeyRing) {
+        let places = self.places(place);
         let settings = ScheduleSettings {
             interval: LONG_INTERVAL,
             retention: LONG_INTERVAL,

@@ -537,7 +537,7 @@ fn assert_readable(runtime: &Runtime, cluster: &Cluster, buckets: &[String]) {
 
 /// Runs `cairn admin`, checks its exit code, and returns its result.
 #[track_caller]
-fn json(cluster: &Cluster, arguments: &[&str], code: i32) -> Value {
+pub(crate) fn json(cluster: &Cluster, arguments: &[&str], code: i32) -> Value {
     let timeout = if arguments.contains(&"--wait") {
         &["--timeout", "1m"][..]
     } else {
@@ -564,7 +564,7 @@ fn restore(cluster: &Cluster, name: &str, arguments: &[&str]) -> Output {
 }
 
 #[track_caller]
-fn assert_refused(output: &Output, reason: &str) {
+pub(crate) fn assert_refused(output: &Output, reason: &str) {
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     assert!(
         String::from_utf8_lossy(&output.stderr).contains(reason),

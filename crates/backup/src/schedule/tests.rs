@@ -64,3 +64,26 @@ async fn former_writer_changes_neither_the_place_nor_the_agenda() {
     assert_eq!(store.get("file").await.unwrap().unwrap(), "kept");
     server.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_reports_a_directory_that_is_not_that_of_the_leader() {
+    let directory = tempfile::tempdir().unwrap();
+    let shared = tempfile::tempdir().unwrap();
+    let local = tempfile::tempdir().unwrap();
+    let server = TestServer::start(directory.path()).await;
+    server.start_schedule(shared.path(), &KeyRing::new(vec![MasterKey::generate()]));
+    server
+        .backup_when(|backup| backup.verified_ms.is_some())
+        .await;
+
+    for (place, has_fault) in [(&shared, false), (&local, true)] {
+        let (reports, mut received) = tokio::sync::mpsc::channel(1);
+        let places = server.places(place.path());
+        let fault = tokio::select! {
+            () = places.watch_backup_as_follower(|fault| drop(reports.try_send(fault))) => None,
+            fault = received.recv() => fault,
+        };
+        assert_eq!(fault.unwrap().is_some(), has_fault);
+    }
+    server.stop().await;
+}

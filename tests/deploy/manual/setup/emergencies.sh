@@ -23,7 +23,7 @@ wait_until() {
 }
 
 start() {
-    CAIRN_BACKUP_URL=/mnt/backup/cairn "$(type -P cairn)" serve /mnt/disk{1,2,3,4}/cairn --port 9200 \
+    CAIRN_BACKUP_DESTINATION=/mnt/backup/cairn "$(type -P cairn)" serve /mnt/disk{1,2,3,4}/cairn --port 9200 \
         --master-key-file "$key" >>server.log 2>&1 &
     server=$!
     wait_until command cairn healthcheck

@@ -61,7 +61,9 @@ fn earlier_point_in_a_bucket_is_restored_with_its_users() {
     let (scratch, options) = with_backup(1);
     let secret = scratch.path().join("secret");
     fs::write(&secret, SECRET_KEY).unwrap();
+    // The earlier name of the setting keeps working.
     let options = options
+        .env("CAIRN_BACKUP_DESTINATION", "")
         .env("CAIRN_BACKUP_URL", "s3://backups/office")
         .env(
             "CAIRN_BACKUP_ENDPOINT",
@@ -225,7 +227,7 @@ fn back_up_and_restore(count: u64, large_len: u64) {
     let (_new, mut new) = successor(&options, 2);
     restore(&new, &[], 0);
     new.environment
-        .retain(|(name, _)| name != "CAIRN_BACKUP_URL");
+        .retain(|(name, _)| name != "CAIRN_BACKUP_DESTINATION");
     let restored = Server::start(&new);
     wait_until_safe(&restored, 1);
     assert_all_readable(&restored, &objects);
@@ -276,7 +278,7 @@ pub(super) fn with_backup(disks: usize) -> (Scratch, Options) {
     (
         scratch,
         options
-            .env("CAIRN_BACKUP_URL", &place)
+            .env("CAIRN_BACKUP_DESTINATION", &place)
             .env("CAIRN_CLUSTER_MASTER_KEY_FILE", &key),
     )
 }
