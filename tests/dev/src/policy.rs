@@ -32,3 +32,15 @@ pub fn trust(principal_arn: &str) -> String {
         "'Effect':'Allow','Principal':{{'AWS':'{principal_arn}'}},'Action':{actions}"
     )])
 }
+
+/// Returns the first `--policy-document` on a page of the manual, whose path is relative to `docs`.
+///
+/// # Panics
+/// If the page has none.
+pub fn from_manual(page: &str) -> String {
+    let path = format!("{}/../../docs/{page}", env!("CARGO_MANIFEST_DIR"));
+    let text = std::fs::read_to_string(path).expect("the page exists");
+    let rest = text.split("--policy-document '").nth(1);
+    let document = rest.and_then(|rest| rest.split('\'').next());
+    document.expect("the page has a policy").to_owned()
+}

@@ -1,13 +1,13 @@
 //! Rights of work that happens later: replication, and also lifecycle rules, notifications and logs.
 
 use cairn_dev_tests::caller::Caller;
-use cairn_dev_tests::policy::{allow, document, statement};
+use cairn_dev_tests::policy::{allow, document, from_manual, statement};
 use cairn_dev_tests::request::Request;
 
 use super::rules::share;
 use super::{
-    Site, configuration, create_locked, enable_versioning, object, rule, subresource, tagging,
-    with_body,
+    DELETIONS, Site, configuration, create_locked, enable_versioning, object, rule, subresource,
+    tagging, version, with_body,
 };
 use crate::fixture::BUCKET;
 
@@ -87,6 +87,45 @@ fn each_copy_has_the_rights_that_the_author_has_at_that_moment() {
         ["outside", "a/inside"].map(|key| site.status_of(key)),
         ["FAILED", "COMPLETED"]
     );
+}
+
+#[test]
+fn source_cannot_destroy_copies_with_the_key_of_the_manual() {
+    let (mut east, west) = Site::pair("wipe");
+    let root = west.server().root();
+    create_locked(&root, "demo");
+    let user = [("UserName", "replicator")];
+    root.iam("CreateUser", &user).ok();
+    root.put_policy("User", "replicator", &from_manual("use/replication.md"));
+    let key = root.iam("CreateAccessKey", &user);
+    let secret = east.scratch.path().join("secret");
+    std::fs::write(secret, key.field("SecretAccessKey")).unwrap();
+    let name = "CAIRN_REPLICATION_REMOTES_PEER_ACCESS_KEY";
+    east.options.environment.retain(|(other, _)| other != name);
+    east.options = east.options.clone().env(name, &key.field("AccessKeyId"));
+    east.restart();
+    east.ok(configuration(
+        BUCKET,
+        &[rule(1, "", "peer/demo", DELETIONS)],
+    ));
+    let original = east.put("key", "original");
+    east.ok(tagging(object("PUT", "key"), "kept"));
+    east.assert_in_sync();
+
+    east.put("key", "overwritten");
+    east.ok(version("DELETE", "key", &original));
+    east.ok(object("DELETE", "key"));
+    east.put("later", "");
+    let status = east.catch_up().to_string();
+    assert!(status.contains("s3:DeleteObjectVersion"), "{status}");
+    let copy = |method| Request::key(method, "demo", "key");
+    let thief = root.with_credentials(&key);
+    let deletion = copy("DELETE").query("versionId", &original);
+    assert_eq!(thief.send(deletion).status, 403);
+    assert_eq!(root.send(copy("GET")).status, 404);
+    let kept = root.send(copy("GET").query("versionId", &original));
+    assert_eq!(kept.text(), "original");
+    root.send(Request::key("HEAD", "demo", "later")).ok();
 }
 
 #[test]

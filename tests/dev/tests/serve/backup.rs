@@ -1,6 +1,7 @@
 //! The backup of everything, and its restore onto other disks.
 
 mod claims;
+mod locks;
 
 use std::fs;
 use std::path::{Path, PathBuf};
