@@ -41,6 +41,8 @@ pub struct Cluster {
     environment: Vec<(String, String)>,
     // `None` for a cluster that the test did not start.
     owned: Option<OwnedCluster>,
+    // Set for a successor, whose directory and lock belong to its original.
+    successor_janitor: Option<Janitor>,
 }
 
 /// Resources of a cluster that was started here, in drop order: the processes, their directories, the lock.
@@ -93,6 +95,7 @@ impl Cluster {
                 _scratch: scratch,
                 _cluster_lock: cluster_lock,
             }),
+            successor_janitor: None,
         };
         let started = Instant::now();
         cluster.run(&[&["up"], arguments].concat());
@@ -106,7 +109,29 @@ impl Cluster {
             directory: directory.to_owned(),
             environment: Vec::new(),
             owned: None,
+            successor_janitor: None,
         }
+    }
+
+    /// Writes the files of a second cluster with the same master key, for a restore, and starts no process. `arguments`
+    /// are for `up`. Drop the result before this cluster.
+    ///
+    /// # Panics
+    /// If the script fails.
+    #[must_use]
+    pub fn prepare_successor(&self, arguments: &[&str]) -> Self {
+        let directory = self.directory.with_file_name("successor");
+        fs::create_dir(&directory).expect("create the directory");
+        let key = "master.key";
+        fs::copy(self.directory.join(key), directory.join(key)).expect("copy the master key");
+        let successor = Self {
+            environment: self.environment.clone(),
+            owned: None,
+            successor_janitor: Some(Janitor::over(&directory)),
+            directory,
+        };
+        successor.run(&[&["up", "--no-start"], arguments].concat());
+        successor
     }
 
     /// Directory of the cluster's data, logs and configuration.
@@ -405,7 +430,7 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        if self.owned.is_some() && thread::panicking() {
+        if (self.owned.is_some() || self.successor_janitor.is_some()) && thread::panicking() {
             self.show_logs();
         }
     }

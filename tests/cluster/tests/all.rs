@@ -40,6 +40,7 @@ mod members;
 mod metadata_disk;
 mod metadata_nodes;
 mod moved;
+mod new_machines;
 mod notifications;
 mod outage_logs;
 mod partition;

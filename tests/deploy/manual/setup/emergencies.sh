@@ -70,11 +70,6 @@ delete_files() {
     s3 reports/april.pdf --request DELETE
 }
 
-start_second_server() {
-    command cairn serve /mnt/spare/cairn --master-key-file "$key" --port 9100 --console-port 9101 >>server.log 2>&1 &
-    wait_until command cairn healthcheck --console-address :9101
-}
-
 cairn() {
     command cairn "$@"
     case "$*" in
@@ -82,7 +77,6 @@ cairn() {
     'admin restore-metadata'*) start; check_store; promote; stop ;;
     salvage*) start; check_store; promote; lose_machine ;;
     restore*/mnt/disk4/cairn) start; check_store; promote; delete_files ;;
-    restore*--point*) start_second_server ;;
     esac
 }
 

@@ -2,6 +2,7 @@
 
 mod claims;
 mod locks;
+mod resumption;
 
 use std::fs;
 use std::path::{Path, PathBuf};
