@@ -7,6 +7,7 @@ use std::thread;
 use cairn_cluster_tests::cluster::Cluster;
 use cairn_cluster_tests::description::Role;
 use cairn_dev_tests::body::Pattern;
+use cairn_dev_tests::request::Request;
 use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::wait;
 use serde_json::Value;
@@ -143,6 +144,38 @@ fn destination_that_would_be_lost_with_the_cluster_or_has_no_key_is_refused() {
         cluster.run(&["down"]);
     }
     cluster.finish(&["backup.destination"]);
+}
+
+#[test]
+fn deleted_bucket_comes_back_through_another_leader() {
+    let runtime = runtime();
+    let place = Scratch::new("backup-partial");
+    let destination = format!("--set=backup.destination={}", place.path().display());
+    let cluster = start("backup-partial", &["--meta=3", &destination]);
+    let client = first_client(&cluster);
+    let bucket = create_buckets(&runtime, &cluster, "lost", 1).remove(0);
+    let objects = [("inline", 100), ("blob", 3 * MIB)];
+    let objects = objects.map(|(key, len)| (key, Pattern::of(key, 0, len).bytes()));
+    for (key, body) in &objects {
+        let put = runtime.block_on(client.put(&bucket, key, body.clone()));
+        assert_eq!(put.unwrap().status, 200);
+    }
+    json(&cluster, &["backup", "now", "--wait"], 0);
+    for (key, _) in &objects {
+        runtime.block_on(client.delete(&bucket, key)).unwrap();
+    }
+    let deletion = Request::new("DELETE", format!("/{bucket}"));
+    runtime.block_on(client.perform(deletion)).unwrap();
+    cluster.admin_stdout(&["transfer-leader", "0"]);
+
+    let restored = json(&cluster, &["backup", "restore", &bucket], 0);
+
+    assert!(restored["creates_bucket"] == true && restored["created"] == 2);
+    for (key, body) in &objects {
+        let got = runtime.block_on(client.get(&bucket, key)).unwrap();
+        assert!(got.status == 200 && got.body == *body, "{key}");
+    }
+    cluster.finish(&[]);
 }
 
 fn start(label: &str, arguments: &[&str]) -> Cluster {

@@ -178,11 +178,19 @@ pub(crate) async fn request(admin: &Admin, body: BackupRequest) -> Result<Backup
             return Err(ChangeError::refused(NO_BACKUP_WHILE_QUIET));
         }
     }
+    // A request that arrives twice causes at most one more backup.
+    repeat_during_election(admin, || try_request(&admin.manager, body)).await
+}
+
+/// Repeats a request until a node serves it, for `REQUEST_TIMEOUT` at most. It may be served more than once.
+pub(super) async fn repeat_during_election<T, F: Future<Output = Result<T, ChangeError>>>(
+    admin: &Admin,
+    attempt: impl Fn() -> F,
+) -> Result<T, ChangeError> {
     let clock = admin.manager.meta.clock();
     let deadline = clock.monotonic() + REQUEST_TIMEOUT;
     loop {
-        match try_request(&admin.manager, body).await {
-            // A request that arrives twice causes at most one more backup.
+        match attempt().await {
             Err(ChangeError::Unavailable(_) | ChangeError::Incomplete(_))
                 if clock.monotonic() < deadline =>
             {

@@ -10,7 +10,7 @@ pub use self::messages::{
     Restore, Stage, Step, StepRequest, Totals,
 };
 use super::Admin;
-use super::backup::BackupCall;
+use super::backup::{BackupCall, repeat_during_election};
 use crate::model::error::ChangeError;
 
 /// Path that takes a [`ListRequest`] and returns a [`Listing`].
@@ -21,12 +21,12 @@ pub const STEP_PATH: &str = "/admin/v1/restore-from-backup";
 
 pub(crate) async fn list(admin: &Admin, request: ListRequest) -> Result<Listing, ChangeError> {
     let call = BackupCall::Browse(request);
-    admin.manager.call_backup(&call).await
+    repeat_during_election(admin, || admin.manager.call_backup(&call)).await
 }
 
 pub(crate) async fn step(admin: &Admin, request: StepRequest) -> Result<Step, ChangeError> {
     let call = BackupCall::RestoreStep(Box::new(request));
-    let step: Step = admin.manager.call_backup(&call).await?;
+    let step: Step = repeat_during_election(admin, || admin.manager.call_backup(&call)).await?;
     let plan = &step.position.plan;
     // The first step changes nothing, so this refusal is in time.
     if plan.creates_bucket && (admin.buckets.options().is_reserved_name)(&plan.to_bucket) {

@@ -10,8 +10,11 @@ use cairn_types::settings::BucketSettings;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 
 use super::new_bucket::document_name;
-use super::saved::{PAGE_LEN_MAX, SavedBucket, SavedPoint, inconsistent};
+use super::saved::{SavedBucket, SavedPoint, inconsistent};
 use super::{RunningStore, bucket_name};
+
+/// Maximum number of entries on a page. The reply then fits a message, even if JSON escapes all bytes of all keys.
+const ENTRIES_MAX: u32 = 500;
 
 /// Number of buckets that are looked up in the running store at the same time.
 const PARALLEL_BUCKETS: usize = 16;
@@ -21,7 +24,7 @@ pub(super) async fn page(
     point: &SavedPoint,
     request: &ListRequest,
 ) -> Result<Listing, ChangeError> {
-    let limit = request.limit.clamp(1, PAGE_LEN_MAX);
+    let limit = request.limit.clamp(1, ENTRIES_MAX);
     let mut listing = Listing {
         point: point.number,
         time_ms: point.time_ms,

@@ -19,8 +19,9 @@ use super::{RunningStore, bucket_name};
 /// Time after which a step begins no further batch.
 const STEP_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Number of changes after which a step begins no further batch. With the longest keys, its response has 1.5 MiB.
-const STEP_CHANGES_MAX: usize = 1000;
+/// Total length of the changed keys after which a step begins no further batch. Its reply then fits a message, even
+/// if JSON escapes all their bytes.
+const STEP_KEYS_LEN_MAX: usize = 32 * 1024;
 
 /// Maximum number of objects and versions in a batch.
 const BATCH_LEN: u32 = 256;
@@ -157,7 +158,8 @@ impl Work for Pass<'_> {
     }
 
     fn is_full(&self) -> bool {
-        self.step.changes.len() >= STEP_CHANGES_MAX
+        let lens = self.step.changes.iter().map(|change| change.key.len());
+        lens.sum::<usize>() >= STEP_KEYS_LEN_MAX
     }
 }
 

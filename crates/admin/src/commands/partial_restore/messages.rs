@@ -16,7 +16,7 @@ pub struct ListRequest {
     pub path: String,
     /// `Listing::next` of the previous page; empty for the first page.
     pub after: String,
-    /// Maximum number of entries. Values outside 1 to 1,000 count as the nearest limit.
+    /// Maximum number of entries. Values outside 1 to 500 count as the nearest limit.
     pub limit: u32,
 }
 

@@ -12,7 +12,7 @@ use crate::operator::{Cli, request};
 use crate::text::{Table, write_stdout};
 
 /// Number of entries that one request returns.
-const PAGE_LEN: u32 = 1000;
+const PAGE_LEN: u32 = 500;
 
 #[derive(Debug, Args)]
 pub(super) struct BrowseArguments {

@@ -1,0 +1,394 @@
+//! A bucket, folder or file comes back from a point into the running server.
+
+use std::fs;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use cairn_dev_tests::body::Pattern;
+use cairn_dev_tests::caller::Caller;
+use cairn_dev_tests::checksum::{Algorithm, md5_base64};
+use cairn_dev_tests::client::part_element;
+use cairn_dev_tests::connection::Response;
+use cairn_dev_tests::request::Request;
+use cairn_dev_tests::server::Server;
+use cairn_dev_tests::xml;
+use serde_json::Value;
+
+use super::{files, with_backup};
+use crate::census::run;
+use crate::fixture::{MIB, runtime};
+
+const CUSTOMER_KEY: &[u8] = b"Zq7#customer+key/of=32&bytes~Xw9";
+const ENCRYPTION: &str = "x-amz-server-side-encryption";
+
+/// First folders of the keys, which name the encryption of their objects.
+const FORMS: [&str; 4] = ["plain", "AES256", "aws:kms", "customer"];
+
+/// Names of the objects of each form.
+const SHAPES: [&str; 4] = ["empty", "inline", "blob", "parts"];
+
+const KMS_BY_DEFAULT: &str = "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>\
+    <SSEAlgorithm>aws:kms</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>";
+
+const LIFECYCLE: &str = "<LifecycleConfiguration><Rule><ID>old</ID><Filter/><Status>Enabled</Status>\
+    <Expiration><Days>9</Days></Expiration></Rule></LifecycleConfiguration>";
+
+#[test]
+fn objects_come_back_whole_and_readable_under_another_name() {
+    let (_scratch, options) = with_backup(1);
+    let server = Server::start(&options.env("CAIRN_ENCRYPTION_ENABLED", "false"));
+    let root = server.root();
+    run(&server, "bucket create old", 0);
+    let keys = FORMS.map(|form| SHAPES.map(|shape| format!("{form}/{shape}")));
+    let keys = keys.as_flattened();
+    for key in keys {
+        write_object(&root, key);
+    }
+    run(&server, "backup now --wait", 0);
+    run(&server, "bucket create sealed", 0);
+    configure(&root, "sealed", "encryption", KMS_BY_DEFAULT);
+
+    for bucket in ["new", "sealed"] {
+        let command = format!("backup restore old --to {bucket}/copy");
+        assert_eq!(counts(&run(&server, &command, 0)), [16, 0, 0, 0, 0, 0]);
+        assert_eq!(counts(&run(&server, &command, 0)), [0, 0, 0, 16, 0, 0]);
+        for key in keys {
+            let original = read_object(&root, "old", key);
+            let copy = read_object(&root, bucket, &format!("copy/{key}"));
+            assert!(copy.body == original.body, "{key}");
+            assert_eq!(attributes(&copy), attributes(&original), "{key}");
+            let default = (bucket == "sealed" && key.starts_with("plain")).then_some("aws:kms");
+            assert_eq!(
+                copy.header(ENCRYPTION),
+                original.header(ENCRYPTION).or(default)
+            );
+        }
+        let part = object("GET", bucket, "copy/customer/parts").query("partNumber", "1");
+        assert_eq!(root.send(part).header("x-amz-mp-parts-count"), Some("1"));
+    }
+}
+
+#[test]
+fn present_objects_are_lost_only_with_consent_and_the_preview_changes_nothing() {
+    let (_scratch, options) = with_backup(1);
+    let server = Server::start(&options);
+    let root = server.root();
+    run(&server, "bucket create files", 0);
+    for key in ["a/changed", "a/deleted\u{1b}[2J", "a/same", "ab"] {
+        put(&root, key, "old");
+    }
+    let point = run(&server, "backup now --wait", 0)["restorable_ms"].clone();
+    put(&root, "a/changed", "new");
+    put(&root, "a/added", "new");
+    for key in ["a/deleted\u{1b}[2J", "ab"] {
+        root.send(object("DELETE", "files", key)).ok();
+    }
+
+    let top = run(&server, "backup browse files", 0);
+    assert!(top["folders"][0] == "a/" && top["files"][0]["key"] == "ab");
+    let preview = server
+        .admin(&["backup", "restore", "files/a", "--dry-run"])
+        .stdout;
+    assert!(preview.contains("keep     a/changed") && preview.contains("create   a/deleted"));
+    assert!(!preview.contains('\u{1b}'), "{preview}");
+    assert_eq!(
+        counts(&run(&server, "backup restore files/a", 2)),
+        [1, 0, 0, 1, 1, 0]
+    );
+    assert_eq!(get(&root, "a/changed"), "new");
+    let replaced = run(&server, "backup restore files/a/ --overwrite", 0);
+    assert_eq!(counts(&replaced), [0, 1, 0, 2, 0, 0]);
+    assert_eq!(
+        [get(&root, "a/changed"), get(&root, "a/added")],
+        ["old", "new"]
+    );
+
+    run(&server, "backup now --wait", 0);
+    assert_refused(&server, "files/ab", &format!("add --point {point}"));
+    assert_refused(&server, "files --point 7", "has no point");
+    assert_refused(&server, "files --to Bad_Name", "Bad_Name");
+    run(
+        &server,
+        &format!("backup restore files/ab --point {point} --to files/b/"),
+        0,
+    );
+    assert_eq!(get(&root, "b/ab"), "old");
+    assert_eq!(root.send(object("GET", "files", "ab")).status, 404);
+}
+
+#[test]
+fn deleted_bucket_returns_with_its_owner_its_versions_and_its_safe_settings() {
+    let (_scratch, options) = with_backup(1);
+    let server = Server::start(&options);
+    let alice = server.add_standalone_user("alice");
+    let bob = server.add_standalone_user("bob");
+    alice.send(Request::new("PUT", "/files")).ok();
+    let enabled = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
+    configure(&alice, "files", "versioning", enabled);
+    configure(&alice, "files", "lifecycle", LIFECYCLE);
+    let policy = serde_json::json!({"Version": "2012-10-17", "Statement": [{
+        "Effect": "Allow", "Principal": {"AWS": bob.arn()},
+        "Action": "s3:GetObject", "Resource": "arn:aws:s3:::files/*",
+    }]});
+    alice.put_bucket_policy("files", &policy.to_string());
+    for (key, body) in [("a", "1"), ("a", "2"), ("gone", "3")] {
+        put(&alice, key, body);
+    }
+    alice.send(object("DELETE", "files", "gone")).ok();
+    let history = versions(&alice);
+    run(&server, "backup now --wait", 0);
+    delete_bucket(&alice);
+
+    assert_eq!(
+        run(&server, "backup browse", 0)["buckets"][0]["is_deleted"],
+        true
+    );
+    let preview = run(&server, "backup restore files --all-versions --dry-run", 0);
+    assert_eq!(counts(&preview), [1, 0, 3, 0, 0, 0]);
+    assert!(
+        preview["notes"]
+            .to_string()
+            .contains("for safety: lifecycle rules.")
+    );
+    assert_eq!(alice.send(Request::new("HEAD", "/files")).status, 404);
+    for expected in [[1, 0, 3, 0, 0, 0], [0, 0, 0, 4, 0, 0]] {
+        let restored = run(&server, "backup restore files --all-versions", 0);
+        assert_eq!(counts(&restored), expected);
+        assert_eq!(versions(&alice), history);
+    }
+    assert_eq!(get(&bob, "a"), "2");
+    let rules = Request::new("GET", "/files").query("lifecycle", "");
+    assert_eq!(alice.send(rules).status, 404);
+    let saved = run(&server, "backup browse files", 0)["settings"].clone();
+    assert!(saved["lifecycle_rules"].is_string(), "{saved}");
+
+    put(&alice, "a", "4");
+    assert_eq!(
+        counts(&run(&server, "backup restore files", 0)),
+        [0, 1, 0, 0, 0, 0]
+    );
+    assert_eq!(versions(&alice)[0].len(), 6);
+    run(&server, "backup restore files --to copy", 0);
+    assert_eq!(bob.send(object("GET", "copy", "a")).status, 403);
+
+    // A later user of the same name would inherit the access.
+    delete_bucket(&alice);
+    run(&server, "user remove bob", 0);
+    let restored = run(&server, "backup restore files", 0);
+    assert!(
+        restored["notes"]
+            .to_string()
+            .contains("lifecycle rules, policy."),
+        "{restored}"
+    );
+}
+
+#[test]
+fn locks_return_where_the_bucket_has_them() {
+    let (_scratch, options) = with_backup(1);
+    let server = Server::start(&options);
+    let root = server.root();
+    run(&server, "bucket create files --lock", 0);
+    let locked = object("PUT", "files", "a")
+        .header("content-md5", md5_base64(b""))
+        .header("x-amz-object-lock-legal-hold", "ON")
+        .header("x-amz-object-lock-mode", "COMPLIANCE")
+        .header(
+            "x-amz-object-lock-retain-until-date",
+            "2100-01-01T00:00:00Z",
+        );
+    root.send(locked).ok();
+    run(&server, "backup now --wait", 0);
+
+    for (bucket, expected) in [
+        ("files", [Some("ON"), Some("COMPLIANCE")]),
+        ("trial", [None; 2]),
+    ] {
+        run(
+            &server,
+            &format!("backup restore files/a --to {bucket}/b"),
+            0,
+        );
+        let head = root.send(object("HEAD", bucket, "b"));
+        let lock =
+            ["legal-hold", "mode"].map(|name| head.header(&format!("x-amz-object-lock-{name}")));
+        assert_eq!(lock, expected);
+    }
+}
+
+#[test]
+fn stopped_restore_keeps_its_parts_and_damage_skips_only_its_object() {
+    let (scratch, options) = with_backup(1);
+    let server = Server::start(&options);
+    let root = server.root();
+    run(&server, "bucket create files", 0);
+    let large = Pattern::of("large", 0, 10 * MIB);
+    let client = server.client();
+    let parts = large.parts(5 * MIB);
+    runtime().block_on(client.put_parts("files", "large", &parts));
+    put(&root, "small", "inline");
+    run(&server, "backup now --wait", 0);
+    run(&server, "bucket create copy", 0);
+    let uploads = || {
+        let listed = root.send(Request::new("GET", "/copy").query("uploads", ""));
+        xml::texts(&listed.body, "UploadId")
+    };
+
+    run(&server, "bucket quota copy --bytes 7MiB", 0);
+    assert_refused(&server, "files --to copy", "quota");
+    let interrupted = uploads();
+    assert_refused(&server, "files --to copy", "quota");
+    assert!(interrupted.len() == 1 && uploads() == interrupted);
+    run(&server, "bucket quota copy --bytes 11MiB", 0);
+    run(&server, "backup restore files --to copy", 0);
+    assert!(root.send(object("GET", "copy", "large")).body == large.bytes());
+    assert_eq!(uploads(), Vec::<String>::new());
+
+    for file in files(&scratch.path().join("backup")) {
+        if file.metadata().unwrap().len() > MIB {
+            fs::remove_file(file).unwrap();
+        }
+    }
+    let partly = run(&server, "backup restore files --to rest", 2);
+    assert_eq!(counts(&partly), [1, 0, 0, 0, 0, 1]);
+    assert!(
+        partly["left_out"][0]["reason"]
+            .to_string()
+            .contains("damaged")
+    );
+}
+
+/// Returns a request for an object, with the customer's key if its name calls for one.
+fn object(method: &'static str, bucket: &str, key: &str) -> Request {
+    let request = Request::key(method, bucket, key);
+    if !key.contains("customer") {
+        return request;
+    }
+    request
+        .header(&format!("{ENCRYPTION}-customer-algorithm"), "AES256")
+        .header(
+            &format!("{ENCRYPTION}-customer-key"),
+            STANDARD.encode(CUSTOMER_KEY),
+        )
+        .header(
+            &format!("{ENCRYPTION}-customer-key-md5"),
+            md5_base64(CUSTOMER_KEY),
+        )
+}
+
+/// Writes an object of the form and the shape that its key names, with every kind of attribute.
+fn write_object(root: &Caller, key: &str) {
+    let (form, shape) = key.split_once('/').unwrap();
+    let len = match shape {
+        "empty" => 0,
+        "inline" => 16_384,
+        _ => 100_000,
+    };
+    let body = Pattern::of(key, 0, len).bytes();
+    let creation = |method| {
+        let request = object(method, "old", key)
+            .header("content-type", "text/csv")
+            .header("cache-control", "max-age=7")
+            .header("x-amz-meta-color", "red")
+            .header("x-amz-tagging", "a=b");
+        match form {
+            "AES256" | "aws:kms" => request.header(ENCRYPTION, form),
+            _ => request,
+        }
+    };
+    if shape != "parts" {
+        let checksum = Algorithm::Sha256.value(&body);
+        let put = creation("PUT").header(Algorithm::Sha256.header(), checksum);
+        root.send(put.body(body)).ok();
+        return;
+    }
+    let upload = root
+        .send(creation("POST").query("uploads", ""))
+        .field("UploadId");
+    let request = |method| object(method, "old", key).query("uploadId", &upload);
+    let part = root.send(request("PUT").query("partNumber", "1").body(body));
+    let part = part_element(1, part.header("etag").unwrap());
+    let parts = format!("<CompleteMultipartUpload>{part}</CompleteMultipartUpload>");
+    root.send(request("POST").body(parts)).ok();
+}
+
+#[track_caller]
+fn read_object(root: &Caller, bucket: &str, key: &str) -> Response {
+    let response = root.send(object("GET", bucket, key).header("x-amz-checksum-mode", "ENABLED"));
+    response.ok();
+    response
+}
+
+/// Returns the headers that a copy must share with its original.
+fn attributes(response: &Response) -> Vec<&(String, String)> {
+    let starts = [
+        "etag",
+        "content-",
+        "cache-",
+        "x-amz-meta-",
+        "x-amz-checksum-",
+        "x-amz-tagging-",
+    ];
+    let is_attribute = |name: &str| {
+        let name = name.to_ascii_lowercase();
+        starts.iter().any(|start| name.starts_with(start))
+    };
+    let mut headers: Vec<_> = response.headers.iter().collect();
+    headers.retain(|(name, _)| is_attribute(name));
+    headers.sort();
+    headers
+}
+
+#[track_caller]
+fn put(caller: &Caller, key: &str, body: &'static str) {
+    caller.send(object("PUT", "files", key).body(body)).ok();
+}
+
+#[track_caller]
+fn get(caller: &Caller, key: &str) -> String {
+    caller.send(object("GET", "files", key)).ok().text()
+}
+
+#[track_caller]
+fn configure(caller: &Caller, bucket: &str, setting: &str, document: &'static str) {
+    let request = Request::new("PUT", format!("/{bucket}")).query(setting, "");
+    let request = request.header("content-md5", md5_base64(document.as_bytes()));
+    caller.send(request.body(document)).ok();
+}
+
+/// Returns the keys, ids and dates of all versions and delete markers.
+fn versions(caller: &Caller) -> [Vec<String>; 3] {
+    let listed = caller.send(Request::new("GET", "/files").query("versions", ""));
+    ["Key", "VersionId", "LastModified"].map(|element| xml::texts(&listed.ok().body, element))
+}
+
+fn delete_bucket(caller: &Caller) {
+    let [keys, ids, _] = versions(caller);
+    for (key, id) in keys.iter().zip(ids) {
+        let deletion = object("DELETE", "files", key).query("versionId", id);
+        caller.send(deletion).ok();
+    }
+    caller.send(Request::new("DELETE", "/files")).ok();
+}
+
+fn counts(report: &Value) -> [u64; 6] {
+    let names = [
+        "created",
+        "replaced",
+        "versions",
+        "unchanged",
+        "kept",
+        "skipped",
+    ];
+    names.map(|name| report[name].as_u64().unwrap())
+}
+
+#[track_caller]
+fn assert_refused(server: &Server, arguments: &str, reason: &str) {
+    let words = ["backup", "restore"]
+        .into_iter()
+        .chain(arguments.split(' '));
+    let ran = server.admin(&words.collect::<Vec<_>>());
+    assert_eq!(ran.status.code(), Some(1), "{}", ran.stdout);
+    assert!(ran.stderr.contains(reason), "{}", ran.stderr);
+}
