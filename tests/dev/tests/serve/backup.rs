@@ -1,12 +1,9 @@
 //! The backup of everything, and its restore onto other disks.
 
 mod claims;
-<<<<<<< HEAD
 mod locks;
-mod resumption;
-=======
 mod partial;
->>>>>>> 14abeed9 (backup: document and test the restore of a bucket, folder or file)
+mod resumption;
 
 use std::fs;
 use std::path::{Path, PathBuf};
