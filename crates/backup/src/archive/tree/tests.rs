@@ -108,7 +108,7 @@ async fn later_tree_sends_little_more_than_its_changed_rows() {
     let row = |seed: u16| {
         (
             noise(seed.into(), 20),
-            content.slice(seed.into()..).slice(..8192),
+            content.slice(usize::from(seed)..).slice(..8192),
         )
     };
     let mut rows: Rows = (0..1100).map(row).collect();
