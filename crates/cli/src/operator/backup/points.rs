@@ -6,7 +6,8 @@ use anyhow::Result;
 use cairn_admin::backup::{POINTS_PATH, PointList, PointSummary, PointsRequest};
 use cairn_admin::units::{Size, Time};
 
-use crate::operator::{Cli, request};
+use crate::operator::Cli;
+use crate::operator::wait::request;
 use crate::text::Table;
 
 pub(super) fn run(cli: &Cli) -> Result<ExitCode> {
