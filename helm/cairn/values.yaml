@@ -29,11 +29,32 @@ rootKeys:
   secretKey: ""
 
 # Key that protects the objects and the secrets of users. By default it is generated once, in the Secret
-# NAME-master-key. Back it up.
+# NAME-master-key. Keep a copy outside Kubernetes: no backup can be restored without it.
 masterKey:
   # Your own Secret, and the name of its entry: one key per line (`openssl rand -hex 32`), newest first.
   existingSecret: ""
   entry: master.key
+
+# Backup of all objects, buckets and users: see "Back up" and "Restore" in docs/operate/kubernetes.md.
+backup: {}
+#  # A bucket on another server. The keys for a private CA, temporary credentials and a proxy are those of a tier.
+#  destination: s3://backups/cairn
+#  endpoint: https://s3.elsewhere.example.com
+#  region: us-east-1
+#  accessKey: cairn-backup
+#  # Your own Secret, and its entry with the secret key.
+#  existingSecret: backup-key
+#  secretKeyEntry: secret-key
+#  # In place of all of the above: your own PersistentVolumeClaim, with ReadWriteMany for a cluster. Its volume needs
+#  # the reclaim policy Retain, or it is deleted with the namespace.
+#  existingClaim: backups
+#  # Time between two backups, time for which each is kept, and time within which all files are read back.
+#  fullInterval: 1d
+#  retention: 3d
+#  verifyPeriod: 30d
+#  # Backup from which a new installation starts instead of empty: latest, or a number or time of `cairn restore --list`.
+#  # It needs the old master key in masterKey.existingSecret. A store that exists ignores it, so it may stay.
+#  restorePoint: latest
 
 encryption:
   # Whether new objects are encrypted if neither their request nor their bucket calls for it.
@@ -153,7 +174,6 @@ meta:
   # the default class. Both are fixed after the installation, but the volumes can be enlarged.
   size: 10Gi
   storageClass: ""
-  # To back up the metadata elsewhere, set settings.backup here: see "Values for real data" in docs/operate/kubernetes.md.
   resources:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 2Gi}
@@ -449,7 +469,7 @@ console:
   exposedPaths: [/admin/v1, /-/writable]
 
 # Metadata and storage nodes accept calls only from the pods of this release. Server pods may connect only to each
-# other, to DNS, to the ports of Vault, tiers and identity providers, and to the Kubernetes API if they need it.
+# other, to DNS, to the ports of the URLs in these values, and to the Kubernetes API if they need it.
 networkPolicy:
   enabled: true
   # Peers that may use the S3 API, including your ingress controller. If the list is empty, all may. With an

@@ -98,6 +98,39 @@ cairnadmin minioadmin rustfsadmin test minio123 password changeme
 {{- end -}}
 {{- end }}
 
+{{- define "cairn.checkBackup" -}}
+{{- $backup := .Values.backup -}}
+{{- $isCluster := not .Values.dev.enabled -}}
+{{- $workload := include "cairn.workloads" . | fromJsonArray | first -}}
+{{- if eq (empty $backup.destination) (empty $backup.existingClaim) -}}
+  {{- fail "Set either backup.destination for a bucket, or backup.existingClaim for a volume." -}}
+{{- end -}}
+{{- if $workload.inMemory -}}
+  {{- fail "backup needs a store on a volume: remove dev.inMemory." -}}
+{{- end -}}
+{{- $determined := (include "cairn.backup" $backup | fromYaml).settings -}}
+{{- range $key, $_ := dig "settings" "backup" dict $workload -}}
+  {{- if or (eq $key "url") (hasKey $determined $key) -}}
+    {{- fail (printf "The values under backup replace settings.backup.%s of %s: remove that setting." $key $workload.name) -}}
+  {{- end -}}
+{{- end -}}
+{{- if and $backup.restorePoint (not .Values.masterKey.existingSecret) -}}
+  {{- fail "backup.restorePoint needs the master key of the store that was backed up, and a generated one could not decrypt the backup. Put your copy into a Secret with `kubectl create secret generic NAME --from-file=master.key`, and set masterKey.existingSecret to its name." -}}
+{{- end -}}
+{{- if and $isCluster $backup.existingClaim -}}
+  {{- with lookup "v1" "PersistentVolumeClaim" .Release.Namespace $backup.existingClaim -}}
+    {{- if not (has "ReadWriteMany" .spec.accessModes) -}}
+      {{- fail (printf "All metadata pods mount the claim %s, so it needs the access mode ReadWriteMany. Use another claim, or a bucket." .metadata.name) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+{{- with dig "resources" "limits" "memory" "" $workload -}}
+  {{- if lt (include "cairn.bytes" . | int64) 536870912 -}}
+    {{- fail (printf "The memory limit of %s is %v, but it needs at least 512Mi to make and restore backups." $workload.name .) -}}
+  {{- end -}}
+{{- end -}}
+{{- end }}
+
 {{- define "cairn.checkEvents" -}}
 {{- $targets := (.Values.events).targets | default dict -}}
 {{- $needed := dict "kafka" "topic" "mqtt" "topic" "nats" "subject" "amqp" "routingKey" "redis" "stream"

@@ -130,6 +130,7 @@ podAntiAffinity:
 {{- $servesWebsites := and $servesS3 ($values.website).enabled -}}
 {{- $websiteSecrets := and $servesWebsites ($values.website).tlsSecrets -}}
 {{- $verifiesPods := and $servesS3 ($values.podIdentity).enabled -}}
+{{- $backupClaim := and (has $role (list "meta" "dev")) ($values.backup).existingClaim -}}
 {{- /* Secrets are mounted as directories, because files with a subPath are never updated. */ -}}
 {{- $secrets := dict -}}
 {{- if ne $role "storage" -}}
@@ -243,6 +244,9 @@ spec:
         {{- if $workload.readsZone }}
         - {name: zone, mountPath: /etc/cairn/zone, readOnly: true}
         {{- end }}
+        {{- if $backupClaim }}
+        - {name: backup-claim, mountPath: {{ include "cairn.backupPath" . }}}
+        {{- end }}
         {{- if $websiteSecrets }}
         - {name: websites, mountPath: /etc/cairn/websites, readOnly: true}
         {{- end }}
@@ -272,6 +276,10 @@ spec:
       emptyDir: {}
     - name: scripts
       configMap: {name: {{ $name }}-scripts}
+    {{- end }}
+    {{- with $backupClaim }}
+    - name: backup-claim
+      persistentVolumeClaim: {claimName: {{ quote . }}}
     {{- end }}
     {{- with $websiteSecrets }}
     - name: websites

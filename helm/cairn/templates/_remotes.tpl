@@ -1,6 +1,7 @@
 {{/*
-Servers outside the release that a role calls: Vault, cold tiers, identity providers, and the receivers of events and
-replicas. Arguments: the root context and the role. The result maps a section of the settings to:
+Servers outside the release that a role calls: Vault, cold tiers, the backup's place, identity providers, and the
+receivers of events and replicas. Arguments: the root context and the role. The result
+maps a section of the settings to:
 
 url       URL of the server or a list of them, if the NetworkPolicy must open their ports
 secret    Secret with the credentials, if there are any
@@ -41,6 +42,10 @@ replication_remotes_{{ replace "-" "_" $name }}:
 tiers_{{ replace "-" "_" $name }}:
   {{- include "cairn.s3Server" (list (print "tier-" $name) .) | nindent 2 }}
 {{- end }}
+{{- with $values.backup }}
+backup:
+  {{- include "cairn.backup" . | nindent 2 }}
+{{- end }}
 {{- end }}
 {{- $role := last . }}
 {{- range $name, $_ := ($values.events).targets }}
@@ -51,7 +56,7 @@ events_targets_{{ replace "-" "_" $name }}:
 {{- end }}
 {{- end }}
 
-{{/* A tier or a remote of replication among cairn.remotes. Arguments: the name of its volume, and its values. */}}
+{{/* A tier, a remote of replication or the backup among cairn.remotes. Arguments: the name of its volume, and its values. */}}
 {{- define "cairn.s3Server" -}}
 {{- $volume := first . -}}
 {{- with last . -}}
@@ -79,6 +84,23 @@ settings:
   ca_file: /etc/cairn/{{ $volume }}/{{ . }}
   {{- end }}
 {{- end }}
+{{- end }}
+
+{{/* The backup among cairn.remotes. The argument is its values. */}}
+{{- define "cairn.backup" -}}
+{{- /* Not `backup`, which values with settings.backup.url may have among their extraVolumes. */ -}}
+{{- $remote := include "cairn.s3Server" (list "backup-keys" .) | fromYaml -}}
+{{- $settings := $remote.settings | default dict -}}
+{{- range $key, $value := pick . "destination" "fullInterval" "retention" "verifyPeriod" "restorePoint" -}}
+  {{- $_ := set $settings (snakecase $key) $value -}}
+{{- end -}}
+{{- if .existingClaim }}{{ $_ := set $settings "destination" (include "cairn.backupPath" .) }}{{ end -}}
+{{ set $remote "settings" $settings | toYaml }}
+{{- end }}
+
+{{/* Directory at which backup.existingClaim is mounted. Changing it would make the backup's place a new one. */}}
+{{- define "cairn.backupPath" -}}
+/var/backups/cairn
 {{- end }}
 
 {{/* A target of events among cairn.remotes. Arguments: the name of its volume, and its values. */}}

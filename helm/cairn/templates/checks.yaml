@@ -2,6 +2,7 @@
 {{- include "cairn.checkUpgrade" . -}}
 {{- if not .Values.dev.enabled }}{{ include "cairn.checkCluster" . }}{{ end -}}
 {{- include "cairn.checkSecrets" . -}}
+{{- if .Values.backup }}{{ include "cairn.checkBackup" . }}{{ end -}}
 {{- include "cairn.checkIdentity" . -}}
 {{- include "cairn.checkEvents" . -}}
 {{- include "cairn.checkExposure" . -}}

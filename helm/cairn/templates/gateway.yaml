@@ -8,6 +8,10 @@ spec:
   {{- if not $autoscaling.enabled }}
   replicas: {{ int .Values.gateway.replicas }}
   {{- end }}
+  {{- if (.Values.backup).restorePoint }}
+  {{- /* No gateway is ready before all objects are restored. By default, the rollout would fail after ten minutes. */}}
+  progressDeadlineSeconds: {{ mul 30 86400 }}
+  {{- end }}
   strategy:
     type: RollingUpdate
     rollingUpdate: {maxUnavailable: 0, maxSurge: 25%}

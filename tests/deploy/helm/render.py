@@ -194,6 +194,33 @@ class Objects(Case):
             usual = matrix()["defaults"].get(*policy)["spec"]["egress"]
             self.assertEqual(release.get(*policy)["spec"]["egress"], usual + added)
 
+    def test_only_metadata_pods_get_the_backup_with_its_secret_and_port(self) -> None:
+        release = matrix()["backup"]
+        [meta] = pod_of(release.get("StatefulSet", "cairn-meta"))["spec"]["containers"]
+        settings = {
+            "CAIRN_BACKUP_DESTINATION": "s3://backups/cairn",
+            "CAIRN_BACKUP_SECRET_KEY_FILE": "/etc/cairn/backup-keys/secret-key",
+            "CAIRN_BACKUP_FULL_INTERVAL": "6h",
+            "CAIRN_BACKUP_VERIFY_PERIOD": "0",
+            "CAIRN_BACKUP_RESTORE_POINT": "1798875625000",
+        }
+        self.assertLessEqual(settings.items(), variables(meta).items())
+        users = [item["metadata"]["name"] for item in release.objects if "own-backup" in json.dumps(item)]
+        self.assertEqual(users, ["cairn-meta"])
+        for role, expected in (("meta", {9443}), ("gateway", set()), ("storage", set())):
+            self.assertEqual(self.added_ports(release, role), expected)
+        self.assertGreater(release.get("Deployment", "cairn-gateway")["spec"]["progressDeadlineSeconds"], 86400)
+
+    def test_backup_to_a_claim_changes_only_the_metadata_pods(self) -> None:
+        release = render({"backup": {"existingClaim": "shared"}})
+        [changed] = [item for item in release.objects if item not in matrix()["defaults"].objects]
+        self.assertEqual(changed["metadata"]["name"], "cairn-meta")
+        spec = pod_of(changed)["spec"]
+        self.assertIn({"name": "backup-claim", "persistentVolumeClaim": {"claimName": "shared"}}, spec["volumes"])
+        [meta] = spec["containers"]
+        mount = {"name": "backup-claim", "mountPath": variables(meta)["CAIRN_BACKUP_DESTINATION"]}
+        self.assertIn(mount, meta["volumeMounts"])
+
     def test_only_gateways_reach_the_identity_providers(self) -> None:
         release = matrix()["identity"]
         spec = pod_of(release.get("Deployment", "cairn-gateway"))["spec"]
@@ -268,7 +295,7 @@ class Objects(Case):
 
     def test_values_of_earlier_charts_render_the_defaults(self) -> None:
         newer = dict.fromkeys(("encryption", "vault", "tiers", "podIdentity", "oidc", "ldap"))
-        newer |= dict.fromkeys(("events", "replication", "audit", "website"))
+        newer |= dict.fromkeys(("events", "replication", "audit", "website", "backup"))
         newer |= {"ingress": {"website": None}, "httpRoute": {"website": None}, "networkPolicy": {"websiteFrom": None}}
         newer |= {"console": dict.fromkeys(("pages", "publicUrl", "s3Url"))}
         reused = render(newer | {"provisioning": {"accounts": None}})
@@ -335,6 +362,24 @@ class Refusals(Case):
             ({"httpRoute": {"s3": {"enabled": True, "hosts": ["s3.example.com"]}}}, "must name a Gateway"),
             ({"service": {"nodePort": 30000}}, "need service.type NodePort"),
             ({"service": {"type": "NodePort", "loadBalancerClass": "c"}}, "need service.type LoadBalancer"),
+        )
+
+    def test_backups_and_restores_that_cannot_work_are_refused(self) -> None:
+        claim = {"existingClaim": "shared"}
+        bucket = {"destination": "s3://b", "endpoint": "https://s3.invalid", "accessKey": "a", "existingSecret": "s"}
+        self.refuses(
+            ({"backup": claim | {"restorePoint": "latest"}}, "needs the master key"),
+            ({"backup": claim | {"restorePoint": "latest"}, "dev": {"enabled": True}}, "needs the master key"),
+            ({"backup": claim | {"restorePoint": "yesterday"}}, "restorePoint"),
+            ({"backup": claim | {"retention": "a month"}}, "retention"),
+            ({"backup": {"retention": "30d"}}, "Set either backup.destination"),
+            ({"backup": bucket | claim}, "Set either backup.destination"),
+            ({"backup": {"destination": "s3://b", "endpoint": "https://s3.invalid"}}, "existingSecret"),
+            ({"backup": bucket | {"destination": "/backup"}}, "destination"),
+            ({"backup": claim, "meta": {"settings": {"backup": {"url": "/backup"}}}}, "settings.backup.url"),
+            ({"backup": bucket, "common": {"settings": {"backup": {"access_key": "b"}}}}, "settings.backup.access_key"),
+            ({"backup": claim, "dev": {"enabled": True, "inMemory": True}}, "dev.inMemory"),
+            ({"backup": claim, "meta": {"resources": {"limits": {"memory": "256Mi"}}}}, "at least 512Mi"),
         )
 
     def test_websites_that_cannot_work_or_share_a_host_are_refused(self) -> None:
@@ -644,6 +689,7 @@ class Servers(Case):
         api.put_secret("own-website", files_in(sites))
         api.put_secret("own-vault", files_in(https) | {"token": b"a-token"})
         api.put_secret("own-tier", files_in(https) | {"secret-key": b"a-long-secret"})
+        api.put_secret("own-backup", files_in(https) | {"secret-key": b"a-long-secret"})
         api.put_secret("own-hook", files_in(https) | {"token": b"a-token"})
         api.put_secret("own-broker", {"password": b"a-long-secret"})
         api.put_secret("own-site", {"secret-key": b"a-long-secret"})
@@ -677,6 +723,27 @@ class Servers(Case):
                     if lifecycle := server.container.get("lifecycle"):
                         stop = server.execute(*lifecycle["preStop"]["exec"]["command"])
                         self.assertEqual(stop.returncode, 0, stop.stderr)
+
+    def test_one_pod_is_restored_from_its_claim_with_its_own_master_key(self) -> None:
+        release = matrix()["dev-backup"]
+        namespace = self.install(release)
+        old = Pod(namespace, release, release.get("StatefulSet", "cairn-dev"))
+        (old.volumes["backup-claim"] / "lost+found").mkdir()
+        with old.serve() as server:
+            server.wait_for("readinessProbe", "ready")
+            for command in (("bucket", "create", "kept"), ("backup", "now", "--wait")):
+                done = server.execute("cairn", "admin", *command)
+                self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+        namespace.api.put_secret("old-key", {"master.key": (old.volumes["data"] / "master.key").read_bytes()})
+
+        [values] = [path for path in VALUES if path.stem == "dev-backup"]
+        release = render(values, "--set=masterKey.existingSecret=old-key,backup.restorePoint=latest")
+        new = Pod(namespace, release, release.get("StatefulSet", "cairn-dev"))
+        new.volumes["backup-claim"] = old.volumes["backup-claim"]
+        with new.serve() as server:
+            server.wait_for("readinessProbe", "ready")
+            listed = json.loads(server.execute("cairn", "admin", "bucket", "list", "--json").stdout)
+            self.assertEqual([bucket["name"] for bucket in listed], ["kept"])
 
     def test_provisioned_website_is_served_with_the_certificate_of_its_secret(self) -> None:
         release, host = matrix()["dev-websites"], "old.sites.example.com"

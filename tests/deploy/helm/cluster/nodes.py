@@ -12,7 +12,7 @@ from network import Host, Network
 
 NODES = 4
 # A volume is not used again after its claim has been deleted, so these must suffice for all tests.
-VOLUMES_PER_NODE = 24
+VOLUMES_PER_NODE = 32
 STORAGE_CLASS = "local"
 CNI_PLUGINS = Path("/usr/lib/cni")
 

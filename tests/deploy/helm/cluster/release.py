@@ -11,6 +11,7 @@ import urllib.request
 from pathlib import Path
 from typing import Any, ClassVar
 
+import boto3
 import load
 from commands import TIMEOUT_SECONDS, attempt, run, wait_until
 from paths import REPOSITORY
@@ -76,7 +77,7 @@ class Release:
         """Ends all pods at once, and deletes the namespace."""
         attempt(*self.helm_command("uninstall", NAME))
         self.kubectl("delete", "pods", "--all", "--now", "--wait=false")
-        self.kubectl("delete", "namespace", self.namespace, "--wait=false")
+        self.kubectl("delete", "namespace", self.namespace, "--wait=false", "--ignore-not-found")
         self.directory.cleanup()
 
     def shell(self, *lines: str) -> str:
@@ -116,6 +117,13 @@ class Release:
         root = {} if keys else self.secret(f"{NAME}-root")
         address = self.get("service", NAME)["spec"]["clusterIP"]
         return load.client(f"http://{address}:9000", *(keys or (root["access-key"], root["secret-key"])))
+
+    def iam(self) -> Any:
+        """Returns a client of the Service's IAM API, as the root user."""
+        root = self.secret(f"{NAME}-root")
+        session = boto3.session.Session(root["access-key"], root["secret-key"], region_name="us-east-1")
+        s3 = self.s3().meta
+        return session.client("iam", endpoint_url=s3.endpoint_url, config=s3.config)
 
     def admin_command(self, *arguments: str) -> list[str]:
         pod = f"{NAME}-dev-0" if "dev" in self.values else f"deployment/{NAME}-gateway"
