@@ -29,6 +29,9 @@ const LANES: usize = 6;
 const LANES_IN_SMALL_MEMORY: usize = 2;
 const SMALL_MEMORY_BYTES: u64 = 1 << 30;
 
+/// Bytes of work for each lane that is started. Each lane leaves a volume that all later backups have to list.
+const BYTES_PER_LANE_MIN: u64 = 8 * 1024 * 1024;
+
 /// Bytes from which a batch of small blobs takes no further one.
 const BATCH_BYTES: u64 = 2 * 1024 * 1024;
 
@@ -163,8 +166,9 @@ impl BlobCopier<'_> {
         } else {
             LANES_IN_SMALL_MEMORY
         };
+        let useful = plan.remaining_bytes().div_ceil(BYTES_PER_LANE_MIN);
         let mut running = Vec::new();
-        for _ in 0..lanes {
+        for _ in 0..lanes.min(usize::try_from(useful).unwrap_or(usize::MAX)) {
             running.push(self.run_lane(&backlog, plan.store_bytes));
         }
         try_join_all(running).await.map(drop)
