@@ -40,7 +40,8 @@ impl Schedule {
             tracing::debug!(%error, "failed to finish an interrupted deletion of old backups");
         }
         let is_saved = state.is_requested() && recorded.saved_ms == state.requested_ms;
-        let point = match newest.filter(|_| is_saved) {
+        // A later attempt may have added a point that lacks blobs, which must not let older ones expire.
+        let point = match newest.filter(|one| is_saved && one.point.unreadable_blobs == 0) {
             Some(newest) => newest.point.clone(),
             None => Box::pin(self.add_point(&archive)).await?,
         };
