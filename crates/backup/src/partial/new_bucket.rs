@@ -138,11 +138,11 @@ impl NewBucket {
             created => created?,
         };
         let documents = settings.documents.iter();
-        let mut changes =
-            Vec::from_iter(documents.map(|(kind, document)| SettingChange::Document {
-                kind: *kind,
-                document: Some(document.clone()),
-            }));
+        let changes = documents.map(|(kind, document)| SettingChange::Document {
+            kind: *kind,
+            document: Some(document.clone()),
+        });
+        let mut changes: Vec<_> = changes.collect();
         changes.extend(settings.versioning.map(SettingChange::Versioning));
         changes.push(SettingChange::Quota(settings.quota));
         changes.push(SettingChange::Policy(settings.policy.clone()));
