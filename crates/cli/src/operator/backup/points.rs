@@ -16,7 +16,7 @@ pub(super) fn run(cli: &Cli) -> Result<ExitCode> {
             before,
             limit: None,
         };
-        request(cli.api.post(POINTS_PATH, &body))
+        request(async || cli.api.post(POINTS_PATH, &body).await)
     };
     let mut list = page(None)?;
     while let Some(before) = list.next {
