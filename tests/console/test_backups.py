@@ -120,6 +120,22 @@ def test_changed_object_is_overwritten_only_on_request(store: DevServer, browser
 
 
 @pytest.mark.full
+def test_objects_do_not_go_unasked_to_somebody_who_took_the_name(store: DevServer) -> None:
+    s3 = store.client("s3")
+    put_all(s3, "docs", ["private"])
+    back_up(store)
+    s3.delete_object(Bucket="docs", Key="private")
+    s3.delete_bucket(Bucket="docs")
+    stranger = store.client("s3", store.user("ann"))
+    stranger.create_bucket(Bucket="docs")
+    reply = Visitor(store, store.root).send("POST", "restore-backup-step?bucket=docs")
+    assert (reply.status, "now belongs to ann" in reply.text) == (409, True)
+    assert not stored_keys(stranger, "docs")
+    store.admin("backup", "restore", "docs", "--to", "docs")
+    assert stored_keys(stranger, "docs") == ["private"]
+
+
+@pytest.mark.full
 def test_long_lists_and_names_fit(store: DevServer, browsers: Browsers) -> None:
     s3, long_key = store.client("s3"), "W" * 300 + "/" + "W" * 700
     put_all(s3, "docs", [long_key, *(f"key-{number:03}" for number in range(130))])

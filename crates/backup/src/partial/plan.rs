@@ -60,6 +60,11 @@ pub(super) async fn first_step(
     };
     let settings = if let Some(present) = present {
         check_writable(&plan, &present.settings)?;
+        let owner = &present.bucket.owner;
+        let root = &store.identities.config().root.identity.id;
+        if *owner != selection.bucket.entry.owner && owner != root.as_str() {
+            plan.notes.push(other_owner_note(restore, owner)?);
+        }
         present.settings
     } else {
         name.check_unreserved().map_err(ChangeError::refused)?;
@@ -109,6 +114,21 @@ pub(super) fn check_writable(plan: &Plan, settings: &BucketSettings) -> Result<(
         )));
     }
     Ok(())
+}
+
+/// Returns the note on a bucket whose owner differs from that in the point. Anybody may have taken the name of a deleted
+/// bucket, so the operator must have named such a bucket as the destination.
+fn other_owner_note(restore: &Restore, owner: &str) -> Result<String, ChangeError> {
+    if restore.to.is_none() {
+        let name = &restore.bucket;
+        return Err(ChangeError::Refused(format!(
+            "bucket {name} now belongs to {owner}, who did not own it in the backup and would get its objects: restore \
+             to another bucket, or name {name} as the destination"
+        )));
+    }
+    Ok(format!(
+        "The objects go to {owner}, who did not own them in the backup."
+    ))
 }
 
 async fn select<'a>(

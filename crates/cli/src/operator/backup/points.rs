@@ -49,6 +49,9 @@ fn text(list: &PointList) -> String {
 
 fn notes(point: &PointSummary) -> Option<String> {
     let mut notes = point.defects.clone();
+    if !point.can_browse && notes.is_empty() {
+        notes.push("of an earlier release: restores only as a whole".to_owned());
+    }
     if !point.is_of_present_history {
         notes.push("of another history of the store".to_owned());
     }
