@@ -127,12 +127,12 @@ mod tests {
             "backup-points?bucket=docs&path=a%20b/it%27s%26.txt"
         );
         assert_eq!(
-            file.at("docs", "a b/").command("ls").to_string(),
-            "cairn admin backup ls 'docs/a b/' --point 7"
+            file.at("docs", "a b/").command("browse").to_string(),
+            "cairn admin backup browse 'docs/a b/' --point 7"
         );
         assert_eq!(
-            Source::default().command("ls").to_string(),
-            "cairn admin backup ls"
+            Source::default().command("browse").to_string(),
+            "cairn admin backup browse"
         );
     }
 }

@@ -79,7 +79,7 @@ macro_rules! guides {
 guides! {
     NoLeader => no_leader, Outage, requests_fail, Resumes, "groups";
     NoGateway => no_gateway, Outage, no_clients, Operator, "nodes";
-    Restoring => restoring, Outage, no_clients, Automatic, "restore --wait";
+    Restoring => restoring, Outage, restore_runs, Automatic, "restore --wait";
     UnreadableBlobs => unreadable_blobs, Outage, reads_fail, Resumes, "fsck";
     UnreadableVersions => unreadable_versions, Outage, reads_fail, Operator, "fsck";
     NoWriteQuorum => no_write_quorum, Outage, uploads_fail, Resumes, "disks";
@@ -95,7 +95,7 @@ guides! {
     ReplicaStopped => replica_stopped, Cause, fewer_copies, Operator, "activity";
     MetadataDamaged => metadata_damaged, Cause, fewer_copies, Operator, "scrub";
     BackupStale => backup_stale, Cause, old_backup, Resumes, "backup";
-    BackupMisconfigured => backup_misconfigured, Cause, old_backup, Operator, "backup";
+    BackupMisconfigured => backup_misconfigured, Cause, unsure_backup, Operator, "backup";
     PlaceMissing => place_missing, Cause, place_unused, Resumes, "status";
     OtherCopy => other_copy, Cause, two_copies, Operator, "promote --dry-run";
     ClockStepped => clock_stepped, Cause, expiry_held, Operator, "clock status";
