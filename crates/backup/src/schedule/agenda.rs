@@ -28,7 +28,7 @@ pub(super) struct AgendaRecord {
     scope: String,
     requested_ms: u64,
     check_requested_ms: u64,
-    /// Last request whose point is complete, while its check may not be.
+    /// Last request whose point is complete, while its check and the clean-up may not be.
     pub(super) saved_ms: u64,
     /// Last request that has succeeded. The next leader repeats one that has failed.
     pub(super) served_ms: u64,

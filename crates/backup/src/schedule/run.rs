@@ -46,10 +46,10 @@ impl Schedule {
             None => Box::pin(self.add_point(&archive)).await?,
         };
         let requested_ms = state.requested_ms;
+        self.agenda
+            .change(|now| now.saved_ms = requested_ms)
+            .await?;
         if state.check_requested_ms > state.served_ms {
-            self.agenda
-                .change(|now| now.saved_ms = requested_ms)
-                .await?;
             let directory = scratch::create(&self.site).await?;
             let trial = new_target(&directory, String::new(), String::new());
             let verification = self.verification();

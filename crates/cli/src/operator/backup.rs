@@ -141,7 +141,7 @@ impl Text for Backup {
         }
         match activity_text(self) {
             Some(activity) => {
-                writeln!(f, "now         {activity}{}", time_left(self.time_left_ms))?
+                writeln!(f, "now         {activity}{}", time_left(self.time_left_ms))?;
             }
             None if self.is_requested => {
                 writeln!(f, "now         requested work is about to begin")?;
