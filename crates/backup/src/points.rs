@@ -81,7 +81,7 @@ pub(crate) struct Contents {
     pub(crate) blobs: Tree,
     /// Volumes with the nodes of the two trees. They contain no blobs.
     pub(crate) metadata_volumes: BTreeSet<String>,
-    /// Those of `metadata_volumes` of which less than half is needed. The next point stores their nodes again.
+    /// Those of `metadata_volumes` that are mostly unused, or tiny. The next point stores their nodes again.
     pub(crate) sparse_volumes: BTreeSet<String>,
 }
 

@@ -27,6 +27,10 @@ const OPEN_FILES_MAX: i32 = 32;
 /// Number of lists that are read from the place at the same time.
 const CONCURRENT_LISTS: usize = 4;
 
+/// Length in bytes below which a volume is merged with others, if there are more than `MANY_VOLUMES`.
+const TINY_VOLUME_LEN: usize = 1024 * 1024;
+const MANY_VOLUMES: usize = 1_000;
+
 /// Items by name. Clones share them, and the last one removes the database.
 #[derive(Clone)]
 pub(crate) struct StoredItems(Arc<Index>);
@@ -102,10 +106,14 @@ impl StoredItems {
         self.0.sizes.lock().get(volume).copied()
     }
 
-    /// Whether `needed_len` bytes are less than half of a volume.
+    /// Whether the `needed_len` bytes of a volume should move to a new one: they are less than half of it, or it is
+    /// one of the many tiny volumes that frequent backups leave.
     pub(crate) fn is_sparse(&self, volume: &str, needed_len: usize) -> bool {
-        let size = self.size(volume);
-        size.is_some_and(|size| 2 * needed_len < size.items_len)
+        let sizes = self.0.sizes.lock();
+        sizes.get(volume).is_some_and(|size| {
+            let is_tiny = size.items_len < TINY_VOLUME_LEN && sizes.len() > MANY_VOLUMES;
+            is_tiny || 2 * needed_len < size.items_len
+        })
     }
 }
 

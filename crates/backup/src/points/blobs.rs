@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use cairn_client::Blobs;
@@ -35,6 +36,9 @@ const BYTES_PER_LANE_MIN: u64 = 8 * 1024 * 1024;
 /// Bytes from which a batch of small blobs takes no further one.
 const BATCH_BYTES: u64 = 2 * 1024 * 1024;
 
+/// Number of reads in a row that may fail because disks are away.
+const AWAY_IN_A_ROW_MAX: usize = 100;
+
 /// Metadata whose blobs are listed.
 #[derive(Clone, Copy)]
 pub(super) enum BlobSource<'a> {
@@ -56,6 +60,8 @@ pub(super) struct BlobCopier<'a> {
     pub(super) archive: &'a Archive,
     pub(super) stored: &'a StoredItems,
     pub(super) progress: &'a SaveProgress,
+    /// Number of reads since the last successful one that have failed because disks are away.
+    pub(super) away_in_a_row: AtomicUsize,
 }
 
 /// Result of comparing the blobs with the archive.
@@ -65,7 +71,7 @@ pub(super) struct CopyPlan {
     store_bytes: u64,
     /// Bytes of the blobs that the archive lacks. No blob is empty.
     lacking_bytes: u64,
-    /// Volumes of which less than half is needed, with the needed bytes. Their blobs are copied again, so that the
+    /// Volumes that are mostly unused or tiny, with the needed bytes. Their blobs are copied again, so that the
     /// volumes can expire.
     sparse_volumes: BTreeMap<String, usize>,
 }
@@ -191,7 +197,7 @@ impl BlobCopier<'_> {
     async fn copy_small(&self, batch: &[Extent], writer: &mut Writer<'_>) -> Result<(), Error> {
         let reads: Vec<_> = batch.iter().map(|extent| self.read_whole(extent)).collect();
         for (extent, content) in batch.iter().zip(join_all(reads).await) {
-            if let Some(content) = unless_unreadable(content)? {
+            if let Some(content) = self.unless_unreadable(content)? {
                 writer.append(content).await?;
                 writer.end_item(extent.blob.to_string()).await?;
             }
@@ -209,7 +215,7 @@ impl BlobCopier<'_> {
             }
             Ok(extent.blob.to_string())
         };
-        let name = unless_unreadable(copying.await)?;
+        let name = self.unless_unreadable(copying.await)?;
         writer.end_item(name.unwrap_or_default()).await.map(drop)
     }
 
@@ -220,6 +226,33 @@ impl BlobCopier<'_> {
             content.extend_from_slice(&bytes);
         }
         Ok(content.into())
+    }
+
+    /// Returns `None` for the failure of a blob that was deleted meanwhile or lacks too many shards. An outage of
+    /// many disks ends the backup instead, because each further blob would wait for them in vain.
+    fn unless_unreadable<T>(&self, result: Result<T, Error>) -> Result<Option<T>, Error> {
+        match result {
+            Ok(value) => {
+                self.away_in_a_row.store(0, Ordering::Relaxed);
+                Ok(Some(value))
+            }
+            Err(
+                error @ Error::Read(ReadError::Stripe {
+                    may_recover: true, ..
+                }),
+            ) if self.away_in_a_row.fetch_add(1, Ordering::Relaxed) >= AWAY_IN_A_ROW_MAX => {
+                Err(error)
+            }
+            Err(Error::Read(
+                error @ (ReadError::Stripe { .. }
+                | ReadError::Record { .. }
+                | ReadError::Superseded),
+            )) => {
+                tracing::debug!(%error, "left an unreadable blob out of the backup");
+                Ok(None)
+            }
+            Err(error) => Err(error),
+        }
     }
 }
 
@@ -261,17 +294,4 @@ impl Backlog<'_> {
 
 fn is_small(extent: &Extent) -> bool {
     extent.stored_len <= SMALL_ITEM_LEN as u64
-}
-
-/// Returns `None` for the failure of a blob that was deleted meanwhile or lacks too many shards.
-fn unless_unreadable<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
-    match result {
-        Err(Error::Read(
-            error @ (ReadError::Stripe { .. } | ReadError::Record { .. } | ReadError::Superseded),
-        )) => {
-            tracing::debug!(%error, "left an unreadable blob out of the backup");
-            Ok(None)
-        }
-        result => result.map(Some),
-    }
 }

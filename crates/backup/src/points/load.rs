@@ -23,7 +23,7 @@ pub(crate) struct OpenPoint {
 }
 
 enum SavedMetadata {
-    Rows(Vec<SavedGroup>, PointReader),
+    Rows(Vec<SavedGroup>, Box<PointReader>),
     /// Form of earlier releases.
     Files(Arc<dyn BackupStore>),
 }
@@ -55,7 +55,7 @@ impl OpenPoint {
                         row_count: group.row_count,
                     });
                 }
-                SavedMetadata::Rows(groups, reader)
+                SavedMetadata::Rows(groups, Box::new(reader))
             }
             None => SavedMetadata::Files(Arc::new(MetadataFiles::open(archive, point).await?)),
         };

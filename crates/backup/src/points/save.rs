@@ -102,6 +102,7 @@ impl Origin {
                 archive,
                 stored: &stored,
                 progress,
+                away_in_a_row: 0.into(),
             };
             Box::pin(self.copy_running(&copier)).await?;
             let copying = Box::pin(copy_frozen(&copier, freeze));
