@@ -2,8 +2,8 @@
 //!
 //! The client drives a restore in steps: see `cairn_admin::partial_restore`. The first step makes the `plan`, the second
 //! one may create a bucket (`new_bucket`), and each further one is a `pass` over some keys. For each key, `key` compares
-//! the point (`saved`) with the running store (`destination`), and `copy` writes what is missing or different. Nothing
-//! is recorded, because a repeated comparison finds the finished keys identical.
+//! the point (`saved`) with the running store (`destination`), and `copy` writes what is missing, different or lost.
+//! Nothing is recorded, because a repeated comparison finds the finished keys identical.
 //!
 //! A copy can take longer than a call may, so steps run in the background (`jobs`).
 
@@ -24,8 +24,9 @@ use std::time::Duration;
 
 use cairn_admin::ChangeError;
 use cairn_admin::partial_restore::{ListRequest, Listing, Step, StepRequest};
-use cairn_client::QueryError;
+use cairn_census::Surveyor;
 use cairn_client::settings::BucketWithSettings;
+use cairn_client::{Blobs, QueryError, TopologyCache};
 use cairn_engine::Engine;
 use cairn_identity::IdentityService;
 use cairn_runtime::{Mutex, SharedClock, Tasks};
@@ -36,7 +37,7 @@ use futures::future::BoxFuture;
 
 use self::jobs::Jobs;
 use self::saved::{PointIndex, SavedPoint};
-use crate::schedule::Site;
+use crate::schedule::{ScheduleParts, Site};
 
 /// Time for which an opened point keeps its cache for further calls.
 const OPEN_POINT_GRACE: Duration = Duration::from_mins(1);
@@ -54,12 +55,20 @@ pub(crate) struct PartialRestores {
 struct RunningStore {
     engine: Engine,
     identities: IdentityService,
+    topology: TopologyCache,
+    surveyor: Surveyor,
 }
 
 impl PartialRestores {
-    /// Creates the state, without any request. Steps will run as members of `tasks`.
-    pub(crate) fn new(engine: Engine, identities: IdentityService, tasks: &Tasks) -> Self {
-        let store = RunningStore { engine, identities };
+    /// Creates the state, without any request. Steps will run as members of `parts.tasks`.
+    pub(crate) fn new(parts: &ScheduleParts) -> Self {
+        let ScheduleParts { origin, tasks, .. } = parts;
+        let store = RunningStore {
+            engine: origin.engine.clone(),
+            identities: parts.identities.clone(),
+            topology: origin.topology.clone(),
+            surveyor: Surveyor::new(Blobs::new(origin.meta.clone()), parts.shards.clone()),
+        };
         Self {
             jobs: Jobs::new(tasks.clone(), Arc::clone(store.clock())),
             store,

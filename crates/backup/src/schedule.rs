@@ -24,6 +24,7 @@ use std::time::Duration;
 
 use cairn_admin::ChangeError;
 use cairn_admin::status::FullBackup;
+use cairn_client::ShardClient;
 use cairn_crypto::KeyRing;
 use cairn_identity::IdentityService;
 use cairn_runtime::{Backoff, Metrics, Mutex, Tasks, millis, polling};
@@ -75,6 +76,8 @@ pub struct ScheduleParts {
     pub keys: KeyRing,
     /// Users and encryption keys of the store, for restores into it.
     pub identities: IdentityService,
+    /// Client of the disks, with which such restores find lost blobs.
+    pub shards: ShardClient,
     /// Registry for the backup's counters and gauges.
     pub metrics: Metrics,
     /// Tasks with which the schedule and its calls stop.
@@ -102,8 +105,7 @@ impl Schedule {
         parts: ScheduleParts,
     ) -> Option<Self> {
         let tasks = parts.tasks.clone();
-        let engine = parts.origin.engine.clone();
-        let partial = PartialRestores::new(engine, parts.identities.clone(), &tasks);
+        let partial = PartialRestores::new(&parts);
         let site = Arc::new(Site::new(places.backup()?, parts));
         let writer = Arc::downgrade(&site);
         places.fence_backup(Box::new(move || {

@@ -185,6 +185,7 @@ impl TestServer {
             local: LocalMetadata::Server(Box::new(move || vec![node.clone()])),
             keys: keys.clone(),
             identities: self.identities(),
+            shards: self.shards.clone(),
             metrics: Metrics::new(),
             tasks: self.tasks.clone(),
         };

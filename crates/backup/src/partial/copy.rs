@@ -1,12 +1,14 @@
 //! Copies one version from a point into the running store.
 
 mod parts;
+mod repair;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use cairn_engine::{DeclaredChecksums, ObjectMetadata, Source, StageOptions, StagedBody, Target};
+use cairn_types::checksum::ObjectChecksum;
 use cairn_types::id::Order;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{PartContent, WriteCondition, extents};
@@ -15,6 +17,7 @@ use cairn_types::object::{Content, Extent, ObjectVersion};
 use cairn_types::replication::{Replica, ReplicationState};
 use tokio::sync::Semaphore;
 
+pub(super) use self::repair::Condition;
 use super::destination::Destination;
 use super::failure::Failure;
 use super::saved::{Entry, SavedBucket};
@@ -59,7 +62,7 @@ pub(super) struct Placement<'a> {
 /// Stored bytes of one body in a point.
 struct SavedBytes<'a> {
     point: &'a PointReader,
-    body: &'a PartContent,
+    checksum: Option<&'a ObjectChecksum>,
     inline: Option<Bytes>,
     /// Blobs that are not opened yet.
     extents: &'a [Extent],
@@ -175,7 +178,7 @@ impl<'a> Copier<'a> {
         };
         let source = SavedBytes {
             point: &self.saved.point.reader,
-            body,
+            checksum: body.checksum.as_ref(),
             inline: match &body.content {
                 Content::Inline(bytes) if !bytes.is_empty() => Some(bytes.clone()),
                 _ => None,
@@ -251,7 +254,7 @@ impl Source for SavedBytes<'_> {
     /// The files of the backup are authenticated, so the checksum needs no second check.
     fn declared(&self) -> DeclaredChecksums {
         DeclaredChecksums {
-            checksum: self.body.checksum.clone(),
+            checksum: self.checksum.cloned(),
             ..DeclaredChecksums::default()
         }
     }

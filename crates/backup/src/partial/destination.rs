@@ -37,6 +37,7 @@ pub(super) struct Destination {
     /// Engine whose requests are refused once the settings have changed.
     pub(super) engine: Engine,
     pub(super) sealer: Sealer,
+    pub(super) store: RunningStore,
     settings: BucketSettings,
     /// Whether objects get their owners and ACLs back. That takes their own names in a bucket of the same owner.
     has_old_access: bool,
@@ -96,6 +97,7 @@ impl Destination {
             bucket,
             engine,
             sealer: Sealer::new(store.identities.keys(), encryption.unwrap_or_default()),
+            store: store.clone(),
             settings,
             has_old_access: name == saved.entry.name
                 && plan.to_path == plan.from_path

@@ -11,7 +11,7 @@ use cairn_types::namespace::data::WriteCondition;
 use cairn_types::object::{ObjectHeaders, ObjectVersion};
 use cairn_types::replication::Replica;
 
-use super::copy::{Copier, Placement};
+use super::copy::{Condition, Copier, Placement};
 use super::destination::PresentKey;
 use super::failure::Failure;
 use super::saved::Entry;
@@ -76,6 +76,9 @@ impl KeyRestorer<'_> {
             if is_on_top || !self.copier.destination.has_version(key, id).await? {
                 actions.push(self.add_version(entry, id, key, present).await?);
                 present.newest = present.newest.max(id.order());
+            } else if entry.len.is_some() && !(entry.is_latest && id.order() == present.newest) {
+                // The current version is checked below.
+                actions.extend(self.repair_earlier(entry, id, key).await?);
             }
             if is_on_top {
                 return Ok(());
@@ -136,7 +139,26 @@ impl KeyRestorer<'_> {
         })
     }
 
-    /// Writes the object of the point as the newest version, unless the key has an identical one.
+    /// Checks the bytes of a version that is present, and repairs them if they are lost.
+    async fn repair_earlier(
+        &self,
+        entry: &Entry,
+        id: VersionId,
+        key: &ObjectKey,
+    ) -> Result<Option<Action>, Failure> {
+        let saved = self.copier.saved.version(entry).await?;
+        let repairing = self.copier.repair(key, id, &saved, self.restore.is_dry_run);
+        Ok(match Box::pin(repairing).await? {
+            Condition::Readable => None,
+            Condition::Repaired => Some(Action::Repair),
+            Condition::Lost => Some(skip(
+                "the data of this version is lost, and the backup has it in another form"
+                    .to_owned(),
+            )),
+        })
+    }
+
+    /// Writes the object of the point as the newest version, unless the key has an identical one that is readable.
     async fn make_current(
         &self,
         entry: &Entry,
@@ -145,8 +167,19 @@ impl KeyRestorer<'_> {
     ) -> Result<Option<Action>, Failure> {
         let destination = self.copier.destination;
         let saved = self.copier.saved.version(entry).await?;
-        if is_identical(present, &saved) {
-            return Ok(None);
+        if let Some(current) = present
+            .current
+            .as_ref()
+            .filter(|_| is_identical(present, &saved))
+        {
+            let repairing =
+                self.copier
+                    .repair(key, current.version, &saved, self.restore.is_dry_run);
+            match Box::pin(repairing).await? {
+                Condition::Readable => return Ok(None),
+                Condition::Repaired => return Ok(Some(Action::Repair)),
+                Condition::Lost => {}
+            }
         }
         if !self.restore.overwrites && destination.would_lose(key, present).await? {
             return Ok(Some(Action::Keep));

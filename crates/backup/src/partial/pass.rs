@@ -93,6 +93,7 @@ impl Pass<'_> {
                 Action::Create => &mut totals.created,
                 Action::Replace => &mut totals.replaced,
                 Action::AddVersion { .. } => &mut totals.versions,
+                Action::Repair => &mut totals.repaired,
                 Action::Keep => &mut totals.kept,
                 Action::Skip { .. } => &mut totals.skipped,
             };

@@ -275,13 +275,7 @@ impl SavedBucket<'_> {
         version: &ObjectVersion,
     ) -> Result<Vec<PartContent>, Failure> {
         let Content::Parts { upload, parts } = &version.content else {
-            return Ok(vec![PartContent {
-                number: 0,
-                len: version.len,
-                etag: version.etag.clone(),
-                checksum: version.checksum.clone(),
-                content: version.content.clone(),
-            }]);
+            return Ok(vec![whole_body(version)]);
         };
         let mut bodies = Vec::with_capacity(parts.len());
         while let Some(next) = parts.get(bodies.len()) {
@@ -337,6 +331,17 @@ impl From<ListedVersion> for Entry {
             modified: listed.last_modified,
             owner: listed.owner,
         }
+    }
+}
+
+/// Describes a version without parts as a body with the number 0.
+pub(super) fn whole_body(version: &ObjectVersion) -> PartContent {
+    PartContent {
+        number: 0,
+        len: version.len,
+        etag: version.etag.clone(),
+        checksum: version.checksum.clone(),
+        content: version.content.clone(),
     }
 }
 

@@ -97,6 +97,18 @@ impl Sealer {
         true
     }
 
+    /// Whether two versions certainly have the same data key, or both have none.
+    pub(super) async fn is_same_key(&self, sealed: [Option<&Encryption>; 2]) -> bool {
+        match sealed {
+            [Some(left), Some(right)] if left != right => {
+                let keys =
+                    futures::try_join!(self.keys.open(left, None), self.keys.open(right, None));
+                keys.is_ok_and(|(left, right)| left.expose() == right.expose())
+            }
+            [left, right] => left == right,
+        }
+    }
+
     async fn encrypt(&self) -> Result<Sealing, Failure> {
         let mode = match &self.default {
             Some(mode) => mode.clone(),

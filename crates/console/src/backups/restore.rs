@@ -190,6 +190,7 @@ impl Run {
             totals.created,
             totals.replaced,
             totals.versions,
+            totals.repaired,
             totals.kept,
             totals.skipped,
         ])
@@ -265,6 +266,7 @@ impl RunPage<'_> {
             .created
             .saturating_add(totals.replaced)
             .saturating_add(totals.versions)
+            .saturating_add(totals.repaired)
     }
 
     fn left_out(&self) -> u64 {

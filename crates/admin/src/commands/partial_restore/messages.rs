@@ -167,7 +167,9 @@ pub struct Totals {
     pub replaced: u64,
     /// Versions and delete markers with `Action::AddVersion`.
     pub versions: u64,
-    /// Total size of all three.
+    /// Objects and versions with `Action::Repair`.
+    pub repaired: u64,
+    /// Total size of all four.
     pub restored_bytes: u64,
     /// Objects and versions that are present and identical.
     pub unchanged: u64,
@@ -221,6 +223,8 @@ pub enum Action {
         /// Whether it is a delete marker.
         is_marker: bool,
     },
+    /// The object or version is present, but too few of its shards are. Its bytes are written again in place.
+    Repair,
     /// A different object stays, because it would be lost, and `Restore::overwrites` is not set.
     Keep,
     /// The object or version cannot be restored.

@@ -190,18 +190,22 @@ impl Report {
 
     fn counts(&self, pending_bytes: u64) -> String {
         let totals = &self.totals;
-        let [created, replaced, added] = if self.is_dry_run {
-            ["to create", "to replace", "to add"]
+        let [created, replaced, added, repaired] = if self.is_dry_run {
+            ["to create", "to replace", "to add", "to repair"]
         } else {
-            ["created", "replaced", "added"]
+            ["created", "replaced", "added", "repaired"]
         };
         let versions = if self.plan.has_all_versions {
             format!(", {} versions {added}", totals.versions)
         } else {
             String::new()
         };
+        let repairs = match totals.repaired {
+            0 => String::new(),
+            count => format!(", {count} {repaired}"),
+        };
         format!(
-            "{} {created}, {} {replaced}{versions} ({}), {} unchanged, {} kept, {} skipped",
+            "{} {created}, {} {replaced}{versions}{repairs} ({}), {} unchanged, {} kept, {} skipped",
             totals.created,
             totals.replaced,
             Size(totals.restored_bytes.saturating_add(pending_bytes)),
@@ -223,6 +227,7 @@ fn line(change: &Change) -> String {
             is_marker: true, ..
         } => format!("version  {key}  (delete marker of {time})"),
         Action::AddVersion { .. } => format!("version  {key}  ({size}, of {time})"),
+        Action::Repair => format!("repair   {key}  ({size}, unreadable on the disks)"),
         Action::Keep => format!("keep     {key}  (differs from the backup)"),
         Action::Skip { reason } => format!("skip     {key}  ({reason})"),
     }) + "\n"

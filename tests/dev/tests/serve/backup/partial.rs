@@ -16,6 +16,7 @@ use serde_json::Value;
 
 use super::{files, with_backup};
 use crate::census::run;
+use crate::damage::flip_in_records;
 use crate::fixture::{MIB, runtime};
 
 const CUSTOMER_KEY: &[u8] = b"Zq7#customer+key/of=32&bytes~Xw9";
@@ -256,6 +257,35 @@ fn stopped_restore_keeps_its_parts_and_damage_skips_only_its_object() {
             .to_string()
             .contains("damaged")
     );
+}
+
+#[test]
+fn objects_whose_data_is_lost_are_repaired_in_place() {
+    let (_scratch, options) = with_backup(1);
+    let server = Server::start(&options);
+    run(&server, "bucket create old --versioning", 0);
+    let keys = ["customer/blob", "plain/blob", "plain/blob", "plain/parts"];
+    for key in keys {
+        write_object(&server.root(), key);
+    }
+    run(&server, "backup now --wait", 0);
+    server.kill();
+    flip_in_records(&options.disks[0], None, 1_000);
+    let server = Server::start(&options);
+    run(&server, "scrub start --wait", 2);
+
+    for (flags, count) in [("--dry-run", 3), ("--overwrite", 3), ("--all-versions", 1)] {
+        let report = run(&server, &format!("backup restore old {flags}"), 0);
+        assert!(
+            report["repaired"] == count && report["replaced"] == 0,
+            "{report}"
+        );
+    }
+    run(&server, "fsck", 0);
+    for key in keys {
+        let body = read_object(&server.root(), "old", key).body;
+        assert!(body == Pattern::of(key, 0, 100_000).bytes(), "{key}");
+    }
 }
 
 /// Returns a request for an object, with the customer's key if its name calls for one.
