@@ -49,7 +49,7 @@ pub(crate) struct Lock {
     pub(crate) until_ms: Option<u64>,
     /// Sentence about what an operator has to mend at a place that has, or may have, Object Lock.
     pub(crate) obstacle: Option<String>,
-    /// Time at which a place with Object Lock has received the point, which no key can set.
+    /// Time at which a place with Object Lock has received the point, on its own clock.
     #[serde(skip)]
     pub(crate) received_ms: Option<u64>,
 }

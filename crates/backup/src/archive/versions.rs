@@ -201,6 +201,9 @@ impl Versions<'_> {
         let mut marks = self.place.files(&folder);
         let mut damaged = BTreeSet::new();
         while let Some(mark) = marks.try_next().await? {
+            if !mark.name.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+                continue;
+            }
             let name = format!("damaged/{}", mark.name);
             match self.read(&name, &mark, None).await {
                 Ok(_) => {}
