@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use cairn_admin::ChangeError;
 use cairn_admin::partial_restore::{ListRequest, ListedBucket, ListedFile, Listing};
 use cairn_client::QueryError;
+use cairn_lifecycle::Configuration;
+use cairn_s3::xml::lifecycle::write_lifecycle;
 use cairn_types::namespace::{DataView, Refusal};
-use cairn_types::settings::BucketSettings;
+use cairn_types::settings::{BucketSettings, Document, DocumentKind};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 
 use super::new_bucket::document_name;
@@ -90,17 +92,21 @@ async fn describe(
     })
 }
 
-/// Returns the policy and the configuration documents by name, as they are stored.
+/// Returns the policy and the configuration documents by name, as S3 requests set them.
 fn documents(settings: &BucketSettings) -> BTreeMap<String, String> {
-    let policy = settings
-        .policy
-        .iter()
-        .map(|policy| ("policy", &policy.text));
-    let others = settings.documents.iter();
-    let others = others.filter_map(|(kind, document)| Some((document_name(*kind)?, document)));
-    let texts = policy.chain(others).map(|(name, document)| {
-        let text = String::from_utf8_lossy(document.text());
-        (name.replace(' ', "_"), text.into_owned())
+    let text = |document: &Document| String::from_utf8_lossy(document.text()).into_owned();
+    let policy = settings.policy.iter();
+    let policy = policy.map(|policy| ("policy".to_owned(), text(&policy.text)));
+    let others = settings.documents.iter().filter_map(|(&kind, document)| {
+        let xml = match kind {
+            DocumentKind::Lifecycle => {
+                write_lifecycle(&Configuration::from_document(document).ok()?)
+            }
+            // The stored form is not that of a request.
+            DocumentKind::Logging | DocumentKind::MfaDelete => return None,
+            _ => text(document),
+        };
+        Some((document_name(kind)?.replace(' ', "_"), xml))
     });
-    texts.collect()
+    policy.chain(others).collect()
 }

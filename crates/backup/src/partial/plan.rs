@@ -5,6 +5,7 @@ use std::time::Duration;
 use cairn_admin::ChangeError;
 use cairn_admin::partial_restore::{Cursor, Plan, Position, Restore, Step, Totals};
 use cairn_admin::units::Time;
+use cairn_import::{Job, Phase};
 use cairn_runtime::random;
 use cairn_types::settings::{BucketSettings, DocumentKind};
 use cairn_types::version::Versioning;
@@ -103,7 +104,8 @@ pub(super) async fn first_step(
 /// Refuses a bucket that cannot take the restore.
 pub(super) fn check_writable(plan: &Plan, settings: &BucketSettings) -> Result<(), ChangeError> {
     let name = &plan.to_bucket;
-    if settings.documents.contains_key(&DocumentKind::Import) {
+    let import = Job::of(settings).map_err(ChangeError::refused)?;
+    if import.is_some_and(|job| job.phase != Phase::Finished) {
         return Err(ChangeError::Refused(format!(
             "bucket {name} is being imported: restore into another bucket, or after `cairn admin import finish`"
         )));

@@ -161,7 +161,10 @@ fn deleted_bucket_returns_with_its_owner_its_versions_and_its_safe_settings() {
     let rules = Request::new("GET", "/files").query("lifecycle", "");
     assert_eq!(alice.send(rules).status, 404);
     let saved = run(&server, "backup browse files", 0)["settings"].clone();
-    assert!(saved["lifecycle_rules"].is_string(), "{saved}");
+    assert!(
+        saved["lifecycle_rules"].to_string().contains("<Days>9<"),
+        "{saved}"
+    );
 
     put(&alice, "a", "4");
     assert_eq!(
