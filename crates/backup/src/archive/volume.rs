@@ -131,6 +131,8 @@ pub(crate) struct Writer<'a> {
     volume: Volume,
     /// Length from which a volume takes no further item.
     volume_len: usize,
+    /// Lower value of `volume_len` for the time being.
+    early_len: usize,
     /// Bytes of the volume so far.
     len: usize,
     /// Bytes of the finished items of the volume.
@@ -145,6 +147,7 @@ impl<'a> Writer<'a> {
             archive,
             volume: Volume::new(archive),
             volume_len: VOLUME_LEN,
+            early_len: usize::MAX,
             len: 0,
             items_len: 0,
             pack: Vec::new(),
@@ -159,6 +162,11 @@ impl<'a> Writer<'a> {
             volume_len: VOLUME_LEN.max(share),
             ..Self::new(archive)
         }
+    }
+
+    /// Ends volumes at this length, if that is less than their usual one.
+    pub(crate) fn end_early_at(&mut self, len_bytes: u64) {
+        self.early_len = usize::try_from(len_bytes).unwrap_or(usize::MAX);
     }
 
     /// Adds bytes to the current item.
@@ -184,7 +192,7 @@ impl<'a> Writer<'a> {
         };
         self.volume.items.push((name, place.len));
         self.items_len = self.len;
-        if self.len >= self.volume_len || self.volume.items.len() >= ITEMS_MAX {
+        if self.len >= self.volume_len.min(self.early_len) || self.volume.items.len() >= ITEMS_MAX {
             self.end_volume().await?;
         }
         Ok(place)

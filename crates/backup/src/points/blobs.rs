@@ -1,4 +1,7 @@
 //! Copies the blobs that an archive lacks, in several *lanes* that each fill volumes of their own.
+//!
+//! An interruption loses the unfinished volumes. So a resumed backup begins with one lane and short volumes, and both
+//! grow with its progress. Then frequent elections or restarts slow a backup down, but do not starve it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -13,7 +16,7 @@ use cairn_types::id::BlobId;
 use cairn_types::namespace::{DataQuery, DataView, Query, View};
 use cairn_types::object::Extent;
 use futures::future::{join_all, try_join_all};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Semaphore};
 
 use super::SaveProgress;
 use crate::archive::volume::{CONCURRENCY, ItemPlace, SMALL_ITEM_LEN, Writer};
@@ -173,16 +176,28 @@ impl BlobCopier<'_> {
             LANES_IN_SMALL_MEMORY
         };
         let useful = plan.remaining_bytes().div_ceil(BYTES_PER_LANE_MIN);
+        let turns = Semaphore::new(if self.progress.is_resumed { 1 } else { lanes });
         let mut running = Vec::new();
         for _ in 0..lanes.min(usize::try_from(useful).unwrap_or(usize::MAX)) {
-            running.push(self.run_lane(&backlog, plan.store_bytes));
+            running.push(self.run_lane(&backlog, &turns, plan.store_bytes));
         }
         try_join_all(running).await.map(drop)
     }
 
-    async fn run_lane(&self, backlog: &Mutex<Backlog<'_>>, store_bytes: u64) -> Result<(), Error> {
+    async fn run_lane(
+        &self,
+        backlog: &Mutex<Backlog<'_>>,
+        turns: &Semaphore,
+        store_bytes: u64,
+    ) -> Result<(), Error> {
+        let _turn = turns.acquire().await;
         let mut writer = Writer::for_store(self.archive, store_bytes);
         loop {
+            if self.progress.is_resumed {
+                // The unfinished volumes of all lanes hold at most half of the work so far.
+                let share = self.progress.done_bytes() / (2 * LANES as u64);
+                writer.end_early_at(share.max(BATCH_BYTES));
+            }
             let batch = backlog.lock().await.next_batch().await?;
             match batch.as_slice() {
                 [] => return self.stored.add(writer.finish().await?).await,
@@ -190,6 +205,7 @@ impl BlobCopier<'_> {
                 small => self.copy_small(small, &mut writer).await?,
             }
             self.stored.add(writer.take_finished()).await?;
+            turns.add_permits(1);
         }
     }
 

@@ -50,11 +50,20 @@ pub struct Origin {
 /// Progress of one backup, in bytes of blobs that are copied and of rows that are compared.
 #[derive(Debug, Default)]
 pub(crate) struct SaveProgress {
+    /// Whether the last attempt was interrupted, so that this one must expect the same.
+    pub(super) is_resumed: bool,
     planned_bytes: AtomicU64,
     done_bytes: AtomicU64,
 }
 
 impl SaveProgress {
+    pub(crate) fn new(is_resumed: bool) -> Self {
+        Self {
+            is_resumed,
+            ..Self::default()
+        }
+    }
+
     /// Returns the estimate of all work, which each step corrects; 0 until the blobs are counted.
     pub(crate) fn planned_bytes(&self) -> u64 {
         self.planned_bytes.load(Ordering::Relaxed)

@@ -32,6 +32,8 @@ pub(super) struct AgendaRecord {
     pub(super) saved_ms: u64,
     /// Last request that has succeeded. The next leader repeats one that has failed.
     pub(super) served_ms: u64,
+    /// Whether a point was begun and not finished.
+    pub(super) is_saving: bool,
     /// Whether a deletion of old points has begun and not ended.
     pub(super) is_deleting: bool,
 }

@@ -236,6 +236,10 @@ impl Lookout {
             let (verdict, pause) = match found {
                 Ok(verdict) => (verdict, BUCKET_POINT_INTERVAL),
                 Err(error) => {
+                    // On a deposed leader, the check of the mark fails even if the place is fine.
+                    if !self.site.is_writer().await {
+                        return;
+                    }
                     memory.compared = None;
                     let verdict = Verdict::Unreachable(error_chain(&error));
                     (verdict, BUCKET_RETRY_INTERVAL)

@@ -65,13 +65,19 @@ impl Schedule {
     /// Saves and records a point. Fails if it cannot restore everything.
     async fn add_point(&self, archive: &Archive) -> Result<Point> {
         Box::pin(self.refuse_own_bucket(archive)).await?;
-        // From here on, volumes that no point names may be those of this backup.
-        self.agenda.change(|now| now.is_deleting = false).await?;
+        let is_resumed = self.agenda.current().await.is_saving;
+        let beginning = self.agenda.change(|now| {
+            now.is_saving = true;
+            // From here on, volumes that no point names may be those of this backup.
+            now.is_deleting = false;
+        });
+        beginning.await?;
         let mends = self.lookout.has_damage().await;
         let mut attempts = 1;
         let point = loop {
             let directory = scratch::create(&self.site).await?;
-            match Box::pin(self.save(archive, &directory)).await {
+            let work = SaveProgress::new(is_resumed || attempts > 1);
+            match Box::pin(self.save(archive, &directory, &work)).await {
                 Err(error) if attempts < ATTEMPTS_MAX && may_pass(&error) => {
                     let error = format!("{error:#}");
                     tracing::info!(error, "failed to save a backup; retrying");
@@ -82,6 +88,7 @@ impl Schedule {
             polling::pause(RETRY_INTERVAL).await;
             scratch::remove_all(&self.site.local).await;
         };
+        self.agenda.change(|now| now.is_saving = false).await?;
         let mut checks = archive.checks().await?;
         checks.add_point(&point);
         if mends {
@@ -109,7 +116,7 @@ impl Schedule {
     }
 
     /// Writes a point, and publishes the progress meanwhile.
-    async fn save(&self, archive: &Archive, scratch: &Path) -> Result<Point> {
+    async fn save(&self, archive: &Archive, scratch: &Path, work: &SaveProgress) -> Result<Point> {
         let site = &self.site;
         let progress = Progress::begin(site, BackupActivity::Snapshot);
         // An import counts as finished only if it was so before the point's time.
@@ -122,9 +129,8 @@ impl Schedule {
             }
             site.local.freeze().await
         };
-        let work = SaveProgress::default();
         let mut counted_bytes = archive.written_bytes();
-        let mut saving = site.origin.save(archive, scratch, &work, Box::pin(freeze));
+        let mut saving = site.origin.save(archive, scratch, work, Box::pin(freeze));
         let mut point = loop {
             let saved = tokio::time::timeout(POLL_INTERVAL, &mut saving).await;
             let sent_bytes = archive.written_bytes();

@@ -99,9 +99,11 @@ impl<'a> ProgressDisplay<'a> {
 
     /// Records a sample and returns its line.
     fn describe(&mut self, progress: &Progress, now: Duration) -> String {
-        self.largest_left = self.largest_left.max(progress.left);
         let total = match progress.total {
-            0 => self.largest_left,
+            0 => {
+                self.largest_left = self.largest_left.max(progress.left);
+                self.largest_left
+            }
             total => total.max(progress.left),
         };
         let done = total - progress.left;
