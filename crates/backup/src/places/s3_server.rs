@@ -135,8 +135,12 @@ impl Contents {
             ("PUT", _) => "PutObjectRetention",
             _ => "DeleteObjectVersion",
         };
-        self.require(action)?;
         let missing = (404, "NoSuchVersion");
+        // Like Cairn, the server reports a missing version before it checks the permission to read it.
+        if action == "GetObjectVersion" && !self.objects.contains_key(key) {
+            return Err(missing);
+        }
+        self.require(action)?;
         let versions = self.objects.get_mut(key).ok_or(missing)?;
         let index = versions.iter().position(|one| one.id == id);
         let index = index.ok_or(missing)?;

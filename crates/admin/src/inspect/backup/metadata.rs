@@ -171,9 +171,10 @@ impl Backup {
         self.findings
     }
 
-    /// Whether the backup can restore the metadata, and nothing is wrong with it.
+    /// Whether the backup can restore the metadata, and nothing but its lock is wrong with it.
     pub fn is_sound(&self) -> bool {
-        self.restorable_ms.is_some() && self.findings.is_empty()
+        let is_about_lock = |one: &Finding| one.kind.known() == Some(FindingKind::BackupLock);
+        self.restorable_ms.is_some() && self.findings.iter().all(is_about_lock)
     }
 
     /// Whether the node that writes the backup has received the request that returned `begun`.

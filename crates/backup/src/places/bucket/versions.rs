@@ -20,6 +20,9 @@ const PROBE: (&str, &str) = ("lock-probe", "null");
 /// Length of the lock that a probe requests, in milliseconds.
 const PROBE_LOCK_MS: u64 = 60_000;
 
+/// Number of folders in which a file is looked for, to try a permission on it.
+const SAMPLED_FOLDERS_MAX: usize = 8;
+
 /// Maximum number of versions of one file that are held in memory. The newest and the oldest ones stay.
 const VERSIONS_MAX: usize = 10_000;
 
@@ -118,16 +121,47 @@ impl BucketStore {
         };
         if may_have_lock {
             let (name, version) = PROBE;
-            if is_denied(self.bucket.versions(name).try_next().await)? {
+            let may_list = !is_denied(self.bucket.versions(name).try_next().await)?;
+            if !may_list {
                 lacking.push("s3:ListBucketVersions");
             }
-            if is_denied(self.bucket.read(name, Some(version), None).await)? {
+            if is_denied(self.bucket.read(name, Some(version), None).await)?
+                || (may_list && self.is_real_version_denied().await)
+            {
                 lacking.push("s3:GetObjectVersion");
             }
         }
         support.has_object_lock = may_have_lock && lacking.is_empty();
         *self.has_object_lock.lock() = Some(support.has_object_lock);
         Ok(support)
+    }
+
+    /// Whether a file can be read, but not by the id of its current version. Some servers, among them Cairn, check
+    /// that permission only for a version that exists. A foreign file that nobody can read proves nothing.
+    async fn is_real_version_denied(&self) -> bool {
+        let Ok(Some((name, version))) = self.find_current_version().await else {
+            return false;
+        };
+        let by_id = self.bucket.read(&name, Some(&version), Some(0..1)).await;
+        if !is_denied(by_id).unwrap_or(false) {
+            return false;
+        }
+        let current = self.bucket.read(&name, None, Some(0..1)).await;
+        matches!(current, Ok(Some(_)))
+    }
+
+    /// Returns the name and the current version of a file directly in one of the first folders, such as a mark.
+    async fn find_current_version(&self) -> io::Result<Option<(String, String)>> {
+        let top = self.bucket.versions("").try_next().await?;
+        let folders = top.map(|page| page.prefixes).unwrap_or_default();
+        for folder in folders.into_iter().take(SAMPLED_FOLDERS_MAX) {
+            let page = self.bucket.versions(&folder).try_next().await?;
+            let mut versions = page.unwrap_or_default().versions.into_iter();
+            if let Some(current) = versions.find(|one| one.is_latest && one.len.is_some()) {
+                return Ok(Some((current.key, current.id)));
+            }
+        }
+        Ok(None)
     }
 
     /// Has the bucket examined again if the key may have lost a permission.
