@@ -175,7 +175,7 @@ impl Inspector {
         status
             .findings
             .extend(census::check_age(&status, self.uptime()));
-        backup::restore::add(&mut status.findings, restore.as_ref());
+        backup::restore::add(&mut status, restore.as_ref());
         let problems = status.findings.iter().filter(|finding| !finding.warning);
         status.problems = problems.map(|problem| problem.message.clone()).collect();
         status

@@ -39,7 +39,9 @@ fn cluster_is_restored_onto_another_layout_through_interruptions_beside_its_orig
     new.wait_for_status("the restore waits for disks", |status| {
         status.reports("waiting for disks") && status.disks.is_empty()
     });
-    assert_refused(&new.admin(&["promote"]), "is being restored");
+    for command in ["promote", "fsck"] {
+        assert_refused(&new.admin(&[command]), "is being restored");
+    }
     let pack = largest_file(place.path());
     let aside = pack.with_extension("aside");
     fs::rename(&pack, &aside).unwrap();

@@ -22,7 +22,7 @@ use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
-use super::Admin;
+use super::{Admin, restore};
 use crate::model::error::ChangeError;
 use crate::steps::{self, TimeLimit, Work};
 
@@ -108,6 +108,9 @@ pub(crate) async fn step(admin: &Admin, request: StepRequest) -> Result<Step, Ch
     let started = clock.now();
     let time_limit = TimeLimit::start(&**clock, STEP_INTERVAL);
     let layout = manager.layout().await?;
+    if layout.controls().is_quiet {
+        restore::require_ended(admin).await?;
+    }
     let buckets = Buckets::new(manager.meta.clone());
     let bucket = match &request.scope.bucket {
         Some(name) => Some(find_bucket(&buckets, name).await?),

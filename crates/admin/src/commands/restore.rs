@@ -60,7 +60,7 @@ pub(crate) async fn show(admin: &Admin) -> Result<RestoreStatus, ChangeError> {
     })
 }
 
-/// Refuses a change that needs all objects while a restore still writes them.
+/// Refuses a command that needs all objects while a restore still writes them.
 pub(super) async fn require_ended(admin: &Admin) -> Result<(), ChangeError> {
     match load(admin).await? {
         Some(state) if state.is_running => Err(ChangeError::Refused(describe(&state))),

@@ -58,9 +58,10 @@ pub(crate) async fn check_members_are_new(config: &Config) -> Result<()> {
         let Member { name, address } = &response.member;
         if let Some(cluster) = response.identity.as_ref().and_then(|one| one.cluster) {
             bail!(
-                "nothing was changed: {name} at {address} runs as a metadata node of cluster {}. If that is the restored \
-                 cluster, `cairn admin restore` shows its progress. If it was created by mistake, stop all its processes, \
-                 empty the directories of its metadata nodes and its disks, and repeat the restore",
+                "nothing was changed: {name} at {address} runs as a metadata node of cluster {}. If that is the original, \
+                 name the configuration of a new node. If it is the restored cluster, `cairn admin restore` shows its \
+                 progress. If it is an empty one, stop all its processes, empty the directories of its metadata nodes \
+                 and its disks, and repeat the restore",
                 cluster.id
             );
         }

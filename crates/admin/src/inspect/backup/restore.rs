@@ -2,7 +2,7 @@
 
 use cairn_census::restore::RestoreState;
 
-use crate::model::status::{Finding, FindingKind};
+use crate::model::status::{ClusterStatus, FindingKind};
 use crate::model::units::{Seconds, Size, Time};
 
 /// Kinds of findings that every unfinished restore may cause, and that end with it.
@@ -21,9 +21,12 @@ const CONSEQUENCES: [FindingKind; 12] = [
     FindingKind::WritesRefused,
 ];
 
-/// Puts the finding of a running restore in place of those that only follow from it.
-pub(crate) fn add(findings: &mut Vec<Finding>, restore: Option<&RestoreState>) {
+/// Puts the finding of a running restore in place of those that only follow from it. Removes the census, which does not
+/// see the blobs that are still to come.
+pub(crate) fn add(status: &mut ClusterStatus, restore: Option<&RestoreState>) {
     if let Some(restore) = restore.filter(|restore| restore.is_running) {
+        status.census = None;
+        let findings = &mut status.findings;
         findings.retain(|finding| !finding.is_among(&CONSEQUENCES));
         findings.insert(0, FindingKind::Restoring.about_store(describe(restore)));
     }

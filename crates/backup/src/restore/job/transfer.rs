@@ -19,7 +19,7 @@ use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 
 use super::meter::Meter;
 use crate::archive::Archive;
-use crate::archive::volume::{Reader, Volume};
+use crate::archive::volume::{ItemPlace, Reader, Volume};
 use crate::error::Error;
 
 /// Memory of the process for each lane, of which a lane uses about an eighth.
@@ -54,6 +54,14 @@ pub(super) struct Transfer<'a> {
     pub(super) engine: &'a Engine,
     pub(super) blobs: Blobs,
     pub(super) meter: &'a Meter,
+}
+
+/// Unit in which a pass downloads a volume.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reading {
+    WholePacks,
+    /// Slower, but saves the intact blobs of a damaged pack.
+    SingleBlobs,
 }
 
 /// Result of one pass over a volume.
@@ -103,9 +111,9 @@ impl Transfer<'_> {
     async fn restore_volume(&self, index: usize, id: &str, len: u64) -> Result<usize> {
         let mut written_bytes = 0;
         let mut failures = 0;
-        let mut had_damage = false;
+        let mut reading = Reading::WholePacks;
         loop {
-            let pass = self.pass(id).await;
+            let pass = self.pass(id, reading).await;
             written_bytes += pass.written_bytes;
             if let Some(error) = pass.failure {
                 failures = if pass.written_bytes > 0 {
@@ -123,7 +131,8 @@ impl Transfer<'_> {
                 // A place that is unmounted for a moment, or that has lost the point, must not count as damage.
                 let point = self.archive.point(self.point).await;
                 point.context("the backup has vanished from its place")?;
-                if !std::mem::replace(&mut had_damage, true) {
+                if reading == Reading::WholePacks {
+                    reading = Reading::SingleBlobs;
                     continue;
                 }
             }
@@ -132,7 +141,7 @@ impl Transfer<'_> {
         }
     }
 
-    async fn pass(&self, id: &str) -> Pass {
+    async fn pass(&self, id: &str, reading: Reading) -> Pass {
         let volume = match Volume::load(self.archive, id).await {
             Ok(volume) => volume,
             Err(error) => {
@@ -143,8 +152,8 @@ impl Transfer<'_> {
         };
         let window = Semaphore::new(WINDOW_LEN);
         let (sender, receiver) = mpsc::channel(QUEUE_LEN);
-        let (read, mut pass) =
-            tokio::join!(self.read(&volume, &window, sender), self.write(receiver));
+        let sending = self.read(&volume, reading, &window, sender);
+        let (read, mut pass) = tokio::join!(sending, self.write(receiver));
         pass.failure = pass.failure.or(read.err());
         pass
     }
@@ -153,6 +162,7 @@ impl Transfer<'_> {
     async fn read<'w>(
         &self,
         volume: &Volume,
+        reading: Reading,
         window: &'w Semaphore,
         items: mpsc::Sender<Item<'w>>,
     ) -> Result<()> {
@@ -174,7 +184,17 @@ impl Transfer<'_> {
                 if items.send(item).await.is_err() {
                     return Ok(());
                 }
-                reader.seek(volume, range);
+                match reading {
+                    Reading::WholePacks => reader.seek(volume, range),
+                    Reading::SingleBlobs => {
+                        let place = ItemPlace {
+                            volume: volume.id.clone(),
+                            offset: range.start,
+                            len: range.len(),
+                        };
+                        reader = Reader::of_item(self.archive, place);
+                    }
+                }
                 while let Some(part) = reader.next().await.transpose() {
                     let is_last = part.is_err();
                     if parts.send(part).await.is_err() || is_last {
