@@ -139,13 +139,13 @@ def test_objects_do_not_go_unasked_to_somebody_who_took_the_name(store: DevServe
 def test_long_lists_and_names_fit(store: DevServer, browsers: Browsers) -> None:
     s3, long_key = store.client("s3"), "W" * 300 + "/" + "W" * 700
     put_all(s3, "docs", [long_key, *(f"key-{number:03}" for number in range(130))])
-    for _ in range(52):
+    for _ in range(21):
         back_up(store)
     page = browsers.open(store, store.root)
     page.goto("backups")
     check_page(page)
-    page.get_by_role("link", name=re.compile(r"Show all 5\d points")).click()
-    expect(rows(page, "Restore points")).to_have_count(51)
+    page.get_by_role("link", name=re.compile(r"Show all 2\d points")).click()
+    expect(rows(page, "Restore points")).to_have_count(21)
     check_page(page)
     follow(page, "Earlier points")
     expect(page.get_by_role("link", name="Earlier points")).to_have_count(0)

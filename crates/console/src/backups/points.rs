@@ -8,7 +8,7 @@ use crate::cluster::labels;
 use crate::layout::{Layout, Place};
 use crate::{Command, Context, Link, PageError, Response, format, text, time_field};
 
-const PAGE_LEN: usize = 50;
+const PAGE_LEN: usize = 20;
 
 /// Consecutive points, the newest first.
 #[derive(Template)]

@@ -260,6 +260,15 @@ impl RunPage<'_> {
         name_within(key, &self.plan().to_path)
     }
 
+    /// Returns the label of an object that comes back: its present `defect` in a preview, and afterwards the outcome.
+    const fn label(&self, defect: &'static str) -> &'static str {
+        if self.run.is_preview() {
+            defect
+        } else {
+            text::steps::restored()
+        }
+    }
+
     fn restored(&self) -> u64 {
         let totals = self.position.totals;
         totals
