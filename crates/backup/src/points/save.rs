@@ -66,7 +66,11 @@ impl SaveProgress {
 
     /// Returns the estimate of all work, which each step corrects; 0 until the blobs are counted.
     pub(crate) fn planned_bytes(&self) -> u64 {
-        self.planned_bytes.load(Ordering::Relaxed)
+        match self.planned_bytes.load(Ordering::Relaxed) {
+            0 => 0,
+            // Blobs that are written after the count are copied too.
+            planned => planned.max(self.done_bytes()),
+        }
     }
 
     pub(crate) fn done_bytes(&self) -> u64 {
