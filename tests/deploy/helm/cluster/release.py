@@ -13,6 +13,7 @@ from typing import Any, ClassVar
 
 import boto3
 import load
+from botocore.config import Config
 from commands import TIMEOUT_SECONDS, attempt, run, wait_until
 from paths import REPOSITORY
 
@@ -122,8 +123,7 @@ class Release:
         """Returns a client of the Service's IAM API, as the root user."""
         root = self.secret(f"{NAME}-root")
         session = boto3.session.Session(root["access-key"], root["secret-key"], region_name="us-east-1")
-        s3 = self.s3().meta
-        return session.client("iam", endpoint_url=s3.endpoint_url, config=s3.config)
+        return session.client("iam", endpoint_url=self.s3().meta.endpoint_url, config=Config(proxies={}))
 
     def admin_command(self, *arguments: str) -> list[str]:
         pod = f"{NAME}-dev-0" if "dev" in self.values else f"deployment/{NAME}-gateway"
