@@ -88,7 +88,7 @@ def bring_back_a_part(operator: ClusterOperator) -> None:
 
 @action(6, AREAS, when=is_at_ease)
 def lose_everything(operator: ClusterOperator) -> None:
-    """The backup is restored onto new machines, sometimes after a detour through a single server."""
+    """Restores the backup, mostly onto new machines, and sometimes after a detour through a single server."""
     if operator.random.random() < 0.7:
         must_succeed(operator.admin("backup", "now", "--wait"), "command")
         operator.write()
@@ -97,12 +97,15 @@ def lose_everything(operator: ClusterOperator) -> None:
         return
     if operator.random.random() < 0.3:
         must_refuse(operator, "the old cluster still runs", "--point", point_ms)
-    operator.close()
-    if operator.random.random() < 0.3:
-        point_ms = work_on_a_server(operator, point_ms)
-    get_new_machines(operator)
-    restore = operator.random.choice((restore_by_setting, restore_after_a_start, restore_in_any_order, restore_slowly))
+    restore = operator.random.choice(
+        (restore_by_setting, restore_after_a_start, restore_in_any_order, restore_slowly, restore_under_old_processes)
+    )
     operator.counts[f"way: {restore.__name__.replace('_', ' ')}"] += 1
+    if restore is not restore_under_old_processes:
+        operator.close()
+        if operator.random.random() < 0.3:
+            point_ms = work_on_a_server(operator, point_ms)
+        get_new_machines(operator)
     restore(operator, point_ms)
     operator.script("up")
     must_succeed(operator.admin("restore", "--wait", "--timeout", f"{RECOVERY_SECONDS}s"))
@@ -145,6 +148,14 @@ def restore_metadata(operator: ClusterOperator, node: str, point_ms: int) -> Non
         must_succeed(run_restore(operator, node, *arguments))
 
 
+def wipe(operator: ClusterOperator, role: str) -> None:
+    """Kills the processes of a role, and empties their directories."""
+    names = operator.running(role)
+    operator.script("kill", *names)
+    directories = [directory for name in names for directory in operator.process(name)["data"]]
+    operator.shell.run(f"find {quoted(directories)} -mindepth 1 -delete")
+
+
 def restore_by_setting(operator: ClusterOperator, point_ms: int) -> None:
     """The setting stays, so later restarts must ignore it."""
     operator.script("up", "--no-start", "--set", f'backup.restore_point="{point_ms}"')
@@ -157,8 +168,7 @@ def restore_after_a_start(operator: ClusterOperator, point_ms: int) -> None:
     must_refuse(operator, "a new cluster runs on these machines", "--point", point_ms)
     operator.script("down")
     must_refuse(operator, "the directory holds a new cluster", "--point", point_ms)
-    directories = [directory for process in operator.state()["processes"] for directory in process["data"]]
-    operator.shell.run(f"find {quoted(directories)} -mindepth 1 -delete")
+    wipe(operator, "")
     restore_metadata(operator, "meta-1", point_ms)
 
 
@@ -187,6 +197,18 @@ def restore_slowly(operator: ClusterOperator, point_ms: int) -> None:
         raise Violation("acknowledged", f"during the restore, a listing returns {response}")
     operator.start(*operator.running("storage"))
     operator.script("kill", *operator.running(operator.random.choice(("meta", "storage", ""))))
+
+
+def restore_under_old_processes(operator: ClusterOperator, point_ms: int) -> None:
+    """Uses the same machines, and overlooks that the gateways and the storage nodes with their old disks still run."""
+    operator.correct_members()
+    wipe(operator, "meta")
+    restore_metadata(operator, operator.running("meta")[0], point_ms)
+    operator.start(*operator.running("meta"))
+    operator.expect(lambda status: status.reports({"restoring"}), "unnoticed", "the restore has only old disks")
+    if (response := operator.client().request("PUT", "too-early", bytes(40_000))).is_success:
+        raise Violation("acknowledged", f"during the restore, an old gateway answers a write with {response}")
+    wipe(operator, "storage")
 
 
 @contextlib.contextmanager

@@ -69,8 +69,6 @@ class Backups:
         # Numbers of the points that a command has reported as made.
         self.points: list[int] = []
         self.last_failure = ""
-        self.requests = 0
-        self.seconds = 1.0
         self.is_stopping = False
         self.thread = threading.Thread(target=self.run)
 
@@ -86,9 +84,7 @@ class Backups:
         command = self.store.admin_command("--json", "backup", "now", "--wait")
         pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
         while not self.is_stopping:
-            start = time.monotonic()
             with subprocess.Popen(command, env=self.store.environment(), **pipes) as process:
-                self.requests += 1
                 while process.returncode is None:
                     with contextlib.suppress(subprocess.TimeoutExpired):
                         output, errors = process.communicate(timeout=0.2)
@@ -96,20 +92,16 @@ class Backups:
                         process.kill()
             if process.returncode == 0:
                 self.points.append(json.loads(output)["restorable_ms"])
-                self.seconds = time.monotonic() - start
             else:
                 self.last_failure = f"exit {process.returncode}: {errors[-1000:]}{output[-1500:]}"
                 time.sleep(0.3)
 
-    def wait_for_point(self) -> None:
-        goal = len(self.points) + 1
-        wait_until(lambda: len(self.points) >= goal, "a backup succeeds", details=lambda: self.last_failure)
+    def describe(self) -> str:
+        return f"last failure: {self.last_failure or 'none'}\n{self.store.try_admin('backup').stdout}"
 
-    def wait_for_middle(self, share: float) -> None:
-        """Returns when the next backup has run for a share of the usual time."""
-        goal = self.requests + 1
-        wait_until(lambda: self.requests >= goal, "a backup ends", details=lambda: self.last_failure)
-        time.sleep(share * min(self.seconds, 2))
+    def wait_for_points(self, count: int) -> None:
+        for goal in range(len(self.points), len(self.points) + count):
+            wait_until(lambda goal=goal: len(self.points) > goal, "a backup succeeds", details=self.describe)
 
 
 @dataclass(frozen=True)
@@ -137,8 +129,8 @@ def disasters(run: Run) -> None:
                 if loss is None:
                     found(store, safe)
                 else:
-                    # The first restore takes an earlier point, so that even a short run has one.
-                    point = run.chance.choice(loss.points[:-1]) if number % 2 else loss.points[-1]
+                    # Every second restore takes an earlier point, from about the time of the kills.
+                    point = run.chance.choice(loss.points[-4:-1]) if number % 2 else loss.points[-1]
                     run.fire(ways[number - 1], f"of point {loss.points.index(point) + 1} onto {layout}")
                     restore(run, store, point, ways[number - 1])
                     state = read_state(store)
@@ -202,23 +194,22 @@ def work_until_destroyed(run: Run, store: Cluster, layout: Layout, tenants: Tena
     start_ms = time.time() * 1000
     with tenants, Backups(store) as backups:
         tenants.wait_for_changes(150)
-        backups.wait_for_point()
         change_profile(store, layout.next_profile)
         store.admin("convert", "--all")
         has_converted = False
         for fault in run.chance.sample(KILLS, len(KILLS) if layout.meta_nodes else 1):
-            backups.wait_for_middle(run.chance.random())
+            time.sleep(run.chance.uniform(0, 2))
             has_converted |= store.metric(store.names("meta"), "cairn_converted_bytes_total") > 0
             kill(run, store, fault if layout.meta_nodes else "kill-server")
             tenants.wait_for_changes(20)
-        backups.wait_for_point()
-        backups.wait_for_middle(run.chance.random())
+        backups.wait_for_points(2)
+        time.sleep(run.chance.random())
         if has_converted or store.metric(store.names("meta"), "cairn_converted_bytes_total"):
             run.fire("convert", f"to {layout.next_profile}")
         store.kill(store.names())
     for disks in store.disks.values():
         for disk in disks:
-            disk.destroy()
+            disk.replace()
     listed = list_points(store)
     assert set(backups.points) <= listed, f"points were reported, but are not listed: {set(backups.points) - listed}"
     points = sorted(point for point in listed if point >= start_ms)

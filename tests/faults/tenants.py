@@ -25,10 +25,10 @@ from waiting import wait_until
 BUCKET_OWNERS = 3
 # The first buckets of each owner, which stay.
 LASTING_BUCKETS = {"plain": Bucket(False, False), "versioned": Bucket(True, False), "locked": Bucket(True, True)}
-# These limits keep the store at about 50 MiB, so that all rounds take the same time.
+# These limits keep the store at about 30 MiB, so that all rounds take the same time.
 BUCKETS_MAX, KEYS_MAX, VERSIONS_MAX, USERS_MAX = 5, 16, 3, 8
 # Weights of objects in the metadata, in narrow blobs, and on all disks of a placement group.
-SIZES = {200: 4, 8 * KIB: 6, 40 * KIB: 6, 300 * KIB: 3, 1500 * KIB: 1}
+SIZES = {200: 8, 8 * KIB: 12, 40 * KIB: 14, 300 * KIB: 4, 1200 * KIB: 1}
 PART_BYTES_MIN = 5 * MIB
 
 
@@ -238,7 +238,7 @@ class BucketOwner(Tenant):
             self.abort_upload(fact, entry)
         else:
             number = len(upload.parts) + 1
-            is_large = number == 1 and not bucket.has_locks and self.chance.random() < 0.25
+            is_large = number == 1 and not bucket.has_locks and self.chance.random() < 0.08
             size = self.chance.randrange(KIB, 100 * KIB) + is_large * PART_BYTES_MIN
 
             def result(response: Response) -> Entry:
