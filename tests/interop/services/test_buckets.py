@@ -96,7 +96,10 @@ class Buckets(unittest.TestCase):
             return len(self.minio.s3.list_object_versions(Bucket=self.bucket).get("DeleteMarkers", []))
 
         for prefix, warns in [("other", True), ("BACKUP", False)]:
-            self.setUp()
+            # With Object Lock, Cairn deletes the versions itself.
+            self.bucket = str(uuid.uuid4())
+            self.minio.s3.create_bucket(Bucket=self.bucket)
+            self.minio.s3.put_bucket_versioning(Bucket=self.bucket, VersioningConfiguration={"Status": "Enabled"})
             rule = {
                 "Status": "Enabled",
                 "Filter": {"Prefix": prefix},
