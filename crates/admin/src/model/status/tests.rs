@@ -48,7 +48,7 @@ fn states_have_their_released_words() {
     );
     assert_words(
         NotReadyReason::ALL,
-        "starting, stopping, no-cluster, not-registered-yet, release-too-old, wrong-master-key, \
+        "starting, stopping, no-cluster, not-registered-yet, restoring, release-too-old, wrong-master-key, \
          no-disk-in-service, no-metadata-leader, metadata-disk-full, no-write-quorum, writes-refused",
     );
     assert_words(BackupActivity::ALL, "snapshot, verify");
@@ -84,7 +84,7 @@ fn closed_enums_have_their_released_words() {
 fn kinds_of_findings_have_their_released_words() {
     assert_words(
         FindingKind::ALL,
-        "no-leader, no-gateway, not-checked, check-pending, restart-blocked, certificate-expiring, \
+        "no-leader, no-gateway, restoring, not-checked, check-pending, restart-blocked, certificate-expiring, \
          certificate-renewal-due, meta-node-unreachable, not-voter, replica-behind, replica-stopped, \
          replicas-differ, histories-differ, meta-disk-full, metadata-damaged, backup-stale, \
          backup-misconfigured, place-missing, other-copy, empty-store, backup-failing, \
