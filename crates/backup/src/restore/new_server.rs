@@ -32,9 +32,10 @@ impl ServerRestore {
     ) -> LocalBoxFuture<'_, Result<Self>> {
         Box::pin(async move {
             // A mistake in the arguments must leave no new directory behind.
-            if directories.inspect()?.is_none() {
+            if !directories.are_unfinished() {
                 source.select().await?;
             }
+            directories.inspect()?;
             let locks = directories.lock()?;
             let stage = match directories.inspect()? {
                 None | Some(Marker::Begun) => install(source, &directories).await?,
