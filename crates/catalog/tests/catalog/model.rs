@@ -502,11 +502,56 @@ fn deletion_labels(command: &Command, outcome: &MutationResult) -> Vec<String> {
     words.collect()
 }
 
+/// Replies and labels of deletions that the random histories must lead to.
+const COVERED_REPLIES: &[&str] = &[
+    "BlobCondemned",
+    "BucketInTransition",
+    "BucketNotEmpty",
+    "ChangedDuringUpload",
+    "ChecksumKindMismatch",
+    "ChecksumMismatch",
+    "Committed",
+    "Condemned",
+    "Deleted",
+    "Done",
+    "InvalidBucketState",
+    "NoObjectLock",
+    "Settings",
+    "SettingsChanged",
+    "VersionChanged",
+    "kept",
+    "kept by id",
+    "locked by id",
+    "Drained",
+    "InvalidPart",
+    "InvalidPartOrder",
+    "Malformed",
+    "NoSuchBucket",
+    "NoSuchKey",
+    "NoSuchUpload",
+    "PartCommitted",
+    "PartTooSmall",
+    "PreconditionFailed",
+    "QuotaExceeded",
+    "RequestTooNew",
+    "RequestTooOld",
+    "UploadCreated",
+    "key marked",
+    "key marked as null",
+    "key removed",
+    "marker removed by id",
+    "marker removed by null",
+    "object removed by id",
+    "object removed by null",
+];
+
 #[test]
 fn random_histories_cover_every_reply_of_data_groups() {
     let mut runner = TestRunner::deterministic();
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-    for _ in 0..200 {
+    let mut rare = COVERED_REPLIES.to_vec();
+    // The rarest replies occur in about one of fifty histories.
+    for _ in 0..1000 {
         let steps = script::steps(120).new_tree(&mut runner).unwrap().current();
         let (_, _, _, log) = run_history(&steps);
         for (command, outcome) in &log {
@@ -515,54 +560,12 @@ fn random_histories_cover_every_reply_of_data_groups() {
                 *counts.entry(label).or_default() += 1;
             }
         }
+        rare.retain(|wanted| counts.get(*wanted).is_none_or(|count| *count < 5));
+        if rare.is_empty() {
+            break;
+        }
     }
-    println!("{counts:?}");
-    for wanted in [
-        "BlobCondemned",
-        "BucketInTransition",
-        "BucketNotEmpty",
-        "ChangedDuringUpload",
-        "ChecksumKindMismatch",
-        "ChecksumMismatch",
-        "Committed",
-        "Condemned",
-        "Deleted",
-        "Done",
-        "InvalidBucketState",
-        "NoObjectLock",
-        "Settings",
-        "SettingsChanged",
-        "VersionChanged",
-        "kept",
-        "kept by id",
-        "locked by id",
-        "Drained",
-        "InvalidPart",
-        "InvalidPartOrder",
-        "Malformed",
-        "NoSuchBucket",
-        "NoSuchKey",
-        "NoSuchUpload",
-        "PartCommitted",
-        "PartTooSmall",
-        "PreconditionFailed",
-        "QuotaExceeded",
-        "RequestTooNew",
-        "RequestTooOld",
-        "UploadCreated",
-        "key marked",
-        "key marked as null",
-        "key removed",
-        "marker removed by id",
-        "marker removed by null",
-        "object removed by id",
-        "object removed by null",
-    ] {
-        assert!(
-            counts.get(wanted).is_some_and(|count| *count >= 5),
-            "{wanted}: {counts:?}"
-        );
-    }
+    assert!(rare.is_empty(), "{rare:?}: {counts:?}");
 }
 
 /// Applies commands to an overlay and writes all changes as one batch.
