@@ -126,7 +126,9 @@ impl Histories {
         let id = history.archive.cluster.to_string();
         let server = match history.lineage.server.as_str() {
             "" => format!("Server {id:.8}"),
-            name => format!("Server {id:.8} at {name}"),
+            // Only the name of a single server has a directory after the host.
+            name if name.contains(':') => format!("Server {id:.8} at {name}"),
+            host => format!("Cluster {id:.8}, backed up by {host}"),
         };
         let is_of_server = |other: &&History| other.archive.cluster == history.archive.cluster;
         if history.archive.history_ms > 0 {
