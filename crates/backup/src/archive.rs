@@ -19,6 +19,7 @@
 mod inventory;
 mod locks;
 mod sealing;
+mod slots;
 mod stored_items;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -47,6 +48,7 @@ pub(crate) use inventory::{Inventory, KnownSizes};
 use locks::Locker;
 pub(crate) use locks::{Ledger, Lock};
 use sealing::file_len;
+use slots::PackSlots;
 pub(crate) use stored_items::StoredItems;
 
 /// Files of one history of a server. Clones share the count of bytes.
@@ -61,6 +63,7 @@ pub(crate) struct Archive {
     /// Key of all files that this value writes, so that a rotation does not divide a volume.
     key: MasterKey,
     written_bytes: Arc<AtomicU64>,
+    slots: Arc<PackSlots>,
     /// `None` except during a backup to a bucket.
     locker: Option<Arc<Locker>>,
 }
@@ -83,6 +86,7 @@ impl Archive {
             key: keys.keys().into_iter().next().expect("a ring has a key"),
             keys: keys.clone(),
             written_bytes: Arc::default(),
+            slots: Arc::new(PackSlots::new()),
             locker: None,
         }
     }
@@ -202,12 +206,25 @@ impl Archive {
     }
 
     pub(crate) async fn put(&self, name: &str, content: Vec<u8>) -> Result<(), Error> {
-        let file = self.seal(name, content).await?;
-        self.store_file(name, file).await
+        let len = content.len();
+        let storing = Box::pin(async move {
+            let file = self.seal(name, content).await?;
+            self.store_file(name, file).await
+        });
+        if !name.starts_with("packs/") {
+            return storing.await;
+        }
+        let len_of = |stored: &Result<(), Error>| if stored.is_ok() { len } else { 0 };
+        self.slots.run(storing, len_of).await
     }
 
     pub(crate) async fn get(&self, name: &str) -> Result<Bytes, Error> {
-        self.read(name, None).await
+        let reading = Box::pin(self.read(name, None));
+        if !name.starts_with("packs/") {
+            return reading.await;
+        }
+        let len_of = |read: &Result<Bytes, Error>| read.as_ref().map_or(0, Bytes::len);
+        self.slots.run(reading, len_of).await
     }
 
     /// Returns the content of a file from the start of `range`, and transfers little more than `range` if the file has

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use cairn_admin::status::BackupActivity;
-use cairn_meta::RestoreTarget;
+use cairn_meta::{BackupError, RestoreTarget};
 use cairn_runtime::millis;
 
 use crate::archive::Archive;
@@ -75,8 +75,10 @@ impl Verification<'_> {
         volumes.retain(|(id, _)| read_ms.get(*id).is_none_or(|time| !since.contains(time)));
         self.read_back(archive, point, &volumes, || false).await?;
         let open = OpenPoint::open(archive, point).await?;
+        // The trial must never make the node refuse writes.
+        let open = open.leaving_free(2 * self.site.reserve_bytes().await?);
         let restored = open.restore_metadata(trial).await.map(drop);
-        if restored.is_err() {
+        if restored.as_ref().is_err_and(is_damage) {
             let mut checks = archive.checks().await?;
             checks.doubted_point = Some(point.number);
             archive.set_checks(&checks).await?;
@@ -131,5 +133,34 @@ impl Verification<'_> {
         }
         let recorded = archive.set_checks(&checks).await;
         outcome.and(recorded)
+    }
+}
+
+/// Whether a trial restore has failed because of the point, and not of the place or the local disk.
+fn is_damage(error: &Error) -> bool {
+    match error {
+        Error::Metadata(BackupError::Local(source) | BackupError::Store { source, .. }) => {
+            let cause = source.get_ref().and_then(|cause| cause.downcast_ref());
+            cause.is_some_and(is_damage)
+        }
+        Error::Metadata(BackupError::NoRoom) | Error::Io(_) => false,
+        _ => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use super::*;
+
+    #[test]
+    fn full_disk_and_failing_place_do_not_put_a_point_in_doubt() {
+        let of_rows = |cause| Error::Metadata(BackupError::Local(cause));
+        let damaged = Error::Damaged("packs/1".to_owned());
+        assert!(is_damage(&of_rows(io::Error::other(damaged))));
+        let timed_out = Error::Io(io::ErrorKind::TimedOut.into());
+        assert!(!is_damage(&of_rows(io::Error::other(timed_out))));
+        assert!(!is_damage(&of_rows(io::Error::other(BackupError::NoRoom))));
     }
 }

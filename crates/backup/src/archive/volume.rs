@@ -11,7 +11,7 @@ use super::{Archive, sealing};
 use crate::error::Error;
 
 /// Length of a pack's content in bytes. Part of the format.
-const PACK_LEN: usize = 8 * 1024 * 1024;
+pub(super) const PACK_LEN: usize = 8 * 1024 * 1024;
 
 /// Usual length from which a volume takes no further item. An interrupted backup repeats its unfinished volumes.
 const VOLUME_LEN: usize = 128 * 1024 * 1024;

@@ -3,7 +3,7 @@
 //! An interruption loses the unfinished volumes. So a resumed backup begins with one lane and short volumes, and both
 //! grow with its progress. Then frequent elections or restarts slow a backup down, but do not starve it.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -39,6 +39,13 @@ const BYTES_PER_LANE_MIN: u64 = 8 * 1024 * 1024;
 /// Bytes from which a batch of small blobs takes no further one.
 const BATCH_BYTES: u64 = 2 * 1024 * 1024;
 
+/// One backup copies at most this part of the store out of sparse volumes, or `COMPACTED_BYTES_MIN` if that is more.
+const COMPACTED_SHARE: u64 = 20;
+const COMPACTED_BYTES_MIN: u64 = 1 << 30;
+
+/// Number of lost large blobs that a backup remembers.
+const LOST_BLOBS_MAX: usize = 10_000;
+
 /// Number of reads in a row that may fail because disks are away.
 const AWAY_IN_A_ROW_MAX: usize = 100;
 
@@ -65,6 +72,8 @@ pub(super) struct BlobCopier<'a> {
     pub(super) progress: &'a SaveProgress,
     /// Number of reads since the last successful one that have failed because disks are away.
     pub(super) away_in_a_row: AtomicUsize,
+    /// Large blobs that cannot be read to their end. Another attempt would only send their beginning again.
+    pub(super) lost: Mutex<BTreeSet<BlobId>>,
 }
 
 /// Result of comparing the blobs with the archive.
@@ -158,7 +167,19 @@ impl BlobCopier<'_> {
                 }
             }
         }
-        needed.retain(|volume, len| self.stored.is_sparse(volume, *len));
+        // An interruption loses the progress of this clean-up, so it must never keep a point from being made.
+        let mut room_bytes = if self.progress.is_resumed {
+            0
+        } else {
+            COMPACTED_BYTES_MIN.max(plan.store_bytes / COMPACTED_SHARE)
+        };
+        needed.retain(|volume, len| {
+            let is_chosen = room_bytes > 0 && self.stored.is_sparse(volume, *len);
+            if is_chosen {
+                room_bytes = room_bytes.saturating_sub(*len as u64);
+            }
+            is_chosen
+        });
         plan.sparse_volumes = needed;
         Ok(plan)
     }
@@ -223,6 +244,9 @@ impl BlobCopier<'_> {
     }
 
     async fn copy_large(&self, extent: &Extent, writer: &mut Writer<'_>) -> Result<(), Error> {
+        if self.lost.lock().await.contains(&extent.blob) {
+            return Ok(());
+        }
         let copying = async {
             let mut blob = self.engine.read_blob(extent).await?;
             while let Some(bytes) = blob.next().await? {
@@ -231,7 +255,17 @@ impl BlobCopier<'_> {
             }
             Ok(extent.blob.to_string())
         };
-        let name = self.unless_unreadable(copying.await)?;
+        let copied = copying.await;
+        if let Err(Error::Read(ReadError::Stripe {
+            may_recover: false, ..
+        })) = copied
+        {
+            let mut lost = self.lost.lock().await;
+            if lost.len() < LOST_BLOBS_MAX {
+                lost.insert(extent.blob);
+            }
+        }
+        let name = self.unless_unreadable(copied)?;
         writer.end_item(name.unwrap_or_default()).await.map(drop)
     }
 

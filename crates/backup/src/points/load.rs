@@ -3,10 +3,11 @@
 mod earlier;
 
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_meta::{BackupStore, Restore, RestoreTarget, SavedGroup, SavedRows};
+use cairn_meta::{BackupError, BackupStore, Restore, RestoreTarget, SavedGroup, SavedRows};
 use cairn_types::id::{ClusterId, GroupId};
 use futures::future::BoxFuture;
 
@@ -20,6 +21,8 @@ pub(crate) struct OpenPoint {
     cluster: ClusterId,
     time_ms: u64,
     metadata: SavedMetadata,
+    /// Space that a restore of rows leaves free.
+    spare_bytes: u64,
 }
 
 enum SavedMetadata {
@@ -31,6 +34,9 @@ enum SavedMetadata {
 /// Scan of all rows of a point.
 struct RowScan<'a> {
     reader: &'a PointReader,
+    /// Directory that the rows go to, and the space that must stay free there.
+    directory: &'a Path,
+    spare_bytes: u64,
     /// Group and key of the last row that was returned.
     last: Option<(GroupId, Bytes)>,
 }
@@ -63,7 +69,16 @@ impl OpenPoint {
             cluster: archive.cluster,
             time_ms: point.time_ms,
             metadata,
+            spare_bytes: 0,
         })
+    }
+
+    /// Makes `restore_metadata` fail before less than this is free, for a trial beside a running node.
+    pub(crate) fn leaving_free(self, spare_bytes: u64) -> Self {
+        Self {
+            spare_bytes,
+            ..self
+        }
     }
 
     /// Builds a draft of the point's metadata.
@@ -73,7 +88,12 @@ impl OpenPoint {
     pub(crate) async fn restore_metadata(&self, target: &RestoreTarget) -> Result<Restore, Error> {
         Ok(match &self.metadata {
             SavedMetadata::Rows(groups, reader) => {
-                let mut rows = RowScan { reader, last: None };
+                let mut rows = RowScan {
+                    reader,
+                    directory: &target.dir,
+                    spare_bytes: self.spare_bytes,
+                    last: None,
+                };
                 Restore::from_rows(self.cluster, self.time_ms, groups, &mut rows, target).await?
             }
             SavedMetadata::Files(files) => {
@@ -86,6 +106,10 @@ impl OpenPoint {
 impl SavedRows for RowScan<'_> {
     fn next(&mut self, group: GroupId) -> BoxFuture<'_, io::Result<Vec<(Bytes, Bytes)>>> {
         Box::pin(async move {
+            let space = rustix::fs::statvfs(self.directory)?;
+            if space.f_bavail.saturating_mul(space.f_frsize) < self.spare_bytes {
+                return Err(io::Error::other(BackupError::NoRoom));
+            }
             let last = self.last.take().filter(|(of, _)| *of == group);
             let after = last.map(|(_, key)| key).unwrap_or_default();
             let rows = self.reader.rows(group, after).await;

@@ -116,6 +116,7 @@ impl Origin {
                 stored: &stored,
                 progress,
                 away_in_a_row: 0.into(),
+                lost: tokio::sync::Mutex::default(),
             };
             Box::pin(self.copy_running(&copier)).await?;
             let copying = Box::pin(copy_frozen(&copier, freeze));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use cairn_admin::units::{Size, Time};
+use cairn_admin::units::{Size, Time, counted};
 use cairn_census::restore::RestorePlan;
 use cairn_crypto::KeyRing;
 use cairn_meta::{BackupStore, RestoreTarget};
@@ -44,6 +44,12 @@ impl RestoreSource {
         (self.show)(&format!("Restoring {size} from {}.", Time(point.time_ms)));
         if let Some(lack) = lacking_imports(point) {
             (self.show)(&format!("This backup {lack}."));
+        }
+        if point.unreadable_blobs > 0 {
+            (self.show)(&format!(
+                "This backup lacks {}, which the store could not read. An earlier one from --list may be complete.",
+                counted(point.unreadable_blobs, "blob")
+            ));
         }
         let open = OpenPoint::open(archive, point).await?;
         let draft = open.restore_metadata(target).await?;

@@ -118,6 +118,13 @@ impl Site {
         written.inc_by(len_bytes);
     }
 
+    /// Returns the free space below which the leader's node refuses new data.
+    pub(crate) async fn reserve_bytes(&self) -> Result<u64> {
+        let leader = self.local.root_leader()?.meta.node();
+        let status = self.meta.node_status(leader).await?;
+        Ok(status.disk.map_or(0, |disk| disk.reserve_bytes))
+    }
+
     pub(crate) fn count_failure(&self) {
         let failures = self.metrics.counter("cairn_backup_failures_total", LABELS);
         failures.inc();

@@ -1,7 +1,7 @@
 //! Findings about the backup of everything. Does no I/O.
 
 use crate::model::status::{ClusterStatus, Finding, FindingKind, FullBackup, ServerStatus};
-use crate::model::units::{listed, span};
+use crate::model::units::{counted, listed, span};
 
 /// Time in milliseconds by which a backup may be later than two intervals.
 const GRACE_MS: u64 = 60 * 60 * 1000;
@@ -88,6 +88,14 @@ fn check_point(backup: &FullBackup, now_ms: u64) -> Option<Finding> {
                 "the backup at {place} is from before the import of {} ended: keep the source until `cairn admin backup now \
                  --wait` has succeeded",
                 listed(&backup.unsaved_imports)
+            ),
+        ),
+        // The failure of that backup reports the same, but only until a restart or an election.
+        (None, Some(_)) if backup.unreadable_blobs > 0 && backup.error.is_none() => (
+            FindingKind::BackupStale,
+            format!(
+                "the newest backup at {place} lacks {}: see `cairn admin fsck`",
+                counted(backup.unreadable_blobs, "unreadable blob")
             ),
         ),
         (None, Some(_)) => return None,
