@@ -25,7 +25,7 @@ use cairn_types::storage_class::StorageClass;
 use cairn_types::version::{NamedVersion, Versioning};
 
 use super::new_bucket::NewBucket;
-use super::plan::check_writable;
+use super::plan::{check_writable, lacks_policy};
 use super::saved::SavedBucket;
 use super::sealing::Sealer;
 use super::{RunningStore, bucket_name};
@@ -39,7 +39,8 @@ pub(super) struct Destination {
     pub(super) sealer: Sealer,
     pub(super) store: RunningStore,
     settings: BucketSettings,
-    /// Whether objects get their owners and ACLs back. That takes their own names in a bucket of the same owner.
+    /// Whether objects get their owners and ACLs back. That takes their own names in a bucket of the same owner,
+    /// which has not lost its policy.
     has_old_access: bool,
     public_access: PublicAccessBlock,
 }
@@ -93,6 +94,7 @@ impl Destination {
             parse_public_access_block,
         )?;
         let encryption = parse(&settings, DocumentKind::Encryption, parse_encryption)?;
+        let has_lost_policy = lacks_policy(&saved.settings().await?, &settings);
         Ok(Self {
             bucket,
             engine,
@@ -102,6 +104,7 @@ impl Destination {
             has_old_access: name == saved.entry.name
                 && plan.to_path == plan.from_path
                 && owner == saved.entry.owner
+                && !has_lost_policy
                 && ownership.is_none_or(Ownership::has_acls),
             public_access: public_access.unwrap_or_default(),
         })

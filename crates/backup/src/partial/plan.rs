@@ -118,6 +118,11 @@ pub(super) fn check_writable(plan: &Plan, settings: &BucketSettings) -> Result<(
     Ok(())
 }
 
+/// Whether only the saved bucket has a policy. That may have denied what the owners and ACLs of its objects allow.
+pub(super) fn lacks_policy(saved: &BucketSettings, present: &BucketSettings) -> bool {
+    saved.policy.is_some() && present.policy.is_none()
+}
+
 /// Returns the note on a bucket whose owner differs from that in the point. Anybody may have taken the name of a deleted
 /// bucket, so the operator must have named such a bucket as the destination.
 fn other_owner_note(restore: &Restore, owner: &str) -> Result<String, ChangeError> {
@@ -202,6 +207,11 @@ fn notes(plan: &Plan, saved: &BucketSettings, present: &BucketSettings) -> Vec<S
             "Retention periods and legal holds do not come back, because {name} has no Object Lock."
         )),
         (None, _) => {}
+    }
+    if lacks_policy(saved, present) {
+        notes.push(format!(
+            "Owners and ACLs of objects do not come back, because {name} lacks the policy that may have limited them."
+        ));
     }
     if present.lock.is_some_and(|lock| lock.default.is_some()) {
         notes.push(format!(

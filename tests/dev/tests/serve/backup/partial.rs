@@ -188,6 +188,38 @@ fn deleted_bucket_returns_with_its_owner_its_versions_and_its_safe_settings() {
 }
 
 #[test]
+fn object_acls_do_not_return_without_the_policy_that_limited_them() {
+    let (_scratch, options) = with_backup(1);
+    let server = Server::start(&options);
+    let root = server.root();
+    let bob = server.add_standalone_user("bob");
+    let creation = Request::new("PUT", "/files").header("x-amz-object-ownership", "ObjectWriter");
+    root.send(creation).ok();
+    let policy = serde_json::json!({"Version": "2012-10-17", "Statement": [{
+        "Effect": "Deny", "Principal": {"AWS": bob.arn()},
+        "Action": "s3:GetObject", "Resource": "arn:aws:s3:::files/secret",
+    }]});
+    root.put_bucket_policy("files", &policy.to_string());
+    for key in ["open", "secret"] {
+        let public = object("PUT", "files", key).header("x-amz-acl", "public-read");
+        root.send(public.body("1")).ok();
+    }
+    run(&server, "backup now --wait", 0);
+
+    root.send(object("DELETE", "files", "open")).ok();
+    run(&server, "backup restore files", 0);
+    assert_eq!(get(&bob, "open"), "1");
+
+    root.send(object("DELETE", "files", "secret")).ok();
+    let removal = Request::new("DELETE", "/files").query("policy", "");
+    root.send(removal).ok();
+    let notes = run(&server, "backup restore files", 0)["notes"].to_string();
+    assert!(notes.contains("lacks the policy"), "{notes}");
+    assert_eq!(get(&root, "secret"), "1");
+    assert_eq!(bob.send(object("GET", "files", "secret")).status, 403);
+}
+
+#[test]
 fn locks_return_where_the_bucket_has_them() {
     let (_scratch, options) = with_backup(1);
     let server = Server::start(&options);
