@@ -64,7 +64,7 @@ impl RestoreSource {
                 ensure!(
                     fs::read_to_string(&origin_file).is_ok_and(|found| found == origin),
                     "{} holds the metadata of a cluster, and nothing was changed. If that cluster is not needed, stop all \
-                     its processes, empty the directories of its metadata nodes and its disks, and repeat the restore",
+                     its processes, move the contents of its metadata directories and its disks aside, and repeat the restore",
                     directory.display()
                 );
                 (self.show)(&format!(

@@ -60,8 +60,8 @@ pub(crate) async fn check_members_are_new(config: &Config) -> Result<()> {
             bail!(
                 "nothing was changed: {name} at {address} runs as a metadata node of cluster {}. If that is the original, \
                  name the configuration of a new node. If it is the restored cluster, `cairn admin restore` shows its \
-                 progress. If it is an empty one, stop all its processes, empty the directories of its metadata nodes \
-                 and its disks, and repeat the restore",
+                 progress. If it is an empty one, stop all its processes, move the contents of its metadata directories \
+                 and its disks aside, and repeat the restore",
                 cluster.id
             );
         }
@@ -77,11 +77,14 @@ pub(crate) async fn check_members_are_new(config: &Config) -> Result<()> {
 
 /// Fails for a storage node whose disks have served the original of a store that was restored onto new ones. The
 /// collector would remove their shards, which may be newer than the backup. Waits indefinitely for the root group.
+///
+/// If `files` are lost, `has_shards` decides: a new node gets no shards before the cluster lists it.
 pub(super) async fn refuse_disks_of_original(
     client: &MetaClient,
     topology: &TopologyCache,
     files: &MemberFiles,
     node: NodeId,
+    has_shards: impl Future<Output = Result<bool>>,
 ) -> Result<()> {
     let layout = topology.current();
     let cluster = layout.topology().cluster;
@@ -89,12 +92,13 @@ pub(super) async fn refuse_disks_of_original(
     if layout.node(node).is_some() || !cairn_meta::is_superseded(layout.topology(), node) {
         return Ok(());
     }
-    let Some(restored_ms) = files.restored_ms(cluster).await else {
+    let restored_ms = files.restored_ms(cluster).await;
+    if restored_ms.is_none() && !has_shards.await? {
         return Ok(());
-    };
+    }
     let restore = last_restore(client).await;
     ensure!(
-        restore.is_none_or(|restore| restore.plan.began_ms <= restored_ms),
+        restore.is_none_or(|restore| restore.plan.began_ms <= restored_ms.unwrap_or(0)),
         "the disks are from before the cluster was restored from its backup, and nothing on them was changed: give \
          this node empty directories. If the original still runs, correct cluster.members"
     );

@@ -127,7 +127,8 @@ async fn start(
     reporting::start(process, super::Role::Storage, &client, services).await?;
     let mut row = own_row(process, node);
     let topology = load_topology(&client).await;
-    super::restore::refuse_disks_of_original(&client, &topology, &files, node).await?;
+    let has_shards = may_have_shards(process);
+    super::restore::refuse_disks_of_original(&client, &topology, &files, node, has_shards).await?;
     let layout = topology.current();
     let known = layout.topology().nodes.iter();
     let known = known.filter(|known| known.id == node);
@@ -171,6 +172,13 @@ async fn start(
     let neighborhood = Neighborhood::PlacementGroups;
     let neighbors = Neighbors::new(node, neighborhood, topology, dialer, caller, turns.clone());
     Ok((running, neighbors))
+}
+
+/// Whether any disk of the node has shards, or cannot show that it has none.
+async fn may_have_shards(process: &Process) -> Result<bool> {
+    let directories = &process.config.storage.directories;
+    let contents = DirectoryContents::read(directories, LABEL_TIMEOUT).await;
+    blocking(move || contents.may_have_shards()).await
 }
 
 /// Finds the cluster, which must be `labelled` if the disks have labels.

@@ -2,12 +2,15 @@
 //! made while it ran.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_client::topology::Layout;
 use cairn_runtime::threads;
+use cairn_storage::disk::Disk as _;
+use cairn_storage::disk::posix::PosixDisk;
 use cairn_storage::{DiskList, OfflineDisk, StorageConfig, identify};
 use cairn_types::id::{DiskId, NodeId};
 use futures::future::join_all;
@@ -59,6 +62,19 @@ impl DirectoryContents {
     pub(super) fn offline_disks(&self) -> Vec<Arc<OfflineDisk>> {
         let opened = self.labels.keys().map(|path| OfflineDisk::open(path));
         opened.flatten().map(Arc::new).collect()
+    }
+
+    /// Whether a labelled directory has segments, or cannot be read. Blocks.
+    pub(super) fn may_have_shards(&self) -> bool {
+        self.labels.keys().any(|path| {
+            let Ok(disk) = PosixDisk::open(path) else {
+                return true;
+            };
+            match disk.segments() {
+                Ok(segments) => !segments.is_empty(),
+                Err(error) => error.kind() != ErrorKind::NotFound,
+            }
+        })
     }
 
     /// Returns the configuration of the storage, with the directories to use and those that may be labelled.
