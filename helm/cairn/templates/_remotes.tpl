@@ -12,7 +12,7 @@ After `helm upgrade --reuse-values` from a chart without these values, they have
 */}}
 {{- define "cairn.remotes" -}}
 {{- $values := (first .).Values -}}
-{{- if and (has (last .) (list "gateway" "dev")) ($values.vault).address }}
+{{- if and (include "cairn.writesObjects" .) ($values.vault).address }}
 {{- with $values.vault }}
 vault:
   url: {{ quote .address }}
@@ -54,6 +54,14 @@ events_targets_{{ replace "-" "_" $name }}:
   {{- include "cairn.target" (list (print "target-" $name) .) | nindent 2 }}
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{/*
+Not empty if a role writes objects, and so needs the settings of encryption. Metadata nodes do when they restore files
+from a backup. Arguments: the root context and the role.
+*/}}
+{{- define "cairn.writesObjects" -}}
+{{- if or (has (last .) (list "gateway" "dev")) (and (eq (last .) "meta") (first .).Values.backup) }}true{{ end -}}
 {{- end }}
 
 {{/* A tier, a remote of replication or the backup among cairn.remotes. Arguments: the name of its volume, and its values. */}}

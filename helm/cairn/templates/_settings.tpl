@@ -87,6 +87,8 @@ website:
 {{- end }}
 engine:
   spool_directory: /var/spool/cairn
+{{- end }}
+{{- if include "cairn.writesObjects" (list $root $role) }}
 encryption:
   {{- if eq (toString ($values.encryption).enabled) "false" }}
   enabled: false

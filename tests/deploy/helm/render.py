@@ -211,6 +211,23 @@ class Objects(Case):
             self.assertEqual(self.added_ports(release, role), expected)
         self.assertGreater(release.get("Deployment", "cairn-gateway")["spec"]["progressDeadlineSeconds"], 86400)
 
+    def test_metadata_pods_with_a_backup_encrypt_as_the_gateways_do(self) -> None:
+        vault = {"address": "https://vault.invalid:8200", "existingSecret": "own-vault"}
+        encryption = {"enabled": False, "defaultKmsKey": "objects"}
+        release = render({"backup": {"existingClaim": "shared"}, "vault": vault, "encryption": encryption})
+        spec = pod_of(release.get("StatefulSet", "cairn-meta"))["spec"]
+        [meta] = spec["containers"]
+        settings = {
+            "CAIRN_VAULT_TOKEN_FILE": "/etc/cairn/vault/token",
+            "CAIRN_ENCRYPTION_ENABLED": "false",
+            "CAIRN_ENCRYPTION_DEFAULT_KMS_KEY": "objects",
+        }
+        self.assertLessEqual(settings.items(), variables(meta).items())
+        self.assertIn("own-vault", json.dumps(spec["volumes"]))
+        self.assertIn("/etc/cairn/vault", [mount["mountPath"] for mount in meta["volumeMounts"]])
+        for role, expected in (("meta", {8200}), ("gateway", {8200}), ("storage", set())):
+            self.assertEqual(self.added_ports(release, role), expected)
+
     def test_backup_to_a_claim_changes_only_the_metadata_pods(self) -> None:
         release = render({"backup": {"existingClaim": "shared"}})
         [changed] = [item for item in release.objects if item not in matrix()["defaults"].objects]

@@ -82,6 +82,8 @@ class LostNamespace(ReleaseTest):
         old.kubectl("delete", "pods", "--all", "--now")
         run("kubectl", "delete", "namespace", old.namespace)
 
+        for section, added in yaml.safe_load("\n".join(documented("Restore", "yaml"))).items():
+            values.setdefault(section, {}).update(added)
         (safe / "values.yaml").write_text(json.dumps(values | {"storage": OTHER_LAYOUT}))
         new = self.new_site(safe)
         new.shell(*documented("Restore"))
