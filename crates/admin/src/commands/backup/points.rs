@@ -60,7 +60,10 @@ pub struct PointSummary {
 }
 
 /// Returns a page of points, and compares their files with the place.
-pub(crate) async fn points(admin: &Admin, request: PointsRequest) -> Result<PointList, ChangeError> {
+pub(crate) async fn points(
+    admin: &Admin,
+    request: PointsRequest,
+) -> Result<PointList, ChangeError> {
     let call = BackupCall::Points(request);
     match admin.manager.call_backup(&call).await {
         // A listing changes nothing, so its outcome is never unknown.

@@ -33,7 +33,10 @@ fn without_destination(layout: &Layout, metadata: &MetadataReport) -> BackupGap 
     } else {
         " on all metadata nodes"
     };
-    let mut views = metadata.nodes().iter().filter_map(|node| node.backup.as_ref());
+    let mut views = metadata
+        .nodes()
+        .iter()
+        .filter_map(|node| node.backup.as_ref());
     let (kind, lack) = match views.next() {
         None => (
             BackupGapKind::Metadata,
