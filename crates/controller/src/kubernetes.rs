@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use crate::names::digest;
 use crate::resource::status::{Event, Status, time_text};
 use crate::resource::{API_VERSION, Metadata, Resource, Spec};
+use crate::selection::Selection;
 
 /// Timeout for a request. It exceeds the 10 s for which the API server waits for a webhook by default.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
@@ -94,24 +95,26 @@ impl ApiServer {
         Ok(format!("{:.8}", text_at(&namespace, "/metadata/uid")?))
     }
 
-    /// Returns all resources of a kind that `is_kept` selects, from one snapshot. Never returns a part of them.
+    /// Selects among the resources of a kind that pass `is_kept`, in one snapshot. Fails unless it has seen all.
     pub(crate) async fn list<S: Spec>(
         &self,
         is_kept: impl Fn(&Resource<S>) -> bool,
-    ) -> Result<Vec<Resource<S>>, ApiError> {
+    ) -> Result<Selection<S>, ApiError> {
         let first = format!("/apis/{API_VERSION}/{}?limit={PAGE_LEN}", S::PLURAL);
         let mut path = first.clone();
-        let mut resources = Vec::new();
+        let mut selection = Selection::new();
         for _ in 0..PAGES_MAX {
             let page = self.send(Method::GET, &path, None).await?;
             let mut items = Vec::new();
             let token = read_page(page, &mut items)?;
-            resources.extend(items.into_iter().filter(&is_kept));
-            if resources.len() > RESOURCES_MAX {
+            for resource in items.into_iter().filter(&is_kept) {
+                selection.add(resource);
+            }
+            if selection.len() > RESOURCES_MAX {
                 break;
             }
             let Some(token) = token else {
-                return Ok(resources);
+                return Ok(selection);
             };
             let token: String = form_urlencoded::byte_serialize(token.as_bytes()).collect();
             path = format!("{first}&continue={token}");
@@ -119,6 +122,22 @@ impl ApiServer {
         Err(ApiError::Invalid(format!(
             "the list has more than the {RESOURCES_MAX} resources that the controller supports"
         )))
+    }
+
+    /// Whether the API server says that a service account does not exist.
+    pub(crate) async fn lacks_service_account(
+        &self,
+        namespace: &str,
+        name: &str,
+    ) -> Result<bool, ApiError> {
+        let path = format!("/api/v1/namespaces/{namespace}/serviceaccounts/{name}");
+        match self.send(Method::GET, &path, None).await {
+            Err(ApiError::Refused {
+                status: StatusCode::NOT_FOUND,
+                ..
+            }) => Ok(true),
+            found => found.map(|_| false),
+        }
     }
 
     /// Replaces the status unless the resource has changed since it was read. Returns the new resource version.
@@ -133,18 +152,16 @@ impl ApiServer {
             resource_version,
             ..
         } = &resource.metadata;
-        let mut object: Value = serde_json::from_str(&resource.original)?;
-        if let Some(version) = object.pointer_mut("/metadata/resourceVersion") {
-            *version = json!(resource_version);
-        }
-        if let Some(fields) = object.as_object_mut() {
-            fields.insert("status".to_owned(), json!(status));
-        }
+        // The API server takes the version as a condition.
+        let patch = json!([
+            {"op": "replace", "path": "/metadata/resourceVersion", "value": resource_version},
+            {"op": "add", "path": "/status", "value": status},
+        ]);
         let path = format!(
             "/apis/{API_VERSION}/namespaces/{namespace}/{}/{name}/status",
             S::PLURAL
         );
-        let written = self.send(Method::PUT, &path, Some(&object)).await?;
+        let written = self.send(Method::PATCH, &path, Some(&patch)).await?;
         text_at(&written, "/metadata/resourceVersion")
     }
 
@@ -210,11 +227,16 @@ impl ApiServer {
         path: &str,
         body: Option<&Value>,
     ) -> Result<Value, ApiError> {
+        let content_type = if method == Method::PATCH {
+            "application/json-patch+json"
+        } else {
+            "application/json"
+        };
         let mut request = Request::builder()
             .method(method)
             .uri(path)
             .header(header::ACCEPT, "application/json")
-            .header(header::CONTENT_TYPE, "application/json")
+            .header(header::CONTENT_TYPE, content_type)
             .header(header::USER_AGENT, COMPONENT);
         if let Some(file) = &self.token_file {
             let token = tokio::fs::read_to_string(file).await;

@@ -14,6 +14,7 @@
 //! |---|---|
 //! | `options` | the administrator's choices: namespaces, limits, shared buckets |
 //! | `resource` | the two kinds and their status as values |
+//! | `selection` | the resources that one pass works on |
 //! | `names` | names of owners, users, roles and keys in Cairn |
 //! | `plan` | all decisions, without input or output |
 //! | `kubernetes` | the client of the API server |
@@ -30,6 +31,7 @@ mod pass;
 mod plan;
 mod resource;
 mod run;
+mod selection;
 mod store;
 
 pub use kubernetes::ApiServer;

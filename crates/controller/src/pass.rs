@@ -16,6 +16,7 @@ use crate::resource::access::Access;
 use crate::resource::bucket::Bucket;
 use crate::resource::status::{Problem, Status};
 use crate::resource::{Resource, Spec};
+use crate::selection::WAITING_MAX;
 use crate::store::{Store, StoreError};
 
 /// Number of unchanged Secrets that a pass writes again, in turns, to undo their edits and deletions.
@@ -122,16 +123,16 @@ impl Pass<'_> {
             .api
             .list::<S>(|resource| is_own(options, resource))
             .await;
-        let mut resources = listed
+        let selection = listed
             .inspect_err(|error| self.fail(format!("list {}: {error}", S::PLURAL)))
             .ok()?;
-
-        resources.sort_by(|a, b| {
-            a.metadata
-                .creation_timestamp
-                .cmp(&b.metadata.creation_timestamp)
-        });
-        Some(resources)
+        for namespace in &selection.crowded {
+            self.fail(format!(
+                "serve the namespace {namespace}: more than {WAITING_MAX} of its {} wait or are refused, so the younger ones get no status",
+                S::PLURAL
+            ));
+        }
+        Some(selection.into_resources())
     }
 
     /// Writes the controller's name into resources that have none. Of several controllers, only one succeeds.
@@ -176,7 +177,7 @@ impl Pass<'_> {
         for event in status.events_since(&resource.status) {
             tracing::info!(kind = S::KIND, resource = %metadata, reason = event.reason, detail = event.message, "changed the status of a resource");
             if let Err(error) = self.api.write_event::<S>(metadata, &event, self.now).await {
-                self.fail_write("create an event", &metadata.namespace, &error);
+                self.fail_request("create an event", &metadata.namespace, &error);
             }
         }
     }
@@ -192,7 +193,7 @@ impl Pass<'_> {
         }
         let written = self.api.write_status(resource, status).await;
         written
-            .inspect_err(|error| self.fail_write("write a status", namespace, error))
+            .inspect_err(|error| self.fail_request("write a status", namespace, error))
             .ok()
     }
 
@@ -207,7 +208,7 @@ impl Pass<'_> {
         })
     }
 
-    fn fail_write(&mut self, action: &str, namespace: &str, error: &ApiError) {
+    fn fail_request(&mut self, action: &str, namespace: &str, error: &ApiError) {
         if matches!(error, ApiError::NoResponse(_)) {
             self.progress.stalled.insert(namespace.to_owned());
         }

@@ -17,6 +17,9 @@ pub(crate) const GROUP: &str = "cairn.internal";
 /// Group and version of both kinds.
 pub(crate) const API_VERSION: &str = "cairn.internal/v1alpha1";
 
+/// Maximum size of a specification as JSON, which bounds the memory that a resource takes.
+const SPEC_KIB_MAX: usize = 64;
+
 /// Specification of one kind of resources.
 pub(crate) trait Spec: DeserializeOwned {
     const KIND: &'static str;
@@ -35,8 +38,6 @@ pub(crate) struct Resource<S> {
     /// An invalid specification does not make the resource count as deleted.
     pub(crate) spec: Result<S, Problem>,
     pub(crate) status: Status,
-    /// JSON of the metadata and the specification, which an update of the status must repeat.
-    pub(crate) original: String,
 }
 
 #[derive(Debug, Deserialize)]
@@ -73,10 +74,6 @@ impl<S: Spec> Resource<S> {
     /// Parses an item of a list. Fails only for invalid metadata, which no user can cause.
     pub(crate) fn parse(mut item: Value) -> Result<Self, serde_json::Error> {
         let status = serde_json::from_value(take(&mut item, "status")).unwrap_or_default();
-        if let Some(Value::Object(metadata)) = item.get_mut("metadata") {
-            metadata.remove("managedFields");
-        }
-        let original = item.to_string();
         let metadata = serde_json::from_value(take(&mut item, "metadata"))?;
         let mut fields = match take(&mut item, "spec") {
             Value::Object(fields) => fields,
@@ -89,16 +86,13 @@ impl<S: Spec> Resource<S> {
             public_read: selector("publicRead") == true,
             share_with: serde_json::from_value(selector("shareWith")).unwrap_or_default(),
         };
-        let spec = serde_json::from_value::<S>(Value::Object(fields))
-            .map_err(|error| error.to_string())
-            .and_then(|spec| spec.check().map(|()| spec))
+        let spec = parse_spec(Value::Object(fields))
             .map_err(|reason| Problem::new(Reason::InvalidSpec, reason));
         Ok(Self {
             metadata,
             selectors,
             spec,
             status,
-            original,
         })
     }
 }
@@ -115,6 +109,15 @@ impl std::fmt::Display for Metadata {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}/{}", self.namespace, self.name)
     }
+}
+
+fn parse_spec<S: Spec>(fields: Value) -> Result<S, String> {
+    if fields.to_string().len() > SPEC_KIB_MAX << 10 {
+        return Err(format!("spec is larger than {SPEC_KIB_MAX} KiB"));
+    }
+    let spec: S = serde_json::from_value(fields).map_err(|error| error.to_string())?;
+    spec.check()?;
+    Ok(spec)
 }
 
 fn take(object: &mut Value, field: &str) -> Value {

@@ -69,7 +69,7 @@ class Controller(Case):
     def test_controller_has_few_rights_and_gateways_have_none(self) -> None:
         reading = {("*", "buckets", "list"), ("*", "bucketaccesses", "list"), ("*", "namespaces", "get")}
         writing = [("secrets", "create"), ("secrets", "update"), ("events", "create")]
-        writing += [("buckets/status", "update"), ("bucketaccesses/status", "update")]
+        writing += [("buckets/status", "patch"), ("bucketaccesses/status", "patch"), ("serviceaccounts", "get")]
         for release, namespaces in ((render(enabled()), ["*"]), (matrix()["controller"], ["web", "analytics"])):
             expected = reading | {(namespace, *right) for namespace in namespaces for right in writing}
             self.assertEqual(rights(release, pod(release)["serviceAccountName"]), expected)

@@ -62,7 +62,33 @@ impl Pass<'_> {
                 Credentials::Role { arn } => (None, Some(arn)),
             };
         }
-        problem.map_or(Ok(()), Err)
+        problem.map_or(Ok(()), Err)?;
+        match &spec.service_account {
+            // One check finds a misspelled name; a check in each pass would only load the API server.
+            Some(account) if !resource.status.is_ready(resource.metadata.generation) => {
+                self.check_service_account(&resource.metadata.namespace, account)
+                    .await
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn check_service_account(&mut self, namespace: &str, name: &str) -> Result<(), Problem> {
+        let mut message = format!(
+            "Kubernetes does not say whether the service account {name} exists; the administrator finds the cause in the controller's log"
+        );
+        if !self.progress.stalled.contains(namespace) {
+            match self.api.lacks_service_account(namespace, name).await {
+                Ok(false) => return Ok(()),
+                Ok(true) => {
+                    message = format!(
+                        "this namespace has no service account {name}: create it, or correct serviceAccount"
+                    );
+                }
+                Err(error) => self.fail_request("read a service account", namespace, &error),
+            }
+        }
+        Err(Problem::new(Reason::ServiceAccountNotFound, message))
     }
 
     async fn write_secret(
@@ -111,7 +137,7 @@ impl Pass<'_> {
                 Problem::new(Reason::SecretNotWritten, message)
             }
             _ => {
-                self.fail_write("write a Secret", namespace, &error);
+                self.fail_request("write a Secret", namespace, &error);
                 if is_written {
                     return Ok(());
                 }

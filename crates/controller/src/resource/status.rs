@@ -75,6 +75,7 @@ pub(crate) enum Reason {
     SecretNotWritten,
     TooManyKeys,
     PodIdentityDisabled,
+    ServiceAccountNotFound,
 }
 
 /// Obstacle to a resource's readiness.
@@ -126,9 +127,17 @@ impl Event {
 
 impl Status {
     /// Whether the condition `Ready` is true for this generation of the resource.
-    fn is_ready(&self, generation: i64) -> bool {
+    pub(crate) fn is_ready(&self, generation: i64) -> bool {
         self.ready()
             .is_some_and(|ready| ready.reason == READY && ready.observed_generation == generation)
+    }
+
+    /// Whether the resource has got a bucket, a key or a role in Cairn.
+    pub(crate) fn is_applied(&self) -> bool {
+        self.bucket_name.is_some()
+            || self.buckets.is_some()
+            || self.old_keys.is_some()
+            || self.role_arn.is_some()
     }
 
     /// Sets the condition `Ready`. An outage of Cairn is no news about a resource that is ready already.

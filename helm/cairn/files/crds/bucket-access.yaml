@@ -76,7 +76,9 @@ spec:
                         type: string
                         minLength: 3
                         maxLength: 63
-                        pattern: ^[a-z0-9][-a-z0-9.]*[a-z0-9]$
+                        x-kubernetes-validations:
+                          - rule: self.matches('^[a-z0-9][-a-z0-9.]*[a-z0-9]$')
+                            message: must have only lower-case letters, digits, hyphens and dots, and begin and end with a letter or digit
                       folder:
                         description: Folder to which the access is limited, such as reports/2030. By default the whole bucket.
                         type: string

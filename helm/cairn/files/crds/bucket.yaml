@@ -54,7 +54,9 @@ spec:
                   type: string
                   minLength: 3
                   maxLength: 63
-                  pattern: ^[a-z0-9][-a-z0-9.]*[a-z0-9]$
+                  x-kubernetes-validations:
+                    - rule: self.matches('^[a-z0-9][-a-z0-9.]*[a-z0-9]$')
+                      message: must have only lower-case letters, digits, hyphens and dots, and begin and end with a letter or digit
                 controller:
                   description: >-
                     Name of the controller, if the Kubernetes cluster has several stores. By default the first one that
@@ -92,7 +94,9 @@ spec:
                       anyOf: [{type: integer}, {type: string}]
                       minimum: 0
                       maxLength: 32
-                      pattern: ^[0-9]+(\.[0-9]+)?(([KMGT]i|[kMGT])B?)?$
+                      x-kubernetes-validations:
+                        - rule: type(self) == int || self.matches('^[0-9]+([.][0-9]+)?(([KMGT]i|[kMGT])B?)?$')
+                          message: must be a size such as 10Gi or 500M, without a space
                     objects: {description: Number of objects and old versions., type: integer, format: int64, minimum: 0}
                 expiry:
                   description: Rules that delete objects, old versions and unfinished uploads after some days.

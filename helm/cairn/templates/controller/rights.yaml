@@ -47,7 +47,10 @@ metadata:
 rules:
   - apiGroups: [cairn.internal]
     resources: [buckets/status, bucketaccesses/status]
-    verbs: [update]
+    verbs: [patch]
+  - apiGroups: [""]
+    resources: [serviceaccounts]
+    verbs: [get]
   - apiGroups: [""]
     resources: [secrets]
     verbs: [create, update]

@@ -54,7 +54,6 @@ class Grants(ControllerTest):
 
     def assume(self, role: str, team: Team, account: str) -> dict[str, str]:
         """Returns the variables with temporary keys for a service account, or nothing if Cairn denies them."""
-        team.kubectl("create", "serviceaccount", account)
         token = service_account_token(self.api, team.name, account, AUDIENCE)
         sts = self.root("sts")
         try:
@@ -76,6 +75,9 @@ class Grants(ControllerTest):
         self.web.wait(ACCESS, "app", "PodIdentityDisabled")
 
         self.controller.deploy(issuer=ISSUER)
+        self.web.wait(ACCESS, "app", "ServiceAccountNotFound")
+        for team, account in ((self.web, "app"), (self.web, "other"), (self.shop, "app")):
+            team.kubectl("create", "serviceaccount", account)
         role = self.web.wait(ACCESS, "app")["roleArn"]
         variables = self.web.secret("app")
         self.assertEqual(variables["AWS_ROLE_ARN"], role)

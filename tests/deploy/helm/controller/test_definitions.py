@@ -15,10 +15,11 @@ PHOTOS = [{"name": "photos"}]
 class Schemas(ControllerTest):
     def test_bad_input_is_refused_with_the_field_or_the_cure(self) -> None:
         cases = [
-            (BUCKET, {"bucketName": "Photos"}, "spec.bucketName"),
+            (BUCKET, {"bucketName": "Photos"}, "spec.bucketName.*only lower-case letters"),
             (BUCKET, {"bucketName": "x" * 64}, "spec.bucketName"),
             (BUCKET, {"versioned": True}, "unknown field"),
-            *[(BUCKET, {"quota": {"size": size}}, "spec.quota.size") for size in ("lots", "500m", "-1Gi", -1, 1.5)],
+            *[(BUCKET, {"quota": {"size": size}}, "such as 10Gi") for size in ("lots", "500m", "-1Gi", "1 GB")],
+            *[(BUCKET, {"quota": {"size": size}}, "spec.quota.size") for size in (-1, 1.5)],
             (BUCKET, {"lock": {"days": 1}}, "needs mode, and either days or years"),
             (BUCKET, {"lock": {"mode": "compliance", "days": 1, "years": 1}}, "either days or years"),
             (BUCKET, {"lock": {}, "versioning": False}, "lock needs versioning"),

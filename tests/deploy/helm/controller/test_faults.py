@@ -15,6 +15,7 @@ from proxy import Behavior, Call, Forward, Response, faithful
 from team import ACCESS, BUCKET, Team, eventually
 
 WRITE_PHOTOS = [{"name": "photos", "access": "write"}]
+FLOOD = 300
 
 
 def failure(code: int) -> Response:
@@ -91,6 +92,27 @@ class Outages(ControllerTest):
         self.assertEqual((self.web.secret("photos"), kept.write()), (kept.variables, "OK"))
 
 
+class Floods(ControllerTest):
+    def test_namespace_with_too_many_resources_holds_up_nobody_and_keeps_its_keys(self) -> None:
+        self.controller.deploy(limits={"accesses": 1})
+        flooding, other = (team.provide("photos") for team in (self.web, self.shop))
+        self.controller.kill()
+        self.web.create(BUCKET, "large", expiry=[{"prefix": "x" * 1000, "days": 1}] * 100)
+        for number in range(FLOOD):
+            self.web.create(ACCESS, f"flood-{number:05}", buckets=WRITE_PHOTOS)
+        self.shop.delete(ACCESS, "photos")
+        self.controller.start()
+
+        other.wait_for_revocation()
+        self.shop.provide("new")
+        self.assertIn("larger than 64 KiB", str(self.web.wait(BUCKET, "large", "InvalidSpec")))
+        self.web.wait(ACCESS, "flood-00099", "LimitReached")
+        self.assertEqual((self.web.reason(ACCESS, "flood-00100"), flooding.write()), (None, "OK"))
+        self.assertIn(f"serve the namespace {self.web.name}: more than 100", self.controller.log())
+        self.web.delete(ACCESS, "flood-00000")
+        self.web.wait(ACCESS, "flood-00100", "LimitReached")
+
+
 class Kills(ControllerTest):
     """A kill between two writes leaves the same state as one before the response to the first, which is tried."""
 
@@ -133,6 +155,7 @@ class Kills(ControllerTest):
 
         team.create(BUCKET, "photos", versioning=True, expiry=[{"days": 1}])
         team.create(ACCESS, "photos", buckets=WRITE_PHOTOS)
+        team.kubectl("create", "serviceaccount", "app")
         team.create(ACCESS, "pod", buckets=WRITE_PHOTOS, serviceAccount="app")
         self.converge(fatal_write, are_ready)
         old = team.application("photos")
