@@ -124,7 +124,7 @@ impl ApiServer {
         )))
     }
 
-    /// Whether the API server says that a service account does not exist.
+    /// Whether the API server reports that a service account does not exist.
     pub(crate) async fn lacks_service_account(
         &self,
         namespace: &str,

@@ -75,7 +75,7 @@ impl Pass<'_> {
 
     async fn check_service_account(&mut self, namespace: &str, name: &str) -> Result<(), Problem> {
         let mut message = format!(
-            "Kubernetes does not say whether the service account {name} exists; the administrator finds the cause in the controller's log"
+            "Kubernetes does not report whether the service account {name} exists; the administrator finds the cause in the controller's log"
         );
         if !self.progress.stalled.contains(namespace) {
             match self.api.lacks_service_account(namespace, name).await {
