@@ -81,8 +81,9 @@ impl ImportPage<'_> {
     }
 
     /// Returns the result of a comparison, and its tone.
-    const fn verdict(&self, report: &Pass) -> (&'static str, &'static str) {
+    fn verdict(&self, report: &Pass) -> (&'static str, &'static str) {
         match (self.status.phase, report.problem_count, report.changes()) {
+            (Phase::Finished, 0, _) if report.has_surplus() => (words::surplus(), "warn"),
             (Phase::Finished, 0, _) => (words::complete(), "ok"),
             (Phase::Finished, ..) => (words::incomplete(), "warn"),
             _ if self.status.held.is_some() => (words::undecided(), "bad"),
@@ -176,6 +177,7 @@ async fn change(context: &Context) -> Result<Response, PageError> {
 /// Returns the label and the tone of an import's phase.
 const fn phase(status: &ImportStatus) -> (&'static str, &'static str) {
     match status.phase {
+        Phase::Copying if status.is_ready_to_switch => (words::ready(), "ok"),
         Phase::Copying => (words::copying(), "info"),
         Phase::Switched => (words::switched(), "info"),
         Phase::Detaching => (words::detaching(), "info"),
@@ -189,8 +191,8 @@ const fn phase(status: &ImportStatus) -> (&'static str, &'static str) {
 fn activity(status: &ImportStatus) -> String {
     match (&status.current, &status.last) {
         _ if !matches!(status.phase, Phase::Copying | Phase::Switched) => String::new(),
-        (Some(pass), _) if pass.comparison.is_some() => words::comparing(amount(&pass.listed)),
-        (Some(pass), _) => words::passing(pass.number, amount(&pass.listed)),
+        (Some(pass), _) if pass.comparison.is_some() => words::comparing(amount(&status.arrived)),
+        (Some(pass), _) => words::passing(pass.number, amount(&status.arrived)),
         (None, Some(pass)) if !status.is_comparing => words::passed(pass.changes(), pass.number),
         (None, _) => words::waiting().to_owned(),
     }

@@ -18,6 +18,7 @@ use cairn_types::lock::ObjectLock;
 use cairn_types::replication::ReplicationState;
 use cairn_types::tag::Tags;
 use cairn_types::time::Timestamp;
+use http::HeaderName;
 
 use crate::Gateway;
 use crate::api_error::ApiError;
@@ -183,6 +184,12 @@ impl RequestedAcl {
 }
 
 impl BucketRules {
+    /// Whether the ACLs of uploads are dropped instead of rejected, so that the clients of an imported bucket go on
+    /// working.
+    pub(crate) fn ignores_acls(&self) -> bool {
+        self.source.accepts_acls && !self.ownership.has_acls()
+    }
+
     /// Returns the owner and the ACL to store with a new object. `writer` is `None` for an anonymous caller.
     /// The returned owner is `None` if the bucket owner owns the object. The returned ACL is `None` if it
     /// would grant access only to the owner.
@@ -225,7 +232,8 @@ impl BucketRules {
     /// # Errors
     /// `AccessControlListNotSupported`.
     pub(crate) fn check_acl_change(&self, requested: &RequestedAcl) -> Result<(), ApiError> {
-        if *requested == RequestedAcl::Optional(CannedAcl::Private) {
+        let is_tolerant = self.ignores_acls() || matches!(requested, RequestedAcl::Optional(_));
+        if is_tolerant && requested.canned() == Some(CannedAcl::Private) {
             return Ok(());
         }
         let canned = requested.canned();
@@ -242,6 +250,11 @@ impl BucketRules {
         let checked = self.public_access.check_acl(acl);
         checked.map_err(|_| Code::AccessDenied.into())
     }
+}
+
+/// Whether a header specifies an ACL or a grant.
+pub(crate) fn is_acl_header(name: &HeaderName) -> bool {
+    name == "x-amz-acl" || name.as_str().starts_with("x-amz-grant-")
 }
 
 /// Returns the error for an ACL that contradicts the bucket's object ownership.

@@ -228,6 +228,9 @@ impl Gateway {
         let authorized = authorized
             .await
             .map_err(|error| error.with_resource(&route))?;
+        if let Some(access) = &authorized.bucket {
+            access.remove_ignored_acl(&mut parts.headers);
+        }
         self.admit(parts, &route, origin, &authorized).await?;
 
         let context = OperationContext {

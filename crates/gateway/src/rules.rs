@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, MutexGuard};
 
-use cairn_import::{Job, Phase};
+use cairn_import::{Job, Phase, SourceTraits};
 use cairn_lifecycle::Configuration;
 use cairn_policy::acl::Acl;
 use cairn_policy::authorization::BucketFacts;
@@ -67,6 +67,8 @@ pub(crate) struct BucketRules {
     pub(crate) log: Option<Arc<BucketLog>>,
     /// Import whose source still decides about some keys.
     pub(crate) import: Option<Box<Job>>,
+    /// Properties of the server that the bucket was imported from; the default for other buckets.
+    pub(crate) source: SourceTraits,
     policy: Option<Policy>,
 }
 
@@ -99,8 +101,10 @@ impl BucketRules {
                 })?)
             }
         };
+        let job = Job::of(&settings)?;
         Ok(Self {
             id: bucket.bucket,
+            source: job.as_ref().map(|job| job.traits).unwrap_or_default(),
             ownership: parsed(
                 &settings,
                 DocumentKind::OwnershipControls,
@@ -123,9 +127,7 @@ impl BucketRules {
                 .unwrap_or_default(),
             log: BucketLog::of(bucket, &settings)
                 .map_err(|error| ApiError::internal(error.to_string()))?,
-            import: Job::of(&settings)?
-                .filter(|job| job.phase != Phase::Finished)
-                .map(Box::new),
+            import: job.filter(|job| job.phase != Phase::Finished).map(Box::new),
             website: parsed(&settings, DocumentKind::Website, parse_website)?,
             lifecycle: lifecycle(&settings)?,
             tags: parsed(&settings, DocumentKind::Tagging, parse_tagging)?.unwrap_or_default(),

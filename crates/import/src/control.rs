@@ -15,7 +15,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use http::Method;
 
 pub use crate::secret::Source;
-use crate::settings::{self, Stage};
+use crate::settings::{self, Applied, Stage};
 use crate::{ImportError, Importer, Job, Phase, Server, StoredSource, Survey, plan, secret};
 pub use messages::{
     Action, ChangeRequest, ImportStatus, Imports, Plan, PlanRequest, PlannedBucket, RefusedBucket,
@@ -236,16 +236,26 @@ impl Control {
     }
 
     async fn plan_bucket(&self, server: &Server, bucket: String) -> PlannedBucket {
-        let (obstacles, notes) = match plan::inspect(&self.importer.engine, server, &bucket).await {
-            Ok(found) => (found.obstacles, found.notes),
-            Err(error) => (vec![error.to_string()], Vec::new()),
-        };
-        PlannedBucket {
+        let mut planned = PlannedBucket {
             bucket,
-            obstacles,
-            notes,
             ..PlannedBucket::default()
+        };
+        let filling = async {
+            let engine = &self.importer.engine;
+            let found = plan::inspect(engine, &self.local, server, &planned.bucket).await?;
+            planned.obstacles = found.obstacles;
+            planned.notes = found.notes;
+            if planned.obstacles.is_empty() {
+                let source = server.source(&planned.bucket);
+                let counting = source.own_count(found.traits.is_minio, &mut planned.unchecked);
+                planned.source_count = counting.await?;
+            }
+            Ok::<_, ImportError>(())
+        };
+        if let Err(error) = filling.await {
+            planned.obstacles.push(error.to_string());
         }
+        planned
     }
 
     async fn start_bucket(
@@ -278,12 +288,15 @@ impl Control {
                 tracing::info!(%bucket, source = source.url, "renewed an import");
             }
             None => {
-                let found = plan::inspect(engine, server, bucket.as_str()).await?;
+                let found = plan::inspect(engine, &self.local, server, bucket.as_str()).await?;
                 if !found.obstacles.is_empty() {
                     return refuse(&found.obstacles.join("; "));
                 }
+                let applied =
+                    settings::apply(engine, &self.local, server, &bucket, Stage::Start).await?;
                 let first = Job {
                     source: source.clone(),
+                    traits: applied.traits,
                     phase: Phase::Copying,
                     is_paused: false,
                     throttle: request.throttle,
@@ -292,8 +305,7 @@ impl Control {
                     keeps_copies: false,
                     started_ms: self.now_ms(),
                     switched_ms: None,
-                    notes: settings::apply(engine, &self.local, server, &bucket, Stage::Start)
-                        .await?,
+                    notes: applied.notes,
                     report: None,
                 };
                 stored::store(engine, &bucket, Some(&first), &renew).await?;
@@ -323,10 +335,11 @@ impl Control {
         };
         // A refusal comes before any effect.
         apply(&mut job.clone())?;
-        let notes = self.prepare(&bucket, &job, &before, action).await?;
+        let applied = self.prepare(&bucket, &job, &before, action).await?;
         let edit = |job: &mut Job| {
-            if let Some(notes) = &notes {
-                job.notes.clone_from(notes);
+            if let Some(applied) = &applied {
+                job.notes.clone_from(&applied.notes);
+                job.traits = applied.traits;
             }
             apply(job)
         };
@@ -339,14 +352,14 @@ impl Control {
         Ok(Some(after))
     }
 
-    /// Does the part of an action that needs the source. Returns the notes if it has copied the settings.
+    /// Does the part of an action that needs the source. Returns a result if it has copied the settings.
     async fn prepare(
         &self,
         bucket: &BucketName,
         job: &Job,
         status: &ImportStatus,
         action: Action,
-    ) -> Result<Option<Vec<String>>, ImportError> {
+    ) -> Result<Option<Applied>, ImportError> {
         let Importer { engine, keys, .. } = &self.importer;
         match (action, job.phase) {
             (Action::Switch { is_forced }, Phase::Copying) => {

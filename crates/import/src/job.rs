@@ -5,13 +5,16 @@ use std::num::NonZeroU64;
 use cairn_types::settings::{BucketSettings, DocumentKind};
 use serde::{Deserialize, Serialize};
 
-use crate::{Decision, ImportError, Pass};
+use crate::{Decision, ImportError, Pass, SourceTraits};
 
 /// Import of the bucket with the same name on another server. Operators change it, and passes rarely do.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Job {
     /// Server that has the bucket.
     pub source: StoredSource,
+    /// Properties of that server, as of the start or the switch.
+    #[serde(default)]
+    pub traits: SourceTraits,
     /// Stage of the move.
     pub phase: Phase,
     /// Whether passes are suspended. Requests of clients are served all the same.
@@ -90,6 +93,11 @@ pub struct Comparison {
 }
 
 impl Job {
+    /// Whether the import is finished or cancelled, and so cannot be started again.
+    pub(crate) const fn has_ended(&self) -> bool {
+        matches!(self.phase, Phase::Finished | Phase::Cancelled)
+    }
+
     /// Returns the job of a bucket, also a finished one.
     ///
     /// # Errors

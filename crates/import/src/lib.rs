@@ -9,6 +9,7 @@
 
 mod attributes;
 pub mod control;
+mod counts;
 mod error;
 mod job;
 mod keeping;
@@ -20,6 +21,7 @@ mod progress;
 mod reading;
 mod removal;
 mod secret;
+mod serving;
 pub mod settings;
 mod source;
 mod survey;
@@ -36,12 +38,15 @@ use cairn_engine::Engine;
 use cairn_keys::Keys;
 use cairn_runtime::Tasks;
 
+pub use counts::SourceCount;
 pub use error::ImportError;
 pub use job::{Comparison, Job, Phase, StoredSource, Throttle};
 pub use link::Link;
 pub use progress::{Pass, Problem, Progress, Tally};
 pub use reading::{Lookup, is_at_source};
 pub use removal::{Decision, HeldRemoval};
+pub use serving::ReadOfCopy;
+pub use settings::SourceTraits;
 pub use source::{INHERITED_HEADER, Server, USER_AGENT};
 pub use survey::Survey;
 pub use worker::Worker;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use cairn_runtime::Mutex;
 use cairn_s3::xml::encryption::parse_encryption;
+use cairn_s3_client::Client;
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::id::BucketId;
 use cairn_types::namespace::data::{ListVersions, ListedVersion};
@@ -49,6 +50,8 @@ pub struct Link {
     /// See `Job::keeps_copies`.
     pub(crate) is_keeping: bool,
     pub(crate) long_bodies: Arc<Semaphore>,
+    /// Client with which a comparison reads the copies; `None` in the link of a client's request.
+    pub(crate) local: Option<Client>,
 }
 
 impl Importer {
@@ -102,6 +105,7 @@ impl Importer {
                 has_lock: settings.lock.is_some(),
                 is_keeping: job.keeps_copies,
                 long_bodies: Arc::new(Semaphore::new(LONG_BODIES_MAX)),
+                local: None,
             })
         })
     }

@@ -3,13 +3,13 @@
 use cairn_client::QueryError;
 use cairn_client::settings::BucketWithSettings;
 use cairn_engine::Engine;
-use cairn_s3_client::Request;
+use cairn_s3_client::{Client, Request};
 use cairn_types::name::BucketName;
 use cairn_types::namespace::Refusal;
 use cairn_types::settings::DocumentKind;
 use serde::{Deserialize, Serialize};
 
-use crate::{ImportError, Job, Phase, Server, settings};
+use crate::{ImportError, Job, Server, SourceTraits, settings};
 
 /// Maximum number of pages in a list of buckets.
 const PAGES_MAX: usize = 1000;
@@ -21,6 +21,8 @@ pub struct BucketPlan {
     pub obstacles: Vec<String>,
     /// Settings that are changed, held back or left out, with the reasons.
     pub notes: Vec<String>,
+    /// Properties of the source.
+    pub traits: SourceTraits,
 }
 
 /// Returns the names of all buckets that the source lists for its key.
@@ -53,18 +55,20 @@ pub async fn buckets(server: &Server) -> Result<Vec<String>, ImportError> {
 }
 
 /// Checks a bucket's name, its namesake here, the rights on the source, and its settings. Writes nothing.
+/// `local` is a client of this cluster, as the root user.
 ///
 /// # Errors
 /// When the source or the metadata is unavailable. Lasting refusals are obstacles.
 pub async fn inspect(
     engine: &Engine,
+    local: &Client,
     server: &Server,
     bucket: &str,
 ) -> Result<BucketPlan, ImportError> {
-    match Box::pin(examine(engine, server, bucket)).await {
+    match Box::pin(examine(engine, local, server, bucket)).await {
         Err(ImportError::Refused(reason)) => Ok(BucketPlan {
             obstacles: vec![reason],
-            notes: Vec::new(),
+            ..BucketPlan::default()
         }),
         result => result,
     }
@@ -72,6 +76,7 @@ pub async fn inspect(
 
 async fn examine(
     engine: &Engine,
+    local: &Client,
     server: &Server,
     bucket: &str,
 ) -> Result<BucketPlan, ImportError> {
@@ -83,9 +88,18 @@ async fn examine(
         Err(QueryError::Refused(Refusal::NoSuchBucket)) => (None, None),
         Err(error) => return Err(error.into()),
     };
-    let mut plan = settings::preview(engine, server, &name, here.as_ref()).await?;
+    let mut plan = settings::preview(engine, local, server, &name, here.as_ref()).await?;
     plan.obstacles
         .extend(obstacle.map(|reason| format!("the bucket exists here already, and {reason}")));
+    if let Some(here) = &here
+        && let Some(job) = Job::of(&here.settings)?
+        && plan.obstacles.is_empty()
+    {
+        plan.notes.push(format!(
+            "import: it runs already, from {}; a start replaces its keys and limits, and another URL needs --change-url",
+            job.source.url
+        ));
+    }
     Ok(plan)
 }
 
@@ -94,8 +108,8 @@ async fn local_obstacle(
     engine: &Engine,
     here: &BucketWithSettings,
 ) -> Result<Option<&'static str>, ImportError> {
-    if Job::of(&here.settings)?.is_some_and(|job| job.phase != Phase::Finished) {
-        return Ok(None);
+    if let Some(job) = Job::of(&here.settings)? {
+        return Ok(job.has_ended().then_some("its import has ended"));
     }
     let counters = engine.buckets().counters(&here.bucket).await?;
     // The canonical id of the root user is the cluster's id, twice.

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::removal::Removals;
 use crate::walk::Cursor;
-use crate::{Comparison, HeldRemoval};
+use crate::{Comparison, HeldRemoval, SourceCount};
 
 /// Maximum length in bytes of the problems that a pass lists. Three passes fit into the state of a consumer.
 const PROBLEMS_LEN_MAX: usize = 14 * 1024;
@@ -29,6 +29,8 @@ pub struct Progress {
     pub copied: Tally,
     /// Versions and bytes that were handled per second in the last steps.
     pub rate: Tally,
+    /// End of the last pass that has removed copies, in milliseconds since 1970.
+    pub(crate) removed_ms: u64,
     pub(crate) cursor: Cursor,
     pub(crate) removals: Removals,
     /// Result so far of the count, which runs beside the first pass, and its last key.
@@ -80,6 +82,14 @@ pub struct Pass {
     pub kept_locks: u64,
     /// First versions of the last two kinds.
     pub kept_versions: Vec<Problem>,
+    /// Time of the newest listed version, in milliseconds since 1970.
+    pub newest_ms: u64,
+    /// Number of copies that a comparison was not allowed to read through this cluster's S3 API.
+    pub denied: u64,
+    /// Count that the source has reported at the start of a comparison.
+    pub source_count: Option<SourceCount>,
+    /// Subjects that a comparison could not check, with the reasons.
+    pub unchecked: Vec<String>,
     /// Number of problems. The log names all of the first pass and of comparisons.
     pub problem_count: u64,
     /// First problems.
@@ -89,7 +99,7 @@ pub struct Pass {
 /// Key or version that cannot be made equal to the source.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
-    /// Key at the source.
+    /// Key at the source; empty if the problem concerns the whole bucket.
     pub key: String,
     /// Version id at the source; `None` if the problem concerns the whole key.
     pub version: Option<String>,
@@ -159,12 +169,56 @@ impl Pass {
         self.copied.versions + self.updated + self.removed
     }
 
+    /// Whether the source has counted more versions than it has listed or lost.
+    #[must_use]
+    pub fn has_surplus(&self) -> bool {
+        (self.source_count).is_some_and(|count| count.versions > self.explained())
+    }
+
+    /// Returns the number of versions that the source's count may include.
+    const fn explained(&self) -> u64 {
+        self.listed.versions + self.missing + self.kept
+    }
+
+    /// Ends a comparison: checks the source's count, and names what was left out. `removed_ms` is the time at which
+    /// a pass has last removed copies.
+    pub(crate) fn conclude(&mut self, removed_ms: u64) {
+        if let Some(count) = self.source_count {
+            let mut problems = Vec::new();
+            let changed_ms = self.newest_ms.max(removed_ms);
+            count.check(
+                self.explained(),
+                changed_ms,
+                &mut problems,
+                &mut self.unchecked,
+            );
+            self.problem_count += problems.len() as u64;
+            problems.append(&mut self.problems);
+            extend_within(&mut self.problems, problems, PROBLEMS_LEN_MAX);
+        }
+        let gaps = [
+            (
+                self.adopted.versions,
+                "versions of keys that clients have changed here, which were compared only before that change",
+            ),
+            (
+                self.denied,
+                "the responses for copies that the root user may not read, which were compared as they are stored",
+            ),
+        ];
+        for (count, subject) in gaps.into_iter().filter(|(count, _)| *count > 0) {
+            self.unchecked.push(format!("{subject} ({count})"));
+        }
+    }
+
     /// Adds the results of a part of the pass.
     pub(crate) fn absorb(&mut self, part: Self) {
         self.listed += part.listed;
         self.equal += part.equal;
         self.copied += part.copied;
         self.adopted += part.adopted;
+        self.newest_ms = self.newest_ms.max(part.newest_ms);
+        self.denied += part.denied;
         self.updated += part.updated;
         self.removed += part.removed;
         self.missing += part.missing;

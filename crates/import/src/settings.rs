@@ -10,8 +10,11 @@ mod policy;
 mod read;
 #[cfg(test)]
 mod tests;
+mod traits;
 mod translation;
 mod xml;
+
+use std::sync::{Arc, OnceLock};
 
 use cairn_client::settings::BucketWithSettings;
 use cairn_client::{QueryError, SealedKeys};
@@ -29,7 +32,24 @@ use http::Method;
 use crate::plan::BucketPlan;
 use crate::{ImportError, Server};
 use read::SourceSettings;
+pub use traits::SourceTraits;
 use translation::Translation;
+
+/// Words in the note about a setting that waits for [`Stage::End`].
+pub(crate) const HELD_BACK: &str = "held back until the import is finished";
+
+/// Result of a stage.
+pub(crate) struct Applied {
+    /// Settings that were changed, held back or left out.
+    pub(crate) notes: Vec<String>,
+    /// Complete only at the start and at the switch, which read all settings.
+    pub(crate) traits: SourceTraits,
+}
+
+/// Extension of a `CreateBucket` that passes all checks, but creates nothing. It receives the settings that the bucket
+/// would have got. No request from the network has it.
+#[derive(Debug, Clone, Default)]
+pub struct TrialCreation(pub Arc<OnceLock<InitialSettings>>);
 
 /// Point of an import at which settings are carried over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,20 +64,20 @@ pub enum Stage {
     End,
 }
 
-/// Stores the source's present settings for a stage, and returns the notes. Can be repeated.
+/// Stores the source's present settings for a stage. Can be repeated.
 pub(crate) async fn apply(
     engine: &Engine,
     local: &Client,
     server: &Server,
     bucket: &BucketName,
     stage: Stage,
-) -> Result<Vec<String>, ImportError> {
+) -> Result<Applied, ImportError> {
     let source = SourceSettings::read(server, bucket, stage).await?;
     let found = stored(engine, bucket).await;
     let has_existed = found.is_ok();
     let here = match found {
         Err(QueryError::Refused(Refusal::NoSuchBucket)) if stage == Stage::Start => {
-            put(local, bucket, None, String::new()).await?;
+            send(local, bucket, "", creation(bucket)).await?;
             stored(engine, bucket).await?
         }
         here => here?,
@@ -70,15 +90,22 @@ pub(crate) async fn apply(
     if let Some(document) = translation.encryption.as_ref().map(write_encryption)
         && !translation.is_stored(DocumentKind::Encryption, &document)
     {
-        put(local, bucket, Some("encryption"), document).await?;
+        put(local, bucket, "encryption", document).await?;
     }
     notifications::store(local, &mut translation).await?;
     if has_existed && matches!(stage, Stage::Start | Stage::Switch) {
         leftovers::review(&mut translation, &owner(&here)?);
     }
+    let traits = SourceTraits::of(&source);
     let changes = if stage == Stage::End {
+        for note in &mut translation.plan.notes {
+            if let Some((subject, _)) = note.split_once(HELD_BACK) {
+                *note = format!("{subject}in force since the end of the import");
+            }
+        }
         translation.held_back
     } else {
+        traits.describe(&mut translation);
         translation.changes
     };
     for change in &changes {
@@ -87,18 +114,26 @@ pub(crate) async fn apply(
             .change_settings(&here.bucket, change)
             .await?;
     }
-    Ok(translation.plan.notes)
+    Ok(Applied {
+        notes: translation.plan.notes,
+        traits,
+    })
 }
 
 /// Returns the notes and obstacles of all stages for a bucket. `here` is `None` if this cluster lacks it.
 pub(crate) async fn preview(
     engine: &Engine,
+    local: &Client,
     server: &Server,
     bucket: &BucketName,
     here: Option<&BucketWithSettings>,
 ) -> Result<BucketPlan, ImportError> {
     let source = SourceSettings::read(server, bucket, Stage::Start).await?;
-    let initial = InitialSettings::default().into();
+    let trial = TrialCreation::default();
+    if here.is_none() {
+        send(local, bucket, "", creation(bucket).extension(trial.clone())).await?;
+    }
+    let initial = trial.0.get().cloned().unwrap_or_default().into();
     let settings = here.map_or(&initial, |here| &here.settings);
     let mut translation = Translation::new(&source, bucket, settings);
     check_key(engine, &mut translation).await?;
@@ -112,6 +147,9 @@ pub(crate) async fn preview(
     if let Some(here) = here {
         leftovers::review(&mut translation, &owner(here)?);
     }
+    let traits = SourceTraits::of(&source);
+    traits.describe(&mut translation);
+    translation.plan.traits = traits;
     Ok(translation.plan)
 }
 
@@ -153,19 +191,34 @@ async fn check_key(engine: &Engine, translation: &mut Translation<'_>) -> Result
     Ok(())
 }
 
-/// Stores the document of a bucket's setting in this cluster, or without `setting` creates the bucket.
+fn creation(bucket: &BucketName) -> Request {
+    Request::bucket(Method::PUT, bucket.as_str()).plain_body(String::new())
+}
+
+/// Stores the document of a bucket's setting in this cluster.
 async fn put(
     local: &Client,
     bucket: &BucketName,
-    setting: Option<&str>,
+    setting: &str,
     document: String,
 ) -> Result<(), ImportError> {
-    let mut request = Request::bucket(Method::PUT, bucket.as_str()).plain_body(document);
-    let mut target = format!("/{bucket}");
-    if let Some(setting) = setting {
-        request = request.flag(setting);
-        target.extend(["?", setting]);
-    }
+    let request = Request::bucket(Method::PUT, bucket.as_str()).flag(setting);
+    send(
+        local,
+        bucket,
+        &format!("?{setting}"),
+        request.plain_body(document),
+    )
+    .await
+}
+
+/// Sends a PUT request for a bucket to this cluster. `query` is for the text of a rejection.
+async fn send(
+    local: &Client,
+    bucket: &BucketName,
+    query: &str,
+    request: Request,
+) -> Result<(), ImportError> {
     let Err(error) = local.send(request).await else {
         return Ok(());
     };
@@ -173,7 +226,7 @@ async fn put(
         return Err(error.into());
     };
     let cause = xml::hint(&rejection.response.headers).unwrap_or(&rejection.message);
-    let reason = format!("this cluster rejects PUT {target}: {cause}");
+    let reason = format!("this cluster rejects PUT /{bucket}{query}: {cause}");
     Err(match rejection.status().as_u16() {
         400..=405 | 501 => ImportError::Refused(reason),
         _ => ImportError::Unavailable(reason),

@@ -21,6 +21,9 @@ use crate::{ImportError, Problem, Server, Tally};
 pub struct Survey {
     /// Versions on the page.
     pub total: Tally,
+    /// Time of the newest of them, in milliseconds since 1970.
+    #[serde(default)]
+    pub newest_ms: u64,
     /// Versions that cannot be carried over.
     pub problems: Vec<Problem>,
     /// Kinds of change that versions will undergo.
@@ -53,6 +56,7 @@ impl Server {
         let mut checks = stream::iter(checks).buffered(PARALLEL_KEYS);
         while let Some((result, version)) = checks.next().await {
             survey.total += Tally::one(version.len);
+            survey.newest_ms = survey.newest_ms.max(version.time().as_millis());
             match result {
                 Ok(notes) => survey.notes.extend(notes.into_iter().map(str::to_owned)),
                 Err(ImportError::Changed) => {}

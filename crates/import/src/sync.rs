@@ -114,6 +114,7 @@ impl Link {
             };
             for version in &both.source {
                 result.listed += Tally::one(version.len);
+                result.newest_ms = result.newest_ms.max(version.time().as_millis());
             }
             if both.adoption.is_some() {
                 if both.has_conflict(permit) {
@@ -356,8 +357,9 @@ impl Link {
             if !attributes.fit(&stored) {
                 return Ok(false);
             }
-            if depth == Depth::Bytes {
-                Box::pin(self.compare_bytes(version, &stored)).await?;
+            if let Some(local) = &self.local {
+                let reads_bytes = depth == Depth::Bytes;
+                Box::pin(self.check_served(local, (version, &stored), reads_bytes, result)).await?;
             }
             let ObjectSettings {
                 tags, lock: wanted, ..

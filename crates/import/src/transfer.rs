@@ -136,7 +136,7 @@ impl Link {
             .await
     }
 
-    async fn place_for(&self, len: u64) -> Option<SemaphorePermit<'_>> {
+    pub(crate) async fn place_for(&self, len: u64) -> Option<SemaphorePermit<'_>> {
         if len < LONG_BODY_LEN {
             return None;
         }
@@ -240,7 +240,7 @@ impl Source {
     }
 
     /// Reads a range again, and checks that it has a checksum.
-    async fn confirm(
+    pub(crate) async fn confirm(
         &self,
         version: &Version,
         range: Range<u64>,

@@ -13,7 +13,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use crate::page::Window;
-use crate::settings::{self, Stage};
+use crate::settings::{self, Applied, HELD_BACK, Stage};
 use crate::walk::Cursor;
 use crate::{ImportError, Importer, Job, Link, Pass, Phase, Progress, Tally, Throttle, control};
 
@@ -23,6 +23,8 @@ const BUCKETS_MAX: usize = 4;
 const QUEUED_MAX: usize = 64;
 /// Shortest pause between two passes.
 const PASS_INTERVAL: Duration = Duration::from_secs(5);
+/// Longest wait for a response of this cluster to a comparison, and for each piece of its body.
+const READ_TIMEOUT: Duration = Duration::from_mins(1);
 /// Pages that the count lists during each step of the first pass.
 const COUNTED_PAGES: usize = 4;
 /// Number of times that the last comparison is repeated because it has changed something.
@@ -77,11 +79,12 @@ impl Worker {
             progress.rate = Tally::default();
             return Ok(polling::scaled(PASS_INTERVAL));
         };
-        let link = self
+        let mut link = self
             .importer
             .link(current.bucket, &current.settings, &job)
             .await?
             .throttled(&job);
+        link.local = Some(self.local.clone().with_timeout(READ_TIMEOUT));
         if job.phase == Phase::Detaching {
             self.detach(&link, &job).await?;
             return Ok(Duration::ZERO);
@@ -190,6 +193,12 @@ impl Worker {
         if job.phase == Phase::Copying {
             self.apply_settings(link, Stage::Pass).await?;
         }
+        let mut unchecked = Vec::new();
+        let source_count = if comparison.is_some() {
+            Box::pin(link.source.own_count(job.traits.is_minio, &mut unchecked)).await?
+        } else {
+            None
+        };
         progress.current = Some(Pass {
             number: last.map_or(1, |last| last.number + 1),
             comparison,
@@ -197,6 +206,8 @@ impl Worker {
                 .filter(|last| comparison.is_some() && last.comparison == comparison)
                 .map_or(0, |last| last.repetition.saturating_add(1)),
             started_ms: now_ms,
+            source_count,
+            unchecked,
             ..Pass::default()
         });
         progress.cursor = Cursor::start();
@@ -208,10 +219,14 @@ impl Worker {
         &self,
         link: &Link,
         job: &Job,
-        pass: Pass,
+        mut pass: Pass,
         progress: &mut Progress,
     ) -> Result<(), ImportError> {
+        if pass.removed > 0 {
+            progress.removed_ms = pass.ended_ms.unwrap_or_default();
+        }
         if let Some(comparison) = pass.comparison {
+            pass.conclude(progress.removed_ms);
             let may_detach = comparison.detaches
                 && job.phase == Phase::Switched
                 && progress.held().is_none()
@@ -246,13 +261,14 @@ impl Worker {
         {}
         link.abort_uploads().await?;
         let notes = match job.report {
-            Some(_) => self.apply_settings(link, Stage::End).await?,
+            Some(_) => self.apply_settings(link, Stage::End).await?.notes,
             None => Vec::new(),
         };
         let finish = |job: &mut Job| {
             job.phase = Phase::Finished;
             job.source.sealed_secret.clear();
-            job.notes.retain(|note| !notes.contains(note));
+            job.notes
+                .retain(|note| !notes.contains(note) && !note.contains(HELD_BACK));
             job.notes.extend_from_slice(&notes);
             Ok(())
         };
@@ -265,7 +281,7 @@ impl Worker {
         &'a self,
         link: &'a Link,
         stage: Stage,
-    ) -> BoxFuture<'a, Result<Vec<String>, ImportError>> {
+    ) -> BoxFuture<'a, Result<Applied, ImportError>> {
         Box::pin(settings::apply(
             &self.importer.engine,
             &self.local,

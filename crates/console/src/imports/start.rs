@@ -118,12 +118,10 @@ async fn survey(context: &Context, source: &Source, planned: &mut PlannedBucket)
     };
     while planned.obstacles.is_empty() && planned.problems.len() < PROBLEMS_MAX {
         match context.admin::<Survey>(SURVEY_PATH, &request).await {
-            Ok(mut page) => {
-                page.notes.retain(|note| !planned.notes.contains(note));
-                planned.notes.extend(page.notes);
-                planned.problems.extend(page.problems);
-                planned.total += page.total;
-                let Some(next) = page.next else { return true };
+            Ok(page) => {
+                let Some(next) = planned.add(page) else {
+                    return true;
+                };
                 request.after = next;
             }
             Err(error) => planned.obstacles.push(error.to_string()),

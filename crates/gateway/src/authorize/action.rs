@@ -90,10 +90,7 @@ impl HeaderAction {
 /// Source: AWS, "Required permissions for Amazon S3 API operations".
 pub(super) fn header_actions(operation: Operation, headers: &HeaderMap) -> Vec<HeaderAction> {
     let has = |name: &str| headers.contains_key(name);
-    let has_acl = has("x-amz-acl")
-        || headers
-            .keys()
-            .any(|name| name.as_str().starts_with("x-amz-grant-"));
+    let has_acl = headers.keys().any(crate::acl::is_acl_header);
     let mut actions = Vec::new();
     match operation {
         Operation::PutObject

@@ -75,6 +75,8 @@ pub(crate) struct BucketAccess {
     expected: OnceLock<BucketId>,
     /// Whether the request has been counted toward the bucket's rate.
     is_charged: AtomicBool,
+    /// Whether the upload was authorized without its ACL, which therefore must not take effect.
+    ignores_acl: AtomicBool,
 }
 
 #[derive(Clone)]
@@ -119,12 +121,13 @@ impl BucketAccess {
         is_fresh: bool,
     ) -> Self {
         Self {
+            is_charged: AtomicBool::new(caller.read_of_copy.is_some()),
+            ignores_acl: AtomicBool::new(false),
             authorizer,
             caller,
             engine,
             write: OnceLock::new(),
             expected: OnceLock::new(),
-            is_charged: AtomicBool::new(false),
             state: Mutex::new(AccessState {
                 entry,
                 rules,
@@ -343,6 +346,9 @@ impl BucketAccess {
         let action = versioned_action(route.operation.row().action, names_version);
         let grant = self.authorize(check(action)).await?;
         for header_action in header_actions(route.operation, headers) {
+            if Box::pin(self.waives(header_action.action())).await? {
+                continue;
+            }
             self.authorize_setting(
                 check(header_action.action()),
                 header_action.is_included_in(&grant),

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
 
 use cairn_identity::Signer;
+use cairn_import::ReadOfCopy;
 use cairn_policy::acl::CannedAcl;
 use cairn_policy::authorization::{
     Decision, Request as IamRequest, StepBudget, decide_action_for_object, decide_within,
@@ -58,6 +59,8 @@ pub(crate) struct RequestCaller {
     pub(super) may_change: bool,
     /// Whether the request is from this cluster's own replication.
     pub(super) is_replication: bool,
+    /// Present if the comparison of an import reads a copy.
+    pub(crate) read_of_copy: Option<ReadOfCopy>,
     client: Option<IpAddr>,
     /// Bucket or object that the request addresses.
     pub(crate) target: RequestTarget,
@@ -121,6 +124,7 @@ impl RequestCaller {
         Self {
             may_change: !parts.method.is_safe(),
             is_replication: parts.extensions.get::<ReplicationCredential>().is_some(),
+            read_of_copy: parts.extensions.get().copied(),
             client,
             signer: None,
             authenticated_at: timer_now(),
@@ -157,6 +161,7 @@ impl RequestCaller {
             may_change: false,
             // No permission is implied: only the writes of replication have such permissions.
             is_replication: false,
+            read_of_copy: None,
             client: environment.client,
             target,
             budget: StepBudget::default(),

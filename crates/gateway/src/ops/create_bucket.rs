@@ -1,6 +1,7 @@
 //! `CreateBucket`.
 
 use cairn_client::MutateError;
+use cairn_import::settings::TrialCreation;
 use cairn_policy::acl::{Acl, CannedAcl};
 use cairn_policy::ownership::Ownership;
 use cairn_policy::public_access::PublicAccessBlock;
@@ -46,6 +47,10 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
     let signer = context.signer()?;
     let engine = context.engine();
     account_limits::check_new_bucket(context.gateway, &engine, signer, &input.bucket).await?;
+    if let Some(TrialCreation(settings)) = context.parts.extensions.get() {
+        settings.get_or_init(|| initial);
+        return Ok(bucket_created(&input.bucket).map(ResponseBody::full));
+    }
     let owner = signer.id.as_str();
     let buckets = engine.buckets();
     match buckets.create_with(&input.bucket, owner, &initial).await {

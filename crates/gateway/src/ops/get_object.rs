@@ -79,7 +79,7 @@ async fn read(
         Some(range) => body::start(context, version, range, key.as_ref()).await?,
         None => ResponseBody::empty(),
     };
-    if is_modified {
+    if is_modified && access.caller().read_of_copy.is_none() {
         bucket_notification::report_read(context, access, version);
     }
     Ok(head.map(|()| body))

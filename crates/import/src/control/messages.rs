@@ -1,9 +1,12 @@
 //! Requests of operators and their results, as the admin API sends them in JSON.
 
+use cairn_types::namespace::data::Counters;
 use serde::{Deserialize, Serialize};
 
 use crate::secret::Source;
-use crate::{HeldRemoval, Job, Pass, Phase, Problem, Progress, Tally, Throttle};
+use crate::{
+    HeldRemoval, Job, Pass, Phase, Problem, Progress, SourceCount, Survey, Tally, Throttle,
+};
 
 /// Request to check the rights and settings of buckets.
 #[derive(Serialize, Deserialize)]
@@ -35,6 +38,40 @@ pub struct PlannedBucket {
     pub notes: Vec<String>,
     /// Versions that cannot be carried over.
     pub problems: Vec<Problem>,
+    /// Time of the newest version, in milliseconds since 1970.
+    #[serde(default)]
+    pub newest_ms: u64,
+    /// Count that the source has reported before the listing.
+    #[serde(default)]
+    pub source_count: Option<SourceCount>,
+    /// Subjects that the dry run could not check, with the reasons.
+    #[serde(default)]
+    pub unchecked: Vec<String>,
+}
+
+impl PlannedBucket {
+    /// Adds the findings about a page, and returns the key after which the next one starts. After the last page,
+    /// checks the source's count as a comparison does.
+    pub fn add(&mut self, page: Survey) -> Option<String> {
+        self.total += page.total;
+        self.newest_ms = self.newest_ms.max(page.newest_ms);
+        self.problems.extend(page.problems);
+        for note in page.notes {
+            if !self.notes.contains(&note) {
+                self.notes.push(note);
+            }
+        }
+        if let (None, Some(count)) = (&page.next, self.source_count) {
+            let listed = self.total.versions;
+            count.check(
+                listed,
+                self.newest_ms,
+                &mut self.problems,
+                &mut self.unchecked,
+            );
+        }
+        page.next
+    }
 }
 
 /// Request to count and check one page of a bucket's versions.
@@ -144,6 +181,7 @@ pub struct RefusedBucket {
 
 /// State of the import of one bucket.
 #[derive(Debug, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct ImportStatus {
     /// Name on both sides.
     pub bucket: String,
@@ -155,6 +193,9 @@ pub struct ImportStatus {
     pub is_paused: bool,
     /// Whether a requested comparison, or the detaching after it, is not over yet.
     pub is_comparing: bool,
+    /// Whether the copy has caught up and follows the source without problems, but is not switched yet.
+    #[serde(default)]
+    pub is_ready_to_switch: bool,
     /// Removal that waits for an operator.
     pub held: Option<HeldRemoval>,
     /// Whether an operator has refused the removal of copies.
@@ -172,6 +213,9 @@ pub struct ImportStatus {
     pub error: Option<String>,
     /// Running pass.
     pub current: Option<Pass>,
+    /// Versions that the running pass has handled. The bytes include the parts of unfinished copies.
+    #[serde(default)]
+    pub arrived: Tally,
     /// Last complete pass.
     pub last: Option<Pass>,
     /// Last complete comparison.
@@ -203,8 +247,17 @@ impl ImportStatus {
             Phase::Finished | Phase::Cancelled => false,
         };
         let advances = progress.current.is_some() && !job.is_paused && error.is_none();
+        let mut passes = (progress.current.iter().chain(&progress.last)).chain(&progress.compared);
+        let is_ready_to_switch = job.phase == Phase::Copying
+            && !job.is_paused
+            && error.is_none()
+            && progress.last.is_some()
+            && progress.held().is_none()
+            && passes.all(|pass| pass.problem_count == 0);
         Self {
             bucket,
+            is_ready_to_switch,
+            arrived: (progress.current.as_ref()).map_or_else(Tally::default, |pass| pass.listed),
             source: job.source.url,
             phase: job.phase,
             is_paused: job.is_paused,
@@ -231,6 +284,35 @@ impl ImportStatus {
             current: progress.current,
             last: job.report.clone().or(progress.last),
             report: job.report.or(progress.compared),
+        }
+    }
+
+    /// Adds what the bucket's counters show of the running step, which saves its progress only after its last key.
+    pub(super) fn add_running_step(&mut self, counters: &Counters, now_ms: u64) {
+        let Some(pass) = &self.current else {
+            return;
+        };
+        // Otherwise the counters include earlier passes, or the writes of clients.
+        let is_first = self.last.is_none() && self.phase == Phase::Copying;
+        if is_first {
+            self.arrived.versions = self.arrived.versions.max(counters.versions);
+            self.arrived.bytes = self.arrived.bytes.max(counters.version_bytes);
+        }
+        let total = self.total.map_or(u64::MAX, |total| total.bytes);
+        let with_parts = self.arrived.bytes.saturating_add(counters.part_bytes);
+        self.arrived.bytes = if is_first {
+            with_parts
+        } else {
+            with_parts.min(total).max(self.arrived.bytes)
+        };
+        if is_first && self.rate.bytes == 0 && !self.is_paused && self.error.is_none() {
+            let elapsed_ms = now_ms.saturating_sub(pass.started_ms).max(1);
+            self.rate.bytes = self.arrived.bytes.saturating_mul(1000) / elapsed_ms;
+            let left = |total: Tally| total.bytes.saturating_sub(self.arrived.bytes);
+            let by_bytes = self
+                .total
+                .and_then(|total| left(total).checked_div(self.rate.bytes));
+            self.seconds_left = self.seconds_left.max(by_bytes);
         }
     }
 

@@ -51,7 +51,12 @@ pub(super) async fn status(
     let consumer = batch.map(|batch| batch.consumer);
     let progress = consumer.as_ref().map(Progress::of).unwrap_or_default();
     let error = consumer.and_then(|consumer| Some(consumer.progress.failure?.message));
-    Ok(ImportStatus::new(bucket.to_string(), job, progress, error))
+    let mut status = ImportStatus::new(bucket.to_string(), job, progress, error);
+    if status.current.is_some() {
+        let counters = engine.buckets().counters(&current.bucket).await?;
+        status.add_running_step(&counters, engine.buckets().meta().clock().now().as_millis());
+    }
+    Ok(status)
 }
 
 /// Changes the job of a bucket by compare-and-swap, and returns the result.
@@ -75,7 +80,7 @@ pub(super) async fn store(
         let before = Job::of(&current.settings)?;
         let mut job = before.as_ref().or(first).ok_or_else(no_import)?.clone();
         edit(&mut job)?;
-        if has_ended(&job) {
+        if job.has_ended() {
             job.source.sealed_secret.clear();
         }
         if before.as_ref() == Some(&job) {
@@ -136,16 +141,12 @@ fn change(job: &Job) -> Result<SettingChange, ImportError> {
     Ok(SettingChange::Subscribed {
         kind: DocumentKind::Import,
         document: Some(document),
-        subscriptions: if has_ended(job) {
+        subscriptions: if job.has_ended() {
             Vec::new()
         } else {
             vec![subscription]
         },
     })
-}
-
-const fn has_ended(job: &Job) -> bool {
-    matches!(job.phase, Phase::Finished | Phase::Cancelled)
 }
 
 pub(super) fn no_import() -> ImportError {

@@ -127,7 +127,7 @@ pub(super) fn renew(
     request: &StartRequest,
 ) -> Result<(), ImportError> {
     // Detaching still reads the held-back settings from the source.
-    if matches!(job.phase, Phase::Finished | Phase::Cancelled) {
+    if job.has_ended() {
         return refuse_ended(job);
     }
     // Passes remove the copies that their source lacks, and copy whatever another server has.

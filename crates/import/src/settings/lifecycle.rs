@@ -10,7 +10,7 @@ use cairn_types::settings::{DocumentKind, SettingChange};
 use http::HeaderMap;
 
 use super::translation::{Translation, Untranslatable};
-use super::xml;
+use super::{HELD_BACK, xml};
 
 const NONCURRENT: &str = "NoncurrentVersionExpiration";
 
@@ -63,7 +63,9 @@ pub(super) fn translate(
         kind: DocumentKind::Lifecycle,
         document,
     });
-    translation.note("lifecycle: held back until the import is finished, so that no rule acts on an incomplete history");
+    translation.note(format!(
+        "lifecycle: {HELD_BACK}, so that no rule acts on an incomplete history"
+    ));
     Ok(())
 }
 

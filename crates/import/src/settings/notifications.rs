@@ -51,7 +51,7 @@ pub(super) async fn store(
 ) -> Result<(), ImportError> {
     let rules = std::mem::take(&mut translation.notifications);
     let bucket = translation.bucket;
-    let put = |document| put(local, bucket, Some("notification"), document);
+    let put = |document| put(local, bucket, "notification", document);
     let all = write_notification(&rules);
     if rules.is_empty() {
         return Ok(());

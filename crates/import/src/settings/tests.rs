@@ -90,6 +90,9 @@ other ACL
 <Owner><ID>a</ID></Owner><Grant><Grantee><ID>b</ID></Grantee></Grant>
 + note ACL
 
+other ACL
+<Grant><Grantee><ID>a</ID></Grantee></Grant>
+
 other replication
 403 AccessDenied
 + note replication: cannot be read

@@ -23,7 +23,7 @@ use cairn_types::version::Versioning;
 use serde::Deserialize;
 
 use super::read::{Reading, Setting, SourceSettings};
-use super::{lifecycle, notifications, policy, xml};
+use super::{HELD_BACK, lifecycle, notifications, policy, xml};
 use crate::plan::BucketPlan;
 
 /// Settings of a source in the terms of this cluster.
@@ -330,7 +330,9 @@ impl<'a> Translation<'a> {
             .into_iter()
             .find(|bytes| *bytes > 0)
         {
-            self.note(format!("quota: {bytes} bytes, held back until the import is finished, so that every version fits"));
+            self.note(format!(
+                "quota: {bytes} bytes, {HELD_BACK}, so that every version fits"
+            ));
             self.held_back.push(SettingChange::Quota(Quota {
                 bytes: Some(bytes),
                 ..self.here.quota
@@ -345,6 +347,8 @@ fn is_shared(acl: &Element) -> bool {
         .find_all(&["Owner"])
         .into_iter()
         .find_map(|owner| owner.find("ID"));
-    let mut grantees = acl.find_all(&["Grantee"]).into_iter();
+    let mut grantees = acl.find_all(&["Grantee"]).into_iter().peekable();
+    // Garage names no owner, and shows only the grant of the caller's key.
+    let owner = owner.or_else(|| grantees.peek().copied()?.find("ID"));
     grantees.any(|grantee| grantee.find("URI").is_some() || grantee.find("ID") != owner)
 }

@@ -198,7 +198,7 @@ impl StatementWriter<'_> {
         self.changes
             .rewritten("s3:PutObject includes uploads with tags or a private ACL");
         self.changes
-            .differs("uploads with a public ACL are denied; MinIO ignores the ACL");
+            .differs("uploads with a public ACL are denied, except in imported buckets");
         let is_private =
             conditions::with(conditions, "StringEquals", "s3:x-amz-acl", &PRIVATE_ACLS);
         self.add_on(&["s3:PutObjectAcl"].into(), paths, &is_private);

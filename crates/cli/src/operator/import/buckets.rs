@@ -289,14 +289,7 @@ fn survey(cli: &Cli, source: &Source, plan: &mut PlannedBucket, is_thorough: boo
     let step = async || {
         let page: Survey =
             outlast_election(async || cli.api.post_slow(SURVEY_PATH, &body).await).await?;
-        plan.total += page.total;
-        plan.problems.extend(page.problems);
-        for note in page.notes {
-            if !plan.notes.contains(&note) {
-                plan.notes.push(note);
-            }
-        }
-        let Some(next) = page.next else {
+        let Some(next) = plan.add(page) else {
             return Ok(None);
         };
         body.after = next;

@@ -22,6 +22,7 @@ impl Text for Plan {
             write_lines(f, "  obstacle", &one.obstacles)?;
             write_lines(f, "  problem", one.problems.iter().map(problem))?;
             write_lines(f, "  note", &one.notes)?;
+            write_lines(f, "  not checked", &one.unchecked)?;
             total += one.total;
             blocked += u64::from(!one.obstacles.is_empty());
             problems += one.problems.len() as u64;
@@ -49,7 +50,14 @@ impl Text for Imports {
                 .optional("VERSIONS", |one| Some(one.total?.versions))
                 .optional("SIZE", |one| Some(Size(one.total?.bytes)))
                 .column("LIMIT", limits)
-                .column("PROGRESS", activity);
+                .column("PROGRESS", |one| {
+                    let ready = if one.is_ready_to_switch {
+                        "ready to switch; "
+                    } else {
+                        ""
+                    };
+                    ready.to_owned() + &activity(one)
+                });
             writeln!(f, "{}", table.finish())?;
         }
         for one in self
@@ -167,7 +175,7 @@ pub(super) fn activity(status: &ImportStatus) -> String {
     let Tally { versions, bytes } = status.rate;
     format!(
         "{name} at {}{total}, {versions} versions/s, {}/s{left}",
-        amount(pass.listed),
+        amount(status.arrived),
         Size(bytes)
     )
 }
@@ -238,6 +246,7 @@ fn write_findings(f: &mut fmt::Formatter<'_>, status: &ImportStatus, pass: &Pass
     write_lines(f, "  problem", problems(pass))?;
     write_lines(f, "  held", held(status))?;
     write_lines(f, "  kept", kept(status, pass))?;
+    write_lines(f, "  not checked", &pass.unchecked)?;
     write_lines(f, "  note", &status.notes)
 }
 
@@ -263,6 +272,9 @@ fn kept(status: &ImportStatus, pass: &Pass) -> Vec<String> {
 fn verdict(status: &ImportStatus, pass: &Pass) -> &'static str {
     let should_detach = pass.comparison.is_some_and(|request| request.detaches);
     match (status.phase, pass.problem_count, pass.changes()) {
+        (Phase::Finished, 0, _) if pass.has_surplus() => {
+            "All listed versions are copied, but the source has counted more. The bucket is detached."
+        }
         (Phase::Finished, 0, _) => "Complete. The bucket is detached from the source.",
         (Phase::Finished, ..) => {
             "INCOMPLETE. The operator has accepted the problems, and the bucket is detached."
@@ -324,6 +336,7 @@ fn problem(
 ) -> String {
     match version {
         Some(version) => format!("{key:?}, version {version}: {reason}"),
+        None if key.is_empty() => reason.clone(),
         None => format!("{key:?}: {reason}"),
     }
 }

@@ -2,12 +2,14 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use cairn_client::Indexed;
 use cairn_engine::{Engine, ReadError};
 use cairn_import::{ImportError, Link, Lookup, Phase, is_at_source};
 use cairn_policy::Action;
+use cairn_policy::acl::CannedAcl;
 use cairn_policy::authorization::{Decision, may_allow_by_tags};
 use cairn_policy::context::Context;
 use cairn_s3::code::Code;
@@ -26,6 +28,7 @@ use http::header::USER_AGENT;
 
 use super::BucketAccess;
 use super::stored::listing_of;
+use crate::acl::is_acl_header;
 use crate::api_error::ApiError;
 use crate::authorize::permission_check::{ObjectAttributes, PermissionCheck};
 use crate::response_body::{ResponseBody, StreamError};
@@ -39,7 +42,7 @@ impl BucketAccess {
     /// Returns the link to the source, if the bucket is being imported. An import that the cached rules lack is
     /// revealed by the settings guard.
     pub(crate) async fn import(&self) -> Result<Option<Box<Link>>, ApiError> {
-        if self.state.lock().rules.import.is_none() {
+        if self.state.lock().rules.import.is_none() || self.caller.read_of_copy.is_some() {
             return Ok(None);
         }
         async {
@@ -58,6 +61,32 @@ impl BucketAccess {
         }
         .boxed()
         .await
+    }
+
+    /// Whether an upload does without the permission for one of its headers, because that header is an ACL which the
+    /// bucket ignores. `remove_ignored_acl` must follow.
+    pub(super) async fn waives(&self, action: Action) -> Result<bool, ApiError> {
+        let cached = self.rules();
+        let is_closed = matches!(
+            self.caller.canned_acl,
+            Some(CannedAcl::Private | CannedAcl::BucketOwnerFullControl)
+        );
+        // Any other ACL in a bucket without ACLs needs the current rules anyway, to be rejected.
+        let may_ignore = cached.ignores_acls() || !(cached.ownership.has_acls() || is_closed);
+        let waives = action == Operation::PutObjectAcl.row().action
+            && may_ignore
+            && self.fresh_rules().await?.ignores_acls();
+        self.ignores_acl.fetch_or(waives, Ordering::Relaxed);
+        Ok(waives)
+    }
+
+    /// Removes the ACL from the headers of an upload that was authorized without it.
+    pub(crate) fn remove_ignored_acl(&self, headers: &mut HeaderMap) {
+        if self.ignores_acl.load(Ordering::Relaxed) {
+            while let Some(name) = headers.keys().find(|name| is_acl_header(name)).cloned() {
+                headers.remove(name);
+            }
+        }
     }
 
     /// Waits for work that depends on the source. The result has no place in the log.

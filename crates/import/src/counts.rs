@@ -1,0 +1,165 @@
+//! The source's own count of a bucket's versions, which can reveal keys that its listings hide.
+//!
+//! A count is requested before the listing that it is held against. Later writes then only add to the listing.
+
+use std::collections::HashMap;
+
+use cairn_s3::date::{parse_http_date, parse_iso8601};
+use cairn_s3_client::{Error as RequestError, Request, Response};
+use http::Method;
+use serde::{Deserialize, Serialize};
+
+use crate::source::Source;
+use crate::{ImportError, Problem};
+
+/// Limit of every comparison with MinIO. Source: measured on one drive and on four.
+const HIDDEN_ON_MINIO: &str = "keys such as a/b beside a key a, also a deleted one: MinIO does not list them, and \
+                               counts them only if it has a single drive";
+
+/// Number of versions that a source reports for a bucket. It may leave out delete markers and null versions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SourceCount {
+    /// Number of versions.
+    pub versions: u64,
+    /// Time of the count by the source's clock, in milliseconds since 1970.
+    pub counted_ms: u64,
+}
+
+/// Part of the response of MinIO's `datausageinfo`.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct MinioUsage {
+    last_update: String,
+    buckets_usage_info: Option<HashMap<String, MinioBucketUsage>>,
+}
+
+/// Counts of one bucket. Versions without an id count only as objects.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct MinioBucketUsage {
+    objects_count: u64,
+    versions_count: u64,
+}
+
+impl SourceCount {
+    /// Holds the count against the number of versions that a later listing has shown. `changed_ms` is the time of
+    /// the bucket's last known change. A surplus is a problem, unless that change can explain it.
+    pub(crate) fn check(
+        self,
+        listed: u64,
+        changed_ms: u64,
+        problems: &mut Vec<Problem>,
+        unchecked: &mut Vec<String>,
+    ) {
+        let versions = self.versions;
+        if self.counted_ms < changed_ms {
+            unchecked.push(format!(
+                "keys that listings hide: the source's own count is older than the bucket's last change (counted \
+                 {versions}, listed {listed})"
+            ));
+        } else if versions > listed {
+            problems.push(Problem {
+                key: String::new(),
+                version: None,
+                reason: format!(
+                    "the source counts {versions} versions, but lists only {listed}: either its listings hide keys, or \
+                     its count still includes deleted ones; check again later, or start with --skip object-count"
+                ),
+            });
+        }
+    }
+}
+
+impl Source {
+    /// Requests the source's count, and adds to `unchecked` what no count covers.
+    pub(crate) async fn own_count(
+        &self,
+        is_minio: bool,
+        unchecked: &mut Vec<String>,
+    ) -> Result<Option<SourceCount>, ImportError> {
+        let count = if is_minio {
+            unchecked.push(HIDDEN_ON_MINIO.to_owned());
+            self.count_of_minio().await?
+        } else {
+            self.count_of_ceph().await?
+        };
+        let note = |reason| unchecked.push(format!("keys that listings hide: {reason}"));
+        Ok(count.map_err(note).ok())
+    }
+
+    /// Returns the result of MinIO's last scan, or the reason why there is none.
+    async fn count_of_minio(&self) -> Result<Result<SourceCount, &'static str>, RequestError> {
+        let request = Request::new(Method::GET, "minio/admin/v3/datausageinfo".to_owned());
+        let response = self.optional(request).await?;
+        let usage = response.and_then(|one| serde_json::from_slice::<MinioUsage>(&one.body).ok());
+        let Some(usage) = usage else {
+            return Ok(Err(
+                "the source does not show its own count, which needs admin:DataUsageInfo",
+            ));
+        };
+        let buckets = usage.buckets_usage_info.unwrap_or_default();
+        let counted = buckets
+            .get(&self.bucket)
+            .zip(parse_iso8601(&usage.last_update));
+        let count = counted.map(|(bucket, time)| SourceCount {
+            versions: bucket.objects_count.max(bucket.versions_count),
+            counted_ms: time.as_millis(),
+        });
+        Ok(count.ok_or("the source has not counted this bucket yet"))
+    }
+
+    /// Returns the counter of Ceph's bucket index, or the reason why there is none.
+    async fn count_of_ceph(&self) -> Result<Result<SourceCount, &'static str>, RequestError> {
+        // Recent releases send the counter only with this parameter.
+        let head = Request::bucket(Method::HEAD, &self.bucket).query("read-stats", "true");
+        let count = self.optional(head).await?.and_then(|response| {
+            Some(SourceCount {
+                versions: response.header("x-rgw-object-count")?.parse().ok()?,
+                // The header has whole seconds.
+                counted_ms: parse_http_date(response.header("date")?)?.as_millis() + 999,
+            })
+        });
+        let Some(count) = count else {
+            return Ok(Err("the source offers no count of its own"));
+        };
+        let uploads = Request::bucket(Method::GET, &self.bucket).flag("uploads");
+        let uploads = self.optional(uploads.query("max-uploads", 1)).await?;
+        Ok(match uploads {
+            Some(response) if response.field("UploadId").is_none() => Ok(count),
+            _ => Err("the source's own count may include the parts of open uploads"),
+        })
+    }
+
+    /// Sends a request that an import can do without. Returns `None` if the source rejects it.
+    async fn optional(&self, request: Request) -> Result<Option<Response>, RequestError> {
+        self.pacers.requests.take(1).await;
+        match self.client.send(request).await {
+            Err(error) if error.rejection().is_none() => Err(error),
+            result => Ok(result.ok()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::SourceCount;
+
+    #[test]
+    fn surplus_is_a_problem_unless_the_count_is_older_than_the_last_change() {
+        let count = SourceCount {
+            versions: 5,
+            counted_ms: 100,
+        };
+        for (listed, changed_ms, expected) in [
+            (5, 100, (0, 0)),
+            (6, 100, (0, 0)),
+            (4, 100, (1, 0)),
+            (4, 101, (0, 1)),
+            (5, 101, (0, 1)),
+        ] {
+            let (mut problems, mut unchecked) = (Vec::new(), Vec::new());
+            count.check(listed, changed_ms, &mut problems, &mut unchecked);
+            assert_eq!((problems.len(), unchecked.len()), expected);
+        }
+    }
+}

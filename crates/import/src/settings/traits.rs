@@ -1,0 +1,42 @@
+//! Habits of a source on which its clients may rely, and the notes about what becomes of them.
+
+use serde::{Deserialize, Serialize};
+
+use super::read::{Reading, Setting, SourceSettings};
+use super::translation::Translation;
+
+/// Properties of the server that a bucket has come from. They stay with the bucket after the import.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SourceTraits {
+    /// Whether the server is a MinIO.
+    pub is_minio: bool,
+    /// Whether the bucket has accepted uploads with an ACL without having ownership controls. While ACLs are
+    /// disabled here, such uploads are accepted too, and their ACLs are dropped.
+    pub accepts_acls: bool,
+}
+
+impl SourceTraits {
+    pub(super) fn of(source: &SourceSettings) -> Self {
+        let ownership = source.readings.get(&Setting::Ownership);
+        Self {
+            is_minio: source.is_minio,
+            accepts_acls: !matches!(ownership, Some(Reading::Present(..))),
+        }
+    }
+
+    /// Adds notes about the requests that are answered differently here.
+    pub(super) fn describe(self, translation: &mut Translation<'_>) {
+        if self.is_minio {
+            translation.note(
+                "requests: ACLs of uploads are ignored, as on MinIO; but a wrong expected owner, an invalid redirect \
+                 location and tags that begin with aws: are refused",
+            );
+        } else if self.accepts_acls {
+            translation.note(
+                "ACL: those of objects are left out, and those of uploads are ignored while the bucket here has ACLs \
+                 disabled; give access by a policy",
+            );
+        }
+    }
+}
