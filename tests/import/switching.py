@@ -100,7 +100,9 @@ class Bucket:
 
     def delete_by_id(self, key: str) -> None:
         version, _ = self.choose(key)
-        self.send("DELETE", key, versionId=version.id).expect(204)
+        # A client repeats a deletion whose response was lost.
+        for _ in range(2):
+            self.send("DELETE", key, versionId=version.id).expect(204)
         self.remove(key, version.id)
 
     def delete_history(self, key: str) -> None:

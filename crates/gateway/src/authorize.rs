@@ -37,6 +37,7 @@ use cairn_s3::input::check_expected_owner;
 use cairn_s3::operations::Operation;
 use cairn_s3::route::{RequestTarget, Route};
 use cairn_types::id::BucketId;
+use cairn_types::mode::Mode;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::settings::BucketSettings;
@@ -136,6 +137,7 @@ impl AuthorizationStage {
 #[derive(Clone)]
 pub(crate) struct Authorizer {
     dialect: Dialect,
+    mode: Mode,
     identities: IdentityService,
     rules: RulesCache,
     limits: RateLimiter,
@@ -147,12 +149,14 @@ impl Authorizer {
     /// Creates an authorizer with an empty cache.
     pub(crate) fn new(
         dialect: Dialect,
+        mode: Mode,
         identities: IdentityService,
         limits: RateLimiter,
         keys: Keys,
     ) -> Self {
         Self {
             dialect,
+            mode,
             identities,
             rules: RulesCache::default(),
             limits,
@@ -224,11 +228,13 @@ impl Authorizer {
         })
     }
 
-    /// Rejects `CreateMultipartUpload` without a signature, unless the dialect allows it.
+    /// Rejects `CreateMultipartUpload` without a signature, unless the dialect or the mode allows it.
     fn check_anonymous_upload(&self, caller: &RequestCaller, route: &Route) -> Result<(), S3Error> {
         let is_anonymous_upload =
             caller.identity.is_none() && route.operation == Operation::CreateMultipartUpload;
-        if is_anonymous_upload && !self.dialect.allows_anonymous_multipart_uploads() {
+        let is_allowed = self.dialect.allows_anonymous_multipart_uploads()
+            || self.mode.allows_anonymous_multipart_uploads();
+        if is_anonymous_upload && !is_allowed {
             let message =
                 "Anonymous users cannot initiate multipart uploads.  Please authenticate.";
             return Err(S3Error::with_message(Code::AccessDenied, message));

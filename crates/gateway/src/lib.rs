@@ -240,6 +240,7 @@ impl Gateway {
             }),
             authorizer: Arc::new(Authorizer::new(
                 config.dialect,
+                config.mode,
                 identities.service.clone(),
                 limits.clone(),
                 services.keys.clone(),

@@ -6,6 +6,7 @@ mod trace;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::operations::Operation;
+use cairn_s3::query::Query;
 use cairn_s3::route::Route;
 use http::request::Parts;
 use http::{HeaderMap, StatusCode, header};
@@ -96,6 +97,15 @@ pub(crate) fn refuse_headers(
         }
     }
     Ok(())
+}
+
+/// Removes the empty parameters of a read that MinIO ignores and AWS rejects. In a change, an empty version id stays
+/// an error, because the current version would be changed instead.
+pub(crate) fn remove_empty_parameters(gateway: &Gateway, parts: &Parts, query: &mut Query) {
+    if parts.method.is_safe() && expects_minio(gateway, &parts.headers) {
+        query.remove_if_empty("encoding-type");
+        query.remove_if_empty("versionId");
+    }
 }
 
 /// Changes the status of a success where MinIO's SDK for Node.js takes that of AWS for an error.

@@ -520,9 +520,10 @@ impl<'a> OperationContext<'a> {
         identity.ok_or_else(|| Code::AccessDenied.into())
     }
 
-    /// Returns the id and display name of the account `id`, or of the bucket's owner if `id` is `None`.
+    /// Returns the id and display name of the account `id`, or of the bucket's owner if `id` is `None` or anonymous.
     pub(crate) fn owner(&self, id: Option<&CanonicalId>) -> Result<Owner, ApiError> {
         let bucket = self.bucket_access()?.entry();
+        let id = id.filter(|id| !id.is_anonymous());
         let id = id.map_or(bucket.owner.as_str(), CanonicalId::as_str);
         Ok(self.gateway.identities.owner(id))
     }

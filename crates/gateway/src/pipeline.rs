@@ -15,6 +15,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_s3::auth::Verified;
 use cairn_s3::code::Code;
 use cairn_s3::dialect::Dialect;
 use cairn_s3::error::{ErrorContext, ErrorFormat};
@@ -23,7 +24,7 @@ use cairn_s3::operations::Operation;
 use cairn_s3::query::Query;
 use cairn_s3::route::{Addressing, Route};
 use cairn_s3::website::error_page;
-use cairn_s3::{query_headers, unsupported};
+use cairn_s3::{empty_values, query_headers, unsupported};
 use cairn_types::outcome::Outcome;
 use futures::FutureExt;
 use http::request::Parts;
@@ -209,13 +210,7 @@ impl Gateway {
             let known = verified.identity().ok_or(Code::AccessDenied);
             return Err(known.map_or_else(ApiError::from, |_| ops::not_implemented(row.operation)));
         }
-        if let RequestPayload::Body(_) = payload {
-            // Query parameters are turned into headers only after the signature is verified, because the
-            // signature covers the request as it was sent. Forms are excluded, because their signature covers
-            // only the fields.
-            let signature = verified.signature_method();
-            query_headers::hoist(&mut parts.headers, &route.query, signature)?;
-        }
+        self.normalize(parts, &mut route, &verified, &payload)?;
 
         let caller = RequestCaller::new(&verified, parts, &route, self.environment(origin));
         let caller = caller
@@ -251,6 +246,25 @@ impl Gateway {
         bucket_headers::add_charge(&mut response, &authorized);
         minio::adjust_status(self, row.operation, &parts.headers, response.status_mut());
         Ok(response.map(|body| body.guarded(|| context.recheck())))
+    }
+
+    /// Turns query parameters into headers, and removes empty options. This follows authentication, because the
+    /// signature covers the request as it was sent.
+    fn normalize(
+        &self,
+        parts: &mut Parts,
+        route: &mut Route,
+        verified: &Verified,
+        payload: &RequestPayload,
+    ) -> Result<(), ApiError> {
+        // The signature of a form covers only its fields.
+        if let RequestPayload::Body(_) = payload {
+            let signature = verified.signature_method();
+            query_headers::hoist(&mut parts.headers, &route.query, signature)?;
+        }
+        empty_values::remove(&mut parts.headers, &mut route.query);
+        minio::remove_empty_parameters(self, parts, &mut route.query);
+        Ok(())
     }
 
     /// Runs the checks whose results only an authorized caller may see.
@@ -364,6 +378,7 @@ pub(crate) fn starting_response(parts: &Parts, listener: ListenerKind) -> Respon
             None,
             &parts.method,
             &request_id.to_string(),
+            HOST_ID,
         )
         .map(ResponseBody::full)
     } else if is_query_request(parts, &Addressing::default()) {

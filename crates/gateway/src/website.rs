@@ -25,7 +25,7 @@ use crate::authorize::RequestCaller;
 use crate::listen::ListenerKind;
 use crate::ops::{OperationContext, OperationResult};
 use crate::origin::{Encryption, Origin};
-use crate::pipeline::{add_common_headers, log_error, request_span};
+use crate::pipeline::{HOST_ID, add_common_headers, log_error, request_span};
 use crate::proxies::ConnectionSource;
 use crate::request_engine::RequestEngine;
 use crate::request_id::HttpRequestId;
@@ -240,6 +240,7 @@ fn built_in_page(
         document_error,
         &parts.method,
         &request_id.to_string(),
+        HOST_ID,
     )
     .map(ResponseBody::full)
 }

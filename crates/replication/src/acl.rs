@@ -50,8 +50,7 @@ impl Link {
         };
         let owner = object
             .settings
-            .owner
-            .as_ref()
+            .owning_account()
             .map_or(self.source.bucket.owner.as_str(), CanonicalId::as_str);
         let is_to_owner =
             |grant: &Grant| matches!(&grant.grantee, Grantee::Account(id) if id.as_str() == owner);

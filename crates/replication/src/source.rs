@@ -264,8 +264,7 @@ pub(crate) fn travel_len(object: &ObjectVersion) -> u64 {
 fn is_readable_by(bucket_owner: &str, settings: &ObjectSettings) -> bool {
     let mut grants = settings.acl.iter().flat_map(Acl::grants);
     settings
-        .owner
-        .as_ref()
+        .owning_account()
         .is_none_or(|owner| owner.as_str() == bucket_owner)
         || grants.any(|grant| {
             let is_for_owner = match &grant.grantee {

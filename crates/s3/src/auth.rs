@@ -82,6 +82,7 @@ pub struct RequestClaim<'a> {
 pub struct Verified {
     caller: Caller,
     method: Option<SignatureMethod>,
+    presigned_at: Option<Timestamp>,
     payload: PayloadForm,
     chunks: Option<ChunkChain>,
 }
@@ -391,6 +392,7 @@ impl Verified {
                 version: SignatureVersion::Two,
                 location,
             }),
+            presigned_at: None,
             payload: unsigned_payload(parts)?,
             chunks: None,
         })
@@ -414,6 +416,7 @@ impl Verified {
                 version: SignatureVersion::Four,
                 location,
             }),
+            presigned_at: (location == SignatureLocation::Query).then_some(claim.time),
             payload,
             chunks: payload.has_signed_chunks().then_some(chunks),
         })
@@ -432,6 +435,11 @@ impl Verified {
     /// Version and location of the signature; `None` for a request without a signature.
     pub const fn signature_method(&self) -> Option<SignatureMethod> {
         self.method
+    }
+
+    /// Time at which a presigned URL or a form was signed; `None` for other requests and for Version 2.
+    pub const fn presigned_at(&self) -> Option<Timestamp> {
+        self.presigned_at
     }
 
     /// Returns how the body is signed: by its hash, chunk by chunk, or not at all.
@@ -453,6 +461,7 @@ impl Verified {
         Self {
             caller,
             method: None,
+            presigned_at: None,
             payload,
             chunks: payload.has_signed_chunks().then_some(chunks),
         }
@@ -500,6 +509,7 @@ fn anonymous(parts: &Parts) -> Result<Verified, S3Error> {
     Ok(Verified {
         caller: Caller::Anonymous,
         method: None,
+        presigned_at: None,
         payload: unsigned_payload(parts)?,
         chunks: None,
     })
@@ -508,7 +518,8 @@ fn anonymous(parts: &Parts) -> Result<Verified, S3Error> {
 /// Returns the payload form of a request that has no Version 4 signature. Such a request cannot have signed
 /// chunks, because the first chunk's signature is computed from the request's Version 4 signature.
 fn unsigned_payload(parts: &Parts) -> Result<PayloadForm, S3Error> {
-    let payload = match parts.headers.get(claim::PAYLOAD_HEADER) {
+    let declared = parts.headers.get(claim::PAYLOAD_HEADER);
+    let payload = match declared.filter(|value| !value.is_empty()) {
         Some(value) => PayloadForm::parse(value.to_str().unwrap_or_default())?,
         None if has_unannounced_chunks(parts) => PayloadForm::UnsignedChunksWithTrailer,
         None => PayloadForm::Unsigned,

@@ -2,7 +2,8 @@
 //!
 //! A request passes these modules in order:
 //! 1. `route` selects the operation from the table in `operations`.
-//! 2. `auth` verifies the signature, and `query_headers` adds the headers that the query carries.
+//! 2. `auth` verifies the signature, `query_headers` adds the headers that the query carries, and
+//!    `empty_values` removes the options that are not set.
 //! 3. `unsupported` rejects unsupported headers and parameters.
 //! 4. `input` parses the head into one typed value.
 //! 5. `body` verifies the bytes while they are streamed.
@@ -18,6 +19,7 @@ pub mod code;
 pub mod cors;
 pub mod date;
 pub mod dialect;
+pub mod empty_values;
 pub mod encoded_word;
 pub mod encryption;
 pub mod endpoint;

@@ -55,6 +55,16 @@ impl Query {
         self.get(name).filter(|value| !value.is_empty())
     }
 
+    /// Removes a parameter if all its values are empty.
+    pub fn remove_if_empty(&mut self, name: &str) {
+        if self
+            .iter()
+            .all(|(own, value)| own != name || value.is_empty())
+        {
+            self.parameters.retain(|(own, _)| own != name);
+        }
+    }
+
     /// Returns whether a parameter is present, with or without a value.
     pub fn contains(&self, name: &str) -> bool {
         self.get(name).is_some()

@@ -31,7 +31,11 @@ const LOCK_HEADERS: [&str; 3] = [
 /// Unsupported headers. A `*` at the end matches all headers with this prefix, except the supported
 /// headers of object lock, encryption and `RenameObject`.
 const HEADERS: &[(&str, HeaderRule)] = &[
-    ("x-amz-bucket-namespace", HeaderRule::AllowOnly(&["global"])),
+    // All buckets share one namespace, so a name is as unique as in a namespace of the account.
+    (
+        "x-amz-bucket-namespace",
+        HeaderRule::AllowOnly(&["global", "account-regional"]),
+    ),
     (
         "x-amz-copy-source-server-side-encryption-*",
         HeaderRule::Reject,

@@ -173,11 +173,16 @@ pub fn error_page(
     document_error: Option<&S3Error>,
     method: &Method,
     request_id: &str,
+    host_id: &str,
 ) -> Response<Bytes> {
     let status = error.code().status();
     let mut page =
         format!("<html>\n<head><title>{status}</title></head>\n<body>\n<h1>{status}</h1>\n");
-    add_list(&mut page, error, &[("RequestId", request_id)]);
+    add_list(
+        &mut page,
+        error,
+        &[("RequestId", request_id), ("HostId", host_id)],
+    );
     if let Some(error) = document_error {
         page += "<h3>An Error Occurred While Attempting to Retrieve a Custom Error Document</h3>\n";
         add_list(&mut page, error, &[]);

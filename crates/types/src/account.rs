@@ -25,6 +25,9 @@ impl CanonicalId {
     /// Maximum length in bytes.
     pub const MAX_LEN: usize = 128;
 
+    /// Source: AWS, "Access control list (ACL) overview".
+    const ANONYMOUS: &'static str = "65a011a29cdf8ec533ec3d1ccaae921c";
+
     /// Parses a canonical id.
     ///
     /// # Errors
@@ -43,6 +46,16 @@ impl CanonicalId {
     /// Returns the id of a cluster's root user: the 32 hexadecimal digits of the cluster's id, twice.
     pub fn of_root(cluster: ClusterId) -> Self {
         Self(format!("{cluster}{cluster}").into())
+    }
+
+    /// Returns the id that marks an object as uploaded without a signature. It belongs to no account.
+    pub fn anonymous() -> Self {
+        Self(Self::ANONYMOUS.into())
+    }
+
+    /// Whether this is [`Self::anonymous`].
+    pub fn is_anonymous(&self) -> bool {
+        self.as_str() == Self::ANONYMOUS
     }
 
     /// Returns the id as text.

@@ -250,6 +250,22 @@ impl Mode {
         matches!(self, Self::DropIn)
     }
 
+    /// Whether a request without a signature may have such parameters, as in MinIO.
+    pub const fn accepts_anonymous_response_overrides(self) -> bool {
+        matches!(self, Self::DropIn)
+    }
+
+    /// Whether a public grant allows `CreateMultipartUpload` without a signature in every dialect, as in MinIO.
+    pub const fn allows_anonymous_multipart_uploads(self) -> bool {
+        matches!(self, Self::DropIn)
+    }
+
+    /// Whether a missing object is `NoSuchKey` for every caller who could read it, as in MinIO. If not, the caller
+    /// needs the permission to list.
+    pub const fn reports_missing_objects_without_listing(self) -> bool {
+        matches!(self, Self::DropIn)
+    }
+
     /// Whether `s3.list_usable_buckets = "auto"` makes `ListBuckets` include the buckets that a caller may use, even
     /// if nothing was imported from MinIO.
     pub const fn lists_usable_buckets_by_default(self) -> bool {

@@ -159,7 +159,7 @@ pub enum SettingChange {
 /// except the owner can be changed without writing a new version.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ObjectSettings {
-    /// Owner; `None` means the bucket owner.
+    /// Owner; `None` means the bucket owner, and so does [`CanonicalId::anonymous`].
     pub owner: Option<CanonicalId>,
     /// ACL; `None` means full control for the owner and no other grants.
     pub acl: Option<Acl>,
@@ -169,6 +169,13 @@ pub struct ObjectSettings {
     pub lock: ObjectLock,
     /// Replication state; `None` if replication has never concerned the version.
     pub replication: Option<Box<ReplicationState>>,
+}
+
+impl ObjectSettings {
+    /// Returns the account that owns the version; `None` means the bucket owner.
+    pub fn owning_account(&self) -> Option<&CanonicalId> {
+        self.owner.as_ref().filter(|owner| !owner.is_anonymous())
+    }
 }
 
 impl Document {

@@ -23,6 +23,7 @@ async fn response_reports_deleted_versions_and_delete_markers() {
         ("b".to_owned(), None),
         version_of("b", "null"),
         version_of("b", "strange"),
+        version_of("b", &"Z".repeat(32)),
     ];
     let request = bucket.delete_objects();
     let response = request.delete(delete(&keys)).send().await.unwrap();
@@ -35,7 +36,8 @@ async fn response_reports_deleted_versions_and_delete_markers() {
     let marker = deleted[1].delete_marker_version_id().unwrap().to_owned();
     assert_eq!(deleted[2].version_id(), Some("null"));
     let errors = response.errors();
-    assert_eq!(errors.len(), 1);
+    assert_eq!(errors.len(), 2);
+    assert_eq!(errors[1].code(), Some("NoSuchVersion"));
     assert_eq!(errors[0].version_id(), Some("strange"));
     assert_eq!(errors[0].code(), Some("NoSuchVersion"));
     assert_eq!(bucket.versions("a"), []);

@@ -229,7 +229,10 @@ fn invalid_attribute_requests_are_rejected() {
     let name = "x-amz-object-attributes";
     let invalid = (400, "InvalidArgument".to_owned());
     assert_eq!(get(&[(name, "ETag,Other")]), invalid);
-    assert_eq!(get(&[(name, "ETag"), ("x-amz-max-parts", "-1")]), invalid);
+    assert_eq!(
+        get(&[(name, "ETag"), ("x-amz-part-number-marker", "-1")]),
+        invalid
+    );
     assert_eq!(get(&[]), (400, "InvalidRequest".to_owned()));
     assert_eq!(get(&[(name, "ETag")]), (404, "NoSuchKey".to_owned()));
 }

@@ -142,6 +142,12 @@ async fn missing_and_invalid_version_ids_are_rejected() {
     let gone = delete(&bucket, "key", Some(&version)).await;
     assert_eq!(gone.version_id(), Some(version.as_str()));
     assert_eq!(gone.delete_marker(), None);
+    // That does not hold for an id of another server.
+    let foreign = Request::key("DELETE", bucket.name(), "key").query("versionId", "Z".repeat(32));
+    assert_eq!(
+        endpoint().exchange(foreign).status_and_code(),
+        (404, "NoSuchVersion".to_owned())
+    );
     let write = Request::key("PUT", bucket.name(), "key").query("versionId", "null");
     let status_and_code = endpoint().exchange(write).status_and_code();
     assert_eq!(status_and_code, (400, "InvalidArgument".to_owned()));

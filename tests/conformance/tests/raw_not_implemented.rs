@@ -123,12 +123,13 @@ fn header_with_default_value_is_accepted() {
 #[test]
 fn create_bucket_rejects_unsupported_namespace() {
     let bucket = format!("/{}", unique_name());
-    let create = Request::new("PUT", bucket.clone());
-    let create = create.header("x-amz-bucket-namespace", "account-regional");
-    let response = endpoint().exchange(create);
-    assert_eq!(response.status_and_code(), not_implemented());
-    let head = endpoint().exchange(Request::new("HEAD", bucket));
-    assert_eq!(head.status, 404);
+    let request = |method| Request::new(method, bucket.clone());
+    let create =
+        |namespace| endpoint().exchange(request("PUT").header("x-amz-bucket-namespace", namespace));
+    assert_eq!(create("other").status_and_code(), not_implemented());
+    assert_eq!(endpoint().exchange(request("HEAD")).status, 404);
+    assert_eq!(create("account-regional").status, 200);
+    assert_eq!(endpoint().exchange(request("DELETE")).status, 204);
 }
 
 #[test]

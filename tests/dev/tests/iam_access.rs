@@ -4,6 +4,7 @@ mod condition_matrix;
 mod cost;
 mod denials;
 mod disclosure;
+mod empty_values;
 mod key_terms;
 mod keys;
 mod owners;

@@ -147,6 +147,7 @@ fn folders_errors_and_conditions_follow_each_change_of_the_settings() {
         ("/a%20b?x=1", 302, "/a%20b/?x=1"),
         ("//other.example", 302, "/.//other.example/"),
         ("/missing", 404, "<li>Code: NoSuchKey</li>"),
+        ("/missing", 404, "<li>HostId: "),
         ("/private", 404, "NoSuchKey"),
         ("/private/missing", 403, "<li>Code: AccessDenied</li>"),
         ("/private/", 403, "<li>Key: private/index.html</li>"),

@@ -449,7 +449,10 @@ impl BucketAccess {
             self.refresh_and_reauthorize().await?;
             accepted = owner_and_acl();
         }
-        let (owner, acl) = accepted?;
+        let (mut owner, acl) = accepted?;
+        if self.caller.identity.is_none() {
+            owner = Box::pin(self.anonymous_owner()).await?;
+        }
         Ok(ObjectSettings {
             owner,
             acl,

@@ -104,6 +104,7 @@ impl RequestCaller {
             );
         }
         let method = verified.signature_method();
+        let presigned_at = verified.presigned_at();
         let RequestEnvironment {
             client,
             encryption,
@@ -119,7 +120,12 @@ impl RequestCaller {
                 region: &shared_region,
                 now,
             };
-            context::request_conditions(&headers, &query, operation, method, environment)
+            let mut keys =
+                context::request_conditions(&headers, &query, operation, method, environment);
+            if let Some(signed) = presigned_at {
+                context::add_signature_age(&mut keys, signed, now);
+            }
+            keys
         };
         Self {
             may_change: !parts.method.is_safe(),

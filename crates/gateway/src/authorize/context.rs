@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use cairn_policy::context::{Context, Value};
 use cairn_s3::auth::{SignatureLocation, SignatureMethod, SignatureVersion};
-use cairn_s3::date::{parse_amz_date, parse_iso8601};
+use cairn_s3::date::parse_iso8601;
 use cairn_s3::operations::Operation;
 use cairn_s3::query::Query;
 use cairn_s3::xml::lock::{hold_name, mode_name};
@@ -127,7 +127,7 @@ pub(super) fn request_conditions(
 ) -> Context {
     let mut context = environment_conditions(headers, environment);
     if let Some(method) = signature {
-        add_signature(&mut context, query, method, environment.now);
+        add_signature(&mut context, method);
     }
     add_headers(&mut context, headers, operation);
     if CREATIONS.contains(&operation) {
@@ -223,16 +223,16 @@ pub(super) fn time_conditions(now: Timestamp) -> Context {
     context
 }
 
-fn add_signature(context: &mut Context, query: &Query, method: SignatureMethod, now: Timestamp) {
+fn add_signature(context: &mut Context, method: SignatureMethod) {
     context.add_text("s3:authType", method.location.name());
     context.add_text("s3:signatureversion", method.version.name());
-    if (method.location, method.version) == (SignatureLocation::Query, SignatureVersion::Four)
-        && let Some(signed) = query.get("X-Amz-Date").and_then(parse_amz_date)
-    {
-        let age = now.as_millis().saturating_sub(signed.as_millis());
-        let age = i64::try_from(age).unwrap_or(i64::MAX);
-        context.add("s3:signatureAge", Value::Number(age));
-    }
+}
+
+/// Adds the age of a presigned URL or a form, in milliseconds.
+pub(super) fn add_signature_age(context: &mut Context, signed: Timestamp, now: Timestamp) {
+    let age = now.as_millis().saturating_sub(signed.as_millis());
+    let age = i64::try_from(age).unwrap_or(i64::MAX);
+    context.add("s3:signatureAge", Value::Number(age));
 }
 
 fn add_headers(context: &mut Context, headers: &HeaderMap, operation: Operation) {
@@ -423,9 +423,11 @@ mod tests {
         let old = context(Some(old), "/bucket/key", &[]);
         assert_eq!(text(&old, "s3:signatureversion").as_deref(), Some("AWS"));
 
-        let target = "/bucket/key?X-Amz-Signature=s&X-Amz-Date=20270115T075900Z";
+        let target = "/bucket/key?X-Amz-Signature=s";
         let by_query = signed(SignatureLocation::Query, SignatureVersion::Four);
-        let by_query = context(Some(by_query), target, &[]);
+        let mut by_query = context(Some(by_query), target, &[]);
+        let signed_at = Timestamp::from_millis(NOW.as_millis() - 60_000);
+        add_signature_age(&mut by_query, signed_at, NOW);
         let kind = text(&by_query, "s3:authType");
         assert_eq!(kind.as_deref(), Some("REST-QUERY-STRING"));
         assert_eq!(by_query.get("s3:signatureAge"), [Value::Number(60_000)]);

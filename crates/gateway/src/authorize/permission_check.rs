@@ -108,7 +108,7 @@ impl ObjectAttributes {
     /// Returns the attributes of a stored version. A version without an owner belongs to the bucket's owner.
     pub(super) fn of_version(version: &ObjectVersion, bucket_owner: &CanonicalId) -> Self {
         let settings = &version.settings;
-        let owner = settings.owner.as_ref().unwrap_or(bucket_owner);
+        let owner = settings.owning_account().unwrap_or(bucket_owner);
         let tags = settings.tags.iter();
         Self {
             owner: owner.clone(),

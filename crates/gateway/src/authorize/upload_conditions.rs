@@ -189,7 +189,7 @@ fn add_encryption(
 
 /// Returns the condition keys of each set of headers that results in an object's ACL.
 fn acl_spellings(settings: &ObjectSettings, bucket_owner: &CanonicalId) -> Vec<Context> {
-    let owner = settings.owner.as_ref().unwrap_or(bucket_owner);
+    let owner = settings.owning_account().unwrap_or(bucket_owner);
     let acl = settings.acl.clone().unwrap_or_else(|| Acl::private(owner));
     let mut spellings = Vec::from_iter(settings.acl.is_none().then(Context::new));
     for canned in CannedAcl::ALL {

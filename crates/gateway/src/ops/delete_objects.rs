@@ -18,6 +18,7 @@ use crate::authorize::context::delete_entry_conditions;
 use crate::authorize::{BucketAccess, PermissionCheck};
 use crate::request_body::RequestBody;
 use crate::request_log::note;
+use crate::rules::BucketRules;
 
 /// Deletes up to 1,000 objects and versions in one commit, and returns the result of each.
 pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
@@ -51,7 +52,7 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
     };
     let output = DeleteObjectsOutput {
         quiet: input.quiet,
-        entries: results(entries, outcomes),
+        entries: results(entries, outcomes, &access.rules()),
     };
     note::deleted(&output.entries);
     Ok(with_index(index, output.to_response()))
@@ -120,12 +121,16 @@ fn line(target: &DeleteTarget) -> DeleteLine {
 
 /// Returns the result of each entry. `outcomes` has one element, in order, for each entry that was not
 /// refused before the commit.
-fn results(entries: Vec<DeleteEntry>, outcomes: Vec<Deleted>) -> Vec<DeletedEntry> {
+fn results(
+    entries: Vec<DeleteEntry>,
+    outcomes: Vec<Deleted>,
+    rules: &BucketRules,
+) -> Vec<DeletedEntry> {
     let mut outcomes = outcomes.into_iter();
     let results = entries.into_iter().map(|entry| match entry {
         DeleteEntry::Target(target) => {
             let outcome = outcomes.next().expect("each target has an outcome");
-            match check_outcome(&target, outcome) {
+            match check_outcome(&target, outcome, rules) {
                 Err(error) => failed(line(&target), error.s3_error),
                 Ok(()) => DeletedEntry::Deleted {
                     key: target.key.as_str().to_owned(),

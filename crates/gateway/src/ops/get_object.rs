@@ -21,13 +21,11 @@ use crate::website;
 /// Returns an object, or only its headers for `HeadObject`.
 pub(crate) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let input = ReadObjectInput::parse(&context.request())?;
-    // MinIO sends any text in UTF-8.
-    if !context
-        .gateway
-        .config
-        .mode
-        .accepts_any_text_in_response_overrides()
-    {
+    let mode = context.gateway.config.mode;
+    if !mode.accepts_anonymous_response_overrides() {
+        input.overrides.check_signed(&context.request())?;
+    }
+    if !mode.accepts_any_text_in_response_overrides() {
         ResponseOverrides::check_characters(&context.request())?;
     }
     for _ in context.request_engine.read_attempts() {

@@ -80,6 +80,6 @@ fn reject_delete_marker(mut error: ApiError) -> ApiError {
 
 /// Returns the owner of a version according to the bucket's object ownership.
 fn owner_of<'a>(object: &'a ObjectVersion, rules: &'a BucketRules) -> &'a CanonicalId {
-    let stored = object.settings.owner.as_ref().unwrap_or(&rules.owner);
+    let stored = object.settings.owning_account().unwrap_or(&rules.owner);
     rules.ownership.owner_of_stored(stored, &rules.owner)
 }

@@ -72,6 +72,7 @@ impl BasicClaim {
         Ok(Verified {
             caller: Caller::Signed(access_key, credential.identity),
             method: None,
+            presigned_at: None,
             payload: PayloadForm::Unsigned,
             chunks: None,
         })

@@ -80,7 +80,7 @@ impl Authenticator {
         } else {
             None
         };
-        let token = fields.get(TOKEN_NAME);
+        let token = fields.get_nonempty(TOKEN_NAME);
         if token.is_some() && signature.is_none() {
             return Err(Code::InvalidToken.into());
         }
@@ -119,7 +119,10 @@ impl Authenticator {
                 self.keys
                     .insert(&claim.access_key, &credential.secret, &claim.scope, &key);
                 let caller = Caller::Signed(access_key, credential.identity);
-                Ok(Verified::of_form(caller, Some(SignatureVersion::Four)))
+                Ok(Verified {
+                    presigned_at: Some(claim.time),
+                    ..Verified::of_form(caller, Some(SignatureVersion::Four))
+                })
             }
             FormAlgorithm::V2 { access_key } => {
                 let (access_key, credential) = known_credential(access_key, credential)?;
@@ -192,6 +195,7 @@ impl Verified {
                 version,
                 location: SignatureLocation::Form,
             }),
+            presigned_at: None,
             payload: PayloadForm::Unsigned,
             chunks: None,
         }

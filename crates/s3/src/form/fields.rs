@@ -19,6 +19,12 @@ impl Fields {
         found.map(|(_, value)| value.as_str())
     }
 
+    /// Like `get`, but returns `None` for an empty value. Browsers send every field of a form, also those that were
+    /// left blank.
+    pub(crate) fn get_nonempty(&self, name: &str) -> Option<&str> {
+        self.get(name).filter(|value| !value.is_empty())
+    }
+
     /// Returns the lower-case names and the values of all fields, in order.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.fields

@@ -87,7 +87,7 @@ impl PostResponse {
     /// unsupported statuses are ignored, as in S3.
     fn parse(fields: &Fields) -> Self {
         let url = fields
-            .get("success_action_redirect")
+            .get_nonempty("success_action_redirect")
             .or_else(|| fields.get("redirect"));
         let is_url = |url: &&str| {
             let is_web = url.starts_with("http://") || url.starts_with("https://");
@@ -169,6 +169,7 @@ fn headers(fields: &Fields, dialect: Dialect) -> Result<HeaderMap, S3Error> {
     for (name, value) in fields.iter() {
         let (header, value) = match name {
             "acl" => ("x-amz-acl", value.to_owned()),
+            "tagging" if value.is_empty() => continue,
             "tagging" => ("x-amz-tagging", tagging_header(value)?),
             name if SIGNING_FIELDS.contains(&name) => continue,
             name if name.starts_with("x-amz-meta-") && needs_word(value.trim()) => {

@@ -63,10 +63,8 @@ impl AclInput {
     /// - `InvalidArgument` for an unknown canned ACL or a malformed header
     /// - `InvalidRequest` for a canned ACL combined with grant headers, or for more than 100 grants
     pub fn parse(request: &Request<'_>) -> Result<Self, S3Error> {
-        let canned = match request.header("x-amz-acl")?.as_deref() {
-            None | Some("") => None,
-            Some(name) => Some(parse_canned(name)?),
-        };
+        let canned = request.header("x-amz-acl")?;
+        let canned = canned.as_deref().map(parse_canned).transpose()?;
         let grants = header_grants(request)?;
         match (canned, grants.is_empty()) {
             (None, true) => Ok(Self::Unspecified),

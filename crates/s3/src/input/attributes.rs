@@ -64,7 +64,7 @@ impl ObjectAttributesInput {
     /// Parses the input.
     ///
     /// # Errors
-    /// `InvalidArgument` for unknown attributes and malformed numbers, `InvalidRequest` without attributes.
+    /// `InvalidArgument` for unknown attributes and a malformed marker, `InvalidRequest` without attributes.
     pub fn parse(request: &Request<'_>) -> Result<Self, S3Error> {
         let (bucket, key) = request.object()?;
         refuse_algorithm(request.headers())?;
@@ -85,7 +85,9 @@ impl ObjectAttributesInput {
             ));
         }
         let after = number(request, "x-amz-part-number-marker")?.unwrap_or(0);
-        let limit = number(request, "x-amz-max-parts")?.unwrap_or(PAGE_LIMIT);
+        // AWS ignores a malformed limit.
+        let limit = number(request, "x-amz-max-parts").ok().flatten();
+        let limit = limit.unwrap_or(PAGE_LIMIT);
         Ok(Self {
             bucket,
             key,

@@ -176,7 +176,7 @@ impl ListUploadsInput {
 pub fn lists_restore_status(request: &Request<'_>) -> Result<bool, S3Error> {
     const NAME: &str = "x-amz-optional-object-attributes";
     match request.header(NAME)?.as_deref() {
-        None | Some("") => Ok(false),
+        None => Ok(false),
         Some(names) if names.split(',').all(|name| name.trim() == "RestoreStatus") => Ok(true),
         Some(names) => Err(S3Error::invalid_argument(
             NAME,

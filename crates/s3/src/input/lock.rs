@@ -96,8 +96,8 @@ pub fn bypasses_governance(headers: &HeaderMap) -> bool {
 /// # Errors
 /// `InvalidArgument` for unknown values, and for a mode without a date or a date without a mode.
 pub fn object_lock(request: &Request<'_>) -> Result<ObjectLock, S3Error> {
-    let mode = request.header(MODE)?.filter(|text| !text.is_empty());
-    let until = request.header(UNTIL)?.filter(|text| !text.is_empty());
+    let mode = request.header(MODE)?;
+    let until = request.header(UNTIL)?;
     let retention = match (mode, until) {
         (None, None) => None,
         (Some(mode), Some(until)) => Some(Retention {
@@ -121,7 +121,7 @@ pub fn object_lock(request: &Request<'_>) -> Result<ObjectLock, S3Error> {
             .detail("ArgumentName", missing));
         }
     };
-    let hold = request.header(HOLD)?.filter(|text| !text.is_empty());
+    let hold = request.header(HOLD)?;
     let hold = hold.map(|text| {
         parse_hold(&text).ok_or_else(|| {
             S3Error::invalid_argument(HOLD, &text, "Legal Hold must be either of 'ON' or 'OFF'")

@@ -85,8 +85,7 @@ impl ReadObjectInput {
     ///
     /// # Errors
     /// - `InvalidArgument` for a malformed part number or version id
-    /// - `InvalidRequest` for a range combined with a part number, or for `response-*` parameters in an
-    ///   anonymous request
+    /// - `InvalidRequest` for a range combined with a part number
     pub fn parse(request: &Request<'_>) -> Result<Self, S3Error> {
         let (bucket, key) = request.object()?;
         refuse_algorithm(request.headers())?;
@@ -190,21 +189,29 @@ impl ResponseOverrides {
     }
 
     fn parse(request: &Request<'_>) -> Result<Self, S3Error> {
-        let overrides = Self {
+        Ok(Self {
             content_type: value(request, "response-content-type")?,
             content_language: value(request, "response-content-language")?,
             expires: value(request, "response-expires")?,
             cache_control: value(request, "response-cache-control")?,
             content_disposition: value(request, "response-content-disposition")?,
             content_encoding: value(request, "response-content-encoding")?,
-        };
+        })
+    }
+
+    /// Checks that a request with overrides has a signature. Otherwise anybody could have a public object served as a
+    /// web page.
+    ///
+    /// # Errors
+    /// `InvalidRequest`.
+    pub fn check_signed(&self, request: &Request<'_>) -> Result<(), S3Error> {
         let is_anonymous = matches!(request.verified.caller(), Caller::Anonymous);
-        if is_anonymous && overrides != Self::default() {
+        if is_anonymous && *self != Self::default() {
             return Err(S3Error::invalid_request(
                 "Request specific response headers cannot be used for anonymous GET requests.",
             ));
         }
-        Ok(overrides)
+        Ok(())
     }
 }
 

@@ -254,7 +254,9 @@ fn response_overrides_require_a_signed_request() {
     assert_eq!(input.overrides.content_type.unwrap(), "text/plain");
     assert_eq!(input.overrides.cache_control.unwrap(), "no-cache");
     let anonymous = TestRequest::new("GET", target, &[], Caller::Anonymous);
-    let error = ReadObjectInput::parse(&anonymous.request()).unwrap_err();
+    let request = anonymous.request();
+    let overrides = ReadObjectInput::parse(&request).unwrap().overrides;
+    let error = overrides.check_signed(&request).unwrap_err();
     assert_eq!(error.code(), Code::InvalidRequest);
     let split = "/bucket/key?response-content-type=a%0d%0aset-cookie:x";
     let error = parse("GET", split, &[], ReadObjectInput::parse).unwrap_err();

@@ -38,7 +38,8 @@ fn parse_part(part: &Element) -> Result<CompletedPart, S3Error> {
     allowed.extend(ChecksumAlgorithm::ALL.map(checksum::element_name));
     part.children(&allowed)?;
     let number = part.required("PartNumber")?.trim();
-    let is_number = !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit());
+    let digits = number.strip_prefix('-').unwrap_or(number);
+    let is_number = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
     if !is_number {
         return Err(Malformed.into());
     }
@@ -126,7 +127,7 @@ mod tests {
             (format!("{all}{}", part("10000", "")), Code::MalformedXML),
             (part("0", ""), Code::InvalidArgument),
             (part("10001", ""), Code::InvalidArgument),
-            (part("-1", ""), Code::MalformedXML),
+            (part("-4", ""), Code::InvalidArgument),
             (part("99999999999999999999", ""), Code::InvalidArgument),
             (part("x", ""), Code::MalformedXML),
             (part("1", "<ETag>x</ETag>"), Code::MalformedXML),

@@ -51,6 +51,9 @@ const TABLE: &[Row] = table! {
         rejects_recreated_buckets
         tolerates_canned_acls
         accepts_any_text_in_response_overrides
+        accepts_anonymous_response_overrides
+        allows_anonymous_multipart_uploads
+        reports_missing_objects_without_listing
         lists_usable_buckets_by_default
         allows_cors_by_default
         ignores_foreign_role_arns

@@ -1,6 +1,7 @@
 //! Requests that drop-in mode answers as MinIO does. `make minio-test` compares with the real server.
 
 use cairn_dev_tests::checksum::md5_base64;
+use cairn_dev_tests::policy::{document, statement};
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::Server;
@@ -116,6 +117,32 @@ fn canned_acl_is_accepted_and_grants_only_where_acls_are_enabled() {
     assert_eq!(anonymous("/bucket/key"), 403);
     with_acl(on_key("PUT"), "public-read").ok();
     assert_eq!(anonymous("/bucket/key"), 200);
+}
+
+#[test]
+fn public_bucket_serves_unsigned_requests_as_minio_only_in_drop_in_mode() {
+    let for_everybody =
+        |action| statement("Allow", action, "arn:aws:s3:::bucket/key*") + ",'Principal':'*'";
+    let public = document(&["s3:GetObject", "s3:PutObject"].map(for_everybody));
+    for (variables, expected) in [
+        (&[][..], [400, 403, 403, 403]),
+        (&[DROP_IN], [200, 404, 403, 200]),
+    ] {
+        let (_scratch, server) = start(variables);
+        let root = server.root();
+        root.send(on_key("PUT")).ok();
+        root.put_bucket_policy("bucket", &public);
+        let requests = [
+            on_key("GET").query("response-content-disposition", "attachment"),
+            Request::key("GET", "bucket", "key-that-is-missing"),
+            Request::key("GET", "bucket", "private"),
+            on_key("POST").query("uploads", ""),
+        ];
+        assert_eq!(
+            requests.map(|request| root.send_as_is(request).status),
+            expected
+        );
+    }
 }
 
 #[test]

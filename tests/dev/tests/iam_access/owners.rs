@@ -135,6 +135,16 @@ fn write_grant_covers_the_objects_of_others_only_in_the_ceph_dialect() {
             acme.send(put("/shared/own")).ok();
             assert_eq!(acme.send(own).ok().code(), None);
         }
-        acme.send_as_is(put("/shared/new")).ok();
+        // An anonymous upload belongs to the bucket's owner, but anonymous callers may change it.
+        account.permit(&[allowing("s3:GetObject")]);
+        for change in changes("new") {
+            acme.send_as_is(put("/shared/new")).ok();
+            account.ann.send(get("/shared/new")).ok();
+            let owner = |request| account.root.send(request).field("ID");
+            let of_bucket = owner(get("/shared").query("acl", ""));
+            assert_eq!(owner(get("/shared/new").query("acl", "")), of_bucket);
+            assert_eq!(owner(get("/shared").query("prefix", "new")), of_bucket);
+            assert_eq!(acme.send_as_is(change).ok().code(), None);
+        }
     }
 }

@@ -3,12 +3,15 @@
 
 use std::sync::Arc;
 
+use cairn_client::MutateError;
+use cairn_policy::CanonicalId;
 use cairn_policy::acl::Acl;
 use cairn_policy::authorization::{AllowReason, Decision};
 use cairn_s3::code::Code;
 use cairn_s3::input::UploadInput;
 use cairn_s3::operations::Operation;
 use cairn_s3::route::Route;
+use cairn_types::namespace::{ANONYMOUS_OWNER_VERSION, Refusal};
 
 use super::BucketAccess;
 use crate::api_error::ApiError;
@@ -122,9 +125,37 @@ impl BucketAccess {
             .await
             .map_err(ApiError::from)
         {
-            Ok(found) => Ok(writer.is_none() || found.value.settings.owner.as_ref() != writer),
+            Ok(found) => {
+                let anonymous = CanonicalId::anonymous();
+                Ok(found.value.settings.owner.as_ref() != Some(writer.unwrap_or(&anonymous)))
+            }
             Err(error) if error.code() == Code::NoSuchKey => Ok(false),
             Err(error) => Err(error),
+        }
+    }
+
+    /// Returns the owner to store for an upload without a signature: the anonymous one where a signed upload would
+    /// belong to its writer. That only lets anonymous callers replace and delete the object by the permission `WRITE`.
+    /// For everything else, the object belongs to the bucket's owner.
+    pub(super) async fn anonymous_owner(&self) -> Result<Option<CanonicalId>, ApiError> {
+        let rules = self.rules();
+        let anonymous = CanonicalId::anonymous();
+        let canned = self.caller.canned_acl;
+        let owner = rules
+            .ownership
+            .owner_of_new(Some(&anonymous), &rules.owner, canned);
+        if !owner.is_anonymous() {
+            return Ok(None);
+        }
+        let engine = self.engine.get();
+        match engine
+            .buckets()
+            .require_format(ANONYMOUS_OWNER_VERSION)
+            .await
+        {
+            Ok(()) => Ok(Some(anonymous)),
+            Err(MutateError::Refused(Refusal::UpgradeIncomplete)) => Ok(None),
+            Err(error) => Err(error.into()),
         }
     }
 }

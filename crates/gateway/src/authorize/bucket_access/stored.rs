@@ -135,11 +135,14 @@ impl BucketAccess {
     /// Whether the caller could perform `action` on an object with this key that belongs to the bucket's owner, and
     /// has no tags and a private ACL. The result does not depend on any stored object.
     pub(crate) fn allows_plain_object(&self, action: Action, key: &ObjectKey) -> bool {
-        let check = PermissionCheck {
+        self.decide(&self.plain_object(action, key)).0.is_allowed()
+    }
+
+    fn plain_object(&self, action: Action, key: &ObjectKey) -> PermissionCheck {
+        PermissionCheck {
             object: Some(ObjectAttributes::private(&self.rules().owner)),
             ..PermissionCheck::on_object(action, key)
-        };
-        self.decide(&check).0.is_allowed()
+        }
     }
 
     /// Whether the caller may learn from S3 that a key has no object.
@@ -149,7 +152,8 @@ impl BucketAccess {
 
     /// Chooses the error to return for a missing object. Returns `missing` if the caller may list the key,
     /// and neither a policy nor the public access block denies `check`. Otherwise returns `AccessDenied`, so
-    /// that the caller does not learn whether the object exists.
+    /// that the caller does not learn whether the object exists. In drop-in mode, the action itself can take the
+    /// place of the listing.
     async fn missing_object_error(
         &self,
         key: &ObjectKey,
@@ -161,7 +165,17 @@ impl BucketAccess {
         {
             return denied;
         }
-        match self.authorize(listing_of(key)).await {
+        let revealing = if self
+            .authorizer
+            .mode
+            .reports_missing_objects_without_listing()
+            && self.allows_plain_object(check.action, key)
+        {
+            self.plain_object(check.action, key)
+        } else {
+            listing_of(key)
+        };
+        match self.authorize(revealing).await {
             Ok(_) => missing,
             Err(error) => match self.decide(&check).0 {
                 // The error must be the same as if the object existed.

@@ -361,7 +361,9 @@ fn object_attributes_are_parsed_by_name() {
     assert!(input.version.is_some() && !input.includes(ObjectAttribute::Checksum));
     assert_eq!(get(&[]), Err(Code::InvalidRequest));
     assert_eq!(get(&[(name, "Etag")]), Err(Code::InvalidArgument));
-    let negative = get(&[(name, "ETag"), ("x-amz-max-parts", "-1")]);
+    let malformed = get(&[(name, "ETag"), ("x-amz-max-parts", "hello")]);
+    assert_eq!(malformed.unwrap().limit, 1000);
+    let negative = get(&[(name, "ETag"), ("x-amz-part-number-marker", "-1")]);
     assert_eq!(negative, Err(Code::InvalidArgument));
 }
 
