@@ -245,6 +245,11 @@ impl Mode {
         matches!(self, Self::DropIn)
     }
 
+    /// Whether `PutBucketPolicy` also accepts the policies that MinIO accepts and AWS does not.
+    pub const fn accepts_minio_bucket_policies(self) -> bool {
+        matches!(self, Self::DropIn)
+    }
+
     /// Whether parameters such as `response-content-disposition` may have any text in UTF-8, as in MinIO.
     pub const fn accepts_any_text_in_response_overrides(self) -> bool {
         matches!(self, Self::DropIn)

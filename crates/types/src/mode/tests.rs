@@ -50,6 +50,7 @@ const TABLE: &[Row] = table! {
         expects_only_minio_clients
         rejects_recreated_buckets
         tolerates_canned_acls
+        accepts_minio_bucket_policies
         accepts_any_text_in_response_overrides
         accepts_anonymous_response_overrides
         allows_anonymous_multipart_uploads
