@@ -18,10 +18,10 @@ use cairn_identity::minio::KMS_STATEMENT;
 use cairn_policy::policy::{Attachment, Policy};
 use serde_json::{Value, json};
 
-pub use bucket::translate_bucket_policy;
+pub use bucket::{is_bucket_policy, translate_bucket_policy};
 use budget::Budget;
-pub use source::TranslateError;
 use source::{Changes, Statement};
+pub use source::{TranslateError, normalize};
 
 /// Names and texts of the policies that every MinIO has.
 pub const BUILT_IN: [(&str, &str); 5] = [

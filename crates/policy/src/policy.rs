@@ -58,8 +58,8 @@ pub enum Attachment<'a> {
     Bucket {
         /// Bucket whose resources the statements can name.
         name: &'a BucketName,
-        /// Whether to accept what Ceph accepts but AWS does not: any S3 resource (`arn:aws:s3:::*`),
-        /// grants without a resource, and actions and conditions that can never apply to the statement's resources.
+        /// Whether to accept what Ceph or MinIO accept but AWS does not: any S3 resource (`arn:aws:s3:::*`), grants
+        /// without a resource or of MinIO's own actions, and actions and conditions that can never apply to the statement's resources.
         is_lax: bool,
     },
     /// Identity policy, permissions boundary or session policy. Statements name no principals, and can name any

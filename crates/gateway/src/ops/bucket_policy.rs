@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use cairn_identity::Directory;
+use cairn_minio::dialect::is_bucket_policy;
 use cairn_policy::policy::{Attachment, NamedPrincipal, Policy, PolicyError};
 use cairn_policy::{AccountNumber, Arn, CanonicalId};
 use cairn_runtime::text;
@@ -31,7 +32,10 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 
 /// Sets the bucket policy. Rejects a public policy if the bucket blocks public policies.
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
-    let text = context.read_document(body, decode).await?;
+    let mut text = context.read_document(body, decode).await?;
+    if context.gateway.config.mode.accepts_minio_bucket_policies() {
+        text = text.trim_start().to_owned();
+    }
     let request = context.request();
     let input = PutBucketPolicyInput::parse(&request)?;
     let stored = BucketPolicy {
@@ -92,9 +96,11 @@ fn parse(
     bucket: &BucketName,
     text: &str,
 ) -> Result<Policy, S3Error> {
+    let mode = context.gateway.config.mode;
     let attachment = Attachment::Bucket {
         name: bucket,
-        is_lax: context.request().dialect.accepts_lax_policies(),
+        is_lax: context.request().dialect.accepts_lax_policies()
+            || (mode.accepts_minio_bucket_policies() && is_bucket_policy(text, bucket)),
     };
     let policy = Policy::parse(text.as_bytes(), attachment).map_err(|error| {
         if let PolicyError::Json { line, .. } = error

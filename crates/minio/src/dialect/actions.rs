@@ -7,7 +7,7 @@ use cairn_policy::policy::matches_wildcards;
 use super::source::{Changes, Statement, TranslateError};
 
 /// MinIO's actions on buckets and on the server.
-const ON_BUCKETS: &str = "\
+pub(super) const ON_BUCKETS: &str = "\
     s3:CreateBucket s3:DeleteBucket s3:DeleteBucketCors s3:DeleteBucketPolicy s3:ForceDeleteBucket \
     s3:GetBucketCors s3:GetBucketLocation s3:GetBucketNotification s3:GetBucketObjectLockConfiguration \
     s3:GetBucketPolicy s3:GetBucketPolicyStatus s3:GetBucketTagging s3:GetBucketVersioning \
@@ -19,7 +19,7 @@ const ON_BUCKETS: &str = "\
     s3:ResetBucketReplicationState";
 
 /// MinIO's actions on objects.
-const ON_OBJECTS: &str = "\
+pub(super) const ON_OBJECTS: &str = "\
     s3:AbortMultipartUpload s3:BypassGovernanceRetention s3:DeleteObject s3:DeleteObjectTagging \
     s3:DeleteObjectVersion s3:DeleteObjectVersionTagging s3:GetObject s3:GetObjectAttributes \
     s3:GetObjectLegalHold s3:GetObjectRetention s3:GetObjectTagging s3:GetObjectVersion \

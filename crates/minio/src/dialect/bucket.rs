@@ -1,14 +1,45 @@
 //! Bucket policies, which MinIO consults only for unsigned requests.
 
-use cairn_policy::policy::{Attachment, Policy, PolicyError};
+use cairn_policy::policy::{Attachment, Policy, PolicyError, matches_wildcards};
 use cairn_types::name::BucketName;
 use serde_json::{Value, json};
 
+use super::actions::{ON_BUCKETS, ON_OBJECTS};
 use super::budget::Budget;
-use super::source::{self, Changes, Statement, TranslateError};
+use super::source::{self, ARN_PREFIX, Changes, Statement, TranslateError};
 use super::{Translation, conditions, statement};
 
 const LISTEN: &str = "s3:ListenBucketNotification";
+
+/// Whether a text is a policy in MinIO's dialect whose resources cover `bucket` and fit their actions. Conditions
+/// are not checked.
+pub fn is_bucket_policy(text: &str, bucket: &BucketName) -> bool {
+    let sources = source::parse(text, true, &mut Changes::default());
+    sources.is_ok_and(|sources| {
+        Budget::new(&sources).is_ok() && sources.iter().all(|source| fits(source, bucket))
+    })
+}
+
+fn fits(source: &Statement, bucket: &BucketName) -> bool {
+    let mut has_bucket = false;
+    let mut has_objects = false;
+    for resource in &source.resources.patterns {
+        let path = resource.strip_prefix(ARN_PREFIX).unwrap_or_default();
+        let name = path.split('/').next().unwrap_or_default();
+        if !matches_wildcards(name, bucket.as_str()) {
+            return false;
+        }
+        has_bucket |= name == path;
+        has_objects |= path.contains(['/', '*']);
+    }
+    source.actions.patterns.iter().all(|pattern| {
+        let is_among = |actions: &str| {
+            let mut actions = actions.split(' ');
+            actions.any(|action| matches_wildcards(pattern, action))
+        };
+        (has_bucket && is_among(ON_BUCKETS)) || (has_objects && is_among(ON_OBJECTS))
+    })
+}
 
 /// Translates the policy of a bucket. The caller must validate the result, which may have no statement.
 ///

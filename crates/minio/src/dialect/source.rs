@@ -198,6 +198,34 @@ pub(super) fn parse(
         .collect()
 }
 
+/// Gives a policy the form in which MinIO returns it: a single value becomes a list, and an empty `Sid` is left out.
+pub fn normalize(policy: &mut Value) {
+    let to_list = |value: &mut Value| {
+        if !value.is_array() && !value.is_null() {
+            *value = Value::Array(vec![value.take()]);
+        }
+    };
+    let Some(statements) = policy.get_mut("Statement") else {
+        return;
+    };
+    to_list(statements);
+    let statements = statements.as_array_mut().into_iter().flatten();
+    for elements in statements.filter_map(Value::as_object_mut) {
+        elements.retain(|name, value| name != "Sid" || *value != "");
+        for (name, value) in elements {
+            match (name.as_str(), value) {
+                ("Action" | "NotAction" | "Resource" | "NotResource", value) => to_list(value),
+                ("Condition", Value::Object(operators)) => operators
+                    .values_mut()
+                    .filter_map(Value::as_object_mut)
+                    .flat_map(serde_json::Map::values_mut)
+                    .for_each(to_list),
+                _ => {}
+            }
+        }
+    }
+}
+
 /// Removes `Principal` from a statement, and returns its patterns.
 fn take_principals(statement: &mut Value) -> Result<BTreeSet<String>, TranslateError> {
     let element = statement

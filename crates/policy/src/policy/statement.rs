@@ -158,6 +158,12 @@ impl Statement {
         matches!(&self.resources, Selection::Only(listed) if listed.is_empty())
     }
 
+    /// Whether the statement lists an action that only MinIO accepts in a bucket policy.
+    pub(super) fn names_minio_action(&self) -> bool {
+        let mut actions = self.actions.listed().iter();
+        actions.any(|action| vocabulary::MINIO_ACTIONS.contains(&action.source()))
+    }
+
     /// Parses a statement.
     ///
     /// Source: AWS, "IAM JSON policy elements reference", "Grammar of the IAM JSON policy language".
@@ -180,7 +186,7 @@ impl Statement {
             sid,
             effect,
             principals,
-            actions: parse_actions(&fields, attachment)?,
+            actions: parse_actions(&fields, attachment, is_lax_grant)?,
             resources: match parse_resources(&fields, has_variables, attachment) {
                 // Such a grant has no effect. A denial is rejected, because it would seem to protect something.
                 Err(PolicyError::Missing(_)) if is_lax_grant => Selection::Only(Vec::new()),
@@ -471,6 +477,7 @@ fn invalid_action(text: &str, attachment: Attachment<'_>) -> PolicyError {
 fn parse_actions(
     fields: &Fields<'_>,
     attachment: Attachment<'_>,
+    is_lax_grant: bool,
 ) -> Result<Selection<Pattern>, PolicyError> {
     let syntax = PatternSyntax {
         has_wildcards: true,
@@ -492,7 +499,10 @@ fn parse_actions(
                 .chars()
                 .all(|letter| is_plain(letter) || matches!(letter, '*' | '?'));
         let is_known = match attachment {
-            Attachment::Bucket { .. } => !vocabulary::actions(&pattern).is_empty(),
+            Attachment::Bucket { .. } => {
+                !vocabulary::actions(&pattern).is_empty()
+                    || (is_lax_grant && vocabulary::MINIO_ACTIONS.contains(&text))
+            }
             Attachment::Trust if !service.eq_ignore_ascii_case("sts") => {
                 let detail = format!("{} does not begin with sts:", quoted(text));
                 return Err(PolicyError::ActionInTrustPolicy.because(detail));

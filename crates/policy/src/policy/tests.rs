@@ -730,6 +730,20 @@ proptest! {
 }
 
 #[test]
+fn only_a_lax_grant_can_name_an_action_of_minio_and_it_needs_format_10() {
+    let name = &BucketName::parse("bucket").unwrap();
+    let format_of = |effect: &str, is_lax| {
+        let rest = r#""Principal":"*","Action":"s3:HeadBucket","Resource":"arn:aws:s3:::bucket""#;
+        let text = format!(r#"{{"Statement":{{"Effect":"{effect}",{rest}}}}}"#);
+        let parsed = Policy::parse(text.as_bytes(), Attachment::Bucket { name, is_lax });
+        parsed.ok().map(|policy| policy.min_format())
+    };
+    assert_eq!(format_of("Allow", true), Some(10));
+    assert_eq!(format_of("Allow", false), None);
+    assert_eq!(format_of("Deny", true), None);
+}
+
+#[test]
 fn lax_grant_without_a_resource_grants_nothing_and_needs_format_8() {
     let name = &BucketName::parse("bucket").unwrap();
     let lax = |effect| {

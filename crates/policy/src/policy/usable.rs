@@ -4,7 +4,7 @@
 
 use std::collections::HashSet;
 
-use cairn_types::namespace::FEED_VERSION;
+use cairn_types::namespace::{FEED_VERSION, MINIO_ACTIONS_VERSION};
 
 use super::statement::Statement;
 use super::{NamedPrincipal, Policy, PolicyError, vocabulary};
@@ -62,6 +62,9 @@ const UNSUPPORTED_PREFIXES: [&str; 3] = ["s3:accessgrants", "s3:accesspoint", "s
 impl Policy {
     /// Returns the oldest metadata format whose gateways can all read this bucket policy.
     pub fn min_format(&self) -> u32 {
+        if self.statements.iter().any(Statement::names_minio_action) {
+            return MINIO_ACTIONS_VERSION;
+        }
         if self.statements.iter().any(Statement::lacks_resources) {
             return FEED_VERSION;
         }

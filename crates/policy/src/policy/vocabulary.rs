@@ -13,6 +13,18 @@ use super::pattern::{Case, Pattern};
 
 const SERVICE_ACTIONS: &[&str] = &["ListAllMyBuckets"];
 
+/// Actions that only MinIO accepts in a bucket policy. A grant of one of them allows nothing.
+pub(super) const MINIO_ACTIONS: &[&str] = &[
+    "s3:DeleteBucketCors",
+    "s3:ForceDeleteBucket",
+    "s3:HeadBucket",
+    "s3:ListAllMyBuckets",
+    "s3:ListenBucketNotification",
+    "s3:ListenNotification",
+    "s3:PutObjectFanOut",
+    "s3:ResetBucketReplicationState",
+];
+
 const BUCKET_ACTIONS: &[&str] = &[
     "CreateBucket",
     "CreateBucketMetadataTableConfiguration",

@@ -57,6 +57,7 @@ use crate::version::NamedVersion;
 /// - versions that keep their id or their ETag from a backup
 /// - the directories and devices of disks
 /// - the mark of objects that were uploaded without a signature
+/// - bucket policies that grant actions which only MinIO has there
 ///
 /// A command of an older version can follow one of a newer version, because leaders of data groups learn of
 /// the activation with a delay. Fields that a newer version has stored therefore keep their effect under all
@@ -145,6 +146,9 @@ pub const DISK_SITE_VERSION: u32 = 10;
 
 /// Apply version from which all processes take the anonymous owner of an object for the bucket's owner.
 pub const ANONYMOUS_OWNER_VERSION: u32 = 10;
+
+/// Apply version from which all gateways read a bucket policy that grants actions which only MinIO has there.
+pub const MINIO_ACTIONS_VERSION: u32 = 10;
 
 /// Apply version from which a version can keep its id or its ETag from a backup.
 const RESTORED_VERSION: u32 = 10;
