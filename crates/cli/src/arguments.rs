@@ -41,9 +41,13 @@ impl Arguments {
         // An invalid environment is reported later, by the command that reads it.
         let is_container =
             Environment::of_process().is_ok_and(|environment| environment.is_container());
-        Self::of_words(std::env::args_os().collect(), is_container).unwrap_or_else(|error| {
+        let words: Vec<OsString> = std::env::args_os().collect();
+        if let Some(line) = foreign::minio_version(&words, commit) {
+            exit_with(line);
+        }
+        Self::of_words(words, is_container).unwrap_or_else(|error| {
             if let Some(line) = commit.and_then(|commit| version_line(&error, commit)) {
-                std::process::exit(i32::from(crate::text::write_stdout(line).is_err()));
+                exit_with(line);
             }
             error.exit()
         })
@@ -66,6 +70,10 @@ impl Arguments {
         }
         Ok(arguments)
     }
+}
+
+fn exit_with(line: String) -> ! {
+    std::process::exit(i32::from(crate::text::write_stdout(line).is_err()))
 }
 
 /// Returns the version with the commit after it, if `error` is a request for the version.

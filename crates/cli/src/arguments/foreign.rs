@@ -15,10 +15,26 @@ const OTHER_PROGRAMS: [&str; 2] = ["minio", "rustfs"];
 /// Options that `cairn` accepts without a subcommand.
 const TOP_LEVEL_FLAGS: [&str; 4] = ["-h", "--help", "-V", "--version"];
 
+/// Release of MinIO with which `make minio-test` compares Cairn.
+const MINIO_RELEASE: &str = "RELEASE.2025-01-20T14-49-07Z";
+
 /// Whether a word is a name or path under which this program is started.
 pub(crate) fn is_program_name(word: &OsStr) -> bool {
     let name = Path::new(word).file_name();
     name.is_some_and(|name| name == "cairn" || is_other_program(name))
+}
+
+/// Returns the reply to `minio --version`, in the form that test libraries look for; `None` for other command lines.
+pub(super) fn minio_version(words: &[OsString], commit: Option<&str>) -> Option<String> {
+    let ([program, flag] | [_, program, flag]) = words else {
+        return None;
+    };
+    let is_minio = Path::new(program).file_name()? == "minio";
+    (is_minio && (flag == "--version" || flag == "-v")).then(|| {
+        let version = env!("CARGO_PKG_VERSION");
+        let commit = commit.map(|id| format!(", {id}")).unwrap_or_default();
+        format!("minio version {MINIO_RELEASE} (imitated by cairn {version}{commit})\n")
+    })
 }
 
 /// Returns the command line in Cairn's own form. If it had the form of another S3 server, also returns the parts
@@ -121,6 +137,24 @@ mod tests {
             .map(|(name, value)| format!("{name}={value}"))
             .collect();
         format!("{words} [{}]", flags.join(" "))
+    }
+
+    #[test]
+    fn version_has_the_form_of_minio_only_under_that_name() {
+        for (line, is_minio) in [
+            ("/usr/bin/minio --version", true),
+            ("cairn minio -v", true),
+            ("cairn --version", false),
+            ("minio --help", false),
+        ] {
+            let words: Vec<_> = line.split(' ').map(OsString::from).collect();
+            let reply = minio_version(&words, None).unwrap_or_default();
+            assert_eq!(
+                reply.starts_with("minio version RELEASE."),
+                is_minio,
+                "{line}"
+            );
+        }
     }
 
     #[test]
