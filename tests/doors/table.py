@@ -132,7 +132,7 @@ SERVICES = [
          {"gateway": "serve_minio_admin",
           "minio": """user-info remove-user set-user-status info-canned-policy list-canned-policies
               remove-canned-policy update-group-members group groups set-group-status delete-service-account
-              set-bucket-quota get-bucket-quota info"""},
+              set-bucket-quota get-bucket-quota info service"""},
          services.minio_admin, needs=SERVICE,
          span=Span.REQUEST, like=OWN_ACTIONS, hoard=BRIEF),
     Door("MinIO's encrypted calls",

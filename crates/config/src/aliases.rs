@@ -148,6 +148,12 @@ impl Aliases {
         self.values.get(name).map(String::as_str)
     }
 
+    /// Returns the path in `MINIO_CONFIG_ENV_FILE`.
+    pub(super) fn variables_file(&self) -> Option<&Path> {
+        let (_, path) = self.first(Effect::VariablesFile)?;
+        Some(Path::new(values::path(path)))
+    }
+
     /// Applies the variables that stand for settings. Blocks.
     pub(super) fn apply_variables(&self, draft: &mut Draft, mode: Mode) -> Result<(), ConfigError> {
         // The order is reversed so that the first alias of a setting is applied last, and therefore wins.

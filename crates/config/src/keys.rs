@@ -333,6 +333,18 @@ fn read_key<'a>(
     }
 }
 
+/// Returns the files that the `…_FILE` variables of the root keys name. Blocks.
+pub(super) fn named_files(environment: &Environment, aliases: &Aliases) -> Vec<PathBuf> {
+    let pairs = KeyNames::of_variables().chain([OWN_NAMES]);
+    let names = pairs.flat_map(|names| [names.access_key, names.secret_key]);
+    let path_in = |name: &str| {
+        let variable = format!("{name}_FILE");
+        let typed = environment.raw(&variable).or(aliases.raw(&variable))?;
+        Some(key_file_path(Path::new(text::unquote(typed))))
+    };
+    names.filter_map(path_in).collect()
+}
+
 /// Returns the path of a key file. As in MinIO, a relative path may also be the name of a Docker secret.
 fn key_file_path(typed: &Path) -> PathBuf {
     let secret = Path::new(SECRETS_DIRECTORY).join(typed);

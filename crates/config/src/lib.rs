@@ -37,6 +37,7 @@ mod replication;
 mod request_logs;
 mod serve;
 mod settings;
+mod start_files;
 mod store;
 mod tiers;
 mod tls;
@@ -77,6 +78,7 @@ pub use remote_bucket::RemoteBucket;
 use replication::RemoteSection;
 use request_logs::{AccessLogSection, AuditSection};
 use serve::ServeSection;
+pub use start_files::StartFiles;
 use store::{EngineSection, MetaSection, StorageSection, WorkersSection};
 pub use tls::TlsSection;
 pub use website::WebsiteSection;
@@ -153,6 +155,9 @@ pub struct Config {
     /// Cold tiers by name, which the module `tiers` reads.
     #[serde(skip)]
     pub tiers: BTreeMap<String, RemoteBucket>,
+    /// Files from which these settings and the root keys were read.
+    #[serde(skip)]
+    pub start_files: StartFiles,
     #[serde(skip)]
     origins: Origins,
     /// Problems that were found before logging started, and that do not stop the start.
@@ -209,7 +214,9 @@ mod tests {
 
     #[test]
     fn empty_file_means_the_defaults() {
-        assert_eq!(load("", &[]).unwrap(), Config::default());
+        let mut config = load("", &[]).unwrap();
+        config.start_files = StartFiles::default();
+        assert_eq!(config, Config::default());
     }
 
     /// Returns the name and the documented default of each setting in the manual's tables.

@@ -11,7 +11,7 @@ use toml::{Table, Value};
 
 use crate::settings::Setting;
 use crate::toml_file::Mistake;
-use crate::{Aliases, Config, Environment, RemoteBucket, file, values};
+use crate::{Aliases, Config, Environment, RemoteBucket, StartFiles, file, keys, values};
 
 /// Reason why a configuration is rejected. Each message is one line that names the file, variable or setting.
 #[derive(Debug, thiserror::Error)]
@@ -147,6 +147,11 @@ impl Config {
         aliases: &Aliases,
         choose_mode: impl FnOnce(bool) -> Mode,
     ) -> Result<Self, ConfigError> {
+        let paths = file.into_iter().chain(aliases.variables_file());
+        let paths = paths
+            .map(Path::to_owned)
+            .chain(keys::named_files(environment, aliases));
+        let start_files = StartFiles::record(paths);
         let (from_file, named_of_file) = file.map(file::read).transpose()?.unwrap_or_default();
         let from_environment = environment.assignments()?;
         // `dev.container` selects the defaults, so it is needed before all other settings.
@@ -167,6 +172,7 @@ impl Config {
         aliases.apply_flags(&mut draft)?;
         let values = draft.sections.try_into();
         let mut config = Self {
+            start_files,
             origins: draft.origins,
             warnings: draft.warnings,
             ..values.expect("each value was checked against its field")

@@ -33,7 +33,7 @@ use http::{HeaderValue, Response, StatusCode, header};
 use serde_json::Value;
 
 use crate::{dialect, mapping};
-pub use cluster::DescribeServers;
+pub use cluster::Servers;
 use envelope::Envelopes;
 pub use error::{AdminError, Rejection};
 use input::Input;
@@ -57,7 +57,7 @@ type Result<T = Reply> = std::result::Result<T, AdminError>;
 pub struct AdminApi {
     identities: IdentityService,
     buckets: Buckets,
-    describe_servers: DescribeServers,
+    servers: Box<dyn Servers>,
     start_trace: StartTrace,
     traces: Slots,
     is_always_on: bool,
@@ -100,14 +100,14 @@ impl AdminApi {
     pub fn new(
         identities: IdentityService,
         buckets: Buckets,
-        describe_servers: DescribeServers,
+        servers: Box<dyn Servers>,
         start_trace: StartTrace,
         is_always_on: bool,
     ) -> Self {
         Self {
             identities,
             buckets,
-            describe_servers,
+            servers,
             start_trace,
             traces: trace::slots(),
             is_always_on,
@@ -149,6 +149,7 @@ impl AdminApi {
                 )?)?,
                 Handler::Write(write) => self.change(call, &input, write).await?,
                 Handler::Info => cluster::info(self).await?,
+                Handler::Restart => cluster::restart(self, call).await?,
                 Handler::Trace => {
                     return Err(error::invalid("A trace needs a connection of its own."));
                 }
@@ -193,13 +194,11 @@ impl AdminApi {
     async fn read_input(&self, call: &Call<'_>, directory: &Directory) -> Result<Input> {
         let mut input = match call.action.body {
             table::Body::Unparsed => return Ok(Input::default()),
-            table::Body::Plain => Input::parse(&call.body)?,
+            table::Body::Plain => Input::parse(&call.body).map_err(|_| error::invalid_request())?,
             table::Body::Encrypted | table::Body::Key if call.is_local => Input::parse(&call.body)?,
             table::Body::Encrypted | table::Body::Key => {
                 let plain = self.envelopes.open(call.signer, call.body.clone()).await;
-                Input::parse(&plain.ok_or_else(|| {
-                    error::malformed("The body is not encrypted with the caller's secret key.")
-                })?)?
+                Input::parse(&plain.ok_or_else(error::unreadable_body)?)?
             }
         };
         input.note(call);
@@ -262,6 +261,16 @@ fn response(status: StatusCode, body: Bytes) -> Response<Bytes> {
     let json = HeaderValue::from_static("application/json");
     response.headers_mut().insert(header::CONTENT_TYPE, json);
     response
+}
+
+/// Removes the fields of an object that are `null`, or an empty text or list. Clients test whether a field exists.
+fn without_empty(mut document: Value) -> Value {
+    if let Some(fields) = document.as_object_mut() {
+        fields.retain(|_, value| {
+            !(value.is_null() || *value == "" || value.as_array().is_some_and(Vec::is_empty))
+        });
+    }
+    document
 }
 
 fn format_time(time_ms: u64) -> String {

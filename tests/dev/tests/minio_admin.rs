@@ -27,7 +27,7 @@ const CALLS: &str = "PUT add-user,GET user-info,GET list-users,DELETE remove-use
     GET idp/builtin/policy-entities,PUT add-service-account,POST update-service-account,\
     DELETE delete-service-account,GET info-service-account,GET info-access-key,GET list-service-accounts,\
     GET list-access-keys-bulk,PUT update-group-members,GET group,GET groups,PUT set-group-status,\
-    PUT set-bucket-quota,GET get-bucket-quota,GET info,GET trace threshold=soon";
+    PUT set-bucket-quota,GET get-bucket-quota,GET info,POST service action=restart,GET trace threshold=soon";
 
 fn start() -> (Scratch, Server, Caller) {
     let settings = [("CAIRN_S3_MINIO_API", "on"), ("CAIRN_AUDIT_FILE", "audit")];
@@ -128,6 +128,42 @@ fn api_is_on_in_drop_in_mode_unless_the_setting_is_off() {
         let (_scratch, server) = one_disk_server("minio-switch", settings);
         assert_eq!(status(&server.root(), "GET info"), expected, "{settings:?}");
     }
+}
+
+#[test]
+fn drop_in_mode_answers_as_the_set_up_tools_of_minio_expect() {
+    let files = Scratch::new("minio-variables");
+    let file = files.path().join("variables");
+    std::fs::write(&file, "MINIO_REGION=us-east-1").unwrap();
+    let settings = [("MINIO_CONFIG_ENV_FILE", file.to_str().unwrap())];
+    let (_scratch, server) = one_disk_server("minio-set-up", &settings);
+    let root = server.root();
+    let answer = |line| root.send(request(line)).text();
+
+    add_user(&root, "fresh", "");
+    assert!(!answer("GET user-info accessKey=fresh").contains("policyName"));
+    let missing = "not found (Specified service account does not exist)";
+    assert!(answer("GET info-service-account accessKey=gone").contains(missing));
+
+    root.send(Request::new("PUT", "/bucket")).ok();
+    for (resource, expected) in [("*", 204), ("other", 400), ("bucket/*", 400)] {
+        let grant = json!({
+            "Effect": "Allow",
+            "Principal": "*",
+            "Action": ["s3:ListAllMyBuckets", "s3:ListBucket"],
+            "Resource": format!("arn:aws:s3:::{resource}"),
+        });
+        let policy = json!({"Version": "2012-10-17", "Statement": [grant]});
+        let put = Request::new("PUT", "/bucket").query("policy", "");
+        let response = root.send(put.body(format!("\n{policy}")));
+        assert_eq!(response.status, expected, "{resource}");
+    }
+    assert_eq!(root.send_as_is(Request::new("GET", "/bucket")).status, 200);
+
+    assert_eq!(status(&root, "POST service action=restart"), 200);
+    assert_eq!(status(&root, "POST service action=stop"), 501);
+    std::fs::write(&file, "MINIO_REGION=eu-west-1").unwrap();
+    assert!(answer("POST service action=restart").contains("variables has changed"));
 }
 
 #[test]
@@ -277,10 +313,12 @@ fn sessions_and_limited_keys_cannot_create_or_change_keys() {
             );
         }
     }
-    // Only a blank policy lifts the limit.
+    // Only a blank policy, or an edit without any field, lifts the limit.
     for (edit, expected) in [
         (json!({"newName": "n"}), 403),
         (json!({"newPolicy": {}}), 200),
+        (json!({"newPolicy": policy.parse::<Value>().unwrap()}), 403),
+        (json!({}), 200),
     ] {
         send(&root, "POST update-service-account accessKey=narrow", &edit).ok();
         let listing = root

@@ -24,7 +24,7 @@ use crate::authenticate::S3_SERVICE;
 use crate::authorize::context::environment_conditions;
 use crate::local_call::is_local;
 use crate::origin::Origin;
-use crate::pipeline::{UNKNOWN_OPERATION, add_common_headers, log_error, request_span};
+use crate::pipeline::{HOST_ID, UNKNOWN_OPERATION, add_common_headers, log_error, request_span};
 use crate::request_body::RequestBody;
 use crate::request_id::HttpRequestId;
 use crate::request_log::note;
@@ -107,7 +107,7 @@ impl Gateway {
         let result = catch_panic(calling).instrument(span.clone()).await;
         let mut response = result.unwrap_or_else(|failure| {
             let rejection = span.in_scope(|| failure.log());
-            let response = rejection.to_response(&request_id.to_string());
+            let response = rejection.to_response(&parts.uri, &request_id.to_string(), HOST_ID);
             response.map(ResponseBody::full)
         });
         if parts.method == http::Method::HEAD {

@@ -9,7 +9,7 @@ use cairn_identity::{
 use serde_json::{Value, json};
 
 use super::scope::Scope;
-use super::{Reply, Result, error, format_time, input, users};
+use super::{Reply, Result, error, format_time, input, users, without_empty};
 use crate::mapping;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -56,7 +56,10 @@ pub(super) fn entities(scope: &Scope<'_>) -> Result {
         let user = mapping::find::<User>(directory, name)?;
         scope.require("iam:ListAttachedUserPolicies", user).ok()?;
         let policies = unless_empty(names(scope, &user.permissions));
-        let groups: Value = users::groups(scope, user).filter_map(of_group).collect();
+        let groups: Vec<_> = users::groups(scope, user).filter_map(of_group).collect();
+        if groups.is_empty() {
+            return policies.map(|policies| json!({"user": name, "policies": policies}));
+        }
         Some(json!({"user": name, "policies": policies, "memberOfMappings": groups}))
     };
     let is_unfiltered = users.is_empty() && groups.is_empty() && policies.is_empty();
@@ -73,12 +76,12 @@ pub(super) fn entities(scope: &Scope<'_>) -> Result {
     let of_groups = groups
         .iter()
         .filter_map(|name| of_group(mapping::find(directory, name)?));
-    Ok(Reply::Encrypted(json!({
+    Ok(Reply::Encrypted(without_empty(json!({
         "timestamp": format_time(call.now.as_millis()),
         "userMappings": users.iter().filter_map(of_user).collect::<Value>(),
         "groupMappings": of_groups.collect::<Value>(),
         "policyMappings": of_policies.collect::<Value>(),
-    })))
+    }))))
 }
 
 /// Returns the sorted names of the attached policies.
@@ -140,7 +143,7 @@ fn apply<H: PolicyHolder>(
     names: &[&str],
     edit: Edit,
 ) -> Result {
-    let stored: &H = scope.existing(holder)?;
+    let stored: &H = scope.holder(holder)?;
     let (attaching, detaching) = match H::KIND {
         Kind::User => ("iam:AttachUserPolicy", "iam:DetachUserPolicy"),
         _ => ("iam:AttachGroupPolicy", "iam:DetachGroupPolicy"),
@@ -189,7 +192,8 @@ fn apply<H: PolicyHolder>(
         Edit::Detach => "policiesDetached",
     };
     if changed.is_empty() {
-        let message = "The specified policy change is already in effect.";
+        let message = "The specified policy change is already in effect. \
+                       (Specified policy update has no net effect)";
         return Err(error::bad_request(
             "XMinioAdminPolicyChangeAlreadyApplied",
             message,

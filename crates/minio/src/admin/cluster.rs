@@ -1,6 +1,6 @@
-//! Calls about the cluster and the quotas of its buckets.
+//! Calls about the cluster, its restart, and the quotas of its buckets.
 
-use std::sync::Arc;
+use std::path::PathBuf;
 
 use cairn_client::settings::BucketWithSettings;
 use cairn_client::{MutateError, QueryError};
@@ -22,8 +22,17 @@ const READS_AT_ONCE: usize = 16;
 /// Maximum number of attempts to change a quota while other clients change the bucket.
 const ATTEMPTS: usize = 8;
 
-/// Function that returns the fields of `info` about nodes and disks.
-pub type DescribeServers = Arc<dyn Fn() -> BoxFuture<'static, Map<String, Value>> + Send + Sync>;
+/// Facts about the processes of the store.
+pub trait Servers: Send + Sync {
+    /// Returns the fields of `info` about nodes and disks.
+    fn describe(&self) -> BoxFuture<'_, Map<String, Value>>;
+
+    /// Returns the address at which clients reach this process.
+    fn address(&self) -> &str;
+
+    /// Returns a file of settings that has changed since this process started.
+    fn changed_file(&self) -> BoxFuture<'_, Option<PathBuf>>;
+}
 
 /// Describes the cluster. Cost: one query for each bucket and each node.
 pub(super) async fn info(api: &AdminApi) -> Result {
@@ -40,7 +49,7 @@ pub(super) async fn info(api: &AdminApi) -> Result {
             bytes += counters.version_bytes;
         }
     }
-    let mut fields = (api.describe_servers)().await;
+    let mut fields = api.servers.describe().await;
     for (name, value) in [
         ("mode", json!("online")),
         ("buckets", json!({"count": buckets})),
@@ -53,11 +62,36 @@ pub(super) async fn info(api: &AdminApi) -> Result {
     Ok(Reply::Plain(fields.into()))
 }
 
+/// Reports a restart as done if it would change nothing. The process keeps running in any case.
+pub(super) async fn restart(api: &AdminApi, call: &Call<'_>) -> Result {
+    if call.query.get("action") != Some("restart") {
+        let message =
+            "Cairn cannot be stopped or frozen through this API. Use your service manager.";
+        return Err(error::not_implemented(message));
+    }
+    if let Some(file) = api.servers.changed_file().await {
+        return Err(error::not_implemented(&format!(
+            "{} has changed since the start, and Cairn cannot restart itself. Restart it with your service manager.",
+            file.display()
+        )));
+    }
+    if call.query.get("type") != Some("2") {
+        return Ok(Reply::Empty);
+    }
+    Ok(Reply::Plain(json!({
+        "action": "restart",
+        "dryRun": call.query.get("dry-run") == Some("true"),
+        "results": [{"host": api.servers.address()}],
+    })))
+}
+
 pub(super) async fn get_quota(api: &AdminApi, call: &Call<'_>, directory: &Directory) -> Result {
     let limit = bucket(api, call, directory).await?.settings.quota.bytes;
     Ok(Reply::Plain(match limit {
-        Some(bytes) => json!({"quota": bytes, "size": bytes, "quotatype": "hard"}),
-        None => json!({"quota": 0, "size": 0}),
+        Some(bytes) => {
+            json!({"quota": bytes, "size": bytes, "rate": 0, "requests": 0, "quotatype": "hard"})
+        }
+        None => json!({"quota": 0, "size": 0, "rate": 0, "requests": 0}),
     }))
 }
 

@@ -1,10 +1,11 @@
-//! Errors with MinIO's codes, which scripts compare.
+//! Errors with MinIO's codes and texts, which clients compare. Only an error that MinIO lacks has a text of its own.
 
 use bytes::Bytes;
 use cairn_client::{MutateError, QueryError};
 use cairn_identity::{IdentityError, Kind, LookupError};
+use cairn_s3::query::Query;
 use cairn_types::namespace::Refusal;
-use http::{Response, StatusCode};
+use http::{Response, StatusCode, Uri};
 use serde_json::json;
 
 use crate::mapping::MappingError;
@@ -30,10 +31,25 @@ pub struct Rejection {
 }
 
 impl Rejection {
-    /// Returns the response with MinIO's JSON document.
-    pub fn to_response(&self, request_id: &str) -> Response<Bytes> {
-        let document = json!({"Code": self.code, "Message": self.message, "RequestId": request_id});
-        super::response(self.status, document.to_string().into())
+    /// Returns the response with MinIO's JSON document. `uri` is that of the request.
+    pub fn to_response(&self, uri: &Uri, request_id: &str, host_id: &str) -> Response<Bytes> {
+        let message = match self.code {
+            "InvalidAccessKeyId" => "The Access Key Id you provided does not exist in our records.",
+            _ => self.message.as_str(),
+        };
+        let query = Query::parse(uri.query()).unwrap_or_default();
+        let document = json!({
+            "Code": self.code,
+            "Message": message,
+            "BucketName": query.get("bucket"),
+            "Resource": uri.path(),
+            "RequestId": request_id,
+            "HostId": host_id,
+        });
+        super::response(
+            self.status,
+            super::without_empty(document).to_string().into(),
+        )
     }
 }
 
@@ -53,8 +69,41 @@ pub(super) fn invalid(message: &str) -> AdminError {
     bad_request("XMinioAdminInvalidArgument", message)
 }
 
+pub(super) fn invalid_argument() -> AdminError {
+    invalid("Invalid arguments specified. (Invalid arguments specified)")
+}
+
+pub(super) fn invalid_request() -> AdminError {
+    bad_request("InvalidRequest", "Invalid Request")
+}
+
 pub(super) fn malformed(message: &str) -> AdminError {
     bad_request("XMinioAdminConfigBadJSON", message)
+}
+
+/// Returns the error for a body that cannot be decrypted or parsed.
+pub(super) fn unreadable_body() -> AdminError {
+    malformed("JSON configuration provided is of incorrect format")
+}
+
+/// Returns the error for a target that the call is not meant for, such as a service account in place of a user.
+pub(super) fn wrong_target() -> AdminError {
+    let message = "Specified IAM action is not allowed";
+    rejected(StatusCode::FORBIDDEN, "XMinioIAMActionNotAllowed", message)
+}
+
+/// Returns the error for an access key that the root or a service account has.
+pub(super) fn reserved_key() -> AdminError {
+    let message = "Credential is not allowed to be same as admin access key";
+    rejected(
+        StatusCode::FORBIDDEN,
+        "XMinioInvalidIAMCredentials",
+        message,
+    )
+}
+
+pub(super) fn not_implemented(message: &str) -> AdminError {
+    rejected(StatusCode::NOT_IMPLEMENTED, "NotImplemented", message)
 }
 
 pub(super) fn denied(message: &str) -> AdminError {
@@ -75,15 +124,15 @@ pub(super) fn missing(kind: Kind) -> AdminError {
     let (code, message) = match kind {
         Kind::User => (
             "XMinioAdminNoSuchUser",
-            "The specified user does not exist.",
+            "The specified user does not exist. (Specified user does not exist)",
         ),
         Kind::Group => (
             "XMinioAdminNoSuchGroup",
-            "The specified group does not exist.",
+            "The specified group does not exist. (Specified group does not exist)",
         ),
         _ => (
             "XMinioAdminNoSuchPolicy",
-            "The canned policy does not exist.",
+            "The canned policy does not exist. (Specified canned policy does not exist)",
         ),
     };
     rejected(StatusCode::NOT_FOUND, code, message)
@@ -95,10 +144,7 @@ impl From<IdentityError> for AdminError {
             IdentityError::NameTaken { .. } => {
                 invalid(&format!("{error}: names must differ in more than case"))
             }
-            IdentityError::KeyTaken(_) => {
-                let code = "XMinioInvalidIAMCredentials";
-                rejected(StatusCode::FORBIDDEN, code, &error.to_string())
-            }
+            IdentityError::KeyTaken(_) => reserved_key(),
             IdentityError::LimitExceeded { .. }
             | IdentityError::InvalidTerms(_)
             | IdentityError::Unmodifiable(_)

@@ -12,13 +12,17 @@ const REVOKING: [&str; 2] = ["iam:DetachGroupPolicy", "iam:DeleteGroupPolicy"];
 
 /// Adds members to a new or existing group, or removes members. A removal without members deletes the group.
 pub(super) fn update_members(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
-    let name = scope.input.group.get().unwrap_or_default();
+    let name = scope
+        .input
+        .group
+        .get()
+        .ok_or_else(error::invalid_argument)?;
     let is_remove = scope.input.is_remove;
     let users = scope
         .input
         .members()?
         .into_iter()
-        .map(|name| scope.existing(name));
+        .map(|name| scope.holder(name));
     let users = users.collect::<Result<Vec<&User>>>()?;
     if !is_remove && mapping::find::<Group>(scope.directory, name).is_none() {
         let group = mapping::group(transaction, name)?;
@@ -92,7 +96,8 @@ fn delete(scope: &Scope<'_>, transaction: &mut Transaction<'_>, group: &Group) -
     scope.require("iam:DeleteGroup", group)?;
     scope.require_on_all_policies(REVOKING, group)?;
     if !members(scope, group).is_empty() {
-        let message = "The specified group is not empty. Remove its members first.";
+        let message = "The specified group is not empty - cannot remove it. \
+                       (Specified group is not empty - cannot remove it)";
         return Err(error::bad_request("XMinioAdminGroupNotEmpty", message));
     }
     transaction.delete(group)?;

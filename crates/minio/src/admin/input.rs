@@ -1,11 +1,12 @@
 //! Parameters and JSON bodies of calls.
 
-use cairn_identity::AccessKey;
+use cairn_identity::{AccessKey, KeyPair};
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::{Call, Result, error};
 use crate::json_memory;
+use crate::mapping::{self, MappingError};
 
 /// Maximum number of names in a list.
 const NAMES_MAX: usize = 100;
@@ -61,8 +62,19 @@ impl Input {
             return Err(error::malformed("The body has too many elements."));
         }
         // The parser's message could repeat a secret.
-        serde_json::from_slice(body)
-            .map_err(|_| error::malformed("The body is not the JSON document of this call."))
+        serde_json::from_slice(body).map_err(|_| error::unreadable_body())
+    }
+
+    /// Whether the body sets nothing that a service account has.
+    pub(super) fn has_no_key_fields(&self) -> bool {
+        let texts = [
+            &self.secret_key,
+            &self.status,
+            &self.name,
+            &self.description,
+            &self.expiration,
+        ];
+        self.policy.is_none() && texts.iter().all(|text| text.get().is_none())
     }
 
     pub(super) fn policies(&self) -> Result<Vec<&str>> {
@@ -107,7 +119,7 @@ impl Input {
 impl<'a> Call<'a> {
     pub(super) fn required(&self, name: &str) -> Result<&'a str> {
         let value = self.query.get_nonempty(name);
-        value.ok_or_else(|| error::invalid(&format!("The parameter {name} is missing.")))
+        value.ok_or_else(error::invalid_argument)
     }
 
     /// Returns the values of a repeated parameter.
@@ -119,7 +131,8 @@ impl<'a> Call<'a> {
 
 /// Passes the parameters that name the target of a call to the audit log.
 pub(super) fn note_query(call: &Call<'_>) {
-    for name in "accessKey bucket group isGroup name policyName status user userOrGroup".split(' ')
+    for name in
+        "accessKey action bucket group isGroup name policyName status user userOrGroup".split(' ')
     {
         if let Some(value) = call.query.get(name) {
             (call.note)(name, value);
@@ -145,6 +158,27 @@ pub(super) fn is_enabled(status: &str) -> Result<bool> {
     match status {
         "enabled" | "on" => Ok(true),
         "disabled" | "off" => Ok(false),
-        _ => Err(error::invalid("The status must be enabled or disabled.")),
+        _ => Err(error::invalid_argument()),
     }
+}
+
+/// Checks the keys of a user or service account, with MinIO's texts for the keys that MinIO refuses too.
+pub(super) fn key_pair(id: &str, secret: &str) -> Result<KeyPair> {
+    let invalid_key = |reason: &str| {
+        let message = format!("The access key is invalid. (access key {reason})");
+        error::bad_request("XMinioAdminInvalidAccessKey", &message)
+    };
+    mapping::key_pair(id, secret).map_err(|cause| match cause {
+        MappingError::InvalidKey(_) if id.len() < 3 => {
+            invalid_key("length should be between 3 and 20")
+        }
+        MappingError::InvalidKey(_) if id.contains(['=', ',']) => {
+            invalid_key("contains one of reserved characters '=' or ','")
+        }
+        MappingError::InvalidSecret if secret.len() < 8 => error::bad_request(
+            "XMinioAdminInvalidSecretKey",
+            "The secret key is invalid. (secret key length should be between 8 and 40)",
+        ),
+        other => other.into(),
+    })
 }

@@ -1,17 +1,22 @@
-//! Calls about named policies. Clients get the text that they have sent, not its translation.
+//! Calls about named policies. Clients get the policy that they have sent, not its translation.
 
 use cairn_identity::{DEFAULT_ACCOUNT, ManagedPolicy, PolicyUsage, Transaction};
 use serde_json::{Map, Value, json};
 
 use super::scope::Scope;
-use super::{Reply, Result, error, format_time};
+use super::{Reply, Result, error, format_time, without_empty};
 use crate::{dialect, mapping};
 
 /// Creates or overwrites a policy.
 pub(super) fn add(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
     let text = std::str::from_utf8(&scope.call.body)
         .map_err(|_| error::malformed("The policy is not UTF-8."))?;
-    let policy = mapping::policy(transaction, scope.call.required("name")?, text)?;
+    let name = scope.call.required("name")?;
+    if name.contains(',') {
+        let message = "Policy name may not contain comma";
+        return Err(error::bad_request("PolicyInvalidName", message));
+    }
+    let policy = mapping::policy(transaction, name, text)?;
     match scope.directory.get::<ManagedPolicy>(&policy.entity.id) {
         Some(stored) => {
             scope.require("iam:CreatePolicyVersion", stored)?;
@@ -27,24 +32,33 @@ pub(super) fn add(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Resul
 
 pub(super) fn info(scope: &Scope<'_>) -> Result {
     let name = scope.call.required("name")?;
-    let (document, created_ms, updated_ms) = match scope.existing::<ManagedPolicy>(name) {
+    let built_in = mapping::built_in(name).map(parse);
+    let (document, times_ms) = match scope.existing::<ManagedPolicy>(name) {
         Ok(policy) => {
             scope.require("iam:GetPolicyVersion", policy)?;
             let version = policy.version(policy.default_version);
             let updated_ms = version.map_or(0, |version| version.created_ms);
-            (document(policy), policy.entity.created_ms, updated_ms)
+            let document = document(policy);
+            // A built-in policy has no dates, although it is stored at its first use.
+            let has_dates = built_in.as_ref() != Some(&document);
+            (
+                document,
+                has_dates.then_some((policy.entity.created_ms, updated_ms)),
+            )
         }
-        Err(missing) => (parse(mapping::built_in(name).ok_or(missing)?), 0, 0),
+        Err(missing) => (built_in.ok_or(missing)?, None),
     };
+    let document = shown(scope, document);
     if scope.call.query.get("v") != Some("2") {
         return Ok(Reply::Plain(document));
     }
-    Ok(Reply::Plain(json!({
+    let (created_ms, updated_ms) = times_ms.unzip();
+    Ok(Reply::Plain(without_empty(json!({
         "PolicyName": name,
         "Policy": document,
-        "CreateDate": format_time(created_ms),
-        "UpdateDate": format_time(updated_ms),
-    })))
+        "CreateDate": created_ms.map(format_time),
+        "UpdateDate": updated_ms.map(format_time),
+    }))))
 }
 
 #[expect(
@@ -58,7 +72,7 @@ pub(super) fn list(scope: &Scope<'_>) -> Result {
     }
     for policy in scope.directory.list::<ManagedPolicy>(DEFAULT_ACCOUNT, None) {
         if scope.require("iam:GetPolicyVersion", policy).is_ok() {
-            documents.insert(policy.entity.name.clone(), document(policy));
+            documents.insert(policy.entity.name.clone(), shown(scope, document(policy)));
         }
     }
     Ok(Reply::Plain(documents.into()))
@@ -76,7 +90,7 @@ pub(super) fn remove(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Re
             .directory
             .policy_usage(DEFAULT_ACCOUNT, &policy.entity.id);
         if usage != PolicyUsage::default() {
-            let message = "The policy is in use. Detach it first.";
+            let message = "The policy cannot be removed, as it is in use";
             return Err(error::bad_request("XMinioIAMPolicyInUse", message));
         }
         transaction.delete(policy)?;
@@ -92,6 +106,14 @@ pub(super) fn document(policy: &ManagedPolicy) -> Value {
     })
 }
 
-fn parse(text: &str) -> Value {
+/// Returns a policy in MinIO's form. The console gets it as its author has written it.
+pub(super) fn shown(scope: &Scope<'_>, mut document: Value) -> Value {
+    if !scope.call.is_local {
+        dialect::normalize(&mut document);
+    }
+    document
+}
+
+pub(super) fn parse(text: &str) -> Value {
     text.parse().unwrap_or_default()
 }

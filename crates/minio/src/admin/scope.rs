@@ -11,8 +11,8 @@ use std::sync::Arc;
 
 use cairn_identity::minio::ROOT_STAND_IN;
 use cairn_identity::{
-    DEFAULT_ACCOUNT, Directory, IamRecord, IdentityService, KeyPair, KeyTerms, ManagedPolicy,
-    PolicyHolder, Tag, Transaction, User,
+    AccessKey, DEFAULT_ACCOUNT, Directory, IamRecord, IdentityService, KeyPair, KeyTerms, Kind,
+    ManagedPolicy, PolicyHolder, Tag, Transaction, User,
 };
 use cairn_policy::authorization::{Decision, decide_action};
 use cairn_policy::context::Context;
@@ -183,9 +183,30 @@ impl<'a> Scope<'a> {
         record.ok_or_else(|| {
             if self.is_self_service {
                 error::not_permitted()
+            } else if R::KIND == Kind::User && self.service_account(name).is_some() {
+                error::wrong_target()
             } else {
                 error::missing(R::KIND)
             }
+        })
+    }
+
+    /// Like `existing`, for a record that is to get or lose rights, which the root cannot.
+    pub(super) fn holder<R: IamRecord>(&self, name: &str) -> Result<&'a R> {
+        self.existing(name).map_err(|missing| {
+            if R::KIND == Kind::User && self.is_root_key(name) {
+                error::wrong_target()
+            } else {
+                missing
+            }
+        })
+    }
+
+    /// Returns the service account with this access key, and its user.
+    pub(super) fn service_account(&self, id: &str) -> Option<(&'a User, &'a AccessKey)> {
+        let found = self.directory.key(id);
+        found.filter(|(user, key)| {
+            user.entity.account == DEFAULT_ACCOUNT && key.id != user.entity.name
         })
     }
 

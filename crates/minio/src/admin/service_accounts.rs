@@ -3,15 +3,28 @@
 use std::collections::BTreeSet;
 
 use cairn_identity::minio::ROOT_STAND_IN;
-use cairn_identity::{
-    AccessKey, DEFAULT_ACCOUNT, KeyPair, KeyTerms, ManagedPolicy, Transaction, User,
-};
+use cairn_identity::{AccessKey, KeyPair, KeyTerms, ManagedPolicy, Transaction, User};
 use http::StatusCode;
 use serde_json::{Map, Value, json};
 
 use super::scope::Scope;
-use super::{Reply, Result, error, format_time, input, policies, users};
+use super::{AdminError, Reply, Result, error, format_time, input, policies, users, without_empty};
 use crate::mapping;
+
+/// Code and text of the error for a missing service account. Terraform's provider compares the whole text.
+const MISSING: (&str, &str) = (
+    "XMinioInvalidIAMCredentials",
+    "The specified service account is not found (Specified service account does not exist)",
+);
+
+/// Form of `MISSING` in a deletion.
+const MISSING_AT_DELETION: (&str, &str) = (MISSING.0, "The specified service account is not found");
+
+/// Form of `MISSING` in `info-access-key`.
+const MISSING_ACCESS_KEY: (&str, &str) = (
+    "XMinioAdminNoSuchAccessKey",
+    "The specified access key does not exist.",
+);
 
 pub(super) fn add(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
     let input = scope.input;
@@ -20,24 +33,14 @@ pub(super) fn add(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Resul
     let mut user = if is_root_name(scope, parent) {
         mapping::root_stand_in(transaction)?
     } else {
-        scope.existing::<User>(parent)?.clone()
+        target_user(scope, parent)?.clone()
     };
     require_issuing(scope, &user)?;
     let id = input.access_key.get().unwrap_or(generated.id.as_str());
     let secret = input.secret_key.get().unwrap_or(generated.secret.expose());
-    let pair = mapping::key_pair(id, secret)?;
+    let pair = input::key_pair(id, secret)?;
     (scope.call.note)("accessKey", id);
-    let is_taken = scope.directory.key(id).is_some()
-        || scope.is_root_key(id)
-        || id == ROOT_STAND_IN
-        || mapping::find::<User>(scope.directory, id).is_some();
-    if is_taken {
-        let message = "The service account access key is already taken.";
-        return Err(error::bad_request(
-            "XMinioIAMServiceAccountNotAllowed",
-            message,
-        ));
-    }
+    require_free(scope, id, parent)?;
     transaction.set_key(&mut user, &pair)?;
     let expiration = format_time(edit(scope, &mut user, id)?.expires_ms.unwrap_or(0));
     transaction.put(user)?;
@@ -46,13 +49,13 @@ pub(super) fn add(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Resul
 }
 
 pub(super) fn update(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
-    let (user, key) = selected(scope, "iam:UpdateAccessKey")?;
+    let (user, key) = selected(scope, "iam:UpdateAccessKey", MISSING)?;
     scope.require_on_keys("iam:UpdateAccessKey", user)?;
     // A new secret, or wider terms, are as good as a new key.
     require_issuing(scope, user)?;
     let mut user = user.clone();
     if let Some(secret) = scope.input.secret_key.get() {
-        scope.set_key(transaction, &mut user, &mapping::key_pair(&key.id, secret)?)?;
+        scope.set_key(transaction, &mut user, &input::key_pair(&key.id, secret)?)?;
     }
     edit(scope, &mut user, &key.id)?;
     transaction.put(user)?;
@@ -60,7 +63,7 @@ pub(super) fn update(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Re
 }
 
 pub(super) fn delete(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
-    let (user, key) = selected(scope, "iam:DeleteAccessKey")?;
+    let (user, key) = selected(scope, "iam:DeleteAccessKey", MISSING_AT_DELETION)?;
     scope.require_on_keys("iam:DeleteAccessKey", user)?;
     let mut user = user.clone();
     user.keys.retain(|other| other.id != key.id);
@@ -69,20 +72,22 @@ pub(super) fn delete(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Re
 }
 
 pub(super) fn info(scope: &Scope<'_>) -> Result {
-    let (user, key) = selected(scope, "iam:ListAccessKeys")?;
-    let terms = user.key_terms.get(&key.id).cloned().unwrap_or_default();
-    let policy = terms.original_policy.or(terms.policy);
-    let policy = policy.unwrap_or_else(|| inherited_policy(scope, user).to_string());
-    let mut document = describe(scope, user, key);
-    if let Some(fields) = document.as_object_mut() {
-        fields.insert("policy".to_owned(), policy.into());
-        fields.insert("userType".to_owned(), "Service Account".into());
-        fields.insert("userProvider".to_owned(), "builtin".into());
-        if terms.expires_ms.is_none() {
-            fields.remove("expiration");
-        }
+    let (user, key) = selected(scope, "iam:ListAccessKeys", MISSING)?;
+    Ok(Reply::Encrypted(details(scope, user, key).into()))
+}
+
+/// Like `info`, with the kind of the key.
+pub(super) fn info_with_kind(scope: &Scope<'_>) -> Result {
+    let (user, key) = selected(scope, "iam:ListAccessKeys", MISSING_ACCESS_KEY)?;
+    let mut fields = details(scope, user, key);
+    for (name, value) in [
+        ("AccessKey", key.id.as_str()),
+        ("userType", "Service Account"),
+        ("userProvider", "builtin"),
+    ] {
+        fields.insert(name.to_owned(), value.into());
     }
-    Ok(Reply::Encrypted(document))
+    Ok(Reply::Encrypted(fields.into()))
 }
 
 pub(super) fn list(scope: &Scope<'_>) -> Result {
@@ -96,7 +101,20 @@ pub(super) fn list(scope: &Scope<'_>) -> Result {
 pub(super) fn list_by_user(scope: &Scope<'_>) -> Result {
     let query = scope.call.query;
     let mut parents = scope.call.all("users")?;
+    let types = ["users-only", "sts-only", "svcacc-only", "all"];
+    if query
+        .get("listType")
+        .is_some_and(|given| !types.contains(&given))
+    {
+        return Err(error::bad_request(
+            "InvalidRequest",
+            "Invalid Request (invalid list type)",
+        ));
+    }
     if query.get("all") == Some("true") {
+        if !parents.is_empty() {
+            return Err(error::invalid_request());
+        }
         parents.push(&scope.identities.config().root_key);
         parents.extend(scope.users().map(|user| user.entity.name.as_str()));
     } else if parents.is_empty() {
@@ -148,6 +166,9 @@ fn edit<'u>(scope: &Scope<'_>, user: &'u mut User, id: &str) -> Result<&'u KeyTe
         let fields = policy.as_object();
         let is_blank = fields.is_some_and(|all| all.values().all(is_unset));
         mapping::set_key_policy(terms, (!is_blank).then(|| policy.to_string()).as_deref())?;
+    } else if input.has_no_key_fields() {
+        // MinIO's client for Go leaves an empty policy out, so this is how Terraform's provider removes a policy.
+        mapping::set_key_policy(terms, None)?;
     }
     Ok(terms)
 }
@@ -162,19 +183,55 @@ fn require_issuing(scope: &Scope<'_>, user: &User) -> Result<()> {
     scope.require_on_keys("iam:CreateAccessKey", user)
 }
 
-/// Returns the service account in the parameter `accessKey`, after checking `action` on its user.
-fn selected<'a>(scope: &Scope<'a>, action: &'static str) -> Result<(&'a User, &'a AccessKey)> {
-    let found = scope.directory.key(scope.call.required("accessKey")?);
-    let (user, key) = found
-        .filter(|(user, key)| user.entity.account == DEFAULT_ACCOUNT && key.id != user.entity.name)
-        .ok_or_else(|| {
-            let message = "The specified service account is not found.";
-            error::rejected(
-                StatusCode::NOT_FOUND,
-                "XMinioInvalidIAMCredentials",
-                message,
-            )
-        })?;
+/// Returns the user who is to get a new service account.
+fn target_user<'a>(scope: &Scope<'a>, name: &str) -> Result<&'a User> {
+    scope.existing(name).map_err(|refusal| {
+        if scope.is_self_service {
+            return refusal;
+        }
+        let message = format!("Specified target user {name:.128} does not exist");
+        error::rejected(StatusCode::NOT_FOUND, "XMinioAdminNoSuchUser", &message)
+    })
+}
+
+/// Checks that nobody has the access key `id`, which a new service account of `parent` is to get.
+fn require_free(scope: &Scope<'_>, id: &str, parent: &str) -> Result<()> {
+    if scope.is_root_key(id) {
+        return Err(error::reserved_key());
+    }
+    if id == parent {
+        return Err(error::wrong_target());
+    }
+    if scope.service_account(id).is_some() {
+        return Err(taken("already taken"));
+    }
+    let is_of_user = scope.directory.key(id).is_some()
+        || id == ROOT_STAND_IN
+        || mapping::find::<User>(scope.directory, id).is_some();
+    if is_of_user {
+        return Err(taken("is taken by another user"));
+    }
+    Ok(())
+}
+
+fn taken(ending: &str) -> AdminError {
+    let message = format!(
+        "Specified service account action is not allowed: the service account access key {ending}"
+    );
+    error::bad_request("XMinioIAMServiceAccountNotAllowed", &message)
+}
+
+/// Returns the service account in the parameter `accessKey`, after checking `action` on its user. The last argument
+/// is the error for a missing one.
+fn selected<'a>(
+    scope: &Scope<'a>,
+    action: &'static str,
+    (code, message): (&'static str, &str),
+) -> Result<(&'a User, &'a AccessKey)> {
+    let id = scope.call.query.get_nonempty("accessKey");
+    let (user, key) = scope
+        .service_account(id.ok_or_else(error::invalid_request)?)
+        .ok_or_else(|| error::rejected(StatusCode::NOT_FOUND, code, message))?;
     scope.require(action, user)?;
     Ok((user, key))
 }
@@ -222,7 +279,7 @@ fn accounts_of(scope: &Scope<'_>, parent: &str) -> Result<Option<Vec<Value>>> {
 
 fn describe(scope: &Scope<'_>, user: &User, key: &AccessKey) -> Value {
     let terms = user.key_terms.get(&key.id).cloned().unwrap_or_default();
-    json!({
+    without_empty(json!({
         "accessKey": key.id,
         "parentUser": parent_name(scope, user),
         "accountStatus": if key.is_active { "on" } else { "off" },
@@ -230,7 +287,28 @@ fn describe(scope: &Scope<'_>, user: &User, key: &AccessKey) -> Value {
         "name": terms.name,
         "description": terms.description,
         "expiration": format_time(terms.expires_ms.unwrap_or(0)),
-    })
+    }))
+}
+
+/// Describes a service account with its policy, as a call about one account does.
+fn details(scope: &Scope<'_>, user: &User, key: &AccessKey) -> Map<String, Value> {
+    let terms = user.key_terms.get(&key.id).cloned().unwrap_or_default();
+    let own = terms.original_policy.or(terms.policy);
+    let policy = own.map_or_else(
+        || inherited_policy(scope, user),
+        |text| policies::parse(&text),
+    );
+    let mut fields = describe(scope, user, key)
+        .as_object()
+        .cloned()
+        .unwrap_or_default();
+    let text = policies::shown(scope, policy).to_string();
+    fields.insert("policy".to_owned(), text.into());
+    fields.remove("accessKey");
+    if terms.expires_ms.is_none() {
+        fields.remove("expiration");
+    }
+    fields
 }
 
 /// Joins the attached policies of a user and its groups, as far as the caller may read them.
@@ -252,6 +330,9 @@ fn inherited_policy(scope: &Scope<'_>, user: &User) -> Value {
                 single => statements.extend(single),
             }
         }
+    }
+    if statements.is_empty() {
+        return json!({"Version": "", "Statement": null});
     }
     json!({"Version": "2012-10-17", "Statement": statements})
 }

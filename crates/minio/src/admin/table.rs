@@ -4,7 +4,7 @@ use cairn_identity::Transaction;
 use cairn_policy::Action;
 use http::{Method, StatusCode};
 
-use self::Handler::{GetQuota, Info, Read, SetQuota, Trace, Write};
+use self::Handler::{GetQuota, Info, Read, Restart, SetQuota, Trace, Write};
 use super::scope::Scope;
 use super::{Result, attachments, error, groups, policies, service_accounts, users};
 
@@ -50,6 +50,7 @@ pub(super) enum Handler {
     Info,
     GetQuota,
     SetQuota,
+    Restart,
     Trace,
 }
 
@@ -95,7 +96,7 @@ static ACTIONS: &[AdminAction] = actions! {
     DELETE "delete-service-account" Unparsed, Users RemoveServiceAccount DeleteAccessKey,
         Write(service_accounts::delete);
     GET "info-service-account" Unparsed, Users ListServiceAccounts ListAccessKeys, Read(service_accounts::info);
-    GET "info-access-key" Unparsed, Users ListServiceAccounts ListAccessKeys, Read(service_accounts::info);
+    GET "info-access-key" Unparsed, Users ListServiceAccounts ListAccessKeys, Read(service_accounts::info_with_kind);
     GET "list-service-accounts" Unparsed, Users ListServiceAccounts ListAccessKeys, Read(service_accounts::list);
     GET "list-access-keys-bulk" Unparsed, Users ListServiceAccounts ListAccessKeys,
         Read(service_accounts::list_by_user);
@@ -108,6 +109,7 @@ static ACTIONS: &[AdminAction] = actions! {
     PUT "set-bucket-quota" Plain, Admins SetBucketQuota, SetQuota;
     GET "get-bucket-quota" Unparsed, Admins GetBucketQuota, GetQuota;
     GET "info" Unparsed, Admins ServerInfo, Info;
+    POST "service" Unparsed, Admins ServiceRestart, Restart;
     GET "trace" Unparsed, Admins ServerTrace, Trace;
 };
 
@@ -160,7 +162,7 @@ impl AdminAction {
             let other = known.map_or("`cairn admin --help` to find a command", |(_, other)| other);
             let message =
                 format!("Cairn does not have this call of MinIO's admin API. Use {other}.");
-            error::rejected(StatusCode::NOT_IMPLEMENTED, "NotImplemented", &message)
+            error::not_implemented(&message)
         })
     }
 }

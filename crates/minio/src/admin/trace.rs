@@ -102,8 +102,7 @@ fn options_of(query: &Query) -> Result<TraceOptions> {
     });
     Ok(TraceOptions {
         errors_only: query.get("err") == Some("true"),
-        threshold: threshold
-            .ok_or_else(|| error::invalid("The threshold must be a duration such as 500ms."))?,
+        threshold: threshold.ok_or_else(error::invalid_request)?,
     })
 }
 

@@ -1,22 +1,25 @@
 //! Calls about users.
 
-use cairn_identity::{Group, IdentityError, Transaction, User};
+use cairn_identity::{Group, Transaction, User};
 use serde_json::{Map, Value, json};
 
 use super::scope::Scope;
-use super::{Reply, Result, attachments, error, format_time, input, status_name};
+use super::{Reply, Result, attachments, error, format_time, input, status_name, without_empty};
 use crate::mapping;
+
+/// Time with which MinIO reports that a user has never had a policy.
+const NO_TIME: &str = "0001-01-01T00:00:00Z";
 
 /// Creates a user, or sets the secret and the status of one.
 pub(super) fn add(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
-    let name = scope.call.required("accessKey")?;
-    let pair = mapping::key_pair(name, scope.input.secret_key.get().unwrap_or_default())?;
+    let name = scope.call.query.get("accessKey").unwrap_or_default();
+    let pair = input::key_pair(name, scope.input.secret_key.get().unwrap_or_default())?;
     let mut user = mapping::user(transaction, name)?;
     require_control(scope, &user, &["iam:CreateUser", "iam:CreateAccessKey"])?;
     if user.key(name).is_some() {
         scope.require("iam:UpdateAccessKey", &user)?;
     } else if scope.is_root_key(name) && !scope.is_root() {
-        return Err(IdentityError::KeyTaken(name.to_owned()).into());
+        return Err(error::reserved_key());
     }
     scope.set_key(transaction, &mut user, &pair)?;
     user.is_suspended = !input::is_enabled(scope.input.status.get().unwrap_or("enabled"))?;
@@ -44,7 +47,10 @@ pub(super) fn list(scope: &Scope<'_>) -> Result {
 
 /// Deletes a user with its service accounts and memberships.
 pub(super) fn remove(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
-    let user = other_user(scope)?;
+    let user: &User = scope.existing(scope.call.required("accessKey")?)?;
+    if is_caller(scope, user) {
+        return Err(error::wrong_target());
+    }
     require_control(scope, user, &["iam:DeleteUser", "iam:DeleteAccessKey"])?;
     scope.require_on_all_policies(["iam:DetachUserPolicy", "iam:DeleteUserPolicy"], user)?;
     for group in groups(scope, user) {
@@ -55,7 +61,12 @@ pub(super) fn remove(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Re
 }
 
 pub(super) fn set_status(scope: &Scope<'_>, transaction: &mut Transaction<'_>) -> Result {
-    let mut user = other_user(scope)?.clone();
+    let name = scope.call.required("accessKey")?;
+    let mut user = match scope.existing::<User>(name) {
+        Ok(user) if is_caller(scope, user) => return Err(error::invalid_argument()),
+        Err(_) if scope.is_root_key(name) => return Err(error::invalid_argument()),
+        found => found?.clone(),
+    };
     require_control(scope, &user, &["iam:UpdateAccessKey"])?;
     user.is_suspended = !input::is_enabled(scope.call.required("status")?)?;
     transaction.put(user)?;
@@ -66,12 +77,8 @@ pub(super) fn groups<'a>(scope: &Scope<'a>, user: &'a User) -> impl Iterator<Ite
     user.groups.iter().filter_map(|id| scope.directory.get(id))
 }
 
-fn other_user<'a>(scope: &Scope<'a>) -> Result<&'a User> {
-    let user: &User = scope.existing(scope.call.required("accessKey")?)?;
-    if scope.call.signer.user_id() == Some(&user.entity.id) {
-        return Err(error::invalid("Users cannot disable or remove themselves."));
-    }
-    Ok(user)
+fn is_caller(scope: &Scope<'_>, user: &User) -> bool {
+    scope.call.signer.user_id() == Some(&user.entity.id)
 }
 
 /// Checks a change of a whole user. IAM cannot lift a suspension, so only the root reaches Cairn's own users.
@@ -91,10 +98,12 @@ fn describe(scope: &Scope<'_>, user: &User) -> Value {
     let groups: Vec<_> = groups(scope, user)
         .map(|group| &group.entity.name)
         .collect();
-    json!({
+    let policies = attachments::names(scope, &user.permissions);
+    let updated = (!policies.is_empty()).then(|| format_time(user.entity.created_ms));
+    without_empty(json!({
         "status": status_name(user.is_suspended),
-        "policyName": attachments::names(scope, &user.permissions).join(","),
+        "policyName": policies.join(","),
         "memberOf": groups,
-        "updatedAt": format_time(user.entity.created_ms),
-    })
+        "updatedAt": updated.as_deref().unwrap_or(NO_TIME),
+    }))
 }

@@ -3,19 +3,61 @@
 mod trace;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
-use cairn_admin::ClusterStatus;
 use cairn_admin::status::{DiskStatus, NodeState};
 use cairn_admin::trace::Tracer;
-use cairn_config::Switch;
-use cairn_minio::admin::{AdminApi, DescribeServers};
+use cairn_admin::{ClusterStatus, Monitor};
+use cairn_config::event_target::TargetSettings;
+use cairn_config::{StartFiles, Switch};
+use cairn_minio::admin::{AdminApi, Servers};
 use cairn_request_log::Recorder;
+use cairn_runtime::{SharedClock, threads};
 use cairn_types::cluster::Profile;
 use cairn_types::storage_class::StorageClass;
+use futures::future::BoxFuture;
 use serde_json::{Map, Value, json};
 
 use crate::gateway::GatewayParts;
+
+/// Process of this gateway, with its view of the other ones.
+struct Process {
+    monitor: Monitor,
+    clock: SharedClock,
+    /// Monotonic time of the start.
+    started: Duration,
+    address: String,
+    /// ARNs of the targets of events, in MinIO's form.
+    target_arns: Vec<String>,
+    start_files: StartFiles,
+}
+
+impl Servers for Process {
+    fn describe(&self) -> BoxFuture<'_, Map<String, Value>> {
+        Box::pin(async move {
+            let uptime = self.clock.monotonic().saturating_sub(self.started);
+            let mut fields = describe(&self.monitor.check().await, uptime.as_secs());
+            if !self.target_arns.is_empty() {
+                fields.insert("sqsARN".to_owned(), json!(self.target_arns));
+            }
+            fields
+        })
+    }
+
+    fn address(&self) -> &str {
+        &self.address
+    }
+
+    fn changed_file(&self) -> BoxFuture<'_, Option<PathBuf>> {
+        let files = self.start_files.clone();
+        Box::pin(async move {
+            let comparing = threads::spawn_blocking(move || files.first_changed());
+            comparing.await.expect("comparing files does not panic")
+        })
+    }
+}
 
 /// Creates the API; `None` if the setting turns it off.
 pub(crate) fn api(parts: &GatewayParts<'_>, recorder: Recorder) -> Option<AdminApi> {
@@ -24,14 +66,19 @@ pub(crate) fn api(parts: &GatewayParts<'_>, recorder: Recorder) -> Option<AdminA
         Switch::Auto => parts.config.mode().serves_minio_api_by_default(),
         Switch::On => true,
     };
-    let monitor = parts.admin.monitor.clone();
     let clock = Arc::clone(&parts.context.clock);
-    let started = clock.monotonic();
-    let describe: DescribeServers = Arc::new(move || {
-        let monitor = monitor.clone();
-        let uptime = clock.monotonic().saturating_sub(started);
-        Box::pin(async move { describe(&monitor.check().await, uptime.as_secs()) })
-    });
+    let address = parts.s3_url.rsplit("://").next().unwrap_or_default();
+    let arn = |(name, settings): (&String, &TargetSettings)| {
+        format!("arn:minio:sqs::{name}:{}", settings.text("type"))
+    };
+    let servers = Process {
+        monitor: parts.admin.monitor.clone(),
+        started: clock.monotonic(),
+        clock,
+        address: address.trim_end_matches('/').to_owned(),
+        target_arns: parts.config.targets.iter().map(arn).collect(),
+        start_files: parts.config.start_files.clone(),
+    };
     let identities = parts.services.identities.clone();
     let buckets = parts.engine.buckets().clone();
     let tracer = Tracer {
@@ -42,7 +89,7 @@ pub(crate) fn api(parts: &GatewayParts<'_>, recorder: Recorder) -> Option<AdminA
     Some(AdminApi::new(
         identities,
         buckets,
-        describe,
+        Box::new(servers),
         start_trace,
         is_always_on,
     ))
@@ -60,7 +107,8 @@ fn describe(status: &ClusterStatus, uptime_seconds: u64) -> Map<String, Value> {
             "version": format!("Cairn {}", status.version),
             "network": {endpoint: "online"},
             "poolNumber": 1,
-            "drives": disks().map(drive).collect::<Value>(),
+            "poolNumbers": [1],
+            "drives": disks().enumerate().map(drive).collect::<Value>(),
         }])
     } else {
         let nodes = || status.nodes.iter().filter(|node| !node.replaced);
@@ -78,7 +126,8 @@ fn describe(status: &ClusterStatus, uptime_seconds: u64) -> Map<String, Value> {
                 "version": node.release.as_ref().map(|release| format!("Cairn {release}")),
                 "network": network,
                 "poolNumber": 1,
-                "drives": disks().filter(|disk| disk.node == node.name).map(drive).collect::<Value>(),
+                "poolNumbers": [1],
+                "drives": disks().enumerate().filter(|(_, disk)| disk.node == node.name).map(drive).collect::<Value>(),
             })
         });
         servers.collect()
@@ -98,6 +147,7 @@ fn describe(status: &ClusterStatus, uptime_seconds: u64) -> Map<String, Value> {
         "onlineDisks": online,
         "offlineDisks": disks().count() - online,
         "standardSCParity": parity,
+        "rrSCParity": parity,
         "totalSets": [1],
         "totalDrivesPerSet": [disks().count()],
     });
@@ -112,7 +162,7 @@ fn describe(status: &ClusterStatus, uptime_seconds: u64) -> Map<String, Value> {
         .collect()
 }
 
-fn drive(disk: &DiskStatus) -> Value {
+fn drive((index, disk): (usize, &DiskStatus)) -> Value {
     json!({
         "uuid": disk.disk.to_string(),
         "endpoint": disk.path,
@@ -121,5 +171,8 @@ fn drive(disk: &DiskStatus) -> Value {
         "totalspace": disk.capacity_bytes,
         "usedspace": disk.capacity_bytes.saturating_sub(disk.available_bytes),
         "availspace": disk.available_bytes,
+        "pool_index": 0,
+        "set_index": 0,
+        "disk_index": index,
     })
 }
