@@ -527,6 +527,10 @@ impl From<DeleteRefusal> for ApiError {
 
 impl From<cairn_import::ImportError> for ApiError {
     fn from(error: cairn_import::ImportError) -> Self {
+        if error == cairn_import::ImportError::Archived {
+            let message = "The object is archived at the source of the bucket's import, and must be restored there.";
+            return Self::with_message(Code::InvalidObjectState, message);
+        }
         let message = "The bucket is being imported, and the request needs data that its source does not provide now.";
         Self::unavailable(UnavailableReason::ImportSource, &error).replace_message(message)
     }

@@ -283,6 +283,10 @@ impl Control {
             Some(mut job) => {
                 renew(&mut job)?;
                 // Keys that do not work must not replace those that do.
+                let server = Server {
+                    skips: job.source.skips,
+                    ..server.clone()
+                };
                 server.check_rights(bucket.as_str()).await?;
                 update(engine, &bucket, renew).await?;
                 tracing::info!(%bucket, source = source.url, "renewed an import");

@@ -5,9 +5,12 @@ use std::io;
 use cairn_client::{MutateError, QueryError};
 use cairn_engine::StageError;
 use cairn_runtime::error_chain;
-use cairn_s3_client::Error as RequestError;
+use cairn_s3_client::{Error as RequestError, Rejection};
 use cairn_types::namespace::Refusal;
 use http::Method;
+
+/// Codes with which servers reject temporary keys that have expired.
+const ENDED_SESSION: &[&str] = &["ExpiredToken", "TokenRefreshRequired"];
 
 /// Failure of a part of an import. Every part can be repeated.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -21,6 +24,9 @@ pub enum ImportError {
     /// One side has changed since it was listed.
     #[error("the key keeps changing, or the source's listing disagrees with its objects")]
     Changed,
+    /// The source has moved the bytes of a version to an archive.
+    #[error("archived at the source (InvalidObjectState): restore it there first")]
+    Archived,
 }
 
 impl ImportError {
@@ -33,6 +39,8 @@ impl ImportError {
     /// Converts the error of a request for a version that the source has listed.
     pub(crate) fn of_version(error: RequestError) -> Self {
         match status_of(&error) {
+            _ if has_code(&error, &["InvalidObjectState"]) => Self::Archived,
+            _ if is_misaddressed(&error) => error.into(),
             Some(404 | 405 | 412 | 416) => Self::Changed,
             Some(400) => Self::Refused(format!(
                 "unreadable, as objects with a customer's key (SSE-C) are: {error}"
@@ -45,6 +53,16 @@ impl ImportError {
 /// Returns the status with which the source has rejected a request.
 pub(crate) fn status_of(error: &RequestError) -> Option<u16> {
     error.status().map(|status| status.as_u16())
+}
+
+fn has_code(error: &RequestError, codes: &[&str]) -> bool {
+    let rejection = error.rejection();
+    rejection.is_some_and(|rejection| codes.contains(&rejection.code.as_str()))
+}
+
+/// Whether a request has failed for its keys or its region, and so every other request would.
+fn is_misaddressed(error: &RequestError) -> bool {
+    has_code(error, ENDED_SESSION) || error.rejection().and_then(Rejection::region).is_some()
 }
 
 pub(crate) fn is_temporary(error: &RequestError) -> bool {
@@ -61,7 +79,16 @@ impl From<io::Error> for ImportError {
 impl From<RequestError> for ImportError {
     fn from(error: RequestError) -> Self {
         let text = error_chain(&error);
-        if is_temporary(&error) {
+        if let Some(region) = error.rejection().and_then(Rejection::region) {
+            Self::Refused(format!(
+                "the bucket is in the region {region:.64}: import it with that region's URL and --region {region:.64}"
+            ))
+        } else if has_code(&error, ENDED_SESSION) {
+            Self::Unavailable(
+                "the temporary keys for the source have expired: run `cairn admin import start` with new ones"
+                    .to_owned(),
+            )
+        } else if is_temporary(&error) {
             Self::Unavailable(format!("the source is unavailable: {text}"))
         } else {
             Self::Refused(format!("the source refuses: {text}"))
@@ -109,6 +136,35 @@ impl From<StageError<io::Error>> for ImportError {
                 "the source has sent {got} bytes instead of the listed {expected}"
             )),
             error => Self::unavailable(&error),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_s3_client::Response;
+
+    use super::*;
+
+    #[test]
+    fn rejections_of_aws_name_their_remedy() {
+        for (status, code, expected) in [
+            (301, "PermanentRedirect", "--region eu-west-1"),
+            (400, "AuthorizationHeaderMalformed", "--region eu-west-1"),
+            (400, "ExpiredToken", "have expired"),
+            (403, "InvalidObjectState", "restore it"),
+            (403, "AccessDenied", "the source refuses"),
+        ] {
+            let mut response = Response {
+                status: http::StatusCode::from_u16(status).unwrap(),
+                body: format!("<Error><Code>{code}</Code></Error>").into(),
+                ..Response::default()
+            };
+            let region = "eu-west-1".parse().unwrap();
+            response.headers.insert("x-amz-bucket-region", region);
+            let error = RequestError::new(Method::GET, Rejection::new(response).into());
+            let text = ImportError::of_version(error).to_string();
+            assert!(text.contains(expected), "{code}: {text}");
         }
     }
 }

@@ -5,7 +5,7 @@ use std::num::NonZeroU64;
 use cairn_types::settings::{BucketSettings, DocumentKind};
 use serde::{Deserialize, Serialize};
 
-use crate::{Decision, ImportError, Pass, SourceTraits};
+use crate::{Decision, ImportError, Pass, Skips, SourceTraits};
 
 /// Import of the bucket with the same name on another server. Operators change it, and passes rarely do.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,8 +49,14 @@ pub struct StoredSource {
     pub access_key: String,
     /// Encrypted secret key; empty once the import has ended.
     pub sealed_secret: String,
+    /// Encrypted session token of temporary keys; otherwise empty, like the secret key after the end.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub sealed_token: String,
     /// Trusted certificates in PEM format; empty for those of the system.
     pub certificates: String,
+    /// Settings and checks that the import passes over.
+    #[serde(default, skip_serializing_if = "Skips::is_empty")]
+    pub skips: Skips,
 }
 
 /// Stage of an import. Until it is detached, the source decides about each key that no client has changed here.

@@ -1,11 +1,12 @@
 //! Progress of an import, which its consumer saves as JSON after each step.
 
+use cairn_types::import::Proof;
 use cairn_types::namespace::feed::Consumer;
 use serde::{Deserialize, Serialize};
 
 use crate::removal::Removals;
 use crate::walk::Cursor;
-use crate::{Comparison, HeldRemoval, SourceCount};
+use crate::{Comparison, HeldRemoval, Proofs, SourceCount};
 
 /// Maximum length in bytes of the problems that a pass lists. Three passes fit into the state of a consumer.
 const PROBLEMS_LEN_MAX: usize = 14 * 1024;
@@ -27,6 +28,8 @@ pub struct Progress {
     pub total: Option<Tally>,
     /// Versions that all passes have copied.
     pub copied: Tally,
+    /// Verification of the versions of the last comparison, and of the copies of later complete passes.
+    pub proofs: Proofs,
     /// Versions and bytes that were handled per second in the last steps.
     pub rate: Tally,
     /// End of the last pass that has removed copies, in milliseconds since 1970.
@@ -68,6 +71,8 @@ pub struct Pass {
     pub copied: Tally,
     /// Versions of keys that clients have changed since the switch. They were equal before the first change.
     pub adopted: Tally,
+    /// Verification of the copied versions; in a comparison also of the equal and adopted ones.
+    pub proofs: Proofs,
     /// Number of versions whose tags or lock were brought up to date.
     pub updated: u64,
     /// Number of copies that were removed, because the source no longer has them.
@@ -211,6 +216,14 @@ impl Pass {
         }
     }
 
+    /// Counts a copied version, or without `len` and `proof` a delete marker.
+    pub(crate) fn count_copy(&mut self, len: Option<u64>, proof: Option<Proof>) {
+        self.copied += Tally::one(len);
+        if proof.is_some() {
+            self.proofs.count(proof);
+        }
+    }
+
     /// Adds the results of a part of the pass.
     pub(crate) fn absorb(&mut self, part: Self) {
         self.listed += part.listed;
@@ -219,6 +232,7 @@ impl Pass {
         self.adopted += part.adopted;
         self.newest_ms = self.newest_ms.max(part.newest_ms);
         self.denied += part.denied;
+        self.proofs += part.proofs;
         self.updated += part.updated;
         self.removed += part.removed;
         self.missing += part.missing;

@@ -14,8 +14,9 @@ use cairn_types::version::NamedVersion;
 use futures::future::BoxFuture;
 use http::HeaderMap;
 
-use crate::attributes::{Attributes, content_len, text};
+use crate::attributes::{Attributes, content_len, text, version_id};
 use crate::error::status_of;
+use crate::source::{accepting_packed, is_packed};
 use crate::version::SourceVersion;
 use crate::{ImportError, Link};
 
@@ -89,6 +90,7 @@ impl Link {
             {
                 Ok(copy) if (copy.len, &copy.etag) == (object.len, &object.etag) => {
                     object.version = copy.version;
+                    object.checksum = copy.checksum;
                     object.content = copy.content;
                     object.archive = copy.archive;
                     object.headers.encryption = copy.headers.encryption;
@@ -171,7 +173,9 @@ impl Link {
             |segment: &str| !matches!(segment.trim(), "" | "." | "..") && !segment.contains('\\');
         if key.as_str().split('/').all(is_plain) {
             let object = Object::new(&self.source.bucket, key.as_str()).version(named.as_deref());
-            match self.source.head(object.head()).await {
+            match self.source.head(accepting_packed(object.head())).await {
+                // Only the listed length shows whether the object is stored that way.
+                Ok(headers) if is_packed(&headers) => {}
                 Ok(headers) => {
                     if let Some(version) =
                         of_headers(key, &headers, named.is_none()).filter(is_wanted)
@@ -195,9 +199,7 @@ impl Link {
 fn of_headers(key: &ObjectKey, headers: &HeaderMap, is_latest: bool) -> Option<Version> {
     Some(Version {
         key: key.as_str().to_owned(),
-        id: text(headers, "x-amz-version-id")
-            .unwrap_or("null")
-            .to_owned(),
+        id: version_id(headers).unwrap_or("null").to_owned(),
         is_latest,
         checksum: None,
         modified: Some(parse_http_date(text(headers, "last-modified")?)?),
@@ -217,7 +219,8 @@ fn described(key: &ObjectKey, version: &Version, attributes: Attributes) -> Obje
         last_modified: version.time(),
         len: version.len.unwrap_or_default(),
         etag: version.stored_etag(),
-        checksum: attributes.checksum,
+        // A checksum that is taken for the wrong kind would make clients reject intact bytes.
+        checksum: attributes.checksum.filter(|_| !attributes.is_kind_guessed),
         headers: attributes.headers,
         settings: attributes.settings,
         content: Content::Archived,

@@ -4,11 +4,11 @@ use cairn_keys::{KeyError, Keys};
 use cairn_policy::SecretKey;
 use cairn_remote::{HttpClient, tls_config_from_pem};
 use cairn_runtime::threads;
-use cairn_s3_client::{Credentials, Endpoint};
+use cairn_s3_client::{Credentials, Endpoint, Keys as SigningKeys};
 use http::Uri;
 use serde::{Deserialize, Serialize};
 
-use crate::{ImportError, Server, StoredSource};
+use crate::{ImportError, Server, Skips, StoredSource};
 
 /// Maximum length in bytes of a URL, a region or a key.
 const FIELD_LEN_MAX: usize = 1024;
@@ -25,20 +25,37 @@ pub struct Source {
     pub access_key: String,
     /// Secret of the access key. The audit log omits fields with `secret` in their name.
     pub secret_key: String,
+    /// Session token of temporary keys; empty for permanent ones.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub secret_token: String,
     /// Trusted certificates in PEM format; empty for those of the system.
     #[serde(default)]
     pub certificates: String,
+    /// Settings and checks to pass over.
+    #[serde(default, skip_serializing_if = "Skips::is_empty")]
+    pub skips: Skips,
 }
 
 impl Source {
     /// Maximum length of `certificates` in bytes. They are stored with each bucket.
     pub const CERTIFICATES_LEN_MAX: usize = 64 * 1024;
 
+    /// Maximum length of `secret_token` in bytes.
+    pub const TOKEN_LEN_MAX: usize = 8 * 1024;
+
     /// Checks all fields, and creates a client. Sends no request.
     pub(crate) async fn connect(&self) -> Result<Server, ImportError> {
         let endpoint = self
             .check()
             .map_err(|reason| ImportError::Refused(reason.to_owned()))?;
+        let secret = SecretKey::new(&self.secret_key);
+        let keys = SigningKeys::new(&self.access_key, secret, Some(&self.secret_token))
+            .filter(|_| self.secret_token.len() <= Self::TOKEN_LEN_MAX)
+            .ok_or_else(|| {
+                ImportError::Refused(
+                    "the session token must be one line of at most 8 KiB".to_owned(),
+                )
+            })?;
         let certificates = self.certificates.clone();
         let create = move || {
             let tls = (endpoint.scheme_str() == Some("https"))
@@ -51,12 +68,15 @@ impl Source {
         let endpoint = Endpoint {
             http: http.map_err(|error| ImportError::Refused(error.to_string()))?,
             region: self.region.clone(),
-            credentials: Credentials::fixed(&self.access_key, SecretKey::new(&self.secret_key)),
+            credentials: Credentials::of_keys(keys),
         };
-        Ok(Server { endpoint })
+        Ok(Server {
+            endpoint,
+            skips: self.skips.clone(),
+        })
     }
 
-    /// Encrypts the secret with the cluster's identity key, which outlasts a rotation of the master key.
+    /// Encrypts the secrets with the cluster's identity key, which outlasts a rotation of the master key.
     pub(crate) async fn seal(&self, keys: &Keys) -> Result<StoredSource, ImportError> {
         let key = keys
             .cluster_keys()
@@ -64,16 +84,19 @@ impl Source {
             .await
             .map_err(|error| key_failure("encrypt", &error))?;
         let url = self.url.trim_end_matches('/').to_ascii_lowercase();
-        let sealed = key.seal(
-            self.secret_key.as_bytes(),
-            &associated(&url, &self.access_key),
-        );
+        let associated = associated(&url, &self.access_key);
+        let seal = |secret: &str| match secret {
+            "" => String::new(),
+            secret => hex::encode(key.seal(secret.as_bytes(), &associated)),
+        };
         Ok(StoredSource {
             url,
             region: self.region.clone(),
             access_key: self.access_key.clone(),
-            sealed_secret: hex::encode(sealed),
+            sealed_secret: seal(&self.secret_key),
+            sealed_token: seal(&self.secret_token),
             certificates: self.certificates.clone(),
+            skips: self.skips.clone(),
         })
     }
 
@@ -109,22 +132,31 @@ impl Source {
 
 /// Decrypts the secret of a source, and creates a client. Sends no request to the source.
 pub(crate) async fn connect(keys: &Keys, source: &StoredSource) -> Result<Server, ImportError> {
-    let sealed =
-        hex::decode(&source.sealed_secret).map_err(|error| ImportError::unavailable(&error))?;
+    let secret_token = match source.sealed_token.as_str() {
+        "" => String::new(),
+        sealed => open(keys, source, sealed).await?,
+    };
+    let opened = Source {
+        url: source.url.clone(),
+        region: source.region.clone(),
+        access_key: source.access_key.clone(),
+        secret_key: open(keys, source, &source.sealed_secret).await?,
+        secret_token,
+        certificates: source.certificates.clone(),
+        skips: source.skips.clone(),
+    };
+    opened.connect().await
+}
+
+async fn open(keys: &Keys, source: &StoredSource, sealed: &str) -> Result<String, ImportError> {
+    let sealed = hex::decode(sealed).map_err(|error| ImportError::unavailable(&error))?;
     let associated = associated(&source.url, &source.access_key);
     let secret = keys
         .cluster_keys()
         .open_identity_secret(&sealed, &associated)
         .await;
     let secret = secret.map_err(|error| key_failure("decrypt", &error))?;
-    let opened = Source {
-        url: source.url.clone(),
-        region: source.region.clone(),
-        access_key: source.access_key.clone(),
-        secret_key: String::from_utf8_lossy(secret.expose()).into_owned(),
-        certificates: source.certificates.clone(),
-    };
-    opened.connect().await
+    Ok(String::from_utf8_lossy(secret.expose()).into_owned())
 }
 
 /// Returns the data that binds a sealed secret to its server and access key.
@@ -150,7 +182,9 @@ mod tests {
                 region: "us-east-1".to_owned(),
                 access_key: "key".to_owned(),
                 secret_key: "secret".to_owned(),
+                secret_token: String::new(),
                 certificates: String::new(),
+                skips: Skips::new(),
             };
             source.check().is_ok()
         };

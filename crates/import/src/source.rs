@@ -1,5 +1,6 @@
 //! Listings and requests of a bucket at the source.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -12,13 +13,13 @@ use cairn_s3_client::{
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use http::{HeaderMap, Method, Response};
 
-use crate::ImportError;
-use crate::attributes::text;
+use crate::attributes::{content_len, text};
 use crate::error::{is_temporary, status_of};
 use crate::page::{PAGE_LEN, Page, Window};
 use crate::throttle::Pacers;
 use crate::version::{SourceVersion, sort};
 use crate::walk::PARALLEL_KEYS;
+use crate::{ImportError, Skips};
 
 /// `User-Agent` of all requests to a source.
 pub const USER_AGENT: &str = "cairn-import";
@@ -35,6 +36,7 @@ pub(crate) const SHORT_PAGE_LEN: u32 = 16;
 #[derive(Debug, Clone)]
 pub struct Server {
     pub(crate) endpoint: Endpoint,
+    pub(crate) skips: Skips,
 }
 
 /// Bucket at the source.
@@ -43,6 +45,7 @@ pub(crate) struct Source {
     pub(crate) client: Client,
     pub(crate) bucket: String,
     pub(crate) pacers: Arc<Pacers>,
+    pub(crate) skips: Skips,
     /// Whether the server turned out not to implement `ListObjectVersions`.
     lacks_versions: Arc<AtomicBool>,
 }
@@ -57,6 +60,7 @@ impl Server {
             client: self.client(),
             bucket: name.to_owned(),
             pacers: Arc::default(),
+            skips: self.skips.clone(),
             lacks_versions: Arc::default(),
         }
     }
@@ -82,8 +86,10 @@ impl Source {
     /// Lists all versions of one key, newest first.
     pub(crate) async fn history(&self, key: &str) -> Result<Vec<Version>, ImportError> {
         let mut rows = Vec::new();
+        let mut known = HashSet::new();
         let mut after = Marker::default();
         let mut limit = SHORT_PAGE_LEN;
+        let mut listed = 0;
         loop {
             let window = Window {
                 prefix: key,
@@ -96,14 +102,13 @@ impl Source {
                 page.versions.iter().any(|row| row.key != key) || !page.prefixes.is_empty();
             page.versions.retain(|row| row.key == key);
             self.correct_etags(&mut page).await?;
-            for row in page.versions {
-                rows.push(dated(row)?);
-            }
+            listed += page.versions.len().max(1);
+            append_new(&mut rows, &mut known, page.versions)?;
             let Some(next) = page.next.filter(|_| !has_passed) else {
                 sort(&mut rows);
                 return Ok(rows);
             };
-            if next == after || rows.len() > HISTORY_LEN_MAX {
+            if next == after || listed > HISTORY_LEN_MAX {
                 return Err(ImportError::Refused(format!(
                     "the listing of {key:?} does not end within {HISTORY_LEN_MAX} versions"
                 )));
@@ -126,11 +131,22 @@ impl Source {
 
     /// Sends a HEAD request like `download_whole`, and returns the headers of the response.
     pub(crate) async fn head(&self, request: Request) -> Result<HeaderMap, RequestError> {
-        let (head, mut body) = self.download_whole(request).await?.into_parts();
-        // The end of the body releases the connection.
-        let end = body.try_next().await;
-        end.map_err(|error| RequestError::new(Method::HEAD, Cause::Io(error)))?;
-        Ok(head.headers)
+        headers_of(self.download_whole(request).await?).await
+    }
+
+    /// Like `download` for a HEAD or GET of `len` stored bytes, which are to be neither unpacked nor packed on the way.
+    /// R2 and Google unpack an object with a `Content-Encoding` unless the request accepts it, and proxies pack
+    /// other objects if it does.
+    pub(crate) async fn download_stored(
+        &self,
+        request: Request,
+        len: u64,
+    ) -> Result<Response<ByteStream>, RequestError> {
+        let response = self.download(accepting_packed(request.clone())).await?;
+        if is_packed(response.headers()) && content_len(response.headers()) != Some(len) {
+            return self.download(request).await;
+        }
+        Ok(response)
     }
 
     /// Like `download` for a request without a range, whose response is to show the checksum.
@@ -138,8 +154,7 @@ impl Source {
         &self,
         request: Request,
     ) -> Result<Response<ByteStream>, RequestError> {
-        self.download(request.header("x-amz-checksum-mode", "ENABLED"))
-            .await
+        self.download(with_checksum(request)).await
     }
 
     /// Sends a request, again if the source is overloaded, and returns the response with a throttled body.
@@ -284,6 +299,44 @@ impl Source {
     }
 }
 
+/// Lets the response for a whole object show its checksum.
+pub(crate) fn with_checksum(request: Request) -> Request {
+    request.header("x-amz-checksum-mode", "ENABLED")
+}
+
+/// Adds the header outside the signature, where it has to be because Google's front end changes it.
+pub(crate) fn accepting_packed(request: Request) -> Request {
+    request.header("accept-encoding", "gzip, br")
+}
+
+pub(crate) fn is_packed(headers: &HeaderMap) -> bool {
+    text(headers, "content-encoding")
+        .is_some_and(|codings| codings.contains("gzip") || codings.contains("br"))
+}
+
+/// Returns the headers of the response to a HEAD request.
+pub(crate) async fn headers_of(response: Response<ByteStream>) -> Result<HeaderMap, RequestError> {
+    let (head, mut body) = response.into_parts();
+    // The end of the body releases the connection.
+    let end = body.try_next().await;
+    end.map_err(|error| RequestError::new(Method::HEAD, Cause::Io(error)))?;
+    Ok(head.headers)
+}
+
+/// Adds the versions whose ids no earlier page had. MinIO before April 2024 starts a key again after its null version.
+fn append_new(
+    rows: &mut Vec<Version>,
+    known: &mut HashSet<String>,
+    mut page: Vec<Version>,
+) -> Result<(), ImportError> {
+    page.retain(|row| !known.contains(&row.id));
+    for row in page {
+        known.insert(row.id.clone());
+        rows.push(dated(row)?);
+    }
+    Ok(())
+}
+
 /// Rejects a version without a time, which could not be placed in the history of its key.
 fn dated(version: Version) -> Result<Version, ImportError> {
     if version.modified.is_none() {
@@ -345,7 +398,29 @@ fn possible_marker(marker: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::possible_marker;
+    use cairn_types::time::Timestamp;
+
+    use super::{HashSet, Version, append_new, possible_marker};
+
+    #[test]
+    fn repeated_versions_of_a_key_count_once() {
+        let version = |id: &str| Version {
+            id: id.to_owned(),
+            modified: Some(Timestamp::from_millis(1)),
+            ..Version::default()
+        };
+        let mut rows = Vec::new();
+        let mut known = HashSet::new();
+        for page in ["b null", "b null a"] {
+            append_new(
+                &mut rows,
+                &mut known,
+                page.split(' ').map(version).collect(),
+            )
+            .unwrap();
+        }
+        assert_eq!(rows, ["b", "null", "a"].map(version));
+    }
 
     #[test]
     fn replaced_marker_keeps_its_place_among_possible_keys() {

@@ -14,7 +14,9 @@ use crate::page::Window;
 use crate::source::Source;
 use crate::version::SourceVersion;
 use crate::walk::PARALLEL_KEYS;
-use crate::{ImportError, Problem, Server, Tally};
+use crate::{ImportError, Problem, Server, Skip, Tally};
+
+const TAGS_PERMISSION: &str = "s3:GetObjectTagging";
 
 /// Findings for one page of a bucket.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,9 +91,11 @@ impl Server {
             })
             .await
             .map_err(|error| match error {
-                ImportError::Refused(reason) => ImportError::Refused(format!(
-                    "cannot list versions (s3:ListBucket, s3:ListBucketVersions): {reason}"
-                )),
+                ImportError::Refused(reason) if !reason.contains("--region") => {
+                    ImportError::Refused(format!(
+                        "cannot list versions (s3:ListBucket, s3:ListBucketVersions): {reason}"
+                    ))
+                }
                 error => error,
             })?;
         let sample = page
@@ -101,10 +105,10 @@ impl Server {
             .find(|version| version.len.is_some());
         let object = sample.map_or(Object::new(bucket, "key"), |version| source.object(version));
         let read = |setting| object.setting(Method::GET, setting);
-        let mut checks = vec![
-            ("s3:GetObject", object.head()),
-            ("s3:GetObjectTagging", read("tagging")),
-        ];
+        let mut checks = vec![("s3:GetObject", object.head())];
+        if !self.skips.contains(&Skip::ObjectTags) {
+            checks.push((TAGS_PERMISSION, read("tagging")));
+        }
         let lock = Request::bucket(Method::GET, bucket).flag("object-lock");
         if !matches!(rejection(&source, lock).await?, Some(404 | 501)) {
             checks.push(("s3:GetObjectRetention", read("retention")));
@@ -119,8 +123,16 @@ impl Server {
         if missing.is_empty() {
             return Ok(());
         }
+        let remedy = if missing == [TAGS_PERMISSION] {
+            format!(
+                " (to go on without tags, run `cairn admin import start` with {})",
+                Skip::ObjectTags
+            )
+        } else {
+            String::new()
+        };
         Err(ImportError::Refused(format!(
-            "the key for the source lacks {} on {bucket}/*",
+            "the key for the source lacks {} on {bucket}/*{remedy}",
             missing.join(", ")
         )))
     }

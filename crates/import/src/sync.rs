@@ -20,9 +20,10 @@ use futures::future::BoxFuture;
 use tokio::sync::watch;
 
 use crate::keeping::stronger_lock;
+use crate::proof::recorded_proof;
 use crate::removal::Permit;
 use crate::version::{SourceVersion, fingerprint};
-use crate::{ImportError, Link, Pass, Problem, Tally};
+use crate::{ImportError, Link, Pass, Problem, Proofs, Tally};
 
 /// Number of attempts for a key that changes meanwhile.
 const ATTEMPTS_MAX: usize = 4;
@@ -108,6 +109,12 @@ impl Link {
             };
             result = Pass {
                 copied: result.copied,
+                // A comparison counts the copies of the earlier attempt again.
+                proofs: if depth == Depth::Listing {
+                    result.proofs
+                } else {
+                    Proofs::default()
+                },
                 updated: result.updated,
                 removed: result.removed,
                 ..Pass::default()
@@ -129,6 +136,9 @@ impl Link {
                     });
                 }
                 result.adopted = result.listed;
+                if depth != Depth::Listing {
+                    result.proofs = Box::pin(self.adopted_proofs(&both)).await?;
+                }
                 break;
             }
             let key =
@@ -139,6 +149,30 @@ impl Link {
             }
         }
         Ok(result)
+    }
+
+    /// Counts the proofs of those copies of an adopted key that clients have left.
+    async fn adopted_proofs(&self, both: &Histories) -> Result<Proofs, ImportError> {
+        let names: HashSet<_> = both.source.iter().map(SourceVersion::name).collect();
+        let mut proofs = Proofs::default();
+        for copy in &both.here {
+            if copy.object.is_none() || !names.contains(&copy.version.foreign()) {
+                continue;
+            }
+            let named = Some(NamedVersion::Id(copy.version));
+            let stored = self.objects().head(&self.bucket, &copy.key, named).await;
+            match stored.map_err(ImportError::from) {
+                Ok(stored) => {
+                    let state = stored.value.settings.replication;
+                    if let Some(state) = state.filter(|state| state.imported.is_some()) {
+                        proofs.count(state.proof);
+                    }
+                }
+                Err(ImportError::Changed) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(proofs)
     }
 
     async fn demand(&self, key: &ObjectKey, demand: Demand) -> Result<(), ImportError> {
@@ -197,7 +231,12 @@ impl Link {
             .sync(key, &both, Depth::Attributes, &permit, &mut result)
             .await?;
         if let Some(problem) = result.problems.pop() {
-            return Err(ImportError::Refused(problem.reason));
+            let is_archived = problem.reason == ImportError::Archived.to_string();
+            return Err(if is_archived {
+                ImportError::Archived
+            } else {
+                ImportError::Refused(problem.reason)
+            });
         }
         if demand == Demand::Write {
             let adopt = ImportMutation::Adopt {
@@ -262,7 +301,7 @@ impl Link {
                 }
                 let id = VersionId::new(order, random::u64()).with_foreign(version.name());
                 match Box::pin(self.copy(key, version, id)).await {
-                    Ok(()) => result.copied += Tally::one(version.len),
+                    Ok(proof) => result.count_copy(version.len, proof),
                     // Another process has been faster, which is no reason to start the key again.
                     Err(ImportError::Changed) if self.has_copy(version, order).await? => {
                         result.equal += Tally::one(version.len);
@@ -272,11 +311,11 @@ impl Link {
                 Ok(order)
             };
             newest = match placing.await {
-                Err(ImportError::Refused(reason)) => {
+                Err(error @ (ImportError::Refused(_) | ImportError::Archived)) => {
                     result.problems.push(Problem {
                         key: version.key.clone(),
                         version: Some(version.id.clone()),
-                        reason,
+                        reason: error.to_string(),
                     });
                     order
                 }
@@ -361,6 +400,7 @@ impl Link {
                 let reads_bytes = depth == Depth::Bytes;
                 Box::pin(self.check_served(local, (version, &stored), reads_bytes, result)).await?;
             }
+            result.proofs.count(recorded_proof(&stored));
             let ObjectSettings {
                 tags, lock: wanted, ..
             } = attributes.settings;

@@ -1,6 +1,7 @@
 //! Copies one version, and verifies its bytes before it becomes visible.
 //!
-//! The bytes must have the source's ETag and checksum. If neither can be computed, they are read a second time.
+//! The bytes must have the source's checksum, or else its ETag. If neither can be computed, they are read a second
+//! time. The version records which proof it has.
 
 mod multipart;
 
@@ -12,10 +13,10 @@ use cairn_crypto::DataKey;
 use cairn_engine::{DeclaredChecksums, ObjectMetadata, StageOptions, StagedBody, Target};
 use cairn_s3::checksum::Hasher;
 use cairn_s3_client::{ByteStream, PART_LEN_MAX, Version};
-use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind};
+use cairn_types::checksum::{Checksum, ChecksumAlgorithm};
 use cairn_types::encryption::{Encryption, EncryptionMode};
-use cairn_types::etag::ETag;
 use cairn_types::id::VersionId;
+use cairn_types::import::Proof;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::WriteCondition;
 use cairn_types::object::ObjectVersion;
@@ -24,9 +25,10 @@ use futures::{StreamExt, TryStreamExt, stream};
 use tokio::sync::SemaphorePermit;
 
 use crate::attributes::{Attributes, check_identity, text};
-use crate::source::Source;
+use crate::proof::allow_mismatch;
+use crate::source::{Source, with_checksum};
 use crate::version::SourceVersion;
-use crate::{ImportError, Link};
+use crate::{ImportError, Link, Skip};
 
 /// Length from which a body counts as long.
 const LONG_BODY_LEN: u64 = 1 << 20;
@@ -38,12 +40,13 @@ struct HashedBody<'a> {
 }
 
 impl Link {
+    /// Returns the proof of the bytes; `None` for a delete marker.
     pub(crate) async fn copy(
         &self,
         key: &ObjectKey,
         version: &Version,
         id: VersionId,
-    ) -> Result<(), ImportError> {
+    ) -> Result<Option<Proof>, ImportError> {
         let Some(len) = version.len else {
             return self
                 .mirror(
@@ -55,7 +58,7 @@ impl Link {
                     },
                 )
                 .await
-                .map(drop);
+                .map(|_| None);
         };
         let target = Target {
             bucket: self.bucket.clone(),
@@ -66,38 +69,59 @@ impl Link {
             last_modified: version.time(),
             etag: Some(version.stored_etag()),
         };
-        if version.stored_etag().part_count() > 0 || len > PART_LEN_MAX {
-            return Box::pin(self.copy_parts(&target, version, identity)).await;
+        let proof = if version.stored_etag().part_count() > 0 || len > PART_LEN_MAX {
+            Box::pin(self.copy_parts(&target, version, identity)).await?
+        } else {
+            Box::pin(self.copy_whole(&target, version, identity)).await?
+        };
+        if proof == Proof::SecondReadAfterMismatch {
+            tracing::warn!(
+                bucket = self.bucket.name.as_str(),
+                key = key.as_str(),
+                version = version.id,
+                "imported a version that contradicts its checksum or ETag"
+            );
         }
+        Ok(Some(proof))
+    }
 
+    async fn copy_whole(
+        &self,
+        target: &Target,
+        version: &Version,
+        identity: Replica,
+    ) -> Result<Proof, ImportError> {
+        let len = version.len.unwrap_or_default();
         let _place = self.place_for(len).await;
-        let request = self.source.object(version).get();
-        let response = self.source.download_whole(request).await;
+        let request = with_checksum(self.source.object(version).get());
+        let response = self.source.download_stored(request, len).await;
         let (head, body) = response.map_err(ImportError::of_version)?.into_parts();
         let attributes = self.source.attributes(version, head.headers).await?;
-        let (metadata, options) = self.prepare(&attributes, identity).await?;
+        let (mut metadata, options) = self.prepare(&attributes, identity).await?;
         let (mut staged, computed) = self
-            .stage(&target, (body, len), &attributes, &options)
+            .stage(target, (body, len), &attributes, &options)
             .await?;
 
-        let is_md5 = attributes
-            .encryption
-            .as_deref()
-            .is_none_or(|mode| mode == "AES256");
-        let etag = ETag::parse(&version.etag).ok().filter(|_| is_md5);
-        match (&attributes.checksum, etag) {
-            (Some(sent), _) if sent.kind == ChecksumKind::FullObject => {
-                require(sent.checksum == computed, "checksum")?;
-            }
-            (_, Some(etag)) => require(etag.md5() == staged.md5(), "ETag")?,
-            _ => self.source.confirm(version, 0..len, &computed).await?,
+        let mut proof = attributes.expected_proof(version);
+        let failed = match &attributes.checksum {
+            Some(sent) => (sent.checksum != computed).then_some(Skip::Checksum),
+            None => (proof == Proof::ETag && version.stored_etag().md5() != staged.md5())
+                .then_some(Skip::Etag),
+        };
+        if let Some(check) = failed {
+            allow_mismatch(check, &self.source.skips)?;
+            proof = Proof::SecondReadAfterMismatch;
         }
-        staged.set_checksums(attributes.checksum, None);
+        if matches!(proof, Proof::SecondRead | Proof::SecondReadAfterMismatch) {
+            self.source.confirm(version, 0..len, &computed).await?;
+        }
+        staged.set_checksums(attributes.checksum.filter(|_| failed.is_none()), None);
+        metadata.settings.replication.get_or_insert_default().proof = Some(proof);
         self.importer
             .engine
-            .commit(&target, &mut staged, &metadata, &WriteCondition::Always)
+            .commit(target, &mut staged, &metadata, &WriteCondition::Always)
             .await?;
-        Ok(())
+        Ok(proof)
     }
 
     /// Reads a version on both sides. A difference is only reported, because the copy may be the intact one.
@@ -223,10 +247,11 @@ impl Source {
         let len = version.len.unwrap_or_default();
         let bytes = (range != (0..len)).then(|| format!("{}-{}", range.start, range.end - 1));
         let request = self.object(version).get();
-        let response = match bytes {
-            Some(_) => self.download(request.range(range)).await,
-            None => self.download_whole(request).await,
+        let request = match bytes {
+            Some(_) => request.range(range.clone()),
+            None => with_checksum(request),
         };
+        let response = self.download_stored(request, range.end - range.start).await;
         let response = response.map_err(ImportError::of_version)?;
         check_identity(version, response.headers())?;
         if bytes.is_some_and(|bytes| {
@@ -251,10 +276,13 @@ impl Source {
         while let Some(bytes) = body.try_next().await? {
             hasher.update(&bytes);
         }
-        require(
-            hasher.finish() == *expected,
-            "bytes when they are read again",
-        )
+        if hasher.finish() == *expected {
+            return Ok(());
+        }
+        Err(ImportError::Refused(
+            "the received bytes do not match the source's bytes when they are read again"
+                .to_owned(),
+        ))
     }
 }
 
@@ -272,13 +300,4 @@ impl cairn_engine::Source for HashedBody<'_> {
     fn declared(&self) -> DeclaredChecksums {
         DeclaredChecksums::default()
     }
-}
-
-fn require(is_equal: bool, evidence: &str) -> Result<(), ImportError> {
-    if is_equal {
-        return Ok(());
-    }
-    Err(ImportError::Refused(format!(
-        "the received bytes do not match the source's {evidence}"
-    )))
 }

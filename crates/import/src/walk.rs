@@ -238,6 +238,9 @@ fn count_once(part: &mut Pass, listed: Tally, is_here: bool) {
     if listed.versions == 0 {
         (part.listed, part.equal, part.adopted) = Default::default();
         part.denied = 0;
+        if part.copied.versions == 0 {
+            part.proofs = crate::Proofs::default();
+        }
     }
     if !is_here {
         (part.missing, part.outdated, part.kept, part.kept_locks) = Default::default();

@@ -244,6 +244,11 @@ impl Worker {
                 progress.compared = Some(pass.clone());
             }
         }
+        if pass.comparison.is_some() {
+            progress.proofs = pass.proofs;
+        } else {
+            progress.proofs += pass.proofs;
+        }
         progress.total = Some(pass.listed);
         progress.rate = Tally::default();
         progress.current = None;

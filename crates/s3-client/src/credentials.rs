@@ -82,6 +82,11 @@ impl Credentials {
             secret_key,
             session_token: None,
         };
+        Self::of_keys(keys)
+    }
+
+    /// Uses keys that may be temporary, and never renews them.
+    pub fn of_keys(keys: Keys) -> Self {
         Self::new(Source::Fixed(Arc::new(keys)), SystemClock::shared())
     }
 

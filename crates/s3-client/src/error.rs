@@ -170,6 +170,21 @@ impl Rejection {
         self.response.status
     }
 
+    /// Returns the bucket's region, if the server has rejected the request for being sent to or signed for another one.
+    pub fn region(&self) -> Option<String> {
+        let is_misdirected = matches!(self.status().as_u16(), 301 | 307)
+            || matches!(
+                self.code.as_str(),
+                "AuthorizationHeaderMalformed" | "IllegalLocationConstraintException"
+            );
+        if !is_misdirected {
+            return None;
+        }
+        let named = self.response.header("x-amz-bucket-region");
+        let named = named.map(str::to_owned);
+        named.or_else(|| self.response.field("Region"))
+    }
+
     /// Whether the request has addressed a delete marker.
     pub fn is_delete_marker(&self) -> bool {
         self.response.is_delete_marker()

@@ -134,7 +134,8 @@ impl Marker {
 }
 
 impl Client {
-    /// Requests the page of a listing that follows a marker.
+    /// Requests the page of a listing that follows a marker. Google Cloud Storage, whose generations are no versions of
+    /// S3, is listed like a server without versions: that costs a second request.
     ///
     /// # Errors
     /// As for [`Self::send`]; `Malformed` if the response is not a complete page.
@@ -144,9 +145,20 @@ impl Client {
         after: &Marker,
     ) -> BoxFuture<'_, Result<Page, Error>> {
         let request = listing.request(after);
-        let kind = listing.kind;
+        let mut kind = listing.kind;
+        let of_objects = (kind == ListingKind::Versions).then(|| {
+            let objects = Listing {
+                kind: ListingKind::ObjectsV1,
+                ..*listing
+            };
+            objects.request(after)
+        });
         Box::pin(async move {
-            let response = self.send(request).await?;
+            let mut response = self.send(request).await?;
+            if let Some(request) = of_objects.filter(|_| lists_generations(&response)) {
+                kind = ListingKind::ObjectsV1;
+                response = self.send(request).await?;
+            }
             Page::read(&response, kind).map_err(|reason| Error::malformed(Method::GET, reason))
         })
     }
@@ -215,7 +227,9 @@ impl Page {
                 page.version_marker(document, keys).ok_or(incomplete)?
             } else {
                 // A server may also answer a request for versions with a listing of objects.
-                Marker::after(&last_listed.ok_or(incomplete)?)
+                // A page is empty if the server has given up on a long run of deleted keys.
+                let announced = || document.find("NextMarker").map(|key| keys.decode(key));
+                Marker::after(&last_listed.or_else(announced).ok_or(incomplete)?)
             });
         }
         Ok(page)
@@ -256,6 +270,13 @@ impl KeyEncoding {
                 .into_owned(),
         }
     }
+}
+
+/// Whether a listing of versions has the format of Google Cloud Storage. Keys cannot contain a tag, being escaped.
+fn lists_generations(response: &Response) -> bool {
+    str::from_utf8(&response.body).is_ok_and(|text| {
+        text.contains("<Generation>") && text.contains("<Version>") && !text.contains("<VersionId>")
+    })
 }
 
 fn token_marker(document: &Element) -> Option<Marker> {
@@ -303,6 +324,33 @@ mod tests {
     #[test]
     fn truncated_page_needs_a_continuation() {
         assert!(read(ROWS, true).is_err());
+    }
+
+    #[test]
+    fn empty_page_of_objects_continues_at_the_announced_marker() {
+        let page = "<ListBucketResult><EncodingType>url</EncodingType><NextMarker>a%2B</NextMarker></ListBucketResult>";
+        assert_eq!(read(page, true).unwrap().next, Some(Marker::after("a+")));
+    }
+
+    #[test]
+    fn generations_are_recognized_only_in_a_listing_of_versions() {
+        for (rows, expected) in [
+            (
+                "<Version><Key>a</Key><Generation>1</Generation></Version>",
+                true,
+            ),
+            (
+                "<Contents><Key>a</Key><Generation>1</Generation></Contents>",
+                false,
+            ),
+            (ROWS, false),
+        ] {
+            let response = Response {
+                body: rows.into(),
+                ..Response::default()
+            };
+            assert_eq!(lists_generations(&response), expected, "{rows}");
+        }
     }
 
     #[test]

@@ -1,13 +1,13 @@
 //! Conversion of the mutations and queries of imports.
 
-use cairn_types::id::{BucketId, Order};
-use cairn_types::import::{AdoptionQuery, ImportMutation};
+use cairn_types::id::{BucketId, Order, UploadId};
+use cairn_types::import::{AdoptionQuery, ImportMutation, Proof};
 use cairn_types::namespace::DataMutation;
 
-use crate::field::{DecodeError, Field};
-use crate::object::{version_id, version_id_bytes};
+use crate::field::{DecodeError, Field, bits_128};
+use crate::object::{self, version_id, version_id_bytes};
 use crate::proto;
-use crate::proto::import_mutation::{Adopt, End, Kind, Mirror};
+use crate::proto::import_mutation::{Adopt, End, Kind, Mirror, Prove};
 
 impl From<(BucketId, &ImportMutation)> for proto::ImportMutation {
     fn from((bucket, mutation): (BucketId, &ImportMutation)) -> Self {
@@ -29,6 +29,17 @@ impl From<(BucketId, &ImportMutation)> for proto::ImportMutation {
                 key: key.as_str().to_owned(),
                 newest_order: newest.get(),
                 fingerprint: *fingerprint,
+            }),
+            ImportMutation::Prove {
+                key,
+                upload,
+                proof,
+                checksum_kind,
+            } => Kind::Prove(Prove {
+                key: key.as_str().to_owned(),
+                upload: bits_128(upload.get()),
+                proof: proof_number(Some(*proof)),
+                checksum_kind: checksum_kind.map(object::kind_number),
             }),
             ImportMutation::End => Kind::End(End {}),
         };
@@ -54,6 +65,15 @@ impl TryFrom<proto::ImportMutation> for DataMutation {
                 key: at("key").object_key(&adopt.key)?,
                 newest: Order::new(adopt.newest_order),
                 fingerprint: adopt.fingerprint,
+            },
+            Kind::Prove(prove) => ImportMutation::Prove {
+                key: at("key").object_key(&prove.key)?,
+                upload: UploadId::new(at("upload").bits_128(&prove.upload)?),
+                proof: at("proof").required(proof(at("proof"), prove.proof)?)?,
+                checksum_kind: prove
+                    .checksum_kind
+                    .map(|number| object::kind(at("checksum_kind"), number))
+                    .transpose()?,
             },
             Kind::End(End {}) => ImportMutation::End,
         };
@@ -94,4 +114,27 @@ impl From<proto::Adoptions> for Vec<Option<u64>> {
     fn from(message: proto::Adoptions) -> Self {
         message.entries.iter().map(|one| one.fingerprint).collect()
     }
+}
+
+pub(crate) fn proof_number(proof: Option<Proof>) -> i32 {
+    match proof {
+        None => proto::ImportProof::Unspecified,
+        Some(Proof::Checksum) => proto::ImportProof::Checksum,
+        Some(Proof::ETag) => proto::ImportProof::Etag,
+        Some(Proof::PartETags) => proto::ImportProof::PartEtags,
+        Some(Proof::SecondRead) => proto::ImportProof::SecondRead,
+        Some(Proof::SecondReadAfterMismatch) => proto::ImportProof::SecondReadAfterMismatch,
+    }
+    .into()
+}
+
+pub(crate) fn proof(at: Field, number: i32) -> Result<Option<Proof>, DecodeError> {
+    Ok(match at.value(number)? {
+        proto::ImportProof::Unspecified => None,
+        proto::ImportProof::Checksum => Some(Proof::Checksum),
+        proto::ImportProof::Etag => Some(Proof::ETag),
+        proto::ImportProof::PartEtags => Some(Proof::PartETags),
+        proto::ImportProof::SecondRead => Some(Proof::SecondRead),
+        proto::ImportProof::SecondReadAfterMismatch => Some(Proof::SecondReadAfterMismatch),
+    })
 }

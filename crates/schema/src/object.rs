@@ -385,7 +385,7 @@ fn algorithm(at: Field, number: i32) -> Result<ChecksumAlgorithm, DecodeError> {
     }
 }
 
-fn kind_number(kind: ChecksumKind) -> i32 {
+pub(crate) fn kind_number(kind: ChecksumKind) -> i32 {
     match kind {
         ChecksumKind::FullObject => proto::ChecksumKind::FullObject,
         ChecksumKind::Composite => proto::ChecksumKind::Composite,
@@ -393,7 +393,7 @@ fn kind_number(kind: ChecksumKind) -> i32 {
     .into()
 }
 
-fn kind(at: Field, number: i32) -> Result<ChecksumKind, DecodeError> {
+pub(crate) fn kind(at: Field, number: i32) -> Result<ChecksumKind, DecodeError> {
     match at.value(number)? {
         proto::ChecksumKind::Unspecified => Err(at.unknown_value(number)),
         proto::ChecksumKind::FullObject => Ok(ChecksumKind::FullObject),

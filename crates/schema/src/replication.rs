@@ -8,6 +8,7 @@ use cairn_types::replication::{
 use cairn_types::time::Timestamp;
 
 use crate::field::{DecodeError, Field, decode_all, encode_all};
+use crate::import::{proof, proof_number};
 use crate::object::{version_id, version_id_bytes};
 use crate::proto;
 use crate::proto::replicated_change::{Delete, Kind as ChangeKind, Lock, Marker, Settings};
@@ -63,6 +64,7 @@ impl From<&ReplicationState> for proto::ReplicationState {
         Self {
             replica: state.replica.as_ref().map(Into::into),
             imported: state.imported.as_ref().map(Into::into),
+            proof: proof_number(state.proof),
             restored: state.restored.as_ref().map(Into::into),
             restored_etag: state.restored_etag.as_ref().map(Into::into),
             change: state.change,
@@ -79,6 +81,7 @@ impl TryFrom<proto::ReplicationState> for ReplicationState {
         Ok(Self {
             replica: message.replica.map(TryInto::try_into).transpose()?,
             imported: message.imported.map(TryInto::try_into).transpose()?,
+            proof: proof(Field::new("ReplicationState", "proof"), message.proof)?,
             restored: message.restored.map(TryInto::try_into).transpose()?,
             restored_etag: message.restored_etag.map(TryInto::try_into).transpose()?,
             change: message.change,

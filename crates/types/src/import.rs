@@ -7,7 +7,8 @@
 use std::fmt;
 use std::num::NonZeroU8;
 
-use crate::id::{BucketId, Order, VersionId};
+use crate::checksum::ChecksumKind;
+use crate::id::{BucketId, Order, UploadId, VersionId};
 use crate::name::ObjectKey;
 use crate::replication::ReplicatedChange;
 
@@ -50,6 +51,21 @@ impl fmt::Debug for ForeignId {
     }
 }
 
+/// Evidence that a copy has the bytes of its original.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Proof {
+    /// The bytes have the checksum that the source has stored.
+    Checksum,
+    /// The source's ETag is the MD5 of the bytes.
+    ETag,
+    /// The source's ETag is the MD5 of the parts' MD5s.
+    PartETags,
+    /// The source has nothing to compare with, and has sent the same bytes twice.
+    SecondRead,
+    /// The source has sent the same bytes twice, but they contradict its checksum or ETag. An operator has allowed that.
+    SecondReadAfterMismatch,
+}
+
 /// Step of an import. Objects arrive by `PutObject` and `CreateUpload`, with `ReplicationState::imported`.
 ///
 /// The import begins when an empty bucket gets a document of the kind `Import`.
@@ -72,6 +88,17 @@ pub enum ImportMutation {
         newest: Order,
         /// Hash of the key's versions at the source, which reveals later changes there.
         fingerprint: u64,
+    },
+    /// Records how the parts of an import's open upload were verified. Refused with `NoSuchUpload` for any other upload.
+    Prove {
+        /// Key of the upload.
+        key: ObjectKey,
+        /// Id that `CreateUpload` has returned.
+        upload: UploadId,
+        /// Proof that the version will have.
+        proof: Proof,
+        /// New kind of the upload's checksum. `None`, or a kind that the algorithm lacks, removes the checksum.
+        checksum_kind: Option<ChecksumKind>,
     },
     /// Hands all keys over, and removes some records of adoptions. The reply is `Drained`.
     End,

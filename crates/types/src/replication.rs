@@ -3,6 +3,7 @@
 use crate::account::CanonicalId;
 use crate::etag::ETag;
 use crate::id::{BucketId, VersionId};
+use crate::import::Proof;
 use crate::lock::ObjectLock;
 use crate::name::ObjectKey;
 use crate::tag::Tags;
@@ -33,6 +34,8 @@ pub struct ReplicationState {
     /// Identity on the server from which the version was imported. Without a foreign id, it is the null version.
     /// For replication, an imported version is an original.
     pub imported: Option<Replica>,
+    /// Verification of an imported version's bytes; `None` if it was imported before apply version 10.
+    pub proof: Option<Proof>,
     /// Identity that the version had in the backup from which it was restored. The version is inserted under the
     /// rules for a [`Replica`], but is an original for replication.
     pub restored: Option<Replica>,

@@ -45,7 +45,7 @@ impl From<ImportError> for ChangeError {
     fn from(error: ImportError) -> Self {
         let text = printable::line(&error.to_string());
         match error {
-            ImportError::Refused(_) => Self::Refused(text),
+            ImportError::Refused(_) | ImportError::Archived => Self::Refused(text),
             ImportError::Unavailable(_) | ImportError::Changed => Self::Unavailable(text),
         }
     }

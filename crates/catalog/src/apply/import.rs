@@ -1,10 +1,11 @@
 //! Applies the steps of an import, and keeps the import and clients from changing each other's keys.
 
+use cairn_types::checksum::ChecksumKind;
 use cairn_types::id::{BucketId, VersionId};
-use cairn_types::import::ImportMutation;
+use cairn_types::import::{ImportMutation, Proof};
 use cairn_types::lock::{LegalHold, ObjectLock, Retention, RetentionMode};
 use cairn_types::name::ObjectKey;
-use cairn_types::namespace::data::{DeleteTarget, Deleted};
+use cairn_types::namespace::data::{DeleteTarget, Deleted, UploadKey};
 use cairn_types::namespace::feed::{ConsumerKind, FeedId, Stream};
 use cairn_types::namespace::{DataReply, IMPORT_LOCK_VERSION, Refusal};
 use cairn_types::replication::{Replica, ReplicatedChange, ReplicationState};
@@ -14,12 +15,13 @@ use cairn_types::version::NamedVersion;
 use super::context::CommandContext;
 use super::feed::changes::Cause;
 use super::replication::replica;
-use super::{limits, object, object_settings};
+use super::{limits, object, object_settings, upload};
 use crate::error::Error;
 use crate::query::feed::consumer_rows;
 use crate::record::bucket::{BucketRow, Scheduling};
 use crate::record::import::AdoptionRow;
 use crate::record::object::VersionRow;
+use crate::record::upload::UploadRow;
 use crate::store::{Store, StoreError};
 use crate::{clock, key, record};
 
@@ -56,6 +58,19 @@ pub(super) fn change<S: Store>(
                     &AdoptionRow(*fingerprint),
                 );
             }
+        }
+        ImportMutation::Prove {
+            key,
+            upload,
+            proof,
+            checksum_kind,
+        } => {
+            let upload = UploadKey {
+                bucket,
+                key: key.clone(),
+                upload: *upload,
+            };
+            prove(context, &upload, *proof, *checksum_kind)?;
         }
         ImportMutation::End => {
             context.put(
@@ -163,6 +178,25 @@ fn is_adopted<S: Store>(
         || context
             .get(&key::data::adoption(bucket, key.as_str()))?
             .is_some())
+}
+
+fn prove<S: Store>(
+    context: &mut CommandContext<'_, S>,
+    upload: &UploadKey,
+    proof: Proof,
+    kind: Option<ChecksumKind>,
+) -> Result<(), Error> {
+    let mut info = upload::find_open(context, upload)?.ok_or(Refusal::NoSuchUpload)?;
+    let state = info.settings.replication.as_mut();
+    let state = state.filter(|state| state.imported.is_some());
+    state.ok_or(Refusal::NoSuchUpload)?.proof = Some(proof);
+    // The algorithm stays, because the parts have checksums only in that one.
+    let algorithm = info.checksum.map(|(algorithm, _)| algorithm);
+    info.checksum = algorithm
+        .zip(kind)
+        .filter(|(algorithm, kind)| algorithm.supports(*kind));
+    context.put(key::data::upload(upload), &UploadRow::Open(info));
+    Ok(())
 }
 
 fn mirror<S: Store>(

@@ -469,7 +469,7 @@ pub(super) fn committed_object(order: Order, version: &ObjectRow) -> Committed {
         is_null: version.is_null,
         etag: version.etag.clone(),
         len: version.len,
-        checksum: version.checksum.clone(),
+        checksum: version.usable_checksum(),
         last_modified: version.last_modified,
     }
 }

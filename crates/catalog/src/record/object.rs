@@ -241,15 +241,23 @@ impl ObjectRow {
         self.archive.as_ref().map(|archive| archive.restore)
     }
 
+    /// Returns the checksum, unless it is a composite one of an object without parts. Imports up to apply version 9
+    /// have stored such checksums, with which clients cannot verify anything.
+    pub(crate) fn usable_checksum(&self) -> Option<ObjectChecksum> {
+        let has_parts = self.etag.part_count() > 0 || matches!(self.content, Content::Parts { .. });
+        let checksum = self.checksum.clone();
+        checksum.filter(|checksum| has_parts || checksum.kind == ChecksumKind::FullObject)
+    }
+
     pub(crate) fn into_version(self, key: ObjectKey, order: Order) -> ObjectVersion {
         ObjectVersion {
             key,
+            checksum: self.usable_checksum(),
             version: self.id(order),
             is_null: self.is_null,
             last_modified: self.last_modified,
             len: self.len,
             etag: self.etag,
-            checksum: self.checksum,
             headers: self.headers,
             settings: self.settings,
             content: self.content,

@@ -1,12 +1,13 @@
 //! Imports: foreign ids, and the border between the import's keys and those of clients.
 
 use bytes::Bytes;
+use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use cairn_types::id::{Epoch, Order, VersionId};
 use cairn_types::import::{ForeignId, ImportMutation};
 use cairn_types::lock::{BucketLock, LegalHold, ObjectLock, Retention, RetentionMode};
 use cairn_types::namespace::data::{DeleteTarget, ListUploads};
 use cairn_types::namespace::feed::ConsumerKind;
-use cairn_types::namespace::{DataMutation, DataQuery, DataView, Refusal};
+use cairn_types::namespace::{DataMutation, DataQuery, DataReply, DataView, Refusal};
 use cairn_types::object::NewUpload;
 use cairn_types::replication::{Replica, ReplicatedChange, ReplicationState};
 use cairn_types::settings::{Document, DocumentKind, SettingChange};
@@ -220,6 +221,20 @@ fn only_a_cancelled_import_without_adoptions_is_deleted_with_its_versions() {
             fenced.err(),
             (!is_cancelled || is_adopted).then_some(Refusal::BucketNotEmpty)
         );
+    }
+}
+
+#[test]
+fn composite_checksum_of_an_object_without_parts_is_not_shown() {
+    for kind in [ChecksumKind::Composite, ChecksumKind::FullObject] {
+        let mut object = inline(b"old");
+        object.settings.replication = Some(imported(id(1, UUID)));
+        object.checksum = Checksum::new(ChecksumAlgorithm::Crc32, &[1; 4])
+            .map(|checksum| ObjectChecksum { checksum, kind });
+        let Ok(DataReply::Committed(stored)) = importing().put("key", object) else {
+            panic!("the object is not stored");
+        };
+        assert_eq!(stored.checksum.is_some(), kind == ChecksumKind::FullObject);
     }
 }
 

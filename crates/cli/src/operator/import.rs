@@ -22,7 +22,7 @@ use super::{Cli, block_on, exit_code, report_line, request};
 use crate::text::Text;
 
 /// Maximum length of a file with a key, in bytes.
-const KEY_FILE_LEN_MAX: u64 = 4096;
+const KEY_FILE_LEN_MAX: u64 = 8192;
 
 /// Number of identities between two lines of progress.
 const PROGRESS_STEP: usize = 500;
@@ -125,17 +125,22 @@ fn read_source(arguments: &IdentitiesArguments) -> Result<(Export, Option<String
     Ok((export, is_root.then_some(access_key)))
 }
 
+fn source_key(name: &str) -> Result<String> {
+    optional_source_key(name)?
+        .with_context(|| format!("to read from the source, set either {name} or {name}_FILE"))
+}
+
 /// Returns the value of the variable `name`, or the content of the file that `<name>_FILE` names.
 #[expect(
     clippy::disallowed_methods,
     reason = "the keys are arguments of one command, not configuration"
 )]
-fn source_key(name: &str) -> Result<String> {
+fn optional_source_key(name: &str) -> Result<Option<String>> {
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
     match (variable(name), variable(&format!("{name}_FILE"))) {
-        (Some(value), None) => Ok(value),
+        (value, None) => Ok(value),
         (None, Some(file)) => read_file(Path::new(&file), KEY_FILE_LEN_MAX)
-            .map(|content| trim(&content).to_owned())
+            .map(|content| Some(trim(&content).to_owned()))
             .with_context(|| format!("cannot read the file in {name}_FILE")),
         _ => bail!("to read from the source, set either {name} or {name}_FILE"),
     }

@@ -8,7 +8,7 @@ use cairn_admin::import::{PLAN_PATH, START_PATH, SURVEY_PATH};
 use cairn_import::control::{
     Imports, Plan, PlanRequest, PlannedBucket, Source, StartRequest, SurveyRequest,
 };
-use cairn_import::{Survey, Throttle};
+use cairn_import::{Skips, Survey, Throttle};
 
 use super::amount;
 use crate::cluster::labels;
@@ -43,7 +43,9 @@ pub(super) async fn submit(context: &Context) -> Result<Response, PageError> {
         region: field("region"),
         access_key: field("access-key"),
         secret_key: secret(context).ok_or_else(|| PageError::invalid(words::no_secret()))?,
+        secret_token: String::new(),
         certificates: field("certificates"),
+        skips: Skips::new(),
     };
     let throttle = Throttle {
         bytes_per_second: limit(context.field("mebibytes"), 1 << 20)?,
@@ -62,6 +64,7 @@ pub(super) async fn submit(context: &Context) -> Result<Response, PageError> {
         buckets,
         throttle,
         changes_url: false,
+        resets_skips: false,
     };
     let imports: Imports = context.admin(START_PATH, &request).await?;
     let started = words::start_done(imports.buckets.len());

@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::secret::Source;
 use crate::{
-    HeldRemoval, Job, Pass, Phase, Problem, Progress, SourceCount, Survey, Tally, Throttle,
+    HeldRemoval, Job, Pass, Phase, Problem, Progress, Proofs, Skips, SourceCount, Survey, Tally,
+    Throttle,
 };
 
 /// Request to check the rights and settings of buckets.
@@ -102,6 +103,9 @@ pub struct StartRequest {
     /// Whether a running import may get another URL.
     #[serde(default)]
     pub changes_url: bool,
+    /// Whether the source's `skips` replace those of a running import, instead of being added.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub resets_skips: bool,
 }
 
 /// Request for the state of imports.
@@ -209,6 +213,12 @@ pub struct ImportStatus {
     pub switched_ms: Option<u64>,
     /// Settings of the bucket that were changed or left out.
     pub notes: Vec<String>,
+    /// Settings and checks that the operator has allowed the import to pass over.
+    #[serde(default)]
+    pub skipped: Skips,
+    /// Verification of the versions that the last comparison has found, and of those that passes have copied since.
+    #[serde(default)]
+    pub proofs: Proofs,
     /// Reason why the passes do not advance. They are retried.
     pub error: Option<String>,
     /// Running pass.
@@ -247,6 +257,17 @@ impl ImportStatus {
             Phase::Finished | Phase::Cancelled => false,
         };
         let advances = progress.current.is_some() && !job.is_paused && error.is_none();
+        let mut proofs = job
+            .report
+            .as_ref()
+            .map_or(progress.proofs, |pass| pass.proofs);
+        if let Some(pass) = progress
+            .current
+            .as_ref()
+            .filter(|pass| pass.comparison.is_none())
+        {
+            proofs += pass.proofs;
+        }
         let mut passes = (progress.current.iter().chain(&progress.last)).chain(&progress.compared);
         let is_ready_to_switch = job.phase == Phase::Copying
             && !job.is_paused
@@ -258,6 +279,8 @@ impl ImportStatus {
             bucket,
             is_ready_to_switch,
             arrived: (progress.current.as_ref()).map_or_else(Tally::default, |pass| pass.listed),
+            skipped: job.source.skips,
+            proofs,
             source: job.source.url,
             phase: job.phase,
             is_paused: job.is_paused,

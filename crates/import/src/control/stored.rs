@@ -82,6 +82,7 @@ pub(super) async fn store(
         edit(&mut job)?;
         if job.has_ended() {
             job.source.sealed_secret.clear();
+            job.source.sealed_token.clear();
         }
         if before.as_ref() == Some(&job) {
             return Ok(job);

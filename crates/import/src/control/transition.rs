@@ -120,7 +120,7 @@ pub(super) const fn is_abandoned(job: &Job) -> bool {
     matches!(job.phase, Phase::Detaching | Phase::Finished) && job.report.is_none()
 }
 
-/// Replaces the source and the limits of a running import.
+/// Replaces the source and the limits of a running import, and adds to the names that it passes over.
 pub(super) fn renew(
     job: &mut Job,
     source: &StoredSource,
@@ -137,7 +137,10 @@ pub(super) fn renew(
             job.source.url
         ));
     }
-    job.source = source.clone();
+    let earlier = std::mem::replace(&mut job.source, source.clone());
+    if !request.resets_skips {
+        job.source.skips.extend(earlier.skips);
+    }
     job.throttle = request.throttle;
     Ok(())
 }
@@ -186,6 +189,21 @@ mod tests {
             assert!(after(&[one, other]).is_err());
             assert_eq!(after(&[one, one]).unwrap(), after(&[one]).unwrap());
         }
+    }
+
+    #[test]
+    fn new_keys_keep_the_skipped_names_unless_they_are_reset() {
+        let request = r#"{"source": {"url": "", "region": "", "access_key": "", "secret_key": ""}, "buckets": []}"#;
+        let mut request: StartRequest = serde_json::from_str(request).unwrap();
+        let mut job = after(&[]).unwrap();
+        let mut source = job.source.clone();
+        job.source.skips.insert(crate::Skip::Policy);
+        source.skips.insert(crate::Skip::Etag);
+        renew(&mut job, &source, &request).unwrap();
+        assert_eq!(job.source.skips.len(), 2);
+        request.resets_skips = true;
+        renew(&mut job, &source, &request).unwrap();
+        assert_eq!(job.source, source);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use futures::future::join_all;
 use http::{Method, StatusCode, header};
 
 use super::Stage;
-use crate::{ImportError, Server};
+use crate::{ImportError, Server, Skip, Skips};
 
 /// Maximum number of open uploads whose bucket is checked, with one request each.
 const UPLOAD_CHECKS_MAX: usize = 100;
@@ -73,6 +73,7 @@ pub(super) enum Reading {
 /// Settings that a stage needs, as the source has returned them.
 pub(super) struct SourceSettings {
     pub(super) is_minio: bool,
+    pub(super) skips: Skips,
     pub(super) readings: BTreeMap<Setting, Reading>,
 }
 
@@ -82,6 +83,23 @@ impl Setting {
             .iter()
             .find(|row| row.0 == self)
             .map_or("quota", |row| row.3)
+    }
+
+    /// Returns the name by which an operator passes over the setting; `None` if the setting is never an obstacle.
+    pub(super) const fn skip(self) -> Option<Skip> {
+        Some(match self {
+            Self::Versioning => Skip::Versioning,
+            Self::Lock => Skip::ObjectLock,
+            Self::Ownership => Skip::OwnershipControls,
+            Self::PublicAccess => Skip::PublicAccessBlock,
+            Self::Tags => Skip::BucketTags,
+            Self::Policy => Skip::Policy,
+            Self::Encryption => Skip::Encryption,
+            Self::Cors => Skip::Cors,
+            Self::Notifications => Skip::Notifications,
+            Self::Lifecycle => Skip::Lifecycle,
+            _ => return None,
+        })
     }
 
     const fn is_read_at(self, stage: Stage) -> bool {
@@ -122,7 +140,11 @@ impl SourceSettings {
         {
             readings.insert(Setting::Uploads, Reading::Absent);
         }
-        Ok(Self { is_minio, readings })
+        Ok(Self {
+            is_minio,
+            skips: server.skips.clone(),
+            readings,
+        })
     }
 }
 
@@ -134,7 +156,7 @@ impl Reading {
     ) -> Result<Self, ImportError> {
         let response = match result {
             Ok(response) => Box::new(response),
-            Err(error) => return Self::of_error(error),
+            Err(error) => return Self::of_error(error, expected),
         };
         Ok(match response.root() {
             _ if response.status == StatusCode::NO_CONTENT => Self::Absent,
@@ -142,16 +164,39 @@ impl Reading {
             Some(root) if root.name() == "ListBucketResult" => Self::Unsupported,
             _ if expected.is_empty() => Self::Present(response, Element::default()),
             Some(root) if root.name() == expected => Self::Present(response, root),
+            // Older releases of Ceph have another name for this root.
+            Some(root)
+                if expected == "PublicAccessBlockConfiguration"
+                    && root.name().starts_with("BlockPublicAccess") =>
+            {
+                Self::of_misnamed_block(response, &root, expected)
+            }
             _ => Self::Unreadable(format!("the response is not a complete {expected}")),
         })
     }
 
-    fn of_error(error: RequestError) -> Result<Self, ImportError> {
+    /// Gives a public access block its proper root. Ceph returns one that blocks nothing for a bucket without any.
+    fn of_misnamed_block(mut response: Box<Response>, root: &Element, name: &str) -> Self {
+        if root.elements().iter().all(|flag| flag.text() == "false") {
+            return Self::Absent;
+        }
+        let text = String::from_utf8_lossy(&response.body).replace(root.name(), name);
+        response.body = text.into();
+        let root = response.root().unwrap_or_default();
+        Self::Present(response, root)
+    }
+
+    fn of_error(error: RequestError, expected: &str) -> Result<Self, ImportError> {
         let rejection = error
             .rejection()
             .map(|rejection| (rejection.status().as_u16(), rejection.code.as_str()));
         match rejection {
-            Some((501, _) | (_, "NotImplemented")) => Ok(Self::Unsupported),
+            Some(
+                (501, _)
+                | (_, "NotImplemented" | "XNotImplemented" | "NotSupported" | "UnsupportedOperation"),
+            ) => Ok(Self::Unsupported),
+            // For a policy, which has no root, AWS returns 405 to keys of another account than the owner's.
+            Some((405, "MethodNotAllowed")) if !expected.is_empty() => Ok(Self::Unsupported),
             // A 404 without a code may come from a proxy.
             Some((404, code)) if !matches!(code, "" | "NoSuchBucket") => Ok(Self::Absent),
             _ => match error.into() {

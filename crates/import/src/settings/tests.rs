@@ -93,6 +93,19 @@ other ACL
 other ACL
 <Grant><Grantee><ID>a</ID></Grantee></Grant>
 
+other encryption
+405 MethodNotAllowed
+
+other policy
+405 MethodNotAllowed
++ obstacle policy: cannot be read
++ with --skip policy
+
+skipping policy
+400 InvalidRequest
++ note policy: passed over (--skip policy)
+- obstacle
+
 other replication
 403 AccessDenied
 + note replication: cannot be read
@@ -230,6 +243,10 @@ fn responses_become_the_expected_changes_notes_and_obstacles() {
         let reading = Reading::of(response(&given[1..].concat(), root), root).unwrap();
         let source = SourceSettings {
             is_minio: server == "minio",
+            skips: crate::Skip::ALL
+                .into_iter()
+                .filter(|_| server == "skipping")
+                .collect(),
             readings: [(setting, reading)].into(),
         };
         let result = describe(&Translation::new(&source, &bucket, &here));
@@ -251,6 +268,17 @@ fn failure_of_a_server_or_a_proxy_is_no_absent_setting() {
         Reading::of(response("404 ", ""), ""),
         Ok(Reading::Absent | Reading::Unsupported)
     ));
+}
+
+#[test]
+fn block_of_ceph_is_read_under_its_other_name() {
+    let root = "PublicAccessBlockConfiguration";
+    let read = |value| {
+        let flag = format!("<BlockPublicAcls>{value}</BlockPublicAcls>");
+        Reading::of(response(&flag, "BlockPublicAccessBlockConfiguration"), root).unwrap()
+    };
+    assert!(matches!(read(false), Reading::Absent));
+    assert!(matches!(read(true), Reading::Present(_, block) if block.name() == root));
 }
 
 #[test]
@@ -289,6 +317,7 @@ fn ways_into_an_existing_bucket_are_removed_or_named() {
     });
     let source = SourceSettings {
         is_minio: false,
+        skips: crate::Skips::new(),
         readings: [
             (Setting::Cors, Reading::Absent),
             (Setting::Policy, Reading::Unsupported),

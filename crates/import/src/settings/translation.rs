@@ -151,10 +151,14 @@ impl<'a> Translation<'a> {
                 ),
             },
         };
-        if is_obstacle {
-            self.plan.obstacles.push(format!("{name}: {text}"));
-        } else {
-            self.note(format!("{name}: {text}"));
+        match setting.skip().filter(|_| is_obstacle) {
+            Some(skip) if self.source.skips.contains(&skip) => {
+                self.note(format!("{name}: passed over ({skip}), because it {text}"));
+            }
+            Some(skip) => self.plan.obstacles.push(format!(
+                "{name}: {text} (to go on without it, run `cairn admin import start` with {skip})"
+            )),
+            None => self.note(format!("{name}: {text}")),
         }
     }
 
@@ -167,6 +171,10 @@ impl<'a> Translation<'a> {
         let body = &response.body;
         let has = |name| !root.find_all(&[name]).is_empty();
         match setting {
+            // Google Cloud Storage has no delete markers, and its generations cannot be ids of versions.
+            Setting::Versioning if root.find("Status").is_some() && response.header("server") == Some("UploadServer") => {
+                return Err(Untranslatable("Google Cloud Storage's noncurrent generations would be left out".to_owned()));
+            }
             Setting::Versioning => self.versioning(root)?,
             Setting::Lock if root.find("ObjectLockEnabled").is_some() => self.lock(body)?,
             Setting::Ownership => {

@@ -108,7 +108,12 @@ pub fn object_head(
         .as_ref()
         .filter(|_| is_whole && input.includes_checksum)
     {
-        set_checksum(headers, checksum, part_count(&object.content));
+        // The parts of a version in a cold tier, or at the source of an import, show only in its ETag.
+        let count = match part_count(&object.content) {
+            0 => object.etag.part_count(),
+            count => count,
+        };
+        set_checksum(headers, checksum, count);
     }
     if let ReadPlan::Part { part_count, .. } = plan {
         let name = HeaderName::from_static("x-amz-mp-parts-count");

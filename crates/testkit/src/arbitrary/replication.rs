@@ -1,6 +1,7 @@
 //! Strategies for replication states and mutations.
 
-use cairn_types::import::ImportMutation;
+use cairn_types::checksum::ChecksumKind;
+use cairn_types::import::{ImportMutation, Proof};
 use cairn_types::lock::ObjectLock;
 use cairn_types::replication::{
     CopyState, RecordedCopy, Replica, ReplicatedChange, ReplicationMutation, ReplicationState,
@@ -8,10 +9,11 @@ use cairn_types::replication::{
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::{BoxedStrategy, Just, Strategy, any, prop_compose, prop_oneof};
+use proptest::sample::select;
 
 use super::{
     bucket_id, canonical_id, etag, legal_hold, object_key, retention, tags, text, timestamp,
-    version_id,
+    upload_id, version_id,
 };
 
 /// Generates mutations for replication.
@@ -63,7 +65,29 @@ pub(super) fn import_mutation() -> BoxedStrategy<ImportMutation> {
         newest: id.order(),
         fingerprint: id.random(),
     });
-    prop_oneof![mirror, adopt, Just(ImportMutation::End)].boxed()
+    let kind = option::of(select(vec![
+        ChecksumKind::FullObject,
+        ChecksumKind::Composite,
+    ]));
+    let prove = (object_key(), upload_id(), proof(), kind).prop_map(
+        |(key, upload, proof, checksum_kind)| ImportMutation::Prove {
+            key,
+            upload,
+            proof,
+            checksum_kind,
+        },
+    );
+    prop_oneof![mirror, adopt, prove, Just(ImportMutation::End)].boxed()
+}
+
+fn proof() -> impl Strategy<Value = Proof> {
+    select(vec![
+        Proof::Checksum,
+        Proof::ETag,
+        Proof::PartETags,
+        Proof::SecondRead,
+        Proof::SecondReadAfterMismatch,
+    ])
 }
 
 pub(super) fn replication_state() -> BoxedStrategy<Option<Box<ReplicationState>>> {
@@ -73,12 +97,19 @@ pub(super) fn replication_state() -> BoxedStrategy<Option<Box<ReplicationState>>
         identity.clone(),
         identity,
         option::of(etag()),
+        option::of(proof()),
     );
     let state = (origin, any::<u64>(), timestamp(), vec(copy_state(), 0..3)).prop_map(
-        |((replica, imported, restored, restored_etag), change, settings_changed, copies)| {
+        |(
+            (replica, imported, restored, restored_etag, proof),
+            change,
+            settings_changed,
+            copies,
+        )| {
             ReplicationState {
                 replica,
                 imported,
+                proof,
                 restored,
                 restored_etag,
                 change,

@@ -5,6 +5,7 @@ use super::feed::FeedMutation;
 use super::{AccountMutation, Control, DataMutation, MaintenanceMutation, Mutation, RootMutation};
 use crate::account::{Account, IssuedKey};
 use crate::checksum::{Checksum, ChecksumAlgorithm, ObjectChecksum};
+use crate::import::ImportMutation;
 use crate::object::Extent;
 use crate::replication::{ReplicationMutation, ReplicationState};
 use crate::settings::{DocumentKind, ObjectSettings, SettingChange};
@@ -58,6 +59,7 @@ use crate::version::NamedVersion;
 /// - the directories and devices of disks
 /// - the mark of objects that were uploaded without a signature
 /// - bucket policies that grant actions which only MinIO has there
+/// - the proofs of imported versions
 ///
 /// A command of an older version can follow one of a newer version, because leaders of data groups learn of
 /// the activation with a delay. Fields that a newer version has stored therefore keep their effect under all
@@ -138,6 +140,9 @@ pub const DATED_ORDER_VERSION: u32 = 10;
 /// Apply version from which an import cannot remove a locked version.
 pub const IMPORT_LOCK_VERSION: u32 = 10;
 
+/// Apply version from which an imported version records how its bytes were verified.
+pub const IMPORT_PROOF_VERSION: u32 = 10;
+
 /// Apply version from which all processes keep freed blobs for the lease of a backup.
 pub const BLOB_LEASE_VERSION: u32 = 10;
 
@@ -164,6 +169,9 @@ impl Mutation {
         }
         if has_disk_sites(self) {
             return DISK_SITE_VERSION;
+        }
+        if let Self::Data(DataMutation::Import(_, ImportMutation::Prove { .. })) = self {
+            return IMPORT_PROOF_VERSION;
         }
         if has_foreign_parts(self) {
             return IMPORT_VERSION;

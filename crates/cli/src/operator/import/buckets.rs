@@ -14,17 +14,21 @@ use cairn_import::control::{
     Action, ChangeRequest, ImportStatus, Imports, Plan, PlanRequest, PlannedBucket, Source,
     StartRequest, StatusRequest, SurveyRequest,
 };
-use cairn_import::{Phase, Survey, Throttle};
+use cairn_import::{Phase, Skip, Survey, Throttle};
+use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 
-use super::source_key;
 use super::text::{Reports, activity, notes, refusals};
+use super::{optional_source_key, source_key};
 use crate::operator::buckets::parse_size;
 use crate::operator::progress::{Progress, Unit};
 use crate::operator::steps::{Driver, Retry};
 use crate::operator::wait::{WaitArguments, outlast_election};
 use crate::operator::{Cli, exit_code, report_line, request};
 use crate::text::Text;
+
+/// Value of `--skip` that takes back the names of earlier runs.
+const SKIP_NONE: &str = "none";
 
 /// Subcommand of `cairn admin import` for buckets.
 #[derive(Debug, Subcommand)]
@@ -138,7 +142,8 @@ pub(crate) enum BucketCommand {
 #[derive(Debug, Args)]
 pub(crate) struct SourceArguments {
     /// URL of the source's S3 port, as Cairn's servers reach it. Its keys come from `IMPORT_ACCESS_KEY` and
-    /// `IMPORT_SECRET_KEY`. With the suffix `_FILE`, the variables name files with the keys.
+    /// `IMPORT_SECRET_KEY`, temporary ones also from `IMPORT_SESSION_TOKEN`. With the suffix `_FILE`, the variables name
+    /// files with the keys.
     url: String,
     /// Buckets of the source [default: all].
     #[arg(value_name = "BUCKET")]
@@ -149,6 +154,10 @@ pub(crate) struct SourceArguments {
     /// PEM file with the CA certificates for the URL [default: those of the server's system].
     #[arg(long, value_name = "FILE")]
     ca_file: Option<PathBuf>,
+    /// Setting or check to pass over where it would stop a bucket or a version. Can be repeated. A running import
+    /// keeps the names of earlier runs, unless `none` is among the new ones.
+    #[arg(long, value_name = "NAME", value_parser = skip_names())]
+    skip: Vec<String>,
 }
 
 /// Imported buckets.
@@ -183,7 +192,12 @@ impl SourceArguments {
             region: self.region.clone(),
             access_key: source_key("IMPORT_ACCESS_KEY")?,
             secret_key: source_key("IMPORT_SECRET_KEY")?,
+            secret_token: optional_source_key("IMPORT_SESSION_TOKEN")?.unwrap_or_default(),
             certificates: certificates.transpose()?.unwrap_or_default(),
+            skips: Skip::ALL
+                .into_iter()
+                .filter(|skip| self.skip.iter().any(|name| name == skip.name()))
+                .collect(),
         })
     }
 }
@@ -205,6 +219,7 @@ pub(super) fn run(cli: &Cli, command: &BucketCommand) -> Result<ExitCode> {
                     requests_per_second: *requests_per_second,
                 },
                 changes_url: *change_url,
+                resets_skips: source.skip.iter().any(|name| name == SKIP_NONE),
             };
             request(cli.api.post_slow(START_PATH, &body))?
         }
@@ -433,6 +448,10 @@ fn follow(
             progress,
         )?
         .last)
+}
+
+fn skip_names() -> PossibleValuesParser {
+    PossibleValuesParser::new(Skip::ALL.into_iter().map(Skip::name).chain([SKIP_NONE]))
 }
 
 fn parse_rate(typed: &str) -> Result<NonZeroU64, String> {

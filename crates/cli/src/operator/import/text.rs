@@ -5,7 +5,7 @@ use std::fmt;
 use cairn_admin::printable;
 use cairn_admin::units::{Seconds, Size, Time, counted};
 use cairn_import::control::{ImportStatus, Imports, Plan};
-use cairn_import::{Pass, Phase, Problem, Tally};
+use cairn_import::{Pass, Phase, Problem, Proofs, Tally};
 
 use crate::text::{Table, Text};
 
@@ -70,6 +70,8 @@ impl Text for Imports {
                 &format!("{}: problem", one.bucket),
                 one.pass_with_problems().into_iter().flat_map(problems),
             )?;
+            write_lines(f, &format!("{}: verified", one.bucket), proofs(one.proofs))?;
+            write_lines(f, &format!("{}: passed over", one.bucket), skipped(one))?;
             write_lines(f, &format!("{}: held", one.bucket), held(one))?;
             let lines = one.last.iter().flat_map(|pass| kept(one, pass));
             write_lines(f, &format!("{}: kept", one.bucket), lines)?;
@@ -243,11 +245,38 @@ fn write_report(f: &mut fmt::Formatter<'_>, status: &ImportStatus, pass: &Pass) 
 }
 
 fn write_findings(f: &mut fmt::Formatter<'_>, status: &ImportStatus, pass: &Pass) -> fmt::Result {
+    write_lines(f, "  verified", proofs(pass.proofs))?;
+    write_lines(f, "  passed over", skipped(status))?;
     write_lines(f, "  problem", problems(pass))?;
     write_lines(f, "  held", held(status))?;
     write_lines(f, "  kept", kept(status, pass))?;
     write_lines(f, "  not checked", &pass.unchecked)?;
     write_lines(f, "  note", &status.notes)
+}
+
+/// Returns the numbers of versions by their proof; `None` if there are none.
+fn proofs(proofs: Proofs) -> Option<String> {
+    let kinds = [
+        (proofs.checksum, "by checksum"),
+        (proofs.etag, "by ETag"),
+        (proofs.part_etags, "by the ETag of their parts"),
+        (proofs.second_read, "by a second read"),
+        (
+            proofs.second_read_after_mismatch,
+            "only by a second read, AGAINST their checksum or ETag",
+        ),
+        (proofs.unrecorded, "by an earlier release"),
+    ];
+    let present = kinds.into_iter().filter(|(count, _)| *count > 0);
+    let texts: Vec<_> = present
+        .map(|(count, proof)| format!("{} {proof}", counted(count, "version")))
+        .collect();
+    (!texts.is_empty()).then(|| texts.join("; "))
+}
+
+fn skipped(status: &ImportStatus) -> Option<String> {
+    let options: Vec<_> = status.skipped.iter().map(ToString::to_string).collect();
+    (!options.is_empty()).then(|| options.join(" "))
 }
 
 fn held(status: &ImportStatus) -> Option<String> {
