@@ -14,6 +14,7 @@ from violation import Violation
 ACTIONS = Repertoire()
 action = ACTIONS.add
 TIMEOUT = f"--timeout={RECOVERY_SECONDS}s"
+OLD_OBJECTS = 12
 
 
 class Importer(SiteOperator):
@@ -36,7 +37,7 @@ class Importer(SiteOperator):
         self.create_bucket(self.source, self.is_versioned)
         self.write(6)
         # No step changes these, so a source that lacks them always causes a large removal.
-        for number in range(12):
+        for number in range(OLD_OBJECTS):
             self.put(f"old-{number}", self.random.randbytes(self.random.choice((300, 20_000))))
         self.write_locked_versions(self.source)
         self.start(self.server)
@@ -82,8 +83,11 @@ class Importer(SiteOperator):
 
     def report(self) -> dict:
         """Returns the result of the last comparison."""
+        return self.job()["report"]
+
+    def job(self) -> dict:
         result = self.server.cairn("admin", "import", "status", "--json", is_shown=False)
-        return json.loads(result.stdout)["buckets"][0]["report"]
+        return json.loads(result.stdout)["buckets"][0]
 
     def switch(self) -> None:
         self.must(self.server, "import", "switch")
@@ -109,6 +113,8 @@ class Importer(SiteOperator):
     def expect_hold(self) -> None:
         fault = "the source lacks all objects, but no removal is held"
         self.expect(lambda status: status.reports({"import-held"}), "unnoticed", fault)
+        if (job := self.job())["is_ready_to_switch"]:
+            raise Violation("ready", f"a bucket whose removal is held is called ready to switch: {job}")
 
 
 def has_right_source(importer: Importer) -> bool:
@@ -211,11 +217,25 @@ def compare_objects(importer: Importer, _promise: str) -> str | None:
     return persisting(find_fault)
 
 
+def read_readiness(importer: Importer, _status: Status) -> str | None:
+    is_open = has_right_source(importer) and not importer.is_switched
+    return "the bucket is ready to switch" if is_open and importer.job()["is_ready_to_switch"] else None
+
+
+def count_copies(importer: Importer, _promise: str) -> str | None:
+    """Clients would read from the source, so only the counts show that the objects of the set-up have arrived."""
+    job = importer.job()
+    if job["copied"]["versions"] < OLD_OBJECTS or job["last"]["problem_count"]:
+        return f"the copy has not caught up: {job}"
+    return None
+
+
 def find_lost_lock(importer: Importer, _has_locks: bool) -> str | None:
     return importer.find_lost_lock(importer.server)
 
 
 CLAIMS = [
     Claim("imported", read_state, compare_objects, AREAS),
+    Claim("ready", read_readiness, count_copies, AREAS),
     Claim("locked", lambda importer, _: bool(importer.locked) or None, find_lost_lock, AREAS),
 ]

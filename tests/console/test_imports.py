@@ -40,6 +40,9 @@ def test_bucket_moves_in_from_plan_to_report(page: Page, s3: Any, start_server: 
     press(page, "Finish")
     confirm(page)
     expect(page.get_by_role("region", name="Report")).to_contain_text("Complete.", timeout=60_000)
+    for text in ("Not checked", "in force since"):
+        expect(page.get_by_role("main")).to_contain_text(text)
+    expect(page.get_by_role("main")).not_to_contain_text("held back")
     check_page(page)
     assert s3.get_object(Bucket=bucket, Key="key", VersionId=version)["Body"].read() == b"content"
     assert s3.get_bucket_lifecycle_configuration(Bucket=bucket)["Rules"] == rules
@@ -61,6 +64,7 @@ def test_held_removal_shows_its_numbers_and_takes_an_answer(
     press(page, "Plan", "Start")
     page.get_by_role("link", name=bucket).click()
     expect(page.get_by_role("region", name="Progress")).to_contain_text("is complete", timeout=60_000)
+    expect(page.get_by_text("Ready to switch")).to_be_visible()
 
     old.delete_object(Bucket=bucket, Key="key")
 

@@ -13,9 +13,10 @@ from pathlib import Path
 import bad_sources
 import figures
 import histories
+import predictions
 import switching
 
-GROUPS = {module.__name__: module.SCENARIOS for module in (bad_sources, switching, histories, figures)}
+GROUPS = {module.__name__: module.SCENARIOS for module in (bad_sources, switching, predictions, histories, figures)}
 CHOICES = GROUPS | {scenario.__name__: [scenario] for group in GROUPS.values() for scenario in group}
 
 

@@ -76,6 +76,28 @@ impl ImportPage<'_> {
             .join(", ")
     }
 
+    /// Returns the numbers of versions by the proof of their bytes.
+    fn proofs(&self) -> String {
+        let proofs = self.status.proofs;
+        let kinds = [
+            (proofs.checksum, words::by_checksum()),
+            (proofs.etag + proofs.part_etags, words::by_etag()),
+            (proofs.second_read, words::by_second_read()),
+            (proofs.second_read_after_mismatch, words::despite_mismatch()),
+            (proofs.unrecorded, words::by_earlier_release()),
+        ];
+        let present = kinds.into_iter().filter(|(count, _)| *count > 0);
+        let texts: Vec<_> = present
+            .map(|(count, proof)| words::proven(format::count(count), proof))
+            .collect();
+        texts.join(", ")
+    }
+
+    fn skipped(&self) -> String {
+        let names: Vec<_> = self.status.skipped.iter().map(|skip| skip.name()).collect();
+        names.join(", ")
+    }
+
     const fn is_running(&self) -> bool {
         matches!(self.status.phase, Phase::Copying | Phase::Switched)
     }

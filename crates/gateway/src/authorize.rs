@@ -213,7 +213,7 @@ impl Authorizer {
             Box::pin(access.authorize_operation(route, &parts.headers)).await?;
             return Err(malformed.into());
         }
-        self.check_anonymous_upload(&caller, route)?;
+        self.check_anonymous_upload(&access, route)?;
         access.check_payer().await?;
         let stage = AuthorizationStage::of(route.operation);
         if stage == AuthorizationStage::BeforeOperationWithFreshRules {
@@ -228,13 +228,14 @@ impl Authorizer {
         })
     }
 
-    /// Rejects `CreateMultipartUpload` without a signature, unless the dialect or the mode allows it.
-    fn check_anonymous_upload(&self, caller: &RequestCaller, route: &Route) -> Result<(), S3Error> {
-        let is_anonymous_upload =
-            caller.identity.is_none() && route.operation == Operation::CreateMultipartUpload;
+    /// Rejects `CreateMultipartUpload` without a signature, unless the dialect or the mode allows it, or the bucket is
+    /// from MinIO.
+    fn check_anonymous_upload(&self, access: &BucketAccess, route: &Route) -> Result<(), S3Error> {
+        let is_anonymous_upload = access.caller().identity.is_none()
+            && route.operation == Operation::CreateMultipartUpload;
         let is_allowed = self.dialect.allows_anonymous_multipart_uploads()
             || self.mode.allows_anonymous_multipart_uploads();
-        if is_anonymous_upload && !is_allowed {
+        if is_anonymous_upload && !is_allowed && !access.rules().source.is_minio {
             let message =
                 "Anonymous users cannot initiate multipart uploads.  Please authenticate.";
             return Err(S3Error::with_message(Code::AccessDenied, message));

@@ -10,7 +10,7 @@ use http::Method;
 use serde::{Deserialize, Serialize};
 
 use crate::source::Source;
-use crate::{ImportError, Problem};
+use crate::{ImportError, Problem, Skip};
 
 /// Limit of every comparison with MinIO. Source: measured on one drive and on four.
 const HIDDEN_ON_MINIO: &str = "keys such as a/b beside a key a, also a deleted one: MinIO does not list them, and \
@@ -63,7 +63,8 @@ impl SourceCount {
                 version: None,
                 reason: format!(
                     "the source counts {versions} versions, but lists only {listed}: either its listings hide keys, or \
-                     its count still includes deleted ones; check again later, or start with --skip object-count"
+                     its count still includes deleted ones; check again later, or start with {}",
+                    Skip::ObjectCount
                 ),
             });
         }
@@ -77,8 +78,10 @@ impl Source {
         is_minio: bool,
         unchecked: &mut Vec<String>,
     ) -> Result<Option<SourceCount>, ImportError> {
-        let count = if is_minio {
-            unchecked.push(HIDDEN_ON_MINIO.to_owned());
+        unchecked.extend(is_minio.then(|| HIDDEN_ON_MINIO.to_owned()));
+        let count = if self.skips.contains(&Skip::ObjectCount) {
+            Err("the source's own count was passed over")
+        } else if is_minio {
             self.count_of_minio().await?
         } else {
             self.count_of_ceph().await?
@@ -157,7 +160,8 @@ mod tests {
             (4, 101, (0, 1)),
             (5, 101, (0, 1)),
         ] {
-            let (mut problems, mut unchecked) = (Vec::new(), Vec::new());
+            let mut problems = Vec::new();
+            let mut unchecked = Vec::new();
             count.check(listed, changed_ms, &mut problems, &mut unchecked);
             assert_eq!((problems.len(), unchecked.len()), expected);
         }

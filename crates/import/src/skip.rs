@@ -38,11 +38,13 @@ pub enum Skip {
     Etag,
     /// Comparison with the checksum. After a mismatch, a second read decides, and the copy lacks that checksum.
     Checksum,
+    /// Comparison of the listing with the source's own count.
+    ObjectCount,
 }
 
 impl Skip {
     /// All values, in the order of the manual.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::Versioning,
         Self::ObjectLock,
         Self::OwnershipControls,
@@ -56,6 +58,7 @@ impl Skip {
         Self::ObjectTags,
         Self::Etag,
         Self::Checksum,
+        Self::ObjectCount,
     ];
 
     /// Returns the name on the command line and in JSON.
@@ -75,6 +78,7 @@ impl Skip {
             Self::ObjectTags => "object-tags",
             Self::Etag => "etag",
             Self::Checksum => "checksum",
+            Self::ObjectCount => "object-count",
         }
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use cairn_s3_client::{Object, Request, Version};
 use cairn_types::etag::ETag;
+use cairn_types::import::Proof;
 use cairn_types::name::ObjectKey;
 use futures::{FutureExt, StreamExt, stream};
 use http::Method;
@@ -62,11 +63,13 @@ impl Server {
             match result {
                 Ok(notes) => survey.notes.extend(notes.into_iter().map(str::to_owned)),
                 Err(ImportError::Changed) => {}
-                Err(ImportError::Refused(reason)) => survey.problems.push(Problem {
-                    key: version.key,
-                    version: Some(version.id),
-                    reason,
-                }),
+                Err(error @ (ImportError::Refused(_) | ImportError::Archived)) => {
+                    survey.problems.push(Problem {
+                        key: version.key,
+                        version: Some(version.id),
+                        reason: error.to_string(),
+                    })
+                }
                 Err(error) => {
                     return Err(ImportError::Unavailable(format!(
                         "read {:?}: {error}",
@@ -164,15 +167,17 @@ async fn examine(
     if version.len.is_some() && ETag::parse(&version.etag).is_err() {
         notes.push("ETags that do not have the form of an MD5 are replaced");
     }
-    if is_thorough
-        && version.len.is_some()
-        && source
-            .describe(version)
-            .await?
-            .encryption
-            .is_some_and(|mode| mode != "AES256")
-    {
-        notes.push("objects with SSE-KMS get the bucket's default encryption, or else SSE-S3");
+    if is_thorough && version.len.is_some() {
+        let attributes = source.describe(version).await?;
+        source.require_readable(version, &attributes).await?;
+        if attributes.expected_proof(version) == Proof::SecondRead {
+            notes.push(
+                "objects without a checksum and an MD5 at the source are read twice to verify them",
+            );
+        }
+        if attributes.encryption.is_some_and(|mode| mode != "AES256") {
+            notes.push("objects with SSE-KMS get the bucket's default encryption, or else SSE-S3");
+        }
     }
     Ok(notes)
 }

@@ -396,9 +396,12 @@ impl Link {
             if !attributes.fit(&stored) {
                 return Ok(false);
             }
-            if let Some(local) = &self.local {
-                let reads_bytes = depth == Depth::Bytes;
-                Box::pin(self.check_served(local, (version, &stored), reads_bytes, result)).await?;
+            let reads_bytes = depth == Depth::Bytes;
+            if let Some(local) = &self.local
+                && !Box::pin(self.check_served(local, (version, &stored), reads_bytes, result))
+                    .await?
+            {
+                return Ok(false);
             }
             result.proofs.count(recorded_proof(&stored));
             let ObjectSettings {

@@ -8,7 +8,7 @@ use cairn_admin::import::{PLAN_PATH, START_PATH, SURVEY_PATH};
 use cairn_import::control::{
     Imports, Plan, PlanRequest, PlannedBucket, Source, StartRequest, SurveyRequest,
 };
-use cairn_import::{Skips, Survey, Throttle};
+use cairn_import::{Skip, Skips, Survey, Throttle};
 
 use super::amount;
 use crate::cluster::labels;
@@ -38,20 +38,22 @@ pub(super) async fn form(context: &Context) -> Result<Response, PageError> {
 
 pub(super) async fn submit(context: &Context) -> Result<Response, PageError> {
     let field = |name| context.field(name).trim().to_owned();
+    let secrets = secrets(context).ok_or_else(|| PageError::invalid(words::no_secret()))?;
+    let (secret_key, secret_token) = secrets.split_once('\n').unwrap_or((&secrets, ""));
     let source = Source {
         url: field("url"),
         region: field("region"),
         access_key: field("access-key"),
-        secret_key: secret(context).ok_or_else(|| PageError::invalid(words::no_secret()))?,
-        secret_token: String::new(),
+        secret_key: secret_key.to_owned(),
+        secret_token: secret_token.to_owned(),
         certificates: field("certificates"),
-        skips: Skips::new(),
+        skips: skips(context)?,
     };
     let throttle = Throttle {
         bytes_per_second: limit(context.field("mebibytes"), 1 << 20)?,
         requests_per_second: limit(context.field("requests"), 1)?,
     };
-    let buckets = buckets(context).map(str::to_owned).collect();
+    let buckets = names(context, "buckets").map(str::to_owned).collect();
     if !context.is_checked("start") {
         return render(
             context,
@@ -145,7 +147,7 @@ async fn render(
     };
     let page = StartPage {
         context,
-        sealed_secret: secret(context).map(seal).unwrap_or_default(),
+        sealed_secret: secrets(context).map(seal).unwrap_or_default(),
         plan,
     };
     Layout::new(Place::Imports, words::start_title())
@@ -153,8 +155,8 @@ async fn render(
         .await
 }
 
-/// Returns the typed secret key, or else that of the previous submission.
-fn secret(context: &Context) -> Option<String> {
+/// Returns the typed secret key and session token as two lines, or else those of the previous submission.
+fn secrets(context: &Context) -> Option<String> {
     match context.field("secret-key") {
         "" => String::from_utf8(
             context
@@ -163,7 +165,10 @@ fn secret(context: &Context) -> Option<String> {
                 .open(&purpose(context), context.field("sealed-secret"))?,
         )
         .ok(),
-        typed => Some(typed.to_owned()),
+        typed => Some(format!(
+            "{typed}\n{}",
+            context.field("session-token").trim()
+        )),
     }
 }
 
@@ -179,9 +184,19 @@ fn purpose(context: &Context) -> String {
     )
 }
 
-fn buckets(context: &Context) -> impl Iterator<Item = &str> {
+fn skips(context: &Context) -> Result<Skips, PageError> {
+    let parse = |name| {
+        let skip = Skip::ALL.into_iter().find(|skip| skip.name() == name);
+        skip.ok_or_else(|| {
+            PageError::invalid(words::bad_skip(Skip::ALL.map(Skip::name).join(", ")))
+        })
+    };
+    names(context, "skip").map(parse).collect()
+}
+
+fn names<'a>(context: &'a Context, field: &'static str) -> impl Iterator<Item = &'a str> {
     context
-        .field("buckets")
+        .field(field)
         .split([' ', ','])
         .filter(|name| !name.is_empty())
 }
@@ -209,9 +224,11 @@ fn identities_command(context: &Context) -> Command {
 
 fn command(context: &Context, verb: &str) -> Command {
     let command = Command::admin(verb).arg(context.field("url").trim());
-    let command = buckets(context)
+    let command = names(context, "buckets")
         .fold(command, Command::arg)
         .option("--region", context.field("region").trim());
+    let command =
+        names(context, "skip").fold(command, |command, name| command.option("--skip", name));
     if context.field("certificates").trim().is_empty() {
         command
     } else {

@@ -22,10 +22,13 @@ use crate::website;
 pub(crate) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let input = ReadObjectInput::parse(&context.request())?;
     let mode = context.gateway.config.mode;
-    if !mode.accepts_anonymous_response_overrides() {
+    let is_from_minio = context.bucket_access()?.rules().source.is_minio;
+    // With another type, a stranger could turn any public object into a page of this origin.
+    let keeps_working = is_from_minio && input.overrides.content_type.is_none();
+    if !mode.accepts_anonymous_response_overrides() && !keeps_working {
         input.overrides.check_signed(&context.request())?;
     }
-    if !mode.accepts_any_text_in_response_overrides() {
+    if !mode.accepts_any_text_in_response_overrides() && !is_from_minio {
         ResponseOverrides::check_characters(&context.request())?;
     }
     for _ in context.request_engine.read_attempts() {

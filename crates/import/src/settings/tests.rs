@@ -106,6 +106,9 @@ skipping policy
 + note policy: passed over (--skip policy)
 - obstacle
 
+other ownership controls
+<Rule><ObjectOwnership></ObjectOwnership></Rule>
+
 other replication
 403 AccessDenied
 + note replication: cannot be read

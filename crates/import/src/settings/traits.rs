@@ -9,7 +9,7 @@ use super::translation::Translation;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SourceTraits {
-    /// Whether the server is a MinIO.
+    /// Whether the server is a MinIO. The bucket then accepts some requests that only MinIO accepts.
     pub is_minio: bool,
     /// Whether the bucket has accepted uploads with an ACL without having ownership controls. While ACLs are
     /// disabled here, such uploads are accepted too, and their ACLs are dropped.
@@ -21,7 +21,7 @@ impl SourceTraits {
         let ownership = source.readings.get(&Setting::Ownership);
         Self {
             is_minio: source.is_minio,
-            accepts_acls: !matches!(ownership, Some(Reading::Present(..))),
+            accepts_acls: !matches!(ownership, Some(Reading::Present(_, root)) if root.find("ObjectOwnership").is_some()),
         }
     }
 
@@ -30,7 +30,7 @@ impl SourceTraits {
         if self.is_minio {
             translation.note(
                 "requests: ACLs of uploads are ignored, as on MinIO; but a wrong expected owner, an invalid redirect \
-                 location and tags that begin with aws: are refused",
+                 location, tags that begin with aws:, and response-content-type without a signature are refused",
             );
         } else if self.accepts_acls {
             translation.note(

@@ -177,7 +177,7 @@ impl<'a> Translation<'a> {
             }
             Setting::Versioning => self.versioning(root)?,
             Setting::Lock if root.find("ObjectLockEnabled").is_some() => self.lock(body)?,
-            Setting::Ownership => {
+            Setting::Ownership if root.find("ObjectOwnership").is_some() => {
                 let text = write_ownership_controls(parse_ownership_controls(body)?);
                 self.document(DocumentKind::OwnershipControls, text)?;
             }

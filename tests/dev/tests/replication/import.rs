@@ -116,6 +116,39 @@ fn import_keeps_the_place_of_a_deleted_marker_and_an_inherited_encryption() {
 }
 
 #[test]
+fn uploads_keep_their_acl_headers_and_the_report_names_its_gaps() {
+    let source = Site::alone("habits-source");
+    let site = Site::alone("habits");
+    let bucket = |method| Request::new(method, format!("/{BUCKET}"));
+    source.ok(bucket("DELETE").query("ownershipControls", ""));
+    source.put("closed", "content");
+    let only_import = statement("Deny", "s3:GetObject*", "arn:aws:s3:::bucket/closed")
+        + ",'Principal':'*','Condition':{'StringNotEquals':{'aws:UserAgent':'cairn-import'}}";
+    let policy = document(&[only_import]);
+    source.server().root().put_bucket_policy(BUCKET, &policy);
+
+    let output = site.start_import(&source, [ACCESS_KEY, SECRET_KEY]);
+    assert!(output.contains("those of uploads are ignored"), "{output}");
+    assert_eq!(site.import("status --wait")["is_ready_to_switch"], true);
+    assert_eq!(site.import("switch")["is_ready_to_switch"], false);
+    let unchecked = site.import("finish --bytes")["report"]["unchecked"].to_string();
+    for gap in ["offers no count", "may not read"] {
+        assert!(unchecked.contains(gap), "{unchecked}");
+    }
+
+    let upload = |name: &str, value: &str| object("PUT", "key").header(name, value);
+    site.ok(upload("x-amz-grant-read", "id=account-of-the-source"));
+    site.ok(upload("x-amz-acl", "public-read"));
+    site.ok(upload("x-amz-acl", "private").query("acl", ""));
+    site.ok(bucket("DELETE").query("publicAccessBlock", ""));
+    site.ok(bucket("DELETE").query("ownershipControls", ""));
+    let unsigned = || site.server().root().send_as_is(object("GET", "key")).status;
+    assert_eq!(unsigned(), 403);
+    site.ok(upload("x-amz-acl", "public-read"));
+    assert_eq!(unsigned(), 200);
+}
+
+#[test]
 fn copies_cause_no_events_and_later_events_have_the_imported_ids() {
     let source = Site::alone("events-source");
     let mut site = Site::new("events");

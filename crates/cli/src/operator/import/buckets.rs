@@ -272,6 +272,10 @@ fn plan(cli: &Cli, arguments: &SourceArguments, is_thorough: bool) -> Result<Exi
     };
     let mut plan: Plan = request(cli.api.post_slow(PLAN_PATH, &body))?;
     for bucket in &mut plan.buckets {
+        if !is_thorough {
+            let subject = "whether versions can be read, because of --quick";
+            bucket.unchecked.push(subject.to_owned());
+        }
         // A known obstacle, such as a missing permission, usually explains the failure.
         if let Err(error) = survey(cli, &body.source, bucket, is_thorough)
             && bucket.obstacles.is_empty()

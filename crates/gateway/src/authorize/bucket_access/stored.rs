@@ -165,12 +165,10 @@ impl BucketAccess {
         {
             return denied;
         }
-        let revealing = if self
-            .authorizer
-            .mode
-            .reports_missing_objects_without_listing()
-            && self.allows_plain_object(check.action, key)
-        {
+        let mode = self.authorizer.mode;
+        let is_like_minio =
+            mode.reports_missing_objects_without_listing() || self.rules().source.is_minio;
+        let revealing = if is_like_minio && self.allows_plain_object(check.action, key) {
             self.plain_object(check.action, key)
         } else {
             listing_of(key)
