@@ -37,6 +37,9 @@ VOLATILE = re.compile(r"(?i)time|date|modified|duration|speed|^id$|versionid|unt
 
 
 def start_lines(binary: Path) -> Answers:
+    for flag in ("--version", "-v"):
+        version = subprocess.check_output(["minio", flag], executable=binary, text=True)
+        yield flag, version.split()[:3]
     for line in START_LINES.splitlines():
         assignment = r"\b([A-Z_]+)=(\S*)"
         variables = KEYS | dict(re.findall(assignment, line))

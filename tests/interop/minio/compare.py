@@ -13,11 +13,13 @@ import tomllib
 from collections.abc import Callable
 from pathlib import Path
 
+import admin_bodies
 import admin_calls
 import calls
 import commands
 import identities
 import sdk_examples
+import set_up_tools
 from paths import BINARY
 from servers import PROGRAMS, Answers
 
@@ -26,6 +28,9 @@ GROUPS = {
     "mc": functools.partial(commands.mc, "mc.txt"),
     "mc-admin": functools.partial(commands.mc, "mc-admin.txt"),
     "python-admin": admin_calls.python,
+    "admin-bodies": admin_bodies.answers,
+    "ansible": set_up_tools.ansible,
+    "terraform": set_up_tools.terraform,
     "watch": admin_calls.watch,
     "identities": identities.answers,
     "node": commands.node,

@@ -73,19 +73,23 @@ REQUESTS = {
 }
 
 
-def send(keys: tuple[str, str], line: str, body: str = "", headers: dict | None = None) -> BaseHTTPResponse:
+def send(
+    keys: tuple[str, str], line: str, body: str | bytes = "", headers: dict | None = None, *, is_stream: bool = False
+) -> BaseHTTPResponse:
+    body = body.encode() if isinstance(body, str) else body
     method, target = line.split()
     path, _, query = target.partition("?")
     pairs = (pair.partition("=") for pair in query.split("&") if pair)
     url = urlsplit(URL + quote(path))._replace(query="&".join(f"{k}={quote(v, safe='')}" for k, _, v in pairs))
-    now, digest = datetime.now(UTC), hashlib.sha256(body.encode()).hexdigest()
+    now, digest = datetime.now(UTC), hashlib.sha256(body).hexdigest()
     fields = {"Host": ADDRESS, "x-amz-date": f"{now:%Y%m%dT%H%M%SZ}", "x-amz-content-sha256": digest} | (headers or {})
     if body:
-        fields["Content-MD5"] = base64.b64encode(hashlib.md5(body.encode()).digest()).decode()
+        fields["Content-MD5"] = base64.b64encode(hashlib.md5(body).digest()).decode()
     signer = {"region": "us-east-1", "credentials": Credentials(*keys), "date": now}
     fields = sign_v4_s3(method=method, url=url, headers=fields, content_sha256=digest, **signer)
     # MinIO may close the connection after a denial, without notice.
-    return HTTP.request(method, url.geturl(), body=body or None, headers=fields | {"Connection": "close"})
+    fields["Connection"] = "close"
+    return HTTP.request(method, url.geturl(), body=body or None, headers=fields, preload_content=not is_stream)
 
 
 def prepare() -> dict[str, str]:
