@@ -94,6 +94,21 @@ def unpack(member: str, package: str) -> Path:
     return path
 
 
+def debian_root(*packages: str) -> Path:
+    """Returns a directory with all files of Debian packages, and of those of their libraries that are not installed."""
+    root = CACHE / f"{packages[0]}-root"
+    if not root.exists():
+        with tempfile.TemporaryDirectory(dir=CACHE) as scratch:
+            plan = ["apt-get", "install", "--simulate", "--no-install-recommends", *packages]
+            lines = subprocess.run(plan, capture_output=True, text=True, check=True).stdout.splitlines()
+            libraries = [line.split()[1] for line in lines if line.startswith(("Inst lib", "Inst python3-"))]
+            subprocess.run(["apt-get", "-qq", "download", *{*packages, *libraries}], cwd=scratch, check=True)
+            for archive in Path(scratch).glob("*.deb"):
+                subprocess.run(["dpkg-deb", "--extract", archive, "root"], cwd=scratch, check=True)
+            Path(scratch, "root").replace(root)
+    return root
+
+
 if __name__ == "__main__":
     if len(sys.argv) != 2 or sys.argv[1].startswith("-"):
         sys.exit(__doc__)

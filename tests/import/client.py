@@ -4,10 +4,10 @@ import base64
 import hashlib
 import hmac
 import http.client
+import re
 import select
 import threading
 import time
-import zlib
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -16,8 +16,12 @@ from typing import NamedTuple, Self
 from urllib.parse import quote, unquote_plus
 from xml.etree import ElementTree
 
+import anycrc
+
 KIB, MIB = 1 << 10, 1 << 20
 Fields = dict[str, str]
+# Names in the catalogue of CRCs, and lengths in bytes.
+CRCS = {"crc32": ("CRC32-ISO-HDLC", 4), "crc32c": ("CRC32-ISCSI", 4), "crc64nvme": ("CRC64-NVME", 8)}
 
 
 def in_parallel(work: Callable, items: Iterable, threads: int = 6) -> list:
@@ -26,7 +30,11 @@ def in_parallel(work: Callable, items: Iterable, threads: int = 6) -> list:
 
 
 def checksum(algorithm: str, body: bytes) -> str:
-    digest = zlib.crc32(body).to_bytes(4) if algorithm == "crc32" else hashlib.new(algorithm, body).digest()
+    if algorithm in CRCS:
+        model, length = CRCS[algorithm]
+        digest = anycrc.Model(model).calc(body).to_bytes(length)
+    else:
+        digest = hashlib.new(algorithm, body).digest()
     return base64.b64encode(digest).decode()
 
 
@@ -66,15 +74,15 @@ class Entry(NamedTuple):
 class Client:
     """Client of one server, with a connection for each thread."""
 
-    def __init__(self, address: str, access_key: str, secret_key: str) -> None:
+    def __init__(self, address: str, access_key: str, secret_key: str, region: str = "us-east-1") -> None:
         self.address, self.access_key, self.secret_key = address, access_key, secret_key
-        self.url = f"http://{address}"
+        self.url, self.region = f"http://{address}", region
         self.connections = threading.local()
 
     def sign(self, method: str, path: str, query: str, headers: Fields) -> Fields:
         now = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
         headers = {"host": self.address, "x-amz-date": now, "x-amz-content-sha256": "UNSIGNED-PAYLOAD"} | headers
-        names, scope = ";".join(sorted(headers)), f"{now[:8]}/us-east-1/s3/aws4_request"
+        names, scope = ";".join(sorted(headers)), f"{now[:8]}/{self.region}/s3/aws4_request"
         lines = "".join(f"{name}:{headers[name]}\n" for name in sorted(headers))
         request = f"{method}\n{path}\n{query}\n{lines}\n{names}\nUNSIGNED-PAYLOAD"
         text = f"AWS4-HMAC-SHA256\n{now}\n{scope}\n{hashlib.sha256(request.encode()).hexdigest()}"
@@ -126,7 +134,11 @@ class Client:
         self, path: str, parts: dict[int, bytes], headers: Fields | None = None, algorithm: str = ""
     ) -> Response:
         headers = (headers or {}) | ({"x-amz-checksum-algorithm": algorithm.upper()} if algorithm else {})
-        upload, rows = self.ok("POST", path, b"", headers, uploads="").field("UploadId"), ""
+        # Ceph's response is not XML if the key has a control character.
+        upload, rows = (
+            re.search("<UploadId>(.*)</UploadId>", self.ok("POST", path, b"", headers, uploads="").body.decode())[1],
+            "",
+        )
         for number, part in parts.items():
             sums = {f"x-amz-checksum-{algorithm}": checksum(algorithm, part)} if algorithm else {}
             etag = self.ok("PUT", path, part, sums, uploadId=upload, partNumber=number).headers["etag"]
@@ -159,9 +171,10 @@ class Client:
     def history(self, bucket: str, **query) -> dict[str, list[Entry]]:
         """Returns the versions of each key in the order of the listing."""
         keys = {}
-        for entries, _ in self.pages(bucket, "versions", **query):
+        has_versions = self.send("GET", bucket, versions="", max_keys=1).status != 501
+        for entries, _ in self.pages(bucket, "versions" if has_versions else "v2", **query):
             for entry in entries:
-                keys.setdefault(entry.key, []).append(entry)
+                keys.setdefault(entry.key, []).append(entry._replace(id=entry.id or "null"))
         return keys
 
 

@@ -41,10 +41,15 @@ DEFAULT_RETENTION = """<ObjectLockConfiguration><ObjectLockEnabled>Enabled</Obje
 
 
 def fill(
-    source: Client, versions: int, *, has_kms: bool = True, odd_keys: list[str] = ODD_KEYS, threads: int = 6
+    source: Client,
+    versions: int,
+    *,
+    encryptions: tuple[str, ...] = ("AES256", "aws:kms"),
+    odd_keys: list[str] = ODD_KEYS,
+    threads: int = 6,
 ) -> None:
     """Creates BUCKETS with at least this number of versions in all."""
-    choices = HEADERS + [{"x-amz-server-side-encryption": kind} for kind in ["AES256"] + ["aws:kms"] * has_kms]
+    choices = HEADERS + [{"x-amz-server-side-encryption": kind} for kind in encryptions]
 
     def write_keys(bucket: str, keys: list[str], count: int, stage: str = "") -> None:
         def write_key(key: str) -> None:

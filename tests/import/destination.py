@@ -2,6 +2,7 @@
 
 import json
 import subprocess
+from collections import Counter
 from pathlib import Path
 
 from client import Client
@@ -17,6 +18,7 @@ def run_import(variables: dict[str, str], line: str, source: Client | None = Non
     if source:
         variables = variables | {"IMPORT_ACCESS_KEY": source.access_key, "IMPORT_SECRET_KEY": source.secret_key}
         arguments.insert(0, source.url)
+        arguments += [] if source.region == "us-east-1" else ["--region", source.region]
     command = [BINARY, "admin", "import", verb, *arguments, "--json"]
     result = subprocess.run(
         command, env=variables, input="", capture_output=True, text=True, timeout=COMMAND_TIMEOUT_SECONDS, check=False
@@ -35,6 +37,11 @@ class Cairn(DevServer):
 
     def status(self) -> list[dict]:
         return self.run("status", codes=(0, 2))["buckets"]
+
+    def proofs(self, bucket: str) -> Counter:
+        """Returns the numbers of versions for the proofs that occur in the report."""
+        (job,) = self.run(f"report {bucket}")["buckets"]
+        return +Counter(job["report"]["proofs"])
 
     def finish(self, flags: str = "") -> list[dict]:
         """Ends all imports, and returns their reports. Only then do reads show the copies instead of the source."""

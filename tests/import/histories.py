@@ -4,8 +4,10 @@ import contextlib
 import random
 import time
 from argparse import Namespace
+from collections import Counter
 from pathlib import Path
 
+import applications
 import sources
 from client import MIB, Client
 from comparison import assert_same
@@ -14,6 +16,8 @@ from destination import Cairn
 from waiting import wait_until
 
 KILLS = 10
+MINIO_SETTINGS = ["lifecycle_configuration", "tagging", "policy"]
+STRONG_PROOFS = {"checksum", "etag", "part_etags"}
 
 
 def kills(options: Namespace) -> None:
@@ -61,34 +65,79 @@ def kills(options: Namespace) -> None:
         assert assert_same(source, cairn.s3, BUCKETS) >= versions
 
 
-def move(source: Client, options: Namespace, **contents) -> None:
+def move(source: Client, options: Namespace, settings: list[str], flags: str = "", **contents) -> Counter:
+    """Fills the source, imports it, and compares. Returns the proofs for the bucket that applications have filled."""
     fill(source, options.versions // 25, **contents)
     source.ok("PUT", "plain/large", random.Random(0).randbytes(17 * MIB))
+    return move_applications(source, options, settings, flags, BUCKETS, contents.get("odd_keys", ODD_KEYS))
+
+
+def move_applications(
+    source: Client, options: Namespace, settings: list[str], flags: str = "", others=(), odd_keys=ODD_KEYS
+) -> Counter:
+    applications.fill(source, options.versions // 50, settings, odd_keys)
     with Cairn() as cairn:
-        planned = sum(bucket["total"]["versions"] for bucket in cairn.run("plan", source)["buckets"])
+        planned = sum(bucket["total"]["versions"] for bucket in cairn.run(f"plan {flags}", source)["buckets"])
         assert not cairn.s3.ok("GET", "").field("Name"), "the plan has created a bucket"
-        cairn.run("start", source)
+        cairn.run(f"start {flags}", source)
         cairn.run("status --wait")
         # The first pass must leave nothing for a comparison to repair.
         cairn.run("compare")
+        cairn.run("switch")
         reports = cairn.finish("--bytes")
         reported = sum(report["equal"]["versions"] for report in reports)
-        assert assert_same(source, cairn.s3, BUCKETS) == planned == reported, (planned, reported)
+        compared = assert_same(source, cairn.s3, [applications.BUCKET, *others])
+        assert compared == planned == reported, (compared, planned, reported)
         assert [job["report"] for job in cairn.run("report")["buckets"]] == reports
+        applications.check(cairn.s3, settings)
+        proofs = cairn.proofs(applications.BUCKET)
+        print(f"  proofs: {dict(proofs)}")
+        assert proofs.total() == len(cairn.s3.history(applications.BUCKET))
+        return proofs
 
 
 def from_minio(options: Namespace) -> None:
     """from MinIO, with the counts of plan and report"""
     with sources.minio() as source:
-        move(source, options)
+        assert move(source, options, MINIO_SETTINGS).keys() == STRONG_PROOFS
+
+
+def from_old_minio(options: Namespace) -> None:
+    """the same from MinIO of August 2023"""
+    with sources.minio(binary=sources.OLD_MINIO) as source:
+        assert move(source, options, MINIO_SETTINGS).keys() == STRONG_PROOFS
+
+
+def from_minio_no_compat(options: Namespace) -> None:
+    """the same from MinIO with `--no-compat`, whose ETags only look like an MD5"""
+    with sources.minio(flags="--no-compat") as source:
+        proofs = move(source, options, MINIO_SETTINGS, "--skip etag")
+        assert proofs.keys() == STRONG_PROOFS | {"second_read_after_mismatch"}
+
+
+def from_ceph(options: Namespace) -> None:
+    """the same from Ceph, which shows neither checksums nor parts"""
+    with sources.ceph() as source:
+        proofs = move(source, options, ["cors", *MINIO_SETTINGS], encryptions=())
+        assert proofs.keys() == {"etag", "part_etags"}
+
+
+def from_garage(options: Namespace) -> None:
+    """the same from Garage, which has no versions"""
+    with sources.garage() as source:
+        proofs = move_applications(source, options, ["cors", "lifecycle_configuration", "website"])
+        assert proofs.keys() == STRONG_PROOFS
 
 
 def from_seaweedfs(options: Namespace) -> None:
     """the same from SeaweedFS"""
     # SeaweedFS lists these keys under other names, and concurrent writes to a new bucket can fail.
     keys = [key for key in ODD_KEYS if key not in ("control\x01", "back\\slash")]
+    settings = ["cors", "lifecycle_configuration", "tagging"]
     with sources.seaweedfs() as source:
-        move(source, options, has_kms=False, odd_keys=keys, threads=1)
+        assert (
+            move(source, options, settings, encryptions=("AES256",), odd_keys=keys, threads=1).keys() == STRONG_PROOFS
+        )
 
 
 def seaweedfs_pages(options: Namespace) -> None:
@@ -110,7 +159,22 @@ def seaweedfs_pages(options: Namespace) -> None:
 def from_cairn(options: Namespace) -> None:
     """the same from another Cairn, also with keys that MinIO does not allow"""
     with Cairn("source") as source:
-        move(source.s3, options, odd_keys=[*ODD_KEYS, "order", "a//b", "/rooted", "a/../b", "k" * 1024])
+        move(
+            source.s3,
+            options,
+            list(applications.SETTINGS),
+            odd_keys=[*ODD_KEYS, "order", "a//b", "/rooted", "a/../b", "k" * 1024],
+        )
 
 
-SCENARIOS = [from_minio, from_seaweedfs, seaweedfs_pages, from_cairn, kills]
+SCENARIOS = [
+    from_minio,
+    from_old_minio,
+    from_minio_no_compat,
+    from_ceph,
+    from_garage,
+    from_seaweedfs,
+    seaweedfs_pages,
+    from_cairn,
+    kills,
+]

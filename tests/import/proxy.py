@@ -18,6 +18,7 @@ class Exchange:
     method: str
     path: str
     query: dict[str, list[str]]
+    request_headers: Fields
     status: int
     headers: Fields
     body: bytes
@@ -26,6 +27,10 @@ class Exchange:
         """Returns whether the response has bytes of one of these objects."""
         is_plain = self.query.keys() <= {"versionId", "partNumber"}
         return self.method == "GET" and self.path in paths and is_plain and self.status < 300
+
+    def has_object(self) -> bool:
+        """Returns whether the response has the headers of an object."""
+        return "/" in self.path.rstrip("/") and self.query.keys() <= {"versionId", "partNumber"} and self.status < 300
 
     def set_body(self, body: bytes) -> None:
         self.body, self.headers["content-length"] = body, str(len(body))
@@ -65,7 +70,8 @@ class Handler(BaseHTTPRequestHandler):
             headers, body = {name.lower(): value for name, value in response.getheaders()}, response.read()
         path, _, query = self.path.partition("?")
         query = parse_qs(query, keep_blank_values=True)
-        exchange = Exchange(self.command, unquote(path[1:]), query, response.status, headers, body)
+        sent = {name.lower(): value for name, value in self.headers.items()}
+        exchange = Exchange(self.command, unquote(path[1:]), query, sent, response.status, headers, body)
         if headers.pop("transfer-encoding", None):
             exchange.set_body(body)
         if fault := self.server.fault:
@@ -73,11 +79,16 @@ class Handler(BaseHTTPRequestHandler):
         if not exchange.status:
             self.close_connection = True
             return
+        is_chunked = self.command == "GET" and exchange.body and "content-length" not in exchange.headers
         self.send_response_only(exchange.status)
+        if is_chunked:
+            self.send_header("transfer-encoding", "chunked")
         for name, value in exchange.headers.items():
             self.send_header(name, value)
         self.end_headers()
-        if self.command == "GET":
+        if is_chunked:
+            self.wfile.write(b"%x\r\n%b\r\n0\r\n\r\n" % (len(exchange.body), exchange.body))
+        elif self.command == "GET":
             self.wfile.write(exchange.body)
             self.close_connection |= len(exchange.body) != int(exchange.headers.get("content-length", 0))
 

@@ -13,10 +13,11 @@ from pathlib import Path
 import bad_sources
 import figures
 import histories
+import imitations
 import predictions
 import switching
 
-GROUPS = {module.__name__: module.SCENARIOS for module in (bad_sources, switching, predictions, histories, figures)}
+GROUPS = {module.__name__: module.SCENARIOS for module in (bad_sources, imitations, switching, predictions, histories, figures)}
 CHOICES = GROUPS | {scenario.__name__: [scenario] for group in GROUPS.values() for scenario in group}
 
 

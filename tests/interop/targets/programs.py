@@ -36,26 +36,11 @@ def nats_server() -> Path:
 
 
 def alertmanager_root() -> Path:
-    return debian_root("prometheus-alertmanager")
+    return tools.debian_root("prometheus-alertmanager")
 
 
 def exim_root() -> Path:
-    return debian_root("exim4-daemon-light", "libnss-wrapper")
-
-
-def debian_root(*packages: str) -> Path:
-    """Returns a directory with all files of Debian packages, and of those of their libraries that are not installed."""
-    root = CACHE / f"{packages[0]}-root"
-    if not root.exists():
-        with tempfile.TemporaryDirectory(dir=CACHE) as scratch:
-            plan = ["apt-get", "install", "--simulate", "--no-install-recommends", *packages]
-            lines = subprocess.run(plan, capture_output=True, text=True, check=True).stdout.splitlines()
-            libraries = [line.split()[1] for line in lines if line.startswith("Inst lib")]
-            subprocess.run(["apt-get", "-qq", "download", *{*packages, *libraries}], cwd=scratch, check=True)
-            for archive in Path(scratch).glob("*.deb"):
-                subprocess.run(["dpkg-deb", "--extract", archive, "root"], cwd=scratch, check=True)
-            Path(scratch, "root").replace(root)
-    return root
+    return tools.debian_root("exim4-daemon-light", "libnss-wrapper")
 
 
 def kafka_class_path() -> Path:
