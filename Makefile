@@ -278,7 +278,7 @@ minio-test: $(BUILD_UNLESS_GIVEN) ## compare drop-in mode with a real MinIO (SUI
 	@.ci/setup minio-test
 	tests/interop/minio/run $(if $(SUITE),--examples $(SUITE)) $(ARGS)
 
-import-test: $(BUILD_UNLESS_GIVEN) ## import buckets from MinIO, SeaweedFS, Cairn and faulty sources (ARGS=scenario names, or --help)
+import-test: $(BUILD_UNLESS_GIVEN) ## import buckets from MinIO, Ceph, Garage, SeaweedFS, Cairn, and imitated or faulty sources (ARGS=scenario names, or --help)
 	@.ci/setup import-test
 	tests/import/run $(ARGS)
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import boto3
 import sources
 from botocore.config import Config
-from client import MIB, Client, in_parallel
+from client import MIB, Client, checksum, in_parallel
 from loopback import HTTP
 
 BUCKET = "applications"
@@ -56,6 +56,10 @@ def sdk(server: Client, **settings):
     )
 
 
+def add_md5(request, **_) -> None:
+    request.headers["Content-MD5"] = checksum("md5", request.body)
+
+
 def rclone(server: Client, line: str) -> None:
     settings = {"type": "s3", "provider": "Other", "endpoint": server.url, "region": server.region}
     settings |= {"access_key_id": server.access_key, "secret_access_key": server.secret_key}
@@ -91,8 +95,10 @@ def fill(source: Client, small_objects: int, settings: list[str], odd_keys: list
     rclone(source, f"copyto file old:{BUCKET}/rclone/whole")
     rclone(source, f"copyto file old:{BUCKET}/rclone/parts --s3-upload-cutoff=5M")
     rclone(source, f"moveto old:{BUCKET}/checksums/SHA1 old:{BUCKET}/rclone/moved")
+    # Older servers reject some settings without this header, which boto3 no longer sends.
+    earlier.meta.events.register("before-sign.s3", add_md5)
     for name in settings:
-        getattr(current, f"put_bucket_{name}")(Bucket=BUCKET, **SETTINGS[name])
+        getattr(earlier, f"put_bucket_{name}")(Bucket=BUCKET, **SETTINGS[name])
 
 
 def check(copy: Client, settings: list[str]) -> None:

@@ -17,7 +17,10 @@ import imitations
 import predictions
 import switching
 
-GROUPS = {module.__name__: module.SCENARIOS for module in (bad_sources, imitations, switching, predictions, histories, figures)}
+GROUPS = {
+    module.__name__: module.SCENARIOS
+    for module in (bad_sources, imitations, switching, predictions, histories, figures)
+}
 CHOICES = GROUPS | {scenario.__name__: [scenario] for group in GROUPS.values() for scenario in group}
 
 
