@@ -118,6 +118,11 @@ class Matrix(unittest.TestCase):
         create(
             {"apiVersion": "node.k8s.io/v1", "kind": "RuntimeClass", "metadata": {"name": "sandbox"}, "handler": "runc"}
         )
+        # The controller gets rights in the namespaces that it serves. An earlier test may still be deleting them.
+        for namespace in ("web", "analytics"):
+            run("kubectl", "delete", "namespace", namespace, "--ignore-not-found")
+            run("kubectl", "create", "namespace", namespace)
+            self.addCleanup(run, "kubectl", "delete", "namespace", namespace)
         # Objects of operators, such as cert-manager, are left out, because their definitions are not installed.
         known = run("kubectl", "api-versions").split()
         files = sorted((Path(__file__).parents[1] / "values").glob("*.yaml"))
