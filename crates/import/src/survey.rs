@@ -68,7 +68,7 @@ impl Server {
                         key: version.key,
                         version: Some(version.id),
                         reason: error.to_string(),
-                    })
+                    });
                 }
                 Err(error) => {
                     return Err(ImportError::Unavailable(format!(

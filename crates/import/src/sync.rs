@@ -159,8 +159,8 @@ impl Link {
             if copy.object.is_none() || !names.contains(&copy.version.foreign()) {
                 continue;
             }
-            let named = Some(NamedVersion::Id(copy.version));
-            let stored = self.objects().head(&self.bucket, &copy.key, named).await;
+            let exact = Some(NamedVersion::Id(copy.version));
+            let stored = self.objects().head(&self.bucket, &copy.key, exact).await;
             match stored.map_err(ImportError::from) {
                 Ok(stored) => {
                     let state = stored.value.settings.replication;

@@ -164,14 +164,8 @@ impl Mutation {
     /// `OpenBucket` needs no check, because its settings come from a `ReserveBucket` that the cluster has
     /// already accepted.
     pub fn min_apply_version(&self) -> u32 {
-        if is_restored(self) {
-            return RESTORED_VERSION;
-        }
-        if has_disk_sites(self) {
-            return DISK_SITE_VERSION;
-        }
-        if let Self::Data(DataMutation::Import(_, ImportMutation::Prove { .. })) = self {
-            return IMPORT_PROOF_VERSION;
+        if let Some(version) = version_above_9(self) {
+            return version;
         }
         if has_foreign_parts(self) {
             return IMPORT_VERSION;
@@ -235,6 +229,16 @@ impl Mutation {
             Self::Data(mutation) => needs_version_2(mutation),
         };
         if needs_version_2 { 2 } else { 1 }
+    }
+}
+
+fn version_above_9(mutation: &Mutation) -> Option<u32> {
+    match mutation {
+        Mutation::Data(DataMutation::Import(_, ImportMutation::Prove { .. })) => {
+            Some(IMPORT_PROOF_VERSION)
+        }
+        _ if is_restored(mutation) => Some(RESTORED_VERSION),
+        _ => has_disk_sites(mutation).then_some(DISK_SITE_VERSION),
     }
 }
 

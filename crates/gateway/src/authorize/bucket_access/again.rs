@@ -1,6 +1,7 @@
 //! Repetition of all decisions of a request that stays open.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use cairn_runtime::Mutex;
 
@@ -45,6 +46,7 @@ impl BucketAccess {
             write: self.write.clone(),
             expected: self.expected.clone(),
             is_charged: true.into(),
+            ignores_acl: self.ignores_acl.load(Ordering::Relaxed).into(),
         };
         copy.refresh_and_reauthorize().await?;
         copy.reauthorize_keys()
