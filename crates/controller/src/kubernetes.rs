@@ -153,7 +153,7 @@ impl ApiServer {
             ..
         } = &resource.metadata;
         // The API server takes the version as a condition.
-        let patch = json!([
+        let steps = json!([
             {"op": "replace", "path": "/metadata/resourceVersion", "value": resource_version},
             {"op": "add", "path": "/status", "value": status},
         ]);
@@ -161,7 +161,7 @@ impl ApiServer {
             "/apis/{API_VERSION}/namespaces/{namespace}/{}/{name}/status",
             S::PLURAL
         );
-        let written = self.send(Method::PATCH, &path, Some(&patch)).await?;
+        let written = self.send(Method::PATCH, &path, Some(&steps)).await?;
         text_at(&written, "/metadata/resourceVersion")
     }
 
