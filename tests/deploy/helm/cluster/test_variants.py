@@ -137,4 +137,4 @@ class Matrix(unittest.TestCase):
                 accounts = [text for text in objects if "\nkind: ServiceAccount\n" in text]
                 release.kubectl("apply", "--server-side", "--filename=-", stdin="\n---\n".join(accounts))
                 options = ("--dry-run=server", "--validate=strict", "--warnings-as-errors", "--filename=-")
-                release.kubectl("apply", "--server-side", *options, stdin="\n---\n".join(objects))
+                run("kubectl", "apply", "--server-side", *options, stdin="\n---\n".join(objects))
