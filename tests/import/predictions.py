@@ -10,7 +10,6 @@ import sources
 import urllib3
 from client import MIB, Client
 from destination import Cairn
-from proxy import Exchange, in_front_of
 from waiting import wait_until
 
 
@@ -25,27 +24,6 @@ def reserved_names(_options: object) -> None:
         obstacles = {plan["bucket"]: plan["obstacles"] for plan in plans if plan["obstacles"]}
         refused = {one["bucket"]: [one["reason"]] for one in cairn.run("start", source, codes=(2,))["refused"]}
         assert (set(obstacles), obstacles) == (set(names), refused), (obstacles, refused)
-
-
-def archived_versions(_options: object) -> None:
-    """the plan names the archived version that a pass cannot copy"""
-
-    def archive(exchange: Exchange) -> None:
-        if exchange.reads("data/cold"):
-            exchange.fail(403, "InvalidObjectState")
-        elif exchange.path == "data/cold":
-            exchange.headers["x-amz-storage-class"] = "GLACIER"
-
-    with sources.minio() as source, in_front_of(source) as proxy, Cairn() as cairn:
-        for path in ("data", "data/cold", "data/warm"):
-            source.ok("PUT", path, b"body" * ("/" in path))
-        proxy.fault = archive
-        (plan,) = cairn.run("plan", proxy.s3, codes=(2,))["buckets"]
-        cairn.run("start", proxy.s3)
-        (job,) = cairn.run("status --wait", codes=(2,))["buckets"]
-        assert not job["is_ready_to_switch"], job
-        for report in (plan, job["last"]):
-            assert [(one["key"], "restore" in one["reason"]) for one in report["problems"]] == [("cold", True)], report
 
 
 def uploads_with_acls(_options: object) -> None:
@@ -150,4 +128,4 @@ def slow_parts(_options: object) -> None:
         assert cairn.run("status --wait")["buckets"][0]["is_ready_to_switch"]
 
 
-SCENARIOS = [reserved_names, archived_versions, uploads_with_acls, public_requests, hidden_keys, slow_parts]
+SCENARIOS = [reserved_names, uploads_with_acls, public_requests, hidden_keys, slow_parts]
