@@ -10,7 +10,6 @@ use http::{HeaderMap, Method};
 
 use crate::attributes::{content_len, text};
 use crate::error::status_of;
-use crate::proof::recorded_proof;
 use crate::{ImportError, Link, Pass};
 
 /// Extension of a request by which a comparison reads the copy itself, whereas clients get the source's state. Such a
@@ -20,14 +19,13 @@ pub struct ReadOfCopy;
 
 impl Link {
     /// Checks what clients will get for a copy. With `reads_bytes`, that includes the bytes on both sides.
-    /// Returns `false` if the copy is to be made again.
     pub(crate) async fn check_served(
         &self,
         local: &Client,
         (version, copy): (&Version, &ObjectVersion),
         reads_bytes: bool,
         result: &mut Pass,
-    ) -> Result<bool, ImportError> {
+    ) -> Result<(), ImportError> {
         let place = self.place_for(if reads_bytes { copy.len } else { 0 }).await;
         let id = NamedVersion::of(copy.version, copy.is_null).to_string();
         let request = Object::new(self.bucket.name.as_str(), copy.key.as_str())
@@ -42,18 +40,14 @@ impl Link {
         let fault = match local.download(request).await {
             Ok(response) => {
                 let (head, body) = response.into_parts();
-                let checksum = check_checksum(&head.headers, copy);
-                // Earlier releases, which recorded no proof, have stored checksums of parts without the parts.
-                if checksum.is_err() && recorded_proof(copy).is_none() {
-                    return Ok(false);
-                }
-                match check_headers(&head.headers, copy).and(checksum) {
-                    Ok(()) if !reads_bytes => return Ok(true),
+                match check_headers(&head.headers, copy)
+                    .and_then(|()| check_checksum(&head.headers, copy))
+                {
+                    Ok(()) if !reads_bytes => return Ok(()),
                     Ok(()) => match check_body(body, copy).await? {
-                        Ok(_) if copy.len == 0 => return Ok(true),
+                        Ok(_) if copy.len == 0 => return Ok(()),
                         Ok(digest) => {
-                            self.source.confirm(version, 0..copy.len, &digest).await?;
-                            return Ok(true);
+                            return self.source.confirm(version, 0..copy.len, &digest).await;
                         }
                         Err(fault) => fault,
                     },
@@ -67,7 +61,7 @@ impl Link {
                 if reads_bytes {
                     self.compare_bytes(version, copy).await?;
                 }
-                return Ok(true);
+                return Ok(());
             }
             Err(error) if matches!(status_of(&error), Some(400..500)) => error.to_string(),
             Err(error) => return Err(ImportError::unavailable(&error)),

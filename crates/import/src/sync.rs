@@ -396,12 +396,9 @@ impl Link {
             if !attributes.fit(&stored) {
                 return Ok(false);
             }
-            let reads_bytes = depth == Depth::Bytes;
-            if let Some(local) = &self.local
-                && !Box::pin(self.check_served(local, (version, &stored), reads_bytes, result))
-                    .await?
-            {
-                return Ok(false);
+            if let Some(local) = &self.local {
+                let reads_bytes = depth == Depth::Bytes;
+                Box::pin(self.check_served(local, (version, &stored), reads_bytes, result)).await?;
             }
             result.proofs.count(recorded_proof(&stored));
             let ObjectSettings {
