@@ -44,7 +44,7 @@ def describe(server: Client, bucket: str, entry: Entry, *, is_copy: bool = False
     facts = {"bytes": hashlib.sha1(response.body).hexdigest(), "id": response.version}
     for name, value in response.headers.items():
         if name.endswith("retain-until-date"):
-            facts[name] = datetime.fromisoformat(value)
+            facts[name] = datetime.fromisoformat(value).isoformat(timespec="milliseconds")
         elif name == "x-amz-server-side-encryption":
             facts["is encrypted"] = True
         elif name == "x-amz-tagging-count":
@@ -58,6 +58,8 @@ def describe(server: Client, bucket: str, entry: Entry, *, is_copy: bool = False
         if "-" in facts["etag"] or "-" not in value:
             facts[algorithm] = value.partition("-")[0]
     if not is_copy:
+        # Garage has no default type.
+        facts.setdefault("content-type", "binary/octet-stream")
         # After Ceph has put a version on top of a null version, only its listing still has the time of the upload.
         facts["last-modified"] = format_datetime(entry.time, usegmt=True)
     if "-" in facts["etag"] and entry.size:

@@ -112,7 +112,7 @@ def from_minio_no_compat(options: Namespace) -> None:
     """the same from MinIO with `--no-compat`, whose ETags only look like an MD5"""
     with sources.minio(flags="--no-compat") as source:
         proofs = move(source, options, MINIO_SETTINGS, "--skip etag")
-        assert proofs.keys() == STRONG_PROOFS | {"second_read_after_mismatch"}
+        assert proofs.keys() == STRONG_PROOFS | {"second_read", "second_read_after_mismatch"}
 
 
 def from_ceph(options: Namespace) -> None:

@@ -183,6 +183,10 @@ def google(_options: object) -> None:
     generation, versioning = "1700000000000000", ""
 
     def respond(exchange: Exchange) -> None:
+        # Short pages, so that a listing has several.
+        if exchange.path == "data" and int(exchange.query.get("max-keys", [0])[0]) > 7:
+            exchange.query["max-keys"] = ["7"]
+            repeat(exchange, source)
         if "versions" in exchange.query:
             text = exchange.body.decode().replace(
                 "<VersionId>null</VersionId>", f"<Generation>{generation}</Generation>"
@@ -198,11 +202,11 @@ def google(_options: object) -> None:
 
     with imitate("UploadServer", respond) as (source, proxy, cairn):
         fill_website(source, "gzip")
-        # The listing has a second page.
-        for number in range(1000):
+        for number in range(20):
             source.ok("PUT", f"data/many/{number}")
-        text = obstacles(proxy, cairn)
-        assert "--skip object-lock" in text and "--skip object-tags" in text, text
+        assert "--skip object-lock" in obstacles(proxy, cairn)
+        (plan,) = cairn.run("plan --skip object-lock", proxy.s3, codes=(2,))["buckets"]
+        assert "--skip object-tags" in plan["problems"][0]["reason"], plan
         flags = "--skip object-lock --skip object-tags"
         versioning = "<Status>Enabled</Status>"
         assert "--skip versioning" in obstacles(proxy, cairn, flags)
