@@ -7,11 +7,12 @@ import os
 import re
 from collections.abc import Callable, Iterator
 
+import boto3
 import sources
 from bad_sources import problem_keys
 from client import MIB, Client, checksum
 from comparison import assert_same
-from destination import Cairn
+from destination import Cairn, run_import
 from proxy import Exchange, Proxy, in_front_of
 
 TEXT = b"<p>text</p>" * 500
@@ -146,6 +147,36 @@ def aws_regions(_options: object) -> None:
         assert (plans["data"], refused["bucket"]) == ([], "abroad"), (plans, refused)
         for text in (*plans["abroad"], str(refused)):
             assert "--region eu-west-1" in text and "s3:ListBucket" not in text, text
+
+
+def aws_sessions(_options: object) -> None:
+    """AWS: temporary keys work, their end names the remedy, and new ones continue the import"""
+    expired = set()
+
+    def respond(exchange: Exchange) -> None:
+        if exchange.request_headers.get("x-amz-security-token") in expired:
+            exchange.fail(400, "ExpiredToken")
+
+    def start() -> str:
+        keys = {"aws_access_key_id": source.access_key, "aws_secret_access_key": source.secret_key}
+        sts = boto3.client("sts", endpoint_url=source.url, region_name=source.region, **keys)
+        session = sts.assume_role(RoleArn="arn:aws:iam::0:role/unused", RoleSessionName="import")["Credentials"]
+        client = Client(proxy.s3.address, session["AccessKeyId"], session["SecretAccessKey"])
+        run_import(cairn.environment() | {"IMPORT_SESSION_TOKEN": session["SessionToken"]}, "start data", client)
+        return session["SessionToken"]
+
+    with imitate("AmazonS3", respond) as (source, proxy, cairn):
+        source.ok("PUT", "data/first", TEXT)
+        token = start()
+        cairn.run("status --wait")
+        expired.add(token)
+        (refused,) = cairn.run("compare", codes=(2,))["refused"]
+        assert "have expired" in refused["reason"], refused
+        source.ok("PUT", "data/second", TEXT)
+        start()
+        cairn.finish("--bytes")
+        assert_same(source, cairn.s3, ["data"])
+        assert token not in cairn.log()
 
 
 def r2(_options: object) -> None:
@@ -324,4 +355,4 @@ def null_markers(_options: object) -> None:
         assert_same(source, cairn.s3, ["data"])
 
 
-SCENARIOS = [aws_archives, aws_regions, r2, google, b2, checksums_of_2022, foreign_digests, null_markers]
+SCENARIOS = [aws_archives, aws_regions, aws_sessions, r2, google, b2, checksums_of_2022, foreign_digests, null_markers]
