@@ -35,6 +35,11 @@ BUCKET_POLICIES = {
 }
 
 
+def unsigned_status(path: str) -> int:
+    # MinIO may close the connection after a denial, without notice.
+    return HTTP.request("GET", URL + path, headers={"Connection": "close"}).status
+
+
 def ansible(binary: Path) -> Answers:
     """The modules read the state, change what differs, and must find no difference in a second run."""
     with serve(binary):
@@ -75,8 +80,8 @@ def terraform(binary: Path) -> Answers:
             status = decisions.send(decisions.ROOT, f"PUT /{bucket}?policy", text).status
             stored = json.loads(client().get_bucket_policy(bucket))["Statement"] if status < 300 else []
             actions = [sorted(statement["Action"]) for statement in stored]
-            yield f"policy of {bucket}", [status, actions, HTTP.request("GET", f"{URL}/{bucket}/file").status]
-        yield "unsigned list of buckets", HTTP.request("GET", URL).status
+            yield f"policy of {bucket}", [status, actions, unsigned_status(f"/{bucket}/file")]
+        yield "unsigned list of buckets", unsigned_status("/")
 
 
 def terraform_keys() -> Answers:
