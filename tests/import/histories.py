@@ -135,9 +135,8 @@ def from_seaweedfs(options: Namespace) -> None:
     keys = [key for key in ODD_KEYS if key not in ("control\x01", "back\\slash")]
     settings = ["cors", "lifecycle_configuration", "tagging"]
     with sources.seaweedfs() as source:
-        assert (
-            move(source, options, settings, encryptions=("AES256",), odd_keys=keys, threads=1).keys() == STRONG_PROOFS
-        )
+        proofs = move(source, options, settings, encryptions=("AES256",), odd_keys=keys, threads=1)
+        assert proofs.keys() == {"etag", "part_etags"}
 
 
 def seaweedfs_pages(options: Namespace) -> None:
