@@ -21,6 +21,7 @@ from release import (
     documented,
     store,
 )
+from sized_volumes import sized_volume
 
 ROOT_KEYS = ("own-root-key", "secret-of-the-root-user")
 USER_KEYS = ("app-key", "secret-of-the-app")
@@ -69,6 +70,11 @@ class ExistingSecrets(ReleaseTest):
         s3, before = self.release.s3(*ROOT_KEYS), ids(self.release.status())
         store(s3, "lost-volumes")
 
+        # The cluster's other volumes are directories that are older than the pod, which takes none as a replacement.
+        claim = "drive-0-cairn-storage-main-2"
+        size = self.release.get("pvc", claim)["spec"]["resources"]["requests"]["storage"]
+        node = self.release.get("pod", "cairn-storage-main-2")["spec"]["nodeName"]
+        self.enterClassContext(sized_volume(self.release.namespace, claim, size, node))
         self.release.shell(*documented("A lost volume"))
         self.release.kubectl("delete", "pvc/data-cairn-meta-0", "pod/cairn-meta-0", "--wait=false")
 
