@@ -40,7 +40,7 @@ pub(super) fn decide(ledger: &mut Ledger, watch: &Watch, author: &str, now_ms: u
             entry.alert.since = since;
         }
     }
-    ledger.edit(author, |ledger| {
+    ledger.edit(author, now_ms, |ledger| {
         // Nothing proves that these have ended, so no message claims it.
         ledger
             .entries

@@ -156,11 +156,13 @@ impl Ledger {
     }
 
     /// Applies `edit`, and counts a new edition by `author` if that has changed anything.
-    pub(super) fn edit(&mut self, author: &str, edit: impl FnOnce(&mut Self)) {
+    ///
+    /// A new sender may have missed the last editions of a lost one. The time keeps those from replacing its own.
+    pub(super) fn edit(&mut self, author: &str, now_ms: u64, edit: impl FnOnce(&mut Self)) {
         let before = self.clone();
         edit(self);
         if *self != before {
-            self.edition.revision += 1;
+            self.edition.revision = now_ms.max(self.edition.revision + 1);
             author.clone_into(&mut self.edition.author);
         }
     }

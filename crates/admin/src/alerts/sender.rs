@@ -165,7 +165,8 @@ impl Sender {
             return;
         }
         let names: Vec<&str> = alerter.channels.list.iter().map(Channel::name).collect();
-        self.ledger.edit(&self.name, |ledger| {
+        let now_ms = clock.now().as_millis();
+        self.ledger.edit(&self.name, now_ms, |ledger| {
             ledger.set_channels(&names);
             ledger.entries.retain(|entry| is_wanted(&entry.alert));
             for (name, progress) in &mut ledger.channels {
@@ -176,12 +177,7 @@ impl Sender {
                 }
             }
         });
-        decide(
-            &mut self.ledger,
-            &self.watch,
-            &self.name,
-            clock.now().as_millis(),
-        );
+        decide(&mut self.ledger, &self.watch, &self.name, now_ms);
         self.deliver().await;
         self.store.save(&self.ledger, self.is_root_led).await;
         // If no channel has reported a problem, the service that expects the heartbeat does.
@@ -283,9 +279,10 @@ impl Sender {
         } else if has_news {
             tracing::info!(channel, subject = notice.subject(), "sent an alert");
         }
-        self.ledger.edit(&self.name, |ledger| {
+        let now_ms = clock.now().as_millis();
+        self.ledger.edit(&self.name, now_ms, |ledger| {
             if is_received && has_news {
-                ledger.set_received(channel, clock.now().as_millis(), error);
+                ledger.set_received(channel, now_ms, error);
             } else {
                 ledger.set_error(channel, error);
             }

@@ -424,3 +424,17 @@ fn random_courses_are_announced_and_ended_within_the_cap() {
         }
     }
 }
+
+#[test]
+fn later_change_of_a_survivor_outranks_the_editions_that_it_has_missed() {
+    let mut lost = Ledger::default();
+    for now_ms in 1_000..1_003 {
+        lost.edit("meta-3", now_ms, |ledger| ledger.released += 1);
+    }
+    let mut survivor = Ledger::default();
+    survivor.edit("meta-2", 60_000, |ledger| ledger.is_due = true);
+
+    survivor.adopt(lost.clone());
+    lost.adopt(survivor.clone());
+    assert!(survivor.is_due && lost.is_due);
+}

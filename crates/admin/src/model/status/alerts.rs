@@ -70,7 +70,7 @@ impl AlertsView {
 /// Version of a ledger. The greater one replaces the other.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Edition {
-    /// Number of changes so far.
+    /// Time of the last change in milliseconds since 1970, but at least one more than before that change.
     pub(crate) revision: u64,
     /// Node that made the last change. It orders the ledgers of two sides of a split network.
     pub(crate) author: String,
