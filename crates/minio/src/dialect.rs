@@ -18,7 +18,7 @@ use cairn_identity::minio::KMS_STATEMENT;
 use cairn_policy::policy::{Attachment, Policy};
 use serde_json::{Value, json};
 
-pub use bucket::{is_bucket_policy, translate_bucket_policy};
+pub use bucket::{is_bucket_policy, is_failed_withdrawal, translate_bucket_policy};
 use budget::Budget;
 use source::{Changes, Statement};
 pub use source::{TranslateError, normalize};

@@ -1,7 +1,9 @@
 //! Decisions of translated policies. The comparison with a real MinIO is in `tests/interop/minio`.
 #![cfg(test)]
 
-use cairn_minio::dialect::{BUILT_IN, Translation, translate, translate_bucket_policy};
+use cairn_minio::dialect::{
+    BUILT_IN, Translation, is_failed_withdrawal, translate, translate_bucket_policy,
+};
 use cairn_policy::context::Context;
 use cairn_policy::policy::{Attachment, Evaluation, Policy, PolicyRequest};
 use cairn_policy::requester::Requester;
@@ -254,6 +256,30 @@ fn bucket_policies_apply_only_to_the_expected_unsigned_requests() {
                 "{source}: {line}: {translation:#?}"
             );
         }
+    }
+}
+
+#[test]
+fn only_a_translated_policy_that_comes_back_unchanged_is_a_failed_withdrawal() {
+    let mut public = statement("Allow s3:GetObject data/*");
+    public["Principal"] = json!({"AWS": ["*"]});
+    let original = json!({"Statement": [&public]}).to_string();
+    let bucket = BucketName::parse("data").unwrap();
+    let stored = translate_bucket_policy(&original, &bucket)
+        .unwrap()
+        .document;
+    let mut extended: Value = serde_json::from_str(&stored).unwrap();
+    assert!(is_failed_withdrawal(&stored, &format!("{extended:#}")));
+
+    extended["Statement"].as_array_mut().unwrap().push(public);
+    let extended = extended.to_string();
+    for (before, after) in [
+        (&stored, &extended),
+        (&extended, &extended),
+        (&extended, &stored),
+        (&original, &original),
+    ] {
+        assert!(!is_failed_withdrawal(before, after), "{before} {after}");
     }
 }
 

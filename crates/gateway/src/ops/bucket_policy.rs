@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use cairn_identity::Directory;
-use cairn_minio::dialect::is_bucket_policy;
+use cairn_minio::dialect::{is_bucket_policy, is_failed_withdrawal};
 use cairn_policy::policy::{Attachment, NamedPrincipal, Policy, PolicyError};
 use cairn_policy::{AccountNumber, Arn, CanonicalId};
 use cairn_runtime::text;
@@ -14,12 +14,14 @@ use cairn_s3::output::{
 };
 use cairn_types::name::BucketName;
 use cairn_types::settings::{BucketPolicy, Document, SettingChange};
+use http::header::USER_AGENT;
 
 use super::bucket_settings;
 use super::{OperationContext, OperationResult, with_index};
 use crate::api_error::ApiError;
 use crate::identities::{Identities, search_directory};
 use crate::request_body::RequestBody;
+use crate::rules::BucketRules;
 
 /// Returns the bucket policy, byte for byte as it was stored.
 pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
@@ -57,6 +59,7 @@ pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> Ope
     let index = bucket_settings::change(context, |rules| {
         let checked = rules.public_access.check_policy(&policy);
         checked.map_err(|_| ApiError::from(Code::AccessDenied))?;
+        refuse_failed_withdrawal(context, rules, &text)?;
         Ok(SettingChange::Policy(Some(stored.clone())))
     });
     Ok(with_index(index.await?, bucket_policy_stored()))
@@ -80,6 +83,28 @@ pub(super) async fn status(context: OperationContext<'_>) -> OperationResult {
     };
     let response = bucket_policy_status(is_public || by_acl && rules.acl.is_public());
     Ok(with_index(current.index, response))
+}
+
+/// Keeps `mc` from reporting an imported bucket as private while it stays public.
+fn refuse_failed_withdrawal(
+    context: OperationContext<'_>,
+    rules: &BucketRules,
+    sent: &str,
+) -> Result<(), S3Error> {
+    let agent = context.parts.headers.get(USER_AGENT);
+    let agent = agent
+        .and_then(|agent| agent.to_str().ok())
+        .unwrap_or_default();
+    if rules.source.is_minio
+        && (agent.contains(" mc/") || agent.contains(" mcli/"))
+        && let Some(stored) = &rules.settings.policy
+        && is_failed_withdrawal(&String::from_utf8_lossy(stored.text.text()), sent)
+    {
+        let message = "The bucket stays public: `mc anonymous set` cannot withdraw the statements of an imported \
+                       policy. Remove or edit the policy in the console, or with `mc anonymous set-json`.";
+        return Err(S3Error::with_message(Code::InvalidBucketState, message));
+    }
+    Ok(())
 }
 
 /// Decodes a policy from UTF-8 or UTF-16. The policy is stored as UTF-8 without a byte-order mark.

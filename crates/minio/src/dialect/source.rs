@@ -69,12 +69,14 @@ impl Changes {
 pub(super) type Conditions = BTreeMap<String, BTreeMap<String, BTreeSet<String>>>;
 
 /// Patterns of an element or of its negation, such as `Action` or `NotAction`.
+#[derive(PartialEq, Eq)]
 pub(super) struct Selection {
     pub(super) patterns: BTreeSet<String>,
     pub(super) is_negated: bool,
 }
 
 /// Statement in MinIO's dialect.
+#[derive(PartialEq, Eq)]
 pub(super) struct Statement {
     pub(super) sid: String,
     pub(super) is_denial: bool,
