@@ -48,7 +48,7 @@ def race(count: int, size: int, goal: float) -> None:
     """Compares the best times of the tools. Each run has a new Cairn."""
     tools = {"import": with_import, "mc mirror": with_mc, "rclone sync": with_rclone}
     seconds = {name: [] for name in tools}
-    with sources.minio() as source:
+    with sources.minio(scanner="default") as source:
         fill(source, "data", count, size)
         for name in [*tools] * ROUNDS:
             with Cairn() as cairn:

@@ -3,9 +3,9 @@
 import json
 import os
 import re
+import subprocess
 from pathlib import Path
 
-import servers
 import sources
 import urllib3
 from client import MIB, Client
@@ -80,9 +80,7 @@ def public_requests(_options: object) -> None:
 
 def hidden_keys(_options: object) -> None:
     """MinIO's own count reveals a key below a deleted one, and the manual's remedy brings it over"""
-    variables = sources.VARIABLES | {"MINIO_SCANNER_SPEED": "fastest"}
-    with servers.serve(servers.PROGRAMS / "minio", "server minio", variables), Cairn() as cairn:
-        source = Client(servers.ADDRESS, servers.USER, servers.PASSWORD)
+    with sources.minio() as source, Cairn() as cairn:
         for bucket in ("files", "skipped"):
             source.ok("PUT", bucket)
             source.set_versioning(bucket)
@@ -107,9 +105,61 @@ def hidden_keys(_options: object) -> None:
             source.ok("DELETE", "files/report", versionId=entry.id)
         cairn.run("compare files", codes=(0, 2))
         cairn.run("confirm-removal files", codes=(0, 2))
-        wait_until(lambda: not cairn.run("finish files", codes=(0, 2))["buckets"][0]["report"]["problems"], "it ends")
         cairn.run("finish files")
         cairn.s3.ok("GET", "files/report/2026.pdf")
+
+
+def uncounted_bucket(_options: object) -> None:
+    """`finish` waits for the first count of a new MinIO, instead of dropping a hidden key"""
+    with sources.minio(scanner="default") as source, Cairn() as cairn:
+        source.ok("PUT", "files")
+        for key in ("report", "report/2026.pdf"):
+            source.ok("PUT", f"files/{key}", b"body")
+        cairn.run("start", source)
+        cairn.run("switch")
+        cairn.run("finish --timeout 1s", codes=(2,))
+        wait_until(lambda: cairn.status()[0]["is_awaiting_count"], "the status shows the wait")
+        (job,) = cairn.run("finish", codes=(2,))["buckets"]
+        assert "counts 2 versions, but lists only 1" in job["report"]["problems"][0]["reason"], job
+        cairn.s3.ok("GET", "files/report/2026.pdf")
+
+
+def random_etags(_options: object) -> None:
+    """the plan names the option for MinIO's `--no-compat`, and the status follows a second start"""
+    with sources.minio(flags="--no-compat") as source, Cairn() as cairn:
+        source.ok("PUT", "data")
+        source.ok("PUT", "data/key", b"body")
+        plans = {plan["bucket"]: plan for plan in cairn.run("plan data date", source, codes=(2,))["buckets"]}
+        assert "--skip etag" in plans["data"]["problems"][0]["reason"], plans
+        assert plans["date"]["obstacles"] == ["the source has no bucket of this name (NoSuchBucket)"], plans
+        cairn.run("plan --skip etag", source)
+        cairn.run("start --bytes-per-second 5MiB", source)
+        cairn.run("status --wait", codes=(2,))
+        (warning,) = cairn.run("start --skip etag", source)["warnings"]
+        assert warning.startswith("data has lost a limit"), warning
+        assert cairn.run("status --wait")["buckets"][0]["is_ready_to_switch"]
+
+
+def withdrawn_access(_options: object) -> None:
+    """`mc anonymous set none` fails where it would leave an imported bucket public"""
+    with sources.minio() as source, Cairn() as cairn:
+        source.ok("PUT", "open")
+        source.ok("PUT", "open/key", b"body")
+        sources.mc("anonymous", "set", "download", "old/open", old=source)
+        cairn.run("start", source)
+        cairn.finish()
+
+        def succeeds(*arguments: str) -> bool:
+            try:
+                sources.mc("anonymous", *arguments, "new/open", new=cairn.s3)
+            except subprocess.CalledProcessError:
+                return False
+            return True
+
+        assert not succeeds("set", "none")
+        assert [succeeds("set", "download") for _ in range(2)] == [True, True]
+        cairn.s3.ok("DELETE", "open", policy="")
+        assert urllib3.request("GET", f"{cairn.s3.url}/open/key").status == 403
 
 
 def slow_parts(_options: object) -> None:
@@ -128,4 +178,13 @@ def slow_parts(_options: object) -> None:
         assert cairn.run("status --wait")["buckets"][0]["is_ready_to_switch"]
 
 
-SCENARIOS = [reserved_names, uploads_with_acls, public_requests, hidden_keys, slow_parts]
+SCENARIOS = [
+    reserved_names,
+    uploads_with_acls,
+    public_requests,
+    hidden_keys,
+    uncounted_bucket,
+    random_etags,
+    withdrawn_access,
+    slow_parts,
+]

@@ -47,9 +47,11 @@ def call(command: list, variables: dict[str, str] | None = None) -> str:
 
 
 @contextlib.contextmanager
-def minio(directory: Path = Path("minio"), binary: Path = MINIO, flags: str = "") -> Iterator[Client]:
-    """Runs MinIO, and ends it with SIGKILL."""
-    with servers.serve(binary, f"{flags} server '{directory}'", VARIABLES):
+def minio(
+    directory: Path = Path("minio"), binary: Path = MINIO, flags: str = "", scanner: str = "fastest"
+) -> Iterator[Client]:
+    """Runs MinIO, and ends it with SIGKILL. `finish` waits for its scanner, which by default runs once a minute."""
+    with servers.serve(binary, f"{flags} server '{directory}'", VARIABLES | {"MINIO_SCANNER_SPEED": scanner}):
         yield Client(servers.ADDRESS, servers.USER, servers.PASSWORD)
 
 

@@ -105,7 +105,6 @@ impl ImportPage<'_> {
     /// Returns the result of a comparison, and its tone.
     fn verdict(&self, report: &Pass) -> (&'static str, &'static str) {
         match (self.status.phase, report.problem_count, report.changes()) {
-            (Phase::Finished, 0, _) if report.has_surplus() => (words::surplus(), "warn"),
             (Phase::Finished, 0, _) => (words::complete(), "ok"),
             (Phase::Finished, ..) => (words::incomplete(), "warn"),
             _ if self.status.held.is_some() => (words::undecided(), "bad"),
@@ -215,6 +214,7 @@ fn activity(status: &ImportStatus) -> String {
         _ if !matches!(status.phase, Phase::Copying | Phase::Switched) => String::new(),
         (Some(pass), _) if pass.comparison.is_some() => words::comparing(amount(&status.arrived)),
         (Some(pass), _) => words::passing(pass.number, amount(&status.arrived)),
+        (None, _) if status.is_awaiting_count => words::awaiting_count().to_owned(),
         (None, Some(pass)) if !status.is_comparing => words::passed(pass.changes(), pass.number),
         (None, _) => words::waiting().to_owned(),
     }

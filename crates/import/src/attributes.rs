@@ -135,7 +135,8 @@ impl Source {
         match self.request_tags(version).await {
             Err(ImportError::Refused(_)) if self.skips.contains(&skip) => Ok(Tags::default()),
             Err(ImportError::Refused(reason)) => Err(ImportError::Refused(format!(
-                "{reason} (to go on without its tags, run `cairn admin import start` with {skip})"
+                "{reason} (to go on without its tags, {})",
+                skip.advice()
             ))),
             result => result,
         }

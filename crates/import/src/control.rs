@@ -16,7 +16,9 @@ use http::Method;
 
 pub use crate::secret::Source;
 use crate::settings::{self, Applied, Stage};
-use crate::{ImportError, Importer, Job, Phase, Server, StoredSource, Survey, plan, secret};
+use crate::{
+    ImportError, Importer, Job, Phase, Server, StoredSource, Survey, Throttle, plan, secret,
+};
 pub use messages::{
     Action, ChangeRequest, ImportStatus, Imports, Plan, PlanRequest, PlannedBucket, RefusedBucket,
     StartRequest, StatusRequest, SurveyRequest,
@@ -75,7 +77,21 @@ impl Control {
             let (server, names) = self.open(&request.source, &request.buckets).await?;
             let source = request.source.seal(&self.importer.keys).await?;
             let start = |bucket| self.start_bucket(bucket, &server, &source, &request);
-            Ok(for_each(names, start).await)
+            let limited = self.losing_limits(&names, request.throttle).await?;
+            let mut imports = for_each(names, start).await;
+            let renewed = imports
+                .buckets
+                .iter()
+                .filter(|one| limited.contains(&one.bucket));
+            let warnings = renewed.map(|one| {
+                format!(
+                    "{} has lost a limit: to keep it, repeat the command with --bytes-per-second or \
+                     --requests-per-second",
+                    one.bucket
+                )
+            });
+            imports.warnings = warnings.collect();
+            Ok(imports)
         })
     }
 
@@ -120,7 +136,7 @@ impl Control {
             {
                 return refuse("name each bucket that the answer is for");
             }
-            let applies = |phase| match phase {
+            let applies = |job: &Job| match job.phase {
                 Phase::Copying | Phase::Switched => true,
                 Phase::Detaching | Phase::Finished => {
                     matches!(action, Action::Switch { .. } | Action::Finish { .. })
@@ -182,6 +198,22 @@ impl Control {
         Ok(result)
     }
 
+    /// Returns those of the named buckets whose running import has a limit that `throttle` lacks.
+    async fn losing_limits(
+        &self,
+        names: &BTreeSet<String>,
+        throttle: Throttle,
+    ) -> Result<BTreeSet<String>, ImportError> {
+        let is_losing = |job: &Job| {
+            let old = job.throttle;
+            !job.has_ended()
+                && ((old.bytes_per_second.is_some() && throttle.bytes_per_second.is_none())
+                    || (old.requests_per_second.is_some()
+                        && throttle.requests_per_second.is_none()))
+        };
+        Ok(&self.select(Vec::new(), is_losing).await? & names)
+    }
+
     /// Connects to a source, and returns the named buckets, or all that it has.
     async fn open(
         &self,
@@ -217,17 +249,17 @@ impl Control {
         }
     }
 
-    /// Returns the named buckets, or all whose phase passes the filter.
+    /// Returns the named buckets, or all whose job passes the filter.
     async fn select(
         &self,
         given: Vec<String>,
-        is_wanted: impl Fn(Phase) -> bool,
+        is_wanted: impl Fn(&Job) -> bool,
     ) -> Result<BTreeSet<String>, ImportError> {
         let mut names = BTreeSet::from_iter(given);
         if names.is_empty() {
             let mut all = self.importer.engine.buckets().all_settings(None);
             while let Some(one) = all.try_next().await? {
-                if Job::of(&one.settings)?.is_some_and(|job| is_wanted(job.phase)) {
+                if Job::of(&one.settings)?.is_some_and(|job| is_wanted(&job)) {
                     names.insert(one.bucket.name.to_string());
                 }
             }
@@ -266,7 +298,7 @@ impl Control {
         request: &StartRequest,
     ) -> Result<Option<ImportStatus>, ImportError> {
         let engine = &self.importer.engine;
-        let renew = |job: &mut Job| transition::renew(job, source, request);
+        let renew = |job: &mut Job| transition::renew(job, source, request, self.now_ms());
         let job = match stored::find(engine, &bucket).await? {
             Some(current) => {
                 let acl = Request::bucket(Method::GET, bucket.as_str()).flag("acl");
@@ -309,6 +341,7 @@ impl Control {
                     keeps_copies: false,
                     started_ms: self.now_ms(),
                     switched_ms: None,
+                    skipped_ms: None,
                     notes: applied.notes,
                     report: None,
                 };

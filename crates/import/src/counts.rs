@@ -17,11 +17,11 @@ const HIDDEN_ON_MINIO: &str = "keys such as a/b beside a key a, also a deleted o
                                counts them only if it has a single drive";
 
 /// Number of versions that a source reports for a bucket. It may leave out delete markers and null versions.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceCount {
     /// Number of versions.
     pub versions: u64,
-    /// Time of the count by the source's clock, in milliseconds since 1970.
+    /// Time of the count by the source's clock, in milliseconds since 1970; 0 before the first count.
     pub counted_ms: u64,
 }
 
@@ -41,32 +41,64 @@ struct MinioBucketUsage {
     versions_count: u64,
 }
 
+/// Result of a walk over a bucket, for the check of a count.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Listed {
+    /// Number of versions that the count may include.
+    pub(crate) versions: u64,
+    /// Time of the bucket's last known change, in milliseconds since 1970.
+    pub(crate) changed_ms: u64,
+}
+
 impl SourceCount {
-    /// Holds the count against the number of versions that a later listing has shown. `changed_ms` is the time of
-    /// the bucket's last known change. A surplus is a problem, unless that change can explain it.
+    /// Whether the count was made after the bucket's last known change.
+    pub(crate) const fn is_current(self, listed: Listed) -> bool {
+        self.counted_ms >= listed.changed_ms
+    }
+
+    /// Holds the count against a later listing. A current count that is higher is a problem. If the import is to
+    /// end (`is_final`), so are an older count that is higher, and a missing one: hidden keys would be lost.
     pub(crate) fn check(
         self,
-        listed: u64,
-        changed_ms: u64,
+        listed: Listed,
+        is_final: bool,
         problems: &mut Vec<Problem>,
         unchecked: &mut Vec<String>,
     ) {
-        let versions = self.versions;
-        if self.counted_ms < changed_ms {
-            unchecked.push(format!(
-                "keys that listings hide: the source's own count is older than the bucket's last change (counted \
-                 {versions}, listed {listed})"
-            ));
-        } else if versions > listed {
+        let counted = self.versions;
+        let shown = listed.versions;
+        let mut report = |finding: &str| {
             problems.push(Problem {
                 key: String::new(),
                 version: None,
                 reason: format!(
-                    "the source counts {versions} versions, but lists only {listed}: either its listings hide keys, or \
-                     its count still includes deleted ones; check again later, or start with {}",
-                    Skip::ObjectCount
+                    "{finding}; try again in a few minutes, or to go on without this check, {}",
+                    Skip::ObjectCount.advice()
                 ),
             });
+        };
+        if self.counted_ms == 0 {
+            // Only a listed key can hide others.
+            if shown > 0 && is_final {
+                report(
+                    "the source has not counted this bucket yet, so keys that its listings hide would be lost",
+                );
+            } else if shown > 0 {
+                unchecked.push(
+                    "keys that listings hide: the source has not counted this bucket yet"
+                        .to_owned(),
+                );
+            }
+        } else if counted > shown && (is_final || self.is_current(listed)) {
+            report(&format!(
+                "the source counts {counted} versions, but lists only {shown}: either its listings hide keys, or its \
+                 count still includes deleted ones"
+            ));
+        } else if !self.is_current(listed) {
+            unchecked.push(format!(
+                "keys that listings hide: the source's own count is older than the bucket's last change (counted \
+                 {counted}, listed {shown})"
+            ));
         }
     }
 }
@@ -90,7 +122,7 @@ impl Source {
         Ok(count.map_err(note).ok())
     }
 
-    /// Returns the result of MinIO's last scan, or the reason why there is none.
+    /// Returns the result of MinIO's last scan, or the reason why it does not show it.
     async fn count_of_minio(&self) -> Result<Result<SourceCount, &'static str>, RequestError> {
         let request = Request::new(Method::GET, "minio/admin/v3/datausageinfo".to_owned());
         let response = self.optional(request).await?;
@@ -108,7 +140,7 @@ impl Source {
             versions: bucket.objects_count.max(bucket.versions_count),
             counted_ms: time.as_millis(),
         });
-        Ok(count.ok_or("the source has not counted this bucket yet"))
+        Ok(Ok(count.unwrap_or_default()))
     }
 
     /// Returns the counter of Ceph's bucket index, or the reason why there is none.
@@ -145,25 +177,38 @@ impl Source {
 
 #[cfg(test)]
 mod tests {
-    use super::SourceCount;
+    use super::{Listed, SourceCount};
 
     #[test]
-    fn surplus_is_a_problem_unless_the_count_is_older_than_the_last_change() {
+    fn import_ends_only_with_a_count_that_its_listing_explains() {
+        const PASSED: (usize, usize) = (0, 0);
+        const PROBLEM: (usize, usize) = (1, 0);
+        const UNCHECKED: (usize, usize) = (0, 1);
         let count = SourceCount {
             versions: 5,
             counted_ms: 100,
         };
-        for (listed, changed_ms, expected) in [
-            (5, 100, (0, 0)),
-            (6, 100, (0, 0)),
-            (4, 100, (1, 0)),
-            (4, 101, (0, 1)),
-            (5, 101, (0, 1)),
+        let missing = SourceCount::default();
+        for (count, versions, changed_ms, earlier, at_end) in [
+            (count, 5, 100, PASSED, PASSED),
+            (count, 6, 100, PASSED, PASSED),
+            (count, 4, 100, PROBLEM, PROBLEM),
+            (count, 4, 101, UNCHECKED, PROBLEM),
+            (count, 5, 101, UNCHECKED, UNCHECKED),
+            (missing, 1, 100, UNCHECKED, PROBLEM),
+            (missing, 0, 0, PASSED, PASSED),
         ] {
-            let mut problems = Vec::new();
-            let mut unchecked = Vec::new();
-            count.check(listed, changed_ms, &mut problems, &mut unchecked);
-            assert_eq!((problems.len(), unchecked.len()), expected);
+            let listed = Listed {
+                versions,
+                changed_ms,
+            };
+            let results = [false, true].map(|is_final| {
+                let mut problems = Vec::new();
+                let mut unchecked = Vec::new();
+                count.check(listed, is_final, &mut problems, &mut unchecked);
+                (problems.len(), unchecked.len())
+            });
+            assert_eq!(results, [earlier, at_end], "{count:?} {listed:?}");
         }
     }
 }

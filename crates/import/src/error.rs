@@ -36,6 +36,20 @@ impl ImportError {
         Self::Unavailable(error_chain(error))
     }
 
+    /// Converts the error of a request for a bucket's versions.
+    pub(crate) fn of_listing(error: RequestError) -> Self {
+        if has_code(&error, &["NoSuchBucket"]) {
+            Self::Refused("the source has no bucket of this name (NoSuchBucket)".to_owned())
+        } else if has_code(&error, &["AccessDenied"]) && !is_misaddressed(&error) {
+            Self::Refused(format!(
+                "cannot list versions (s3:ListBucket, s3:ListBucketVersions): {}",
+                Self::from(error)
+            ))
+        } else {
+            error.into()
+        }
+    }
+
     /// Converts the error of a request for a version that the source has listed.
     pub(crate) fn of_version(error: RequestError) -> Self {
         match status_of(&error) {
@@ -85,7 +99,7 @@ impl From<RequestError> for ImportError {
             ))
         } else if has_code(&error, ENDED_SESSION) {
             Self::Unavailable(
-                "the temporary keys for the source have expired: run `cairn admin import start` with new ones"
+                "the temporary keys for the source have expired: repeat your command `cairn admin import start` with new ones"
                     .to_owned(),
             )
         } else if is_temporary(&error) {

@@ -32,6 +32,9 @@ pub struct Job {
     pub started_ms: u64,
     /// Time of the switch, in milliseconds since 1970.
     pub switched_ms: Option<u64>,
+    /// Time at which an operator has last added a name to pass over, in milliseconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub skipped_ms: Option<u64>,
     /// Settings of the bucket that were changed or left out, with the reasons.
     pub notes: Vec<String>,
     /// Comparison that has ended the import; set from [`Phase::Detaching`] on, unless the source was lost.
@@ -102,6 +105,11 @@ impl Job {
     /// Whether the import is finished or cancelled, and so cannot be started again.
     pub(crate) const fn has_ended(&self) -> bool {
         matches!(self.phase, Phase::Finished | Phase::Cancelled)
+    }
+
+    /// Whether a pass has problems from before the operator's latest `--skip`, which may have solved them.
+    pub(crate) fn is_retrying(&self, pass: &Pass) -> bool {
+        pass.problem_count > 0 && Some(pass.started_ms) < self.skipped_ms
     }
 
     /// Returns the job of a bucket, also a finished one.

@@ -4,6 +4,7 @@ use cairn_types::import::Proof;
 use cairn_types::namespace::feed::Consumer;
 use serde::{Deserialize, Serialize};
 
+use crate::counts::Listed;
 use crate::removal::Removals;
 use crate::walk::Cursor;
 use crate::{Comparison, HeldRemoval, Proofs, SourceCount};
@@ -34,6 +35,8 @@ pub struct Progress {
     pub rate: Tally,
     /// End of the last pass that has removed copies, in milliseconds since 1970.
     pub(crate) removed_ms: u64,
+    /// Number of the comparison that has last waited for the source's own count, and the start of that wait.
+    pub(crate) count_wait: Option<(u64, u64)>,
     pub(crate) cursor: Cursor,
     pub(crate) removals: Removals,
     /// Result so far of the count, which runs beside the first pass, and its last key.
@@ -132,6 +135,16 @@ impl Progress {
             || self.last.as_ref().is_some_and(|pass| pass.kept > 0)
     }
 
+    /// Whether a later count of the source could reveal hidden keys more reliably than this one.
+    pub(crate) fn needs_later_count(&self, count: SourceCount) -> bool {
+        let Some(listed) = self.last.as_ref().map(|pass| pass.listing(self.removed_ms)) else {
+            return false;
+        };
+        // A scan of MinIO can take over old numbers for a folder, and so still count deleted versions.
+        let may_count_deleted = self.removed_ms > 0 && count.versions > listed.versions;
+        may_count_deleted || (listed.versions > 0 && !count.is_current(listed))
+    }
+
     /// Estimates the rest of the running pass, in seconds.
     #[must_use]
     pub fn seconds_left(&self) -> Option<u64> {
@@ -174,26 +187,25 @@ impl Pass {
         self.copied.versions + self.updated + self.removed
     }
 
-    /// Whether the source has counted more versions than it has listed or lost.
-    #[must_use]
-    pub fn has_surplus(&self) -> bool {
-        (self.source_count).is_some_and(|count| count.versions > self.explained())
+    /// Returns what the source's count is held against. `removed_ms` is the time at which a pass has last removed
+    /// copies.
+    pub(crate) fn listing(&self, removed_ms: u64) -> Listed {
+        Listed {
+            versions: self.listed.versions + self.missing + self.kept,
+            changed_ms: self.newest_ms.max(removed_ms),
+        }
     }
 
-    /// Returns the number of versions that the source's count may include.
-    const fn explained(&self) -> u64 {
-        self.listed.versions + self.missing + self.kept
-    }
-
-    /// Ends a comparison: checks the source's count, and names what was left out. `removed_ms` is the time at which
-    /// a pass has last removed copies.
+    /// Ends a comparison: checks the source's count, and names what was left out.
     pub(crate) fn conclude(&mut self, removed_ms: u64) {
         if let Some(count) = self.source_count {
             let mut problems = Vec::new();
-            let changed_ms = self.newest_ms.max(removed_ms);
+            // A comparison with changes is repeated.
+            let is_final =
+                self.comparison.is_some_and(|request| request.detaches) && self.changes() == 0;
             count.check(
-                self.explained(),
-                changed_ms,
+                self.listing(removed_ms),
+                is_final,
                 &mut problems,
                 &mut self.unchecked,
             );

@@ -94,8 +94,8 @@ pub(crate) fn allow_mismatch(check: Skip, skips: &Skips) -> Result<(), ImportErr
     };
     Err(ImportError::Refused(format!(
         "the received bytes do not match the source's {evidence}: the version is damaged, or the source computes \
-         its {evidence} in another way; to accept bytes that two reads agree on, run `cairn admin import start` again \
-         with {check}"
+         its {evidence} in another way; to accept bytes that two reads agree on, {}",
+        check.advice()
     )))
 }
 

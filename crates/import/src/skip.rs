@@ -81,6 +81,11 @@ impl Skip {
             Self::ObjectCount => "object-count",
         }
     }
+
+    /// Returns the instruction for passing over this. A new command would lack the buckets and limits of the first one.
+    pub(crate) fn advice(self) -> String {
+        format!("repeat your command `cairn admin import start` or `plan` with {self}")
+    }
 }
 
 /// Writes the option as an operator types it.

@@ -74,7 +74,10 @@ impl Source {
 
     /// Lists versions and delete markers.
     pub(crate) async fn versions(&self, window: Window<'_>) -> Result<Page<Version>, ImportError> {
-        let mut listed = self.list(window, Some("")).await?;
+        let mut listed = self
+            .list(window, Some(""))
+            .await
+            .map_err(ImportError::of_listing)?;
         self.correct_etags(&mut listed).await?;
         let mut page = page_of(listed, window)?;
         if let Some((key, rows)) = page.unfinished() {

@@ -6,18 +6,32 @@ use cairn_s3_client::{Object, Request, Version};
 use cairn_types::etag::ETag;
 use cairn_types::import::Proof;
 use cairn_types::name::ObjectKey;
-use futures::{FutureExt, StreamExt, stream};
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use http::Method;
+use md5::{Digest, Md5};
 use serde::{Deserialize, Serialize};
 
 use crate::error::{is_temporary, status_of};
 use crate::page::Window;
+use crate::proof::allow_mismatch;
 use crate::source::Source;
 use crate::version::SourceVersion;
 use crate::walk::PARALLEL_KEYS;
 use crate::{ImportError, Problem, Server, Skip, Tally};
 
 const TAGS_PERMISSION: &str = "s3:GetObjectTagging";
+/// Largest number of versions on a page whose ETag is held against their bytes.
+const SAMPLES_MAX: usize = 8;
+/// Largest total length of these versions, in bytes.
+const SAMPLES_LEN_MAX: u64 = 16 << 20;
+
+/// Effort for one version.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Depth {
+    Listing,
+    Headers,
+    Bytes,
+}
 
 /// Findings for one page of a bucket.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,7 +50,7 @@ pub struct Survey {
 }
 
 impl Server {
-    /// Examines the versions after a key. If `is_thorough`, that costs a request for each.
+    /// Examines the versions after a key. If `is_thorough`, that costs a request for each, and a few are read.
     ///
     /// # Errors
     /// The source is unavailable, or refuses the listing.
@@ -53,8 +67,20 @@ impl Server {
             ..Survey::default()
         };
         let versions: Vec<_> = page.keys.into_values().flatten().collect();
+        let mut samples = 0;
+        let mut samples_len = 0;
         let checks = versions.into_iter().map(|version| {
-            async move { (examine(source, &version, is_thorough).await, version) }.boxed()
+            let len = version.len.unwrap_or_default();
+            let depth = if !is_thorough {
+                Depth::Listing
+            } else if samples < SAMPLES_MAX && (1..=SAMPLES_LEN_MAX - samples_len).contains(&len) {
+                samples += 1;
+                samples_len += len;
+                Depth::Bytes
+            } else {
+                Depth::Headers
+            };
+            async move { (examine(source, &version, depth).await, version) }.boxed()
         });
         let mut checks = stream::iter(checks).buffered(PARALLEL_KEYS);
         while let Some((result, version)) = checks.next().await {
@@ -92,15 +118,7 @@ impl Server {
                 limit: 100,
                 ..Window::after("")
             })
-            .await
-            .map_err(|error| match error {
-                ImportError::Refused(reason) if !reason.contains("--region") => {
-                    ImportError::Refused(format!(
-                        "cannot list versions (s3:ListBucket, s3:ListBucketVersions): {reason}"
-                    ))
-                }
-                error => error,
-            })?;
+            .await?;
         let sample = page
             .keys
             .values()
@@ -127,10 +145,7 @@ impl Server {
             return Ok(());
         }
         let remedy = if missing == [TAGS_PERMISSION] {
-            format!(
-                " (to go on without tags, run `cairn admin import start` with {})",
-                Skip::ObjectTags
-            )
+            format!(" (to go on without tags, {})", Skip::ObjectTags.advice())
         } else {
             String::new()
         };
@@ -152,7 +167,7 @@ async fn rejection(source: &Source, request: Request) -> Result<Option<u16>, Imp
 async fn examine(
     source: &Source,
     version: &Version,
-    is_thorough: bool,
+    depth: Depth,
 ) -> Result<Vec<&'static str>, ImportError> {
     ObjectKey::parse(&version.key).map_err(|error| ImportError::Refused(error.to_string()))?;
     let mut notes = Vec::new();
@@ -167,10 +182,14 @@ async fn examine(
     if version.len.is_some() && ETag::parse(&version.etag).is_err() {
         notes.push("ETags that do not have the form of an MD5 are replaced");
     }
-    if is_thorough && version.len.is_some() {
+    if depth != Depth::Listing && version.len.is_some() {
         let attributes = source.describe(version).await?;
         source.require_readable(version, &attributes).await?;
-        if attributes.expected_proof(version) == Proof::SecondRead {
+        let proof = attributes.expected_proof(version);
+        if proof == Proof::ETag && depth == Depth::Bytes && !source.skips.contains(&Skip::Etag) {
+            check_etag(source, version).await?;
+        }
+        if proof == Proof::SecondRead {
             notes.push(
                 "objects without a checksum and an MD5 at the source are read twice to verify them",
             );
@@ -180,4 +199,19 @@ async fn examine(
         }
     }
     Ok(notes)
+}
+
+/// Reads a version, and refuses it as its copy would if its ETag only looks like an MD5.
+async fn check_etag(source: &Source, version: &Version) -> Result<(), ImportError> {
+    let mut body = source
+        .read(version, 0..version.len.unwrap_or_default())
+        .await?;
+    let mut md5 = Md5::new();
+    while let Some(bytes) = body.try_next().await? {
+        md5.update(&bytes);
+    }
+    if version.stored_etag().md5() == <[u8; 16]>::from(md5.finalize()) {
+        return Ok(());
+    }
+    allow_mismatch(Skip::Etag, &source.skips)
 }

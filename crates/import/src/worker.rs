@@ -29,6 +29,8 @@ const READ_TIMEOUT: Duration = Duration::from_mins(1);
 const COUNTED_PAGES: usize = 4;
 /// Number of times that the last comparison is repeated because it has changed something.
 const REPETITIONS_MAX: u8 = 2;
+/// Longest wait of the last comparison for a current count. MinIO scans about once a minute, unless it is large.
+const COUNT_WAIT: Duration = Duration::from_mins(3);
 
 /// Handler of the consumers that import.
 pub struct Worker {
@@ -184,7 +186,10 @@ impl Worker {
         let last = progress.last.as_ref();
         let is_due = match &progress.current {
             Some(pass) => pass.comparison != comparison,
-            None => comparison.is_some() || last.is_none_or(|last| has_rested(last, now_ms)),
+            None => {
+                let is_over = |last: &Pass| has_rested(last, now_ms) || job.is_retrying(last);
+                comparison.is_some() || last.is_none_or(is_over)
+            }
         };
         if !is_due {
             return Ok(());
@@ -199,6 +204,22 @@ impl Worker {
         } else {
             None
         };
+        if let (Some(request), Some(count)) = (comparison, source_count)
+            && request.detaches
+            && job.traits.is_minio
+            && progress.needs_later_count(count)
+        {
+            let wait = progress
+                .count_wait
+                .filter(|(number, _)| *number == request.number);
+            let (_, since_ms) = *progress
+                .count_wait
+                .insert(wait.unwrap_or((request.number, now_ms)));
+            if now_ms.abs_diff(since_ms) < millis(COUNT_WAIT) {
+                progress.current = None;
+                return Ok(());
+            }
+        }
         progress.current = Some(Pass {
             number: last.map_or(1, |last| last.number + 1),
             comparison,

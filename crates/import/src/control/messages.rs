@@ -3,6 +3,7 @@
 use cairn_types::namespace::data::Counters;
 use serde::{Deserialize, Serialize};
 
+use crate::counts::Listed;
 use crate::secret::Source;
 use crate::{
     HeldRemoval, Job, Pass, Phase, Problem, Progress, Proofs, Skips, SourceCount, Survey, Tally,
@@ -63,13 +64,11 @@ impl PlannedBucket {
             }
         }
         if let (None, Some(count)) = (&page.next, self.source_count) {
-            let listed = self.total.versions;
-            count.check(
-                listed,
-                self.newest_ms,
-                &mut self.problems,
-                &mut self.unchecked,
-            );
+            let listed = Listed {
+                versions: self.total.versions,
+                changed_ms: self.newest_ms,
+            };
+            count.check(listed, false, &mut self.problems, &mut self.unchecked);
         }
         page.next
     }
@@ -200,6 +199,12 @@ pub struct ImportStatus {
     /// Whether the copy has caught up and follows the source without problems, but is not switched yet.
     #[serde(default)]
     pub is_ready_to_switch: bool,
+    /// Whether the comparison that ends the import waits for the source's own count.
+    #[serde(default)]
+    pub is_awaiting_count: bool,
+    /// Whether the known problems are from before the latest `--skip`, so that a new pass may not have them.
+    #[serde(default)]
+    pub is_retrying: bool,
     /// Removal that waits for an operator.
     pub held: Option<HeldRemoval>,
     /// Whether an operator has refused the removal of copies.
@@ -275,8 +280,18 @@ impl ImportStatus {
             && progress.last.is_some()
             && progress.held().is_none()
             && passes.all(|pass| pass.problem_count == 0);
+        let waiting = progress.count_wait.map(|(number, _)| number);
+        let is_awaiting_count = job.phase == Phase::Switched
+            && is_comparing
+            && progress.current.is_none()
+            && waiting == job.comparison.map(|request| request.number);
+        let mut recent = progress.current.iter().chain(&progress.last);
+        let is_retrying = matches!(job.phase, Phase::Copying | Phase::Switched)
+            && recent.any(|pass| job.is_retrying(pass));
         Self {
             bucket,
+            is_awaiting_count,
+            is_retrying,
             is_ready_to_switch,
             arrived: (progress.current.as_ref()).map_or_else(Tally::default, |pass| pass.listed),
             skipped: job.source.skips,

@@ -125,6 +125,7 @@ pub(super) fn renew(
     job: &mut Job,
     source: &StoredSource,
     request: &StartRequest,
+    now_ms: u64,
 ) -> Result<(), ImportError> {
     // Detaching still reads the held-back settings from the source.
     if job.has_ended() {
@@ -136,6 +137,9 @@ pub(super) fn renew(
             "the bucket is being imported from {}: if the same server has a new address, add --change-url",
             job.source.url
         ));
+    }
+    if !source.skips.is_subset(&job.source.skips) {
+        job.skipped_ms = Some(now_ms);
     }
     let earlier = std::mem::replace(&mut job.source, source.clone());
     if !request.resets_skips {
@@ -199,11 +203,11 @@ mod tests {
         let mut source = job.source.clone();
         job.source.skips.insert(crate::Skip::Policy);
         source.skips.insert(crate::Skip::Etag);
-        renew(&mut job, &source, &request).unwrap();
+        renew(&mut job, &source, &request, 1).unwrap();
         assert_eq!(job.source.skips.len(), 2);
         request.resets_skips = true;
-        renew(&mut job, &source, &request).unwrap();
-        assert_eq!(job.source, source);
+        renew(&mut job, &source, &request, 2).unwrap();
+        assert_eq!((job.source, job.skipped_ms), (source, Some(1)));
     }
 
     #[test]

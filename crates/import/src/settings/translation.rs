@@ -156,7 +156,8 @@ impl<'a> Translation<'a> {
                 self.note(format!("{name}: passed over ({skip}), because it {text}"));
             }
             Some(skip) => self.plan.obstacles.push(format!(
-                "{name}: {text} (to go on without it, run `cairn admin import start` with {skip})"
+                "{name}: {text} (to go on without it, {})",
+                skip.advice()
             )),
             None => self.note(format!("{name}: {text}")),
         }

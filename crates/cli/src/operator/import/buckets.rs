@@ -320,7 +320,9 @@ fn survey(cli: &Cli, source: &Source, plan: &mut PlannedBucket, is_thorough: boo
 
 fn status(cli: &Cli, selection: &Selection, wait: WaitArguments) -> Result<ExitCode> {
     let is_open = |one: &ImportStatus| {
-        wait.wait && one.last.is_none() && matches!(one.phase, Phase::Copying | Phase::Switched)
+        wait.wait
+            && (one.last.is_none() || one.is_retrying)
+            && matches!(one.phase, Phase::Copying | Phase::Switched)
     };
     let imports = follow(cli, selection.buckets.clone(), wait, is_open)?;
     cli.print(&imports, || imports.text())?;

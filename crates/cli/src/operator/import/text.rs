@@ -65,9 +65,14 @@ impl Text for Imports {
             .iter()
             .filter(|one| one.phase != Phase::Finished)
         {
+            let label = if one.is_retrying {
+                "problem before --skip, being tried again"
+            } else {
+                "problem"
+            };
             write_lines(
                 f,
-                &format!("{}: problem", one.bucket),
+                &format!("{}: {label}", one.bucket),
                 one.pass_with_problems().into_iter().flat_map(problems),
             )?;
             write_lines(f, &format!("{}: verified", one.bucket), proofs(one.proofs))?;
@@ -151,7 +156,11 @@ pub(super) fn activity(status: &ImportStatus) -> String {
     }
     let Some(pass) = &status.current else {
         return match &status.last {
-            Some(last) if !status.is_comparing => {
+            _ if status.is_awaiting_count => {
+                "waiting up to 3 minutes for the source's own count, which reveals hidden keys"
+                    .to_owned()
+            }
+            Some(last) if !status.is_comparing && !status.is_retrying => {
                 format!(
                     "pass {} is complete, with {}",
                     last.number,
@@ -301,9 +310,6 @@ fn kept(status: &ImportStatus, pass: &Pass) -> Vec<String> {
 fn verdict(status: &ImportStatus, pass: &Pass) -> &'static str {
     let should_detach = pass.comparison.is_some_and(|request| request.detaches);
     match (status.phase, pass.problem_count, pass.changes()) {
-        (Phase::Finished, 0, _) if pass.has_surplus() => {
-            "All listed versions are copied, but the source has counted more. The bucket is detached."
-        }
         (Phase::Finished, 0, _) => "Complete. The bucket is detached from the source.",
         (Phase::Finished, ..) => {
             "INCOMPLETE. The operator has accepted the problems, and the bucket is detached."
