@@ -15,8 +15,8 @@ use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
-    crypto,
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, InvalidMessage, RootCertStore,
+    SignatureScheme, crypto,
 };
 
 /// Returns TLS settings that trust the certificates in `ca_file`, or those of the system if the path is empty.
@@ -93,12 +93,16 @@ pub async fn start_tls(
     connector.connect(name, stream).await.map_err(with_remedy)
 }
 
-/// Adds the remedy to the error of a handshake with a server whose certificate is not trusted.
+/// Adds the remedy to the error of a handshake with a server whose certificate is not trusted, or which has no TLS.
 fn with_remedy(error: io::Error) -> io::Error {
     match error.get_ref().and_then(|cause| cause.downcast_ref()) {
         Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => io::Error::new(
             error.kind(),
             format!("{error}: put the certificate or its CA into ca_file"),
+        ),
+        Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => io::Error::new(
+            error.kind(),
+            "the server does not use TLS on this port: check the scheme and the port of its URL",
         ),
         _ => error,
     }
