@@ -5,6 +5,7 @@
 //! Source: decisions of MinIO 2025-01-20, which `tests/interop/minio/identities.py` compares with Cairn's.
 
 mod actions;
+mod anonymous;
 mod bucket;
 mod budget;
 mod conditions;
@@ -18,7 +19,8 @@ use cairn_identity::minio::KMS_STATEMENT;
 use cairn_policy::policy::{Attachment, Policy};
 use serde_json::{Value, json};
 
-pub use bucket::{is_bucket_policy, is_failed_withdrawal, translate_bucket_policy};
+pub use anonymous::{is_failed_withdrawal, is_mc, policy_for_mc};
+pub use bucket::{is_bucket_policy, translate_bucket_policy};
 use budget::Budget;
 use source::{Changes, Statement};
 pub use source::{TranslateError, normalize};

@@ -2,7 +2,8 @@
 #![cfg(test)]
 
 use cairn_minio::dialect::{
-    BUILT_IN, Translation, is_failed_withdrawal, translate, translate_bucket_policy,
+    BUILT_IN, Translation, is_failed_withdrawal, normalize, policy_for_mc, translate,
+    translate_bucket_policy,
 };
 use cairn_policy::context::Context;
 use cairn_policy::policy::{Attachment, Evaluation, Policy, PolicyRequest};
@@ -257,6 +258,37 @@ fn bucket_policies_apply_only_to_the_expected_unsigned_requests() {
             );
         }
     }
+}
+
+#[test]
+fn mc_gets_the_original_of_a_grant_unless_that_would_allow_more() {
+    let bucket = BucketName::parse("data").unwrap();
+    let shown = |principal: &str, lines: &[&str]| {
+        let mut statements: Vec<_> = lines.iter().map(|line| statement(line)).collect();
+        for statement in &mut statements {
+            statement["Principal"] = json!({"AWS": [principal]});
+        }
+        let mut original = json!({"Version": "2012-10-17", "Statement": statements});
+        normalize(&mut original);
+        let stored = translate_bucket_policy(&original.to_string(), &bucket).unwrap();
+        let shown = policy_for_mc(&stored.document)?;
+        Some(serde_json::from_str::<Value>(&shown).unwrap() == original)
+    };
+    let grant = "Allow s3:DeleteObject,s3:GetObject data/*";
+    let listing = "Allow s3:ListBucket data StringEquals s3:prefix in";
+    assert_eq!(shown("*", &[grant, listing]), Some(true));
+    assert_eq!(
+        shown("*", &[grant, "Deny s3:GetObject data/private/*"]),
+        None
+    );
+    assert_eq!(
+        shown(
+            "*",
+            &["Allow s3:GetObject data/* StringEquals s3:authType POST"]
+        ),
+        None
+    );
+    assert_eq!(shown("alice", &[grant]), None);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use cairn_identity::Directory;
-use cairn_minio::dialect::{is_bucket_policy, is_failed_withdrawal};
+use cairn_minio::dialect::{is_bucket_policy, is_failed_withdrawal, is_mc, policy_for_mc};
 use cairn_policy::policy::{Attachment, NamedPrincipal, Policy, PolicyError};
 use cairn_policy::{AccountNumber, Arn, CanonicalId};
 use cairn_runtime::text;
@@ -23,12 +23,17 @@ use crate::identities::{Identities, search_directory};
 use crate::request_body::RequestBody;
 use crate::rules::BucketRules;
 
-/// Returns the bucket policy, byte for byte as it was stored.
+/// Returns the bucket policy, byte for byte as it was stored. Only `mc` gets one from MinIO in a form that it can edit.
 pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
     let current = bucket_settings::read(context).await?;
     let policy = current.value.settings.policy.as_ref();
     let policy = policy.ok_or(Code::NoSuchBucketPolicy)?;
-    let text = policy.text.text().clone();
+    let mut text = policy.text.text().clone();
+    if is_mc_on_import(context, &context.bucket_access()?.rules())
+        && let Some(editable) = policy_for_mc(&String::from_utf8_lossy(&text))
+    {
+        text = editable.into();
+    }
     Ok(with_index(current.index, bucket_policy(text)))
 }
 
@@ -85,23 +90,27 @@ pub(super) async fn status(context: OperationContext<'_>) -> OperationResult {
     Ok(with_index(current.index, response))
 }
 
+/// Whether a request is from `mc`, for a bucket that has come from MinIO.
+fn is_mc_on_import(context: OperationContext<'_>, rules: &BucketRules) -> bool {
+    let agent = context.parts.headers.get(USER_AGENT);
+    rules.source.is_minio
+        && agent
+            .and_then(|agent| agent.to_str().ok())
+            .is_some_and(is_mc)
+}
+
 /// Keeps `mc` from reporting an imported bucket as private while it stays public.
 fn refuse_failed_withdrawal(
     context: OperationContext<'_>,
     rules: &BucketRules,
     sent: &str,
 ) -> Result<(), S3Error> {
-    let agent = context.parts.headers.get(USER_AGENT);
-    let agent = agent
-        .and_then(|agent| agent.to_str().ok())
-        .unwrap_or_default();
-    if rules.source.is_minio
-        && (agent.contains(" mc/") || agent.contains(" mcli/"))
+    if is_mc_on_import(context, rules)
         && let Some(stored) = &rules.settings.policy
         && is_failed_withdrawal(&String::from_utf8_lossy(stored.text.text()), sent)
     {
-        let message = "The bucket stays public: `mc anonymous set` cannot withdraw the statements of an imported \
-                       policy. Remove or edit the policy in the console, or with `mc anonymous set-json`.";
+        let message = "The bucket stays public: `mc anonymous set` cannot withdraw the grants of this imported policy. \
+                       Edit the policy in the console, or remove it with `aws s3api delete-bucket-policy`.";
         return Err(S3Error::with_message(Code::InvalidBucketState, message));
     }
     Ok(())

@@ -116,6 +116,13 @@ pub(super) fn is_on_objects(action: &str) -> bool {
     contains(ON_OBJECTS, action) || (action.contains("Object") && action.ends_with("Acl"))
 }
 
+/// Whether a translation adds `action` to a grant of one of `granted`.
+pub(super) fn is_added(action: &str, granted: &[String]) -> bool {
+    INCLUDED
+        .iter()
+        .any(|(base, added, _)| contains(added, action) && granted.iter().any(|name| name == base))
+}
+
 /// Returns the actions of S3 that the statement must have on Cairn.
 pub(super) fn of_s3(source: &Statement, changes: &mut Changes) -> BTreeSet<&'static str> {
     let mut actions: BTreeSet<_> = known().filter(|action| is_kept(source, action)).collect();

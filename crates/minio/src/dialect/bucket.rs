@@ -12,7 +12,7 @@ use super::{Translation, conditions, statement};
 const LISTEN: &str = "s3:ListenBucketNotification";
 
 /// Condition key by which a translated statement applies only to unsigned requests.
-const PRINCIPAL_TYPE: &str = "aws:PrincipalType";
+pub(super) const PRINCIPAL_TYPE: &str = "aws:PrincipalType";
 
 /// Whether a text is a policy in MinIO's dialect whose resources cover `bucket` and fit their actions. Conditions
 /// are not checked.
@@ -21,25 +21,6 @@ pub fn is_bucket_policy(text: &str, bucket: &BucketName) -> bool {
     sources.is_ok_and(|sources| {
         Budget::new(&sources).is_ok() && sources.iter().all(|source| fits(source, bucket))
     })
-}
-
-/// Whether `sent` is what `mc anonymous set none` makes of a translated policy. `mc` passes over statements with a
-/// condition, so it sends the public grants back, and then reports the bucket as private.
-#[must_use]
-pub fn is_failed_withdrawal(stored: &str, sent: &str) -> bool {
-    let parse = |text| source::parse(text, true, &mut Changes::default());
-    let (Ok(stored), Ok(sent)) = (parse(stored), parse(sent)) else {
-        return false;
-    };
-    let is_translated = |grant: &Statement| {
-        let equal = grant.conditions.get("StringEquals");
-        equal.is_some_and(|keys| keys.contains_key(PRINCIPAL_TYPE))
-    };
-    let mut grants = sent.iter().filter(|one| !one.is_denial).peekable();
-    grants.peek().is_some()
-        && grants.all(is_translated)
-        && sent.iter().all(|one| stored.contains(one))
-        && stored.iter().all(|one| sent.contains(one))
 }
 
 fn fits(source: &Statement, bucket: &BucketName) -> bool {
@@ -89,9 +70,11 @@ pub fn translate_bucket_policy(
     }
     if !statements.is_empty() {
         changes.rewritten("a condition limits each statement to unsigned requests, as on MinIO");
-        changes.differs("`mc anonymous set` cannot withdraw these statements; use `mc anonymous set-json` or the console");
     }
     let grants: Vec<_> = sources.iter().filter(|source| !source.is_denial).collect();
+    if !grants.is_empty() && grants.len() < sources.len() {
+        changes.differs("`mc anonymous set` cannot withdraw grants beside a denial; edit the policy in the console");
+    }
     let on_policy = [
         "s3:GetBucketPolicy",
         "s3:PutBucketPolicy",

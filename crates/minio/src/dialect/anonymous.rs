@@ -1,0 +1,75 @@
+//! Translated bucket policies for `mc anonymous`, which reads a policy, edits it, and stores it again.
+//!
+//! `mc` passes over statements with conditions or actions that it has not written, as all translated ones have. It
+//! would send the public grants back, and then report the bucket as private.
+
+use serde_json::{Value, json};
+
+use super::actions::is_added;
+use super::bucket::PRINCIPAL_TYPE;
+use super::source::{self, Changes, Statement};
+
+/// Whether a `User-Agent` is that of MinIO's client, under one of its two names.
+#[must_use]
+pub fn is_mc(agent: &str) -> bool {
+    agent.contains(" mc/") || agent.contains(" mcli/")
+}
+
+/// Returns a translated policy with its plain public grants as MinIO had them; `None` if that changes nothing.
+///
+/// Such a grant also applies to signed requests. That allows nothing new, unless a denial applies only to unsigned
+/// ones. A policy with such a denial is therefore left as it is.
+#[must_use]
+pub fn policy_for_mc(stored: &str) -> Option<String> {
+    let mut policy: Value = serde_json::from_str(stored).ok()?;
+    let mut has_changed = false;
+    for statement in policy.get_mut("Statement")?.as_array_mut()? {
+        let condition = &statement["Condition"];
+        if statement["Effect"] != "Allow" && condition.to_string().contains(PRINCIPAL_TYPE) {
+            return None;
+        }
+        if let Some(original) = original_grant(statement) {
+            *statement = original;
+            has_changed = true;
+        }
+    }
+    has_changed.then(|| policy.to_string())
+}
+
+/// Reverses the translation of a grant that had no condition, or only one on the prefix of a listing.
+fn original_grant(translated: &Value) -> Option<Value> {
+    let mut statement = translated.as_object()?.clone();
+    let mut conditions = statement.remove("Condition")?;
+    let conditions = conditions.as_object_mut().filter(|all| all.len() == 1)?;
+    let keys = conditions.get_mut("StringEquals")?.as_object_mut()?;
+    let is_plain = keys.remove(PRINCIPAL_TYPE)? == json!(["Anonymous"])
+        && keys.keys().all(|key| key == "s3:prefix");
+    if !keys.is_empty() {
+        statement.insert("Condition".to_owned(), json!({"StringEquals": keys}));
+    }
+    let actions: Vec<String> = serde_json::from_value(statement.remove("Action")?).ok()?;
+    let written: Vec<_> = actions
+        .iter()
+        .filter(|action| !is_added(action, &actions))
+        .collect();
+    statement.insert("Action".to_owned(), json!(written));
+    is_plain.then(|| statement.into())
+}
+
+/// Whether `mc` has sent back a policy unchanged whose grants are all translated ones, which it cannot withdraw.
+#[must_use]
+pub fn is_failed_withdrawal(stored: &str, sent: &str) -> bool {
+    let parse = |text| source::parse(text, true, &mut Changes::default());
+    let (Ok(stored), Ok(sent)) = (parse(stored), parse(sent)) else {
+        return false;
+    };
+    let is_translated = |grant: &Statement| {
+        let equal = grant.conditions.get("StringEquals");
+        equal.is_some_and(|keys| keys.contains_key(PRINCIPAL_TYPE))
+    };
+    let mut grants = sent.iter().filter(|one| !one.is_denial).peekable();
+    grants.peek().is_some()
+        && grants.all(is_translated)
+        && sent.iter().all(|one| stored.contains(one))
+        && stored.iter().all(|one| sent.contains(one))
+}
