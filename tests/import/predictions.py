@@ -1,5 +1,6 @@
 """Scenarios in which the plan, the status and the report must foretell what the operator and the clients get."""
 
+import contextlib
 import json
 import os
 import re
@@ -9,7 +10,7 @@ from pathlib import Path
 import sources
 import urllib3
 from client import MIB, Client
-from destination import Cairn
+from destination import Cairn, run_import
 from waiting import wait_until
 
 
@@ -125,7 +126,7 @@ def uncounted_bucket(_options: object) -> None:
 
 
 def random_etags(_options: object) -> None:
-    """the plan names the option for MinIO's `--no-compat`, and the status follows a second start"""
+    """the plan explains typing errors and MinIO's `--no-compat`, and the status follows a second start"""
     with sources.minio(flags="--no-compat") as source, Cairn() as cairn:
         source.ok("PUT", "data")
         source.ok("PUT", "data/key", b"body")
@@ -133,6 +134,9 @@ def random_etags(_options: object) -> None:
         assert "--skip etag" in plans["data"]["problems"][0]["reason"], plans
         assert plans["date"]["obstacles"] == ["the source has no bucket of this name (NoSuchBucket)"], plans
         cairn.run("plan --skip etag", source)
+        encrypted = f"plan {source.url.replace('http:', 'https:')}"
+        keys = {"IMPORT_ACCESS_KEY": source.access_key, "IMPORT_SECRET_KEY": source.secret_key}
+        assert "does not use TLS" in str(run_import(cairn.environment() | keys, encrypted, codes=(1,)))
         cairn.run("start --bytes-per-second 5MiB", source)
         cairn.run("status --wait", codes=(2,))
         (warning,) = cairn.run("start --skip etag", source)["warnings"]
@@ -141,25 +145,37 @@ def random_etags(_options: object) -> None:
 
 
 def withdrawn_access(_options: object) -> None:
-    """`mc anonymous set none` fails where it would leave an imported bucket public"""
+    """`mc anonymous set none` closes an imported bucket, or else fails"""
+    statement = {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::mixed/*"}
+    denial = statement | {"Effect": "Deny", "Resource": "arn:aws:s3:::mixed/private/*"}
+    grants = {"site": "download", "open": "public", "folders/in": "public", "folders/out": "download"}
     with sources.minio() as source, Cairn() as cairn:
-        source.ok("PUT", "open")
-        source.ok("PUT", "open/key", b"body")
-        sources.mc("anonymous", "set", "download", "old/open", old=source)
+        for bucket in ("site", "open", "folders", "mixed"):
+            source.ok("PUT", bucket)
+        for path in (*grants, "mixed"):
+            source.ok("PUT", f"{path}/key", b"body")
+        for path, grant in grants.items():
+            sources.mc("anonymous", "set", grant, f"old/{path}", old=source)
+        source.document(
+            "PUT", "mixed", json.dumps({"Version": "2012-10-17", "Statement": [statement, denial]}), policy=""
+        )
         cairn.run("start", source)
         cairn.finish()
 
-        def succeeds(*arguments: str) -> bool:
-            try:
-                sources.mc("anonymous", *arguments, "new/open", new=cairn.s3)
-            except subprocess.CalledProcessError:
-                return False
-            return True
+        def statuses(path: str) -> list[int]:
+            return [
+                urllib3.request("GET", f"{cairn.s3.url}/{path}/key{query}").status for query in ("", "?versionId=null")
+            ]
 
-        assert not succeeds("set", "none")
-        assert [succeeds("set", "download") for _ in range(2)] == [True, True]
-        cairn.s3.ok("DELETE", "open", policy="")
-        assert urllib3.request("GET", f"{cairn.s3.url}/open/key").status == 403
+        sources.mc("anonymous", "set", "download", "new/site", new=cairn.s3)
+        for path in grants:
+            assert statuses(path)[0] == 200, path
+            sources.mc("anonymous", "set", "none", f"new/{path}", new=cairn.s3)
+            assert statuses(path) == [403, 403], path
+        assert [cairn.s3.send("GET", bucket, policy="").status for bucket in ("site", "open")] == [404, 404]
+        with contextlib.suppress(subprocess.CalledProcessError):
+            sources.mc("anonymous", "set", "none", "new/mixed", new=cairn.s3)
+            raise AssertionError("mc has reported a public bucket as private")
 
 
 def slow_parts(_options: object) -> None:

@@ -5,7 +5,7 @@ mod start;
 use askama::Template;
 use cairn_admin::import::{CHANGE_PATH, STATUS_PATH};
 use cairn_import::control::{Action, ChangeRequest, ImportStatus, Imports, StatusRequest};
-use cairn_import::{Pass, Phase, Tally};
+use cairn_import::{Pass, Phase, Skip, Tally};
 
 use crate::cluster::labels;
 use crate::layout::{Layout, Place};
@@ -105,6 +105,9 @@ impl ImportPage<'_> {
     /// Returns the result of a comparison, and its tone.
     fn verdict(&self, report: &Pass) -> (&'static str, &'static str) {
         match (self.status.phase, report.problem_count, report.changes()) {
+            (Phase::Finished, 0, _) if self.status.skipped.contains(&Skip::ObjectCount) => {
+                (words::only_listed(), "warn")
+            }
             (Phase::Finished, 0, _) => (words::complete(), "ok"),
             (Phase::Finished, ..) => (words::incomplete(), "warn"),
             _ if self.status.held.is_some() => (words::undecided(), "bad"),

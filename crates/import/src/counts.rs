@@ -72,7 +72,8 @@ impl SourceCount {
                 key: String::new(),
                 version: None,
                 reason: format!(
-                    "{finding}; try again in a few minutes, or to go on without this check, {}",
+                    "{finding}; try again in a few minutes, and see \"Hidden keys\" in the manual; to go on and LOSE any \
+                     hidden keys, {}",
                     Skip::ObjectCount.advice()
                 ),
             });
@@ -91,8 +92,8 @@ impl SourceCount {
             }
         } else if counted > shown && (is_final || self.is_current(listed)) {
             report(&format!(
-                "the source counts {counted} versions, but lists only {shown}: either its listings hide keys, or its \
-                 count still includes deleted ones"
+                "the source counts {counted} versions, but lists only {shown}: either its listings hide keys, such as \
+                 a/b beside a key a, or its count still includes deleted ones"
             ));
         } else if !self.is_current(listed) {
             unchecked.push(format!(

@@ -84,7 +84,7 @@ impl Skip {
 
     /// Returns the instruction for passing over this. A new command would lack the buckets and limits of the first one.
     pub(crate) fn advice(self) -> String {
-        format!("repeat your command `cairn admin import start` or `plan` with {self}")
+        format!("run your command `cairn admin import start` with {self} added")
     }
 }
 

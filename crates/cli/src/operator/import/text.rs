@@ -5,7 +5,7 @@ use std::fmt;
 use cairn_admin::printable;
 use cairn_admin::units::{Seconds, Size, Time, counted};
 use cairn_import::control::{ImportStatus, Imports, Plan};
-use cairn_import::{Pass, Phase, Problem, Proofs, Tally};
+use cairn_import::{Pass, Phase, Problem, Proofs, Skip, Tally};
 
 use crate::text::{Table, Text};
 
@@ -74,6 +74,16 @@ impl Text for Imports {
                 f,
                 &format!("{}: {label}", one.bucket),
                 one.pass_with_problems().into_iter().flat_map(problems),
+            )?;
+            // Only a comparison finds some kinds of problems.
+            let report = one
+                .report
+                .iter()
+                .filter(|_| one.pass_with_problems().is_none());
+            write_lines(
+                f,
+                &format!("{}: problem in the last comparison", one.bucket),
+                report.flat_map(problems),
             )?;
             write_lines(f, &format!("{}: verified", one.bucket), proofs(one.proofs))?;
             write_lines(f, &format!("{}: passed over", one.bucket), skipped(one))?;
@@ -310,6 +320,9 @@ fn kept(status: &ImportStatus, pass: &Pass) -> Vec<String> {
 fn verdict(status: &ImportStatus, pass: &Pass) -> &'static str {
     let should_detach = pass.comparison.is_some_and(|request| request.detaches);
     match (status.phase, pass.problem_count, pass.changes()) {
+        (Phase::Finished, 0, _) if status.skipped.contains(&Skip::ObjectCount) => {
+            "All listed versions are copied; keys that the source hides are not. The bucket is detached."
+        }
         (Phase::Finished, 0, _) => "Complete. The bucket is detached from the source.",
         (Phase::Finished, ..) => {
             "INCOMPLETE. The operator has accepted the problems, and the bucket is detached."
