@@ -184,12 +184,10 @@ impl Worker {
         });
         let now_ms = link.now().as_millis();
         let last = progress.last.as_ref();
+        let is_over = |last: &Pass| has_rested(last, now_ms) || job.is_retrying(last);
         let is_due = match &progress.current {
             Some(pass) => pass.comparison != comparison,
-            None => {
-                let is_over = |last: &Pass| has_rested(last, now_ms) || job.is_retrying(last);
-                comparison.is_some() || last.is_none_or(is_over)
-            }
+            None => comparison.is_some() || last.is_none_or(is_over),
         };
         if !is_due {
             return Ok(());

@@ -262,17 +262,7 @@ impl ImportStatus {
             Phase::Finished | Phase::Cancelled => false,
         };
         let advances = progress.current.is_some() && !job.is_paused && error.is_none();
-        let mut proofs = job
-            .report
-            .as_ref()
-            .map_or(progress.proofs, |pass| pass.proofs);
-        if let Some(pass) = progress
-            .current
-            .as_ref()
-            .filter(|pass| pass.comparison.is_none())
-        {
-            proofs += pass.proofs;
-        }
+        let proofs = verified(&job, &progress);
         let mut passes = (progress.current.iter().chain(&progress.last)).chain(&progress.compared);
         let is_ready_to_switch = job.phase == Phase::Copying
             && !job.is_paused
@@ -362,4 +352,20 @@ impl ImportStatus {
             .filter(|pass| pass.problem_count > 0)
             .max_by_key(|pass| pass.problem_count)
     }
+}
+
+/// Returns the verification of the versions that the last comparison has found, and of those copied since.
+fn verified(job: &Job, progress: &Progress) -> Proofs {
+    let mut proofs = job
+        .report
+        .as_ref()
+        .map_or(progress.proofs, |pass| pass.proofs);
+    if let Some(pass) = progress
+        .current
+        .as_ref()
+        .filter(|pass| pass.comparison.is_none())
+    {
+        proofs += pass.proofs;
+    }
+    proofs
 }
