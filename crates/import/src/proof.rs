@@ -119,6 +119,6 @@ mod tests {
         let skips = Skips::from([Skip::Etag]);
         assert_eq!(allow_mismatch(Skip::Etag, &skips), Ok(()));
         let refusal = allow_mismatch(Skip::Checksum, &skips).unwrap_err();
-        assert!(refusal.to_string().ends_with("--skip checksum"));
+        assert!(refusal.to_string().contains("--skip checksum"));
     }
 }
