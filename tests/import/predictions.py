@@ -114,10 +114,15 @@ def uncounted_bucket(_options: object) -> None:
     """`finish` waits for the first count of a new MinIO, instead of dropping a hidden key"""
     with sources.minio(scanner="default") as source, Cairn() as cairn:
         source.ok("PUT", "files")
+        cairn.run("start", source)
+        cairn.run("status --wait")
+        cairn.run("pause")
+        cairn.run("switch")
+        # No pass has seen these keys, and the comparison has nothing to copy.
         for key in ("report", "report/2026.pdf"):
             source.ok("PUT", f"files/{key}", b"body")
-        cairn.run("start", source)
-        cairn.run("switch")
+        cairn.s3.ok("PUT", "files/report", b"adopted")
+        cairn.run("resume")
         cairn.run("finish --timeout 1s", codes=(2,))
         wait_until(lambda: cairn.status()[0]["is_awaiting_count"], "the status shows the wait")
         (job,) = cairn.run("finish", codes=(2,))["buckets"]

@@ -135,14 +135,26 @@ impl Progress {
             || self.last.as_ref().is_some_and(|pass| pass.kept > 0)
     }
 
-    /// Whether a later count of the source could reveal hidden keys more reliably than this one.
-    pub(crate) fn needs_later_count(&self, count: SourceCount) -> bool {
-        let Some(listed) = self.last.as_ref().map(|pass| pass.listing(self.removed_ms)) else {
-            return false;
-        };
+    /// Whether a later count of the source could reveal hidden keys in `pass` more reliably than this one.
+    pub(crate) fn needs_later_count(&self, count: SourceCount, pass: &Pass) -> bool {
+        let listed = pass.listing(self.removed_ms);
         // A scan of MinIO can take over old numbers for a folder, and so still count deleted versions.
         let may_count_deleted = self.removed_ms > 0 && count.versions > listed.versions;
         may_count_deleted || (listed.versions > 0 && !count.is_current(listed))
+    }
+
+    /// Whether a last comparison has not waited for a later count, because only itself has shown the need.
+    pub(crate) fn is_premature(&self, pass: &Pass) -> bool {
+        let (Some(request), Some(count)) = (pass.comparison, pass.source_count) else {
+            return false;
+        };
+        let has_waited = self
+            .count_wait
+            .is_some_and(|(number, _)| number == request.number);
+        request.detaches
+            && pass.repetition == 0
+            && !has_waited
+            && self.needs_later_count(count, pass)
     }
 
     /// Estimates the rest of the running pass, in seconds.

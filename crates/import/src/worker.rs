@@ -205,7 +205,7 @@ impl Worker {
         if let (Some(request), Some(count)) = (comparison, source_count)
             && request.detaches
             && job.traits.is_minio
-            && progress.needs_later_count(count)
+            && last.is_some_and(|last| progress.needs_later_count(count, last))
         {
             let wait = progress
                 .count_wait
@@ -244,7 +244,9 @@ impl Worker {
         if pass.removed > 0 {
             progress.removed_ms = pass.ended_ms.unwrap_or_default();
         }
-        if let Some(comparison) = pass.comparison {
+        // Without a result, the comparison is repeated.
+        let is_premature = job.traits.is_minio && progress.is_premature(&pass);
+        if let Some(comparison) = pass.comparison.filter(|_| !is_premature) {
             pass.conclude(progress.removed_ms);
             let may_detach = comparison.detaches
                 && job.phase == Phase::Switched
