@@ -201,5 +201,5 @@ class UnitTests(Case):
         target, prefix = "aarch64-unknown-linux-gnu", "CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU"
         runner = f"qemu-aarch64-static -cpu {NEOVERSE.model} -L {ARM64_ROOT}"
         variables = {f"{prefix}_LINKER": "aarch64-linux-gnu-gcc", f"{prefix}_RUNNER": runner}
-        crates = [f"--package=cairn-{name}" for name in ("erasure", "md5", "compute", "crypto")]
+        crates = [f"--package=cairn-{name}" for name in ("erasure", "hashes", "compute", "crypto")]
         run("cargo", "test", "--release", "--tests", "--no-fail-fast", "--target", target, *crates, **variables)

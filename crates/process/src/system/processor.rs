@@ -9,7 +9,7 @@ pub fn log_build_and_kernels() {
     let kind = |is_present| if is_present { "hardware" } else { "software" };
     tracing::info!(
         erasure = %cairn_erasure::instruction_set(),
-        md5 = %cairn_md5::instruction_set(),
+        md5 = %cairn_hashes::instruction_set(),
         reductions = %cairn_compute::instruction_set(),
         crc = %crc_fast::get_calculator_target(crc_fast::CrcAlgorithm::Crc32IsoHdlc),
         sha = %kind(features.has_sha),
