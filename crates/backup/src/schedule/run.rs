@@ -86,7 +86,7 @@ impl Schedule {
                 saved => break saved?,
             }
             attempts += 1;
-            polling::pause(RETRY_INTERVAL).await;
+            tokio::time::sleep(polling::scaled(RETRY_INTERVAL)).await;
             scratch::remove_all(&self.site.local).await;
         };
         self.agenda.change(|now| now.is_saving = false).await?;

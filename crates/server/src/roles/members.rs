@@ -124,7 +124,7 @@ impl MemberKeeper {
             let nodes = &topology.meta_nodes;
             let find = || obstacle::find(configured, nodes, &self.dialer);
             if find().await?.is_some() {
-                polling::pause(CONFIRM_INTERVAL).await;
+                tokio::time::sleep(polling::scaled(CONFIRM_INTERVAL)).await;
                 found = find().await?;
             }
         }

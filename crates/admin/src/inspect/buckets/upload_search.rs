@@ -45,7 +45,7 @@ pub fn search_abandoned_uploads(
     checks: SelfChecks,
 ) -> BoxFuture<'static, ()> {
     Box::pin(async move {
-        polling::pause(START_GRACE).await;
+        tokio::time::sleep(polling::scaled(START_GRACE)).await;
         loop {
             let groups = topology.current().topology().data_groups.clone();
             let mut pause = RECHECK_INTERVAL;
@@ -58,7 +58,7 @@ pub fn search_abandoned_uploads(
                 }
                 Err(error) => tracing::debug!(%error, "failed to search for abandoned uploads"),
             }
-            polling::pause(pause).await;
+            tokio::time::sleep(polling::scaled(pause)).await;
         }
     })
 }
@@ -113,7 +113,7 @@ async fn old_uploads(
     let mut old = Vec::new();
     let mut next = Some((String::new(), None));
     while let Some((after_key, after_upload)) = next {
-        polling::pause(PAGE_INTERVAL).await;
+        tokio::time::sleep(polling::scaled(PAGE_INTERVAL)).await;
         let query = ListUploads {
             bucket: bucket.bucket,
             prefix: String::new(),
@@ -150,7 +150,7 @@ async fn idle_bytes(
     let mut bytes = 0;
     let mut next = Some(0);
     while let Some(after) = next {
-        polling::pause(PAGE_INTERVAL).await;
+        tokio::time::sleep(polling::scaled(PAGE_INTERVAL)).await;
         let page = match uploads.parts(bucket, upload, after, PAGE_LEN).await {
             Err(QueryError::Refused(Refusal::NoSuchUpload)) => return Ok(0),
             page => page?.value,

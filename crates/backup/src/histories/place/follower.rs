@@ -38,7 +38,7 @@ impl Place {
                 Some(Err(_)) | None => RETRY_INTERVAL,
             };
             report(outcome.and_then(Result::err));
-            polling::pause(pause).await;
+            tokio::time::sleep(polling::scaled(pause)).await;
         }
     }
 
