@@ -25,6 +25,7 @@ pub(crate) struct Args {
 #[derive(Debug, Clone, Group)]
 pub(crate) struct TargetArgs {
     /// Endpoint to test, such as `http://127.0.0.1:9000`; by default a `cairn dev` is started and stopped.
+    /// Several endpoints, separated by commas, get the requests in turn.
     #[arg(long, global = true)]
     pub(crate) endpoint: Option<String>,
     /// `cluster.json` of a cluster. Requests go to its gateways in turn, and the reports add up the counters
@@ -189,8 +190,6 @@ pub(crate) struct StartArgs {
 /// Benchmark of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Figure {
-    /// CPU time and memory of an idle cluster.
-    Idle,
     /// Syncs per small write, and bytes sent between roles.
     SmallWrites,
     /// Bytes sent between roles per object byte, for large objects.

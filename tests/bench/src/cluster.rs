@@ -1,6 +1,5 @@
 //! `cluster`: benchmarks of a cluster of processes.
 
-mod idle;
 mod leader_loss;
 mod load;
 mod tls;
@@ -13,9 +12,8 @@ use crate::args::{ClusterArgs, Figure, TargetArgs};
 use crate::report::Report;
 use crate::target::TargetError;
 
-/// All benchmarks in order: the idle cluster is measured before any load, and processes are killed last.
-const ALL: [Figure; 7] = [
-    Figure::Idle,
+/// All benchmarks in order: processes are killed last.
+const ALL: [Figure; 6] = [
     Figure::SmallWrites,
     Figure::LargeObjects,
     Figure::Gateways,
@@ -47,7 +45,6 @@ pub(crate) async fn perform(
     for figure in ALL.iter().filter(chosen) {
         eprintln!("{figure:?} …");
         reports.extend(match figure {
-            Figure::Idle => idle::measure(&cluster, args)?,
             Figure::SmallWrites => load::small_writes(&cluster, target, args).await?,
             Figure::LargeObjects => load::large_objects(&cluster, target, args).await?,
             Figure::Gateways => load::gateways(&cluster, target, args).await?,

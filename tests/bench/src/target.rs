@@ -64,10 +64,12 @@ impl Target {
         }
     }
 
-    fn existing(args: &TargetArgs, url: &str) -> Result<Self, TargetError> {
-        let host = url
-            .strip_prefix("http://")
-            .ok_or_else(|| TargetError::Scheme(url.to_owned()))?;
+    fn existing(args: &TargetArgs, urls: &str) -> Result<Self, TargetError> {
+        let host = |url: &str| match url.strip_prefix("http://") {
+            Some(host) => Ok(host.trim_end_matches('/').to_owned()),
+            None => Err(TargetError::Scheme(url.to_owned())),
+        };
+        let hosts = urls.split(',').map(host).collect::<Result<_, _>>()?;
         let credential = |existing: &Option<String>, name: &'static str| {
             let from_environment = || std::env::var(name).ok();
             existing.clone().or_else(from_environment).ok_or(name)
@@ -79,9 +81,8 @@ impl Target {
                 .map_err(TargetError::Credentials)?,
             region: args.region.clone(),
         };
-        let host = host.trim_end_matches('/').to_owned();
         Ok(Self {
-            client: configured(S3Client::new(host, signer), args),
+            client: configured(S3Client::with_hosts(hosts, signer), args),
             consoles: args.console.into_iter().collect(),
             _server: None,
             _scratch: None,

@@ -207,11 +207,12 @@ def warp(binary: Path) -> Tool:
 
 
 def cairn_bench(binary: Path, *options: str) -> Tool:
-    """Sends all requests to the first address. A LIST counts requests of up to 1,000 keys."""
+    """A LIST counts requests of up to 1,000 keys."""
 
     def measure(server: Server, name: str, seconds: int) -> Measurement:
         workload = WORKLOADS[name]
-        command = [binary, "run", "--json", "--endpoint", f"http://{server.addresses[0]}", "--keep", *options]
+        endpoints = ",".join(f"http://{address}" for address in server.addresses)
+        command = [binary, "run", "--json", "--endpoint", endpoints, "--keep", *options]
         command += ["--op", workload.operation, "--size", workload.object_bytes, "--clients", workload.clients]
         run = run_tool([*command, "--objects", workload.objects, "--seconds", seconds], server)
         (report,) = json.loads(run.output)

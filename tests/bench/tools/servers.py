@@ -1,26 +1,45 @@
-"""Servers under measurement. Each starts on fresh directories and listens on loopback only."""
+"""Servers under measurement. Each starts on fresh directories and listens on the loopback interface only."""
 
 import argparse
 import contextlib
 import json
 import os
 import shutil
+import signal
 import subprocess
 import tempfile
+import time
 import urllib.error
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
+import network
 from dev_server import DevServer
 from loopback import HTTP
 from paths import CLUSTER_SCRIPT
 from waiting import wait_until
 
 KEY = "benchadmin"
-ADDRESS = "127.0.0.1:19000"
-CONSOLE_ADDRESS = "127.0.0.1:19001"
+MINIO_ADDRESS = "127.0.0.1:9700"
+MINIO_CONSOLE_ADDRESS = "127.0.0.1:9701"
+SEAWEEDFS_ADDRESS = "127.0.0.1:9702"
+# In a container, a distributed MinIO refuses 127.0.0.1. This address exists only in the benchmark's network namespace.
+MINIO_CLUSTER_HOST = "192.0.2.1"
+MINIO_CLUSTER_FIRST_PORT = 9711
+MINIO_ENVIRONMENT = {
+    "MINIO_ROOT_USER": KEY,
+    "MINIO_ROOT_PASSWORD": KEY,
+    # Permits directories on the root file system.
+    "MINIO_CI_CD": "1",
+    "MINIO_STORAGE_CLASS_STANDARD": "EC:2",
+    "MINIO_UPDATE": "off",
+}
 DIRECTORIES = 6
+# Time in which the processes of a server find each other again after a pause.
+RESUME_SECONDS = 1
+CLUSTER_RESUME_SECONDS = 4
 
 
 @dataclass(frozen=True)
@@ -31,6 +50,19 @@ class Server:
     pids: list[int]
     access_key: str = KEY
     secret_key: str = KEY
+
+    def pause(self) -> None:
+        """Stops all processes, so that their background work does not disturb another server."""
+        self.send(signal.SIGSTOP)
+
+    def resume(self) -> None:
+        self.send(signal.SIGCONT)
+        time.sleep(RESUME_SECONDS if len(self.pids) == 1 else CLUSTER_RESUME_SECONDS)
+
+    def send(self, number: signal.Signals) -> None:
+        for pid in self.pids:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, number)
 
     def cpu_seconds(self) -> float:
         """Returns the user and system time of all processes since their start."""
@@ -63,7 +95,11 @@ def fresh(starter: Starter, parent: Path) -> Iterator[Server]:
     directory = Path(tempfile.mkdtemp(prefix="cairn-bench-", dir=parent))
     try:
         with starter(directory) as server:
-            yield server
+            try:
+                yield server
+            finally:
+                # A paused server could not shut down.
+                server.send(signal.SIGCONT)
     finally:
         shutil.rmtree(directory)
         # Otherwise the next server would compete with the write-back of this one.
@@ -84,15 +120,16 @@ def cairn_serve(binary: Path, directories: int = DIRECTORIES, **settings: str) -
     return start
 
 
-def cairn_cluster(binary: Path) -> Starter:
-    """Three metadata nodes, six storage nodes and two gateways, with TLS between them."""
+def cairn_cluster(binary: Path, *, tls: bool, **settings: str) -> Starter:
+    """Three metadata nodes, six storage nodes at 4+2 and two gateways."""
+    options = ["--profile", "4+2", *([] if tls else ["--no-tls"])]
 
     @contextlib.contextmanager
     def start(directory: Path) -> Iterator[Server]:
         script = [CLUSTER_SCRIPT, "--dir", directory]
-        environment = os.environ | {"CAIRN_BIN": str(binary), "CLUSTER_KEEP_SESSION": "1"}
+        environment = os.environ | settings | {"CAIRN_BIN": str(binary), "CLUSTER_KEEP_SESSION": "1"}
         try:
-            subprocess.run([*script, "up"], env=environment, check=True, stdout=subprocess.DEVNULL)
+            subprocess.run([*script, "up", *options], env=environment, check=True, stdout=subprocess.DEVNULL)
             state = json.loads((directory / "cluster.json").read_bytes())
             processes = state["processes"]
             addresses = [process["address"] for process in processes if process["role"] == "gateway"]
@@ -105,17 +142,25 @@ def cairn_cluster(binary: Path) -> Starter:
 
 def minio(binary: Path) -> Starter:
     def start(directory: Path) -> contextlib.AbstractContextManager[Server]:
-        command = [binary, "server", "--address", ADDRESS, "--console-address", CONSOLE_ADDRESS]
+        command = [binary, "server", "--address", MINIO_ADDRESS, "--console-address", MINIO_CONSOLE_ADDRESS]
         command += ["--certs-dir", directory / "certs", *disks(directory, DIRECTORIES)]
-        environment = {
-            "MINIO_ROOT_USER": KEY,
-            "MINIO_ROOT_PASSWORD": KEY,
-            # Permits directories on the root file system.
-            "MINIO_CI_CD": "1",
-            "MINIO_STORAGE_CLASS_STANDARD": "EC:2",
-            "MINIO_UPDATE": "off",
-        }
-        return process(command, environment, directory)
+        return processes({MINIO_ADDRESS: command}, MINIO_ENVIRONMENT, directory)
+
+    return start
+
+
+def minio_cluster(binary: Path) -> Starter:
+    """Six processes with one directory each, without TLS."""
+
+    def start(directory: Path) -> contextlib.AbstractContextManager[Server]:
+        if not os.environ.get(network.ISOLATED):
+            raise SystemExit("a distributed MinIO needs a network namespace: run this as root")
+        network.ip("address", "replace", f"{MINIO_CLUSTER_HOST}/32", "dev", "lo")
+        addresses = [f"{MINIO_CLUSTER_HOST}:{MINIO_CLUSTER_FIRST_PORT + number}" for number in range(DIRECTORIES)]
+        drives = [f"http://{host}{disk}" for host, disk in zip(addresses, disks(directory, DIRECTORIES), strict=True)]
+        options = ["--certs-dir", directory / "certs", *drives]
+        commands = {address: [binary, "server", "--address", address, *options] for address in addresses}
+        return processes(commands, MINIO_ENVIRONMENT | {"MINIO_BROWSER": "off"}, directory)
 
     return start
 
@@ -128,11 +173,11 @@ def seaweedfs(binary: Path) -> Starter:
         credentials = [{"accessKey": KEY, "secretKey": KEY}]
         identity = {"name": KEY, "credentials": credentials, "actions": ["Admin", "Read", "Write", "List"]}
         (directory / "s3.json").write_text(json.dumps({"identities": [identity]}))
-        host, port = ADDRESS.split(":")
+        host, port = SEAWEEDFS_ADDRESS.split(":")
         command = [binary, "server", f"-ip={host}", f"-ip.bind={host}", f"-dir={directory}", "-filer", "-s3"]
         # Each bucket takes seven volumes, and the default limit is eight.
         command += [f"-s3.port={port}", f"-s3.config={directory}/s3.json", "-volume.max=100"]
-        with process([*command, "-master.telemetry=false"], {}, directory) as server:
+        with processes({SEAWEEDFS_ADDRESS: [*command, "-master.telemetry=false"]}, {}, directory) as server:
             # S3 responds long before the master has a volume for writes.
             assign = f"http://{host}:9333/dir/assign"
             wait_until(
@@ -148,19 +193,24 @@ def disks(directory: Path, count: int) -> list[Path]:
 
 
 @contextlib.contextmanager
-def process(command: list[str | Path], environment: dict[str, str], directory: Path) -> Iterator[Server]:
-    """Runs a server that listens on ADDRESS."""
-    if responds():
-        raise SystemExit(f"another server listens on {ADDRESS}: stop it first")
+def processes(commands: dict[str, list[str | Path]], environment: dict[str, str], directory: Path) -> Iterator[Server]:
+    """Runs a server's processes. `commands` has the command line of each, by the address on which it listens."""
+    if taken := [address for address in commands if responds(address)]:
+        raise SystemExit(f"another server listens on {taken[0]}: stop it first")
     log = directory / "log"
-    with log.open("w") as output:
-        running = subprocess.Popen(command, env=os.environ | environment, cwd=directory, stdout=output, stderr=output)
+    variables = os.environ | environment
+    running: dict[str, subprocess.Popen[bytes]] = {}
     try:
-        wait_until(responds, f"{command[0]} responds", process=running, details=log.read_text)
-        yield Server([ADDRESS], [running.pid])
+        with log.open("a") as output:
+            for address, command in commands.items():
+                running[address] = subprocess.Popen(command, env=variables, cwd=directory, stdout=output, stderr=output)
+        for address, process in running.items():
+            wait_until(partial(responds, address), f"{address} responds", process=process, details=log.read_text)
+        yield Server(list(running), [process.pid for process in running.values()])
     finally:
-        running.kill()
-        running.wait()
+        for process in running.values():
+            process.kill()
+            process.wait()
 
 
 def fetch(url: str) -> bytes:
@@ -168,9 +218,9 @@ def fetch(url: str) -> bytes:
         return response.read()
 
 
-def responds() -> bool:
+def responds(address: str) -> bool:
     try:
-        fetch(f"http://{ADDRESS}/")
+        fetch(f"http://{address}/")
     except urllib.error.HTTPError as error:
         return error.code < 500
     except OSError:

@@ -9,7 +9,6 @@ use cairn_dev_tests::metrics::Scrape;
 use crate::Failure;
 
 const CPU: &str = "process_cpu_seconds_total";
-const RESIDENT: &str = "process_resident_memory_bytes";
 const SENT: &str = "cairn_rpc_sent_bytes_total";
 const BODIES_SENT: [&str; 2] = [
     "cairn_http_sent_bytes_total",
@@ -65,13 +64,6 @@ impl Usage {
     pub(crate) fn metadata_syncs(&self, before: &Self) -> BTreeMap<String, f64> {
         let syncs = [LOG_SYNCS, WATERMARK_SYNCS];
         self.increase(before, Some(Role::Meta), &syncs)
-    }
-
-    /// Resident memory of one role or of all processes, in MiB.
-    pub(crate) fn resident_mib(&self, role: Option<Role>) -> f64 {
-        let of_role = self.of_role(role);
-        let bytes: f64 = of_role.map(|(_, scrape)| scrape.sum(RESIDENT, &[])).sum();
-        bytes / f64::from(1 << 20)
     }
 
     fn increase(&self, before: &Self, role: Option<Role>, names: &[&str]) -> BTreeMap<String, f64> {
