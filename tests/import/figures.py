@@ -4,6 +4,7 @@ import json
 import os
 import re
 import shutil
+import statistics
 import subprocess
 import time
 from argparse import Namespace
@@ -15,7 +16,7 @@ from client import KIB, MIB, Client, in_parallel
 from destination import Cairn, run_import
 from paths import CLUSTER_SCRIPT
 
-ROUNDS = 2
+ROUNDS = 3
 # Allows for the variation of a peak between runs.
 MEMORY_RATIO_MAX = 1.2
 
@@ -45,7 +46,7 @@ def with_rclone(source: Client, cairn: Cairn) -> None:
 
 
 def race(count: int, size: int, goal: float) -> None:
-    """Compares the best times of the tools. Each run has a new Cairn."""
+    """Compares the median times of the tools. Each run has a new Cairn."""
     tools = {"import": with_import, "mc mirror": with_mc, "rclone sync": with_rclone}
     seconds = {name: [] for name in tools}
     with sources.minio(scanner="default") as source:
@@ -62,9 +63,10 @@ def race(count: int, size: int, goal: float) -> None:
                     cairn.finish()
                 assert [entry.size for (entry,) in cairn.s3.history("data").values()] == [size] * count, name
             shutil.rmtree(cairn.home)
-    for name, times in seconds.items():
-        print(f"  {name}: {count / min(times):.0f} objects/s, {count * size / MIB / min(times):.1f} MiB/s; {times} s")
-    ratio = min(seconds["mc mirror"] + seconds["rclone sync"]) / min(seconds["import"])
+    medians = {name: statistics.median(times) for name, times in seconds.items()}
+    for name, median in medians.items():
+        print(f"  {name}: {count / median:.0f} objects/s, {count * size / MIB / median:.1f} MiB/s; {seconds[name]} s")
+    ratio = min(medians["mc mirror"], medians["rclone sync"]) / medians["import"]
     print(f"  {count} objects of {size // KIB} KiB: {ratio:.2f} times the speed of the faster tool")
     assert ratio >= goal, f"the goal is {goal}"
 
