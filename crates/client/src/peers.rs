@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
+use cairn_rpc::bulk::SharedReads;
 use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::proto::storage::DescribeRequest;
@@ -42,7 +43,13 @@ struct DialedNode {
     address: String,
     name: String,
     /// Channels to the node, keyed by the disk's position on the node modulo `CONNECTIONS_MAX`.
-    channels: HashMap<usize, Channel>,
+    channels: HashMap<usize, DialedChannel>,
+}
+
+#[derive(Clone)]
+struct DialedChannel {
+    channel: Channel,
+    reads: Arc<SharedReads>,
 }
 
 impl Peers {
@@ -88,6 +95,19 @@ impl Peers {
         if let Some(channel) = self.shared.in_process.get(&node.id) {
             return Some(channel.clone());
         }
+        Some(self.dial(node, slot)?.channel)
+    }
+
+    /// Returns the client for short reads on the channel of the disk at `slot` of `node`. Returns `None` if the node
+    /// is in this process, or its address is invalid.
+    pub(crate) fn shared_reads(&self, node: &StorageNode, slot: usize) -> Option<Arc<SharedReads>> {
+        if self.shared.in_process.contains_key(&node.id) {
+            return None;
+        }
+        Some(self.dial(node, slot)?.reads)
+    }
+
+    fn dial(&self, node: &StorageNode, slot: usize) -> Option<DialedChannel> {
         let mut nodes = self.shared.dialed.lock();
         let dialed = nodes.entry(node.id).or_default();
         if dialed.address != node.address || dialed.name != node.name {
@@ -105,7 +125,8 @@ impl Peers {
                     .dialer
                     .connect_named(Role::Storage, &node.name, &node.address)
                     .ok()?;
-                Some(vacant.insert(channel).clone())
+                let reads = Arc::new(SharedReads::new((channel.clone(), self.caller(node.id))));
+                Some(vacant.insert(DialedChannel { channel, reads }).clone())
             }
         }
     }

@@ -8,6 +8,7 @@
 
 mod decode;
 mod encode;
+mod reads;
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -18,25 +19,29 @@ use futures::future::{BoxFuture, Either, Map};
 use futures::{FutureExt, Stream, StreamExt, stream};
 use http::header::{CONTENT_TYPE, HeaderValue, TE};
 use prost::Message;
-use tonic::Status;
 use tonic::body::Body;
 use tonic::server::NamedService;
 use tonic::service::interceptor::InterceptedService;
+use tonic::{Request, Status};
 use tower::{Service, ServiceExt};
 
 use crate::channel::Channel;
 use crate::identity::CallerIdentity;
 use crate::in_process::Handler;
 use crate::proto::storage::{
-    ReadShardRequest, ReadShardResponse, WriteShardRequest, WriteShardResponse, write_shard_request,
+    ReadShardRequest, ReadShardResponse, ReadShardsResponse, WriteShardRequest, WriteShardResponse,
+    write_shard_request,
 };
 pub use decode::Messages;
 use encode::{EncodedBody, Side};
+pub use reads::{ReadResponses, SharedReads, serve_reads};
 
 /// Path of `Storage.WriteShard`.
 pub const WRITE_SHARD: &str = "/cairn.storage.v1.Storage/WriteShard";
 /// Path of `Storage.ReadShard`.
 pub const READ_SHARD: &str = "/cairn.storage.v1.Storage/ReadShard";
+/// Path of `Storage.ReadShards`.
+pub const READ_SHARDS: &str = "/cairn.storage.v1.Storage/ReadShards";
 /// Path of `PeerReads.ReadPeerShard`.
 pub const READ_PEER_SHARD: &str = "/cairn.storage.v1.PeerReads/ReadPeerShard";
 
@@ -68,6 +73,14 @@ impl BulkMessage for ReadShardResponse {
 
     fn payload(&mut self) -> Option<&mut Bytes> {
         Some(&mut self.data)
+    }
+}
+
+impl BulkMessage for ReadShardsResponse {
+    const PAYLOAD_FIELDS: &[u32] = &[2, 3];
+
+    fn payload(&mut self) -> Option<&mut Bytes> {
+        self.frames.as_mut()?.payload()
     }
 }
 
@@ -131,8 +144,8 @@ impl<S> BulkServer<S> {
         R: BulkMessage,
         F: Future<Output = Result<R, Status>> + Send + 'static,
     {
-        self.with_method(path, move |requests| {
-            method(requests).map(|reply| reply.map(|reply| stream::iter([Ok(reply)])))
+        self.with_method(path, move |call: Request<Messages<Q>>| {
+            method(call.into_inner()).map(|reply| reply.map(|reply| stream::iter([Ok(reply)])))
         })
     }
 
@@ -149,16 +162,33 @@ impl<S> BulkServer<S> {
         F: Future<Output = Result<T, Status>> + Send + 'static,
         T: Stream<Item = Result<R, Status>> + Send + 'static,
     {
-        self.with_method(path, move |requests: Messages<Q>| {
+        self.with_method(path, move |call: Request<Messages<Q>>| {
             let method = method.clone();
-            async move { method(requests.single().await?).await }
+            async move { method(call.into_inner().single().await?).await }
+        })
+    }
+
+    /// Serves the method at `path`, which receives a stream and returns a stream.
+    #[must_use]
+    pub fn with_exchange<Q, R, T>(
+        self,
+        path: &'static str,
+        method: impl Fn(Request<Messages<Q>>) -> T + Send + Sync + 'static,
+    ) -> Self
+    where
+        Q: BulkMessage,
+        R: BulkMessage,
+        T: Stream<Item = Result<R, Status>> + Send + 'static,
+    {
+        self.with_method(path, move |call: Request<Messages<Q>>| {
+            std::future::ready(Ok::<T, Status>(method(call)))
         })
     }
 
     fn with_method<Q, R, F, T>(
         mut self,
         path: &'static str,
-        method: impl Fn(Messages<Q>) -> F + Send + Sync + 'static,
+        method: impl Fn(Request<Messages<Q>>) -> F + Send + Sync + 'static,
     ) -> Self
     where
         Q: BulkMessage,
@@ -176,7 +206,7 @@ impl<S> BulkServer<S> {
             Err(status) => status.into_http(),
         };
         let handler = move |request: http::Request<Body>| {
-            method(Messages::of_request(request.into_body()))
+            method(Request::from_http(request.map(Messages::of_request)))
                 .map(respond)
                 .boxed()
         };

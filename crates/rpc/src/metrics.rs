@@ -9,6 +9,8 @@ use cairn_runtime::{Metrics, RwLock};
 use futures::future::BoxFuture;
 use tower::{Layer, Service};
 
+use crate::bulk::READ_SHARDS;
+
 /// URL paths of the methods whose requests are not always counted by the middleware.
 pub(crate) const QUERY_PATH: &str = "/cairn.meta.v1.Meta/Query";
 pub(crate) const MUTATE_PATH: &str = "/cairn.meta.v1.Meta/Mutate";
@@ -139,7 +141,7 @@ where
     }
 
     fn call(&mut self, mut request: http::Request<B>) -> Self::Future {
-        let timer = if request.uri().path() == BATCH_PATH {
+        let timer = if matches!(request.uri().path(), BATCH_PATH | READ_SHARDS) {
             // Its items are measured instead, so that the metrics do not depend on how requests travel.
             request.extensions_mut().insert(self.metrics.clone());
             None

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_client::shards::FrameCheck;
-use cairn_rpc::bulk::{self, BulkServer};
+use cairn_rpc::bulk::{self, BulkServer, Messages, ReadResponses};
 use cairn_rpc::bytes::{blob, disk, from_u128};
 use cairn_rpc::proto::storage as proto;
 use cairn_rpc::proto::storage::storage_server::StorageServer;
@@ -70,10 +70,17 @@ impl Storage {
             .max_decoding_message_size(MAX_MESSAGE_LEN)
             .max_encoding_message_size(MAX_MESSAGE_LEN);
         let reader = service.clone();
+        let shared_reader = service.clone();
         let bulk = BulkServer::new(generated)
             .with_download(bulk::READ_SHARD, move |request| {
                 reader.clone().send_shard(request)
             })
+            .with_exchange(
+                bulk::READ_SHARDS,
+                move |call: Request<Messages<proto::ReadShardRequest>>| {
+                    shared_reader.clone().send_shards(call)
+                },
+            )
             .with_upload(bulk::WRITE_SHARD, move |messages| {
                 let service = service.clone();
                 async move { service.receive_shard(messages).await }
@@ -164,6 +171,13 @@ impl StorageService {
         reading.await.map(Response::into_inner)
     }
 
+    fn send_shards<Q>(self, call: Request<Q>) -> ReadResponses
+    where
+        Q: Stream<Item = Result<proto::ReadShardRequest, Status>> + Send + 'static,
+    {
+        bulk::serve_reads(call, move |request| self.clone().send_shard(request))
+    }
+
     fn shards(&self, id: &[u8]) -> Result<Arc<Shards>, Status> {
         let id = disk(id)?;
         let slot = self.storage.slot(id);
@@ -177,6 +191,7 @@ impl StorageService {
 #[tonic::async_trait]
 impl proto::storage_server::Storage for StorageService {
     type ReadShardStream = ResponseStream<proto::ReadShardResponse>;
+    type ReadShardsStream = ReadResponses;
     type ListBlobsStream = ResponseStream<proto::ListBlobsResponse>;
 
     /// Required by the trait. `Storage::service` sends these calls through the bulk codec instead.
@@ -248,6 +263,14 @@ impl proto::storage_server::Storage for StorageService {
             })
             .buffered(READ_AHEAD);
         Ok(Response::new(Box::pin(answers)))
+    }
+
+    /// Required by the trait, like `write_shard`.
+    async fn read_shards(
+        &self,
+        call: Request<Streaming<proto::ReadShardRequest>>,
+    ) -> Result<Response<ReadResponses>, Status> {
+        Ok(Response::new(self.clone().send_shards(call)))
     }
 
     async fn remove_blobs(

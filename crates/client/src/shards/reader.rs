@@ -1,9 +1,10 @@
 //! Read requests to one disk: reading cells, and listing shards.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_rpc::bulk;
+use cairn_rpc::bulk::{self, SharedReads};
 use cairn_rpc::in_process::ShardReplies;
 use cairn_rpc::proto::storage::{
     CellSlice, ListBlobsResponse, ReadShardRequest, ReadShardResponse,
@@ -17,6 +18,10 @@ use super::{
     SMALL_REQUEST_TIMEOUT, ShardAddress, ShardClient, ShardError, ShardSummary, blob_bytes,
     id_bytes,
 };
+
+/// Maximum number of frames of a read that shares a call with others. A longer read has its own call, which costs
+/// little beside its bytes, and can be cancelled.
+const SHARED_FRAMES_MAX: u32 = 8;
 
 /// Requested frames of one cell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -76,7 +81,7 @@ impl ShardClient {
     /// Reads slices of one shard in the given order. Has no timeout.
     ///
     /// # Errors
-    /// When the disk has no such shard or is unreachable. Damage is reported later, by the returned stream.
+    /// When the disk has no such shard or is unreachable. Damage may also be reported by the returned stream.
     pub async fn read_shard(
         &self,
         address: ShardAddress,
@@ -84,6 +89,17 @@ impl ShardClient {
         check: FrameCheck,
     ) -> Result<FrameStream, ShardError> {
         let request = read_request(address, slices, check);
+        if let Some(reads) = self.shared_reads(address, slices)
+            && let Some(reply) = reads.read(&request).await
+        {
+            let frames = reply.map_err(|status| self.record_failure(address.disk, &status))?;
+            return Ok(FrameStream {
+                messages: stream::iter([Ok(frames)]).boxed(),
+                client: self.clone(),
+                disk: address.disk,
+                is_verified: false,
+            });
+        }
         self.open_read(bulk::READ_SHARD, address, request).await
     }
 
@@ -123,6 +139,19 @@ impl ShardClient {
             (Some(frames), None) => Ok(frames),
             _ => Err(ShardError::malformed(disk, "not one message for one slice")),
         }
+    }
+
+    /// Returns the client through which a read shares a call with others, if the read is short and goes to another
+    /// process. The write probe's reads are too rare to gain from that.
+    fn shared_reads(&self, address: ShardAddress, slices: &[Slice]) -> Option<Arc<SharedReads>> {
+        let is_short =
+            matches!(slices, [slice] if (1..=SHARED_FRAMES_MAX).contains(&slice.frame_count));
+        if !is_short || address.blob.is_probe() {
+            return None;
+        }
+        let layout = self.topology.current();
+        let node = layout.node_of(address.disk)?;
+        self.peers.shared_reads(node, layout.slot_of(address.disk)?)
     }
 
     async fn open_read(

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_erasure::frame::{ShardRoot, frame_hashes, verify_frames};
 use cairn_erasure::{FRAME_LEN, HASH_LEN};
+use cairn_rpc::bulk::ReadResponses;
 use cairn_rpc::proto::storage::storage_server::Storage;
 use cairn_rpc::proto::storage::{
     AdvanceEpochRequest, AdvanceEpochResponse, Cell, DescribeRequest, DescribeResponse,
@@ -255,6 +256,7 @@ fn join(partial: Cell, piece: &Cell) -> Cell {
 #[tonic::async_trait]
 impl Storage for Disks {
     type ReadShardStream = Replies<ReadShardResponse>;
+    type ReadShardsStream = ReadResponses;
     type ListBlobsStream = Replies<ListBlobsResponse>;
 
     async fn write_shard(
@@ -342,6 +344,13 @@ impl Storage for Disks {
             })
             .collect();
         Ok(Response::new(Box::pin(tokio_stream::iter(replies))))
+    }
+
+    async fn read_shards(
+        &self,
+        _: Request<Streaming<ReadShardRequest>>,
+    ) -> Result<Response<ReadResponses>, Status> {
+        Err(Status::unimplemented("as in earlier releases"))
     }
 
     async fn remove_blobs(

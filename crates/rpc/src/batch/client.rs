@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use tonic::service::interceptor::InterceptedService;
 use tonic::{Code, Request, Response, Status};
 
-use super::{ITEMS_MAX, from_failure};
+use super::{ITEMS_MAX, UPGRADE_INTERVAL, from_failure};
 use crate::channel::Channel;
 use crate::identity::CallerIdentity;
 use crate::proto::meta::meta_client::MetaClient;
@@ -24,9 +24,6 @@ use crate::server::MAX_MESSAGE_LEN;
 
 /// Maximum length in bytes of a request in a batch. A full batch takes half of the longest message.
 const ITEM_LEN_MAX: usize = MAX_MESSAGE_LEN / ITEMS_MAX / 2;
-
-/// Time after which a node without `Meta.Batch` is tried again, because it may have been upgraded.
-const UPGRADE_INTERVAL: Duration = Duration::from_mins(1);
 
 type Stub = MetaClient<InterceptedService<Channel, CallerIdentity>>;
 type ResultSender = oneshot::Sender<Result<Bytes, Status>>;

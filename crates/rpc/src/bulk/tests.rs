@@ -92,6 +92,11 @@ fn check_against_tonic<M: BulkMessage + Clone + PartialEq>(messages: &[M]) {
 fn either_side_may_use_tonic_and_frames_may_end_anywhere() {
     check_against_tonic(&writes());
     check_against_tonic(&LENS.map(read));
+    check_against_tonic(&LENS.map(|len| ReadShardsResponse {
+        position: 3,
+        frames: Some(read(len)),
+        ..ReadShardsResponse::default()
+    }));
 }
 
 #[test]
