@@ -20,8 +20,9 @@ use crate::socket::Incoming;
 const STREAM_WINDOW: u32 = 2 * 1024 * 1024;
 const CONNECTION_WINDOW: u32 = 4 * 1024 * 1024;
 
-/// Maximum size in bytes of an incoming HTTP/2 frame. A cell takes several frames.
-pub(crate) const MAX_FRAME_LEN: u32 = 256 * 1024;
+/// Maximum size in bytes of an incoming HTTP/2 frame. A cell fits into one frame, so the receiver uses the
+/// frame's buffer as it is. The pieces of several frames would have to be joined by a copy.
+pub(crate) const MAX_FRAME_LEN: u32 = 1024 * 1024;
 
 /// Maximum number of calls on a connection. An upload keeps a call open for as long as its client takes, so
 /// this is well above the 10,000 connections that a gateway accepts by default.

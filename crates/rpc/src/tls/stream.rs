@@ -11,8 +11,8 @@ use tokio_rustls::rustls::CommonState;
 use super::records::{Outbound, Progress, Records, Side};
 use crate::socket::CountedStream;
 
-/// Maximum number of bytes that are encrypted before they are sent. It exceeds the largest HTTP/2 frame,
-/// so that a frame takes at most one system call.
+/// Maximum number of bytes that are encrypted before they are sent. The records then stay in the processor's
+/// cache until the socket copies them, and can hold 256 KiB of a cell with their headers.
 const WRITE_LEN_MAX: usize = 272 * 1024;
 
 /// Encrypted connection. Failures of TLS are I/O errors that contain the error of rustls. Writes are queued
