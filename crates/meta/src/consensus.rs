@@ -6,7 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_runtime::millis;
 use cairn_types::namespace::{Refusal, Reply};
-use openraft::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf};
+use openraft::alias::{
+    EntryOf, InstantOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf,
+};
 use openraft::{BasicNode, Config, ConfigError, SnapshotPolicy};
 
 use crate::state::{SnapshotData, StateMachine};
@@ -23,6 +25,8 @@ openraft::declare_raft_types!(
 
 pub(crate) type GroupRaft = openraft::Raft<TypeConfig, StateMachine>;
 pub(crate) type Entry = EntryOf<TypeConfig>;
+/// Reading of the clock that openraft's timers use.
+pub(crate) type RaftInstant = InstantOf<TypeConfig>;
 /// Term, node and index of a log entry.
 pub(crate) type LogId = LogIdOf<TypeConfig>;
 /// This node's vote: the term, the candidate that it voted for, and whether that candidate won.
@@ -74,7 +78,7 @@ impl RaftSettings {
     pub(crate) fn config(&self) -> Result<Config, ConfigError> {
         Config {
             cluster_name: "cairn".to_owned(),
-            // Heartbeats are triggered by `GroupStarter::start_heartbeats`, not by openraft's timer. openraft
+            // Heartbeats are triggered by `node_heartbeats`, not by openraft's timer. openraft
             // still uses this value as the timeout of a heartbeat, and checks its timers about five times per
             // interval.
             heartbeat_interval: millis(self.election_min * 3 / 4),

@@ -1,5 +1,7 @@
 //! A Raft group that runs on this node.
 
+mod dormancy;
+mod idle;
 mod members;
 mod proposals;
 mod quorum_loss;
@@ -21,12 +23,14 @@ use openraft::error::{ClientWriteError, ForwardToLeader, LinearizableReadError, 
 use openraft::{BasicNode, Instant, LogIdOptionExt, ReadPolicy, ServerState};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
+use self::dormancy::Dormancy;
 use self::quorum_loss::QuorumLoss;
-use crate::consensus::{Answer, Entry, GroupRaft, Proposal, TypeConfig, Vote};
+use crate::consensus::{Answer, Entry, GroupRaft, Proposal, RaftInstant, TypeConfig, Vote};
 use crate::log::{GroupLog, LogSizes};
 use crate::service::GroupStatus;
 use crate::state::{self, IncomingSnapshot, Tables};
 
+pub(crate) use dormancy::{IdlePosition, NODE_HEARTBEAT_INTERVAL};
 pub(crate) use members::{ChangeError, TransferError};
 pub(crate) use proposals::Proposals;
 
@@ -51,6 +55,9 @@ pub(crate) struct Group {
     /// 0 can mean that no message has arrived.
     last_leader_message: AtomicU64,
     quorum_loss: QuorumLoss,
+    started: RaftInstant,
+    /// Locked after the metrics of `raft`.
+    dormancy: cairn_runtime::Mutex<Dormancy>,
     /// Held during a change of members.
     changing: Mutex<()>,
     /// Held while a snapshot is received.
@@ -122,6 +129,8 @@ impl Group {
             election_max: parts.election_max,
             last_leader_message: AtomicU64::new(0),
             quorum_loss: QuorumLoss::default(),
+            started: RaftInstant::now(),
+            dormancy: cairn_runtime::Mutex::new(Dormancy::new(parts.election_max)),
             changing: Mutex::default(),
             incoming: Arc::default(),
         }
@@ -203,7 +212,7 @@ impl Group {
 
     /// Whether the group had an active leader recently, that is, within twice the longest election timeout.
     /// If this node leads, a majority must have acknowledged it in that time. Otherwise, this node must have
-    /// received a message from the leader.
+    /// received a message from the leader. Node heartbeats count, too.
     pub(crate) fn has_live_leader(&self) -> bool {
         let limit = self.election_max * 2;
         let metrics = self.raft.metrics();
@@ -215,6 +224,7 @@ impl Group {
                     || metrics
                         .last_quorum_acked
                         .is_some_and(|acked| acked.elapsed() < limit)
+                    || self.has_dormant_majority(&metrics)
             }
             ServerState::Follower | ServerState::Learner => {
                 let last = self.last_leader_message.load(Ordering::SeqCst);
@@ -244,6 +254,7 @@ impl Group {
         if encoded.len() > MAX_COMMAND_LEN {
             return Err(ProposeError::TooLong(encoded.len()));
         }
+        self.wake_for_write().await;
         let written = self.proposals.write(Proposal(encoded)).await;
         let written = written.map_err(|fatal| ProposeError::Stopped(fatal.to_string()))?;
         let response = written.map_err(not_written)?;

@@ -176,6 +176,7 @@ async fn purge_logs(node: &Node, log_bytes: u64) {
     for (group, upto) in groups.iter().zip(plan_purge(sizes, &needed, budget, limit)) {
         let Some(upto) = upto else { continue };
         let snapshot = group.raft().metrics().borrow_watched().snapshot.index();
+        group.wake();
         let trigger = group.raft().trigger();
         let triggered = if snapshot < Some(upto) {
             // A snapshot costs almost nothing. The entries that it covers are purged in the next round.

@@ -41,6 +41,7 @@ mod log;
 mod meta;
 mod monitor;
 mod node;
+mod node_heartbeats;
 mod open;
 mod recovery;
 mod restore;

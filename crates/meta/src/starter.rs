@@ -18,6 +18,7 @@ use crate::frontier::Frontiers;
 use crate::group::{Group, GroupParts, Proposals};
 use crate::log::{GroupLog, Writer};
 use crate::node::Node;
+use crate::node_heartbeats::NodeHeartbeats;
 use crate::open::OpenError;
 use crate::recovery::check_log;
 use crate::service::peers::{GroupNetwork, Pacing, Peers};
@@ -189,24 +190,18 @@ impl GroupStarter {
         Ok(Arc::new(group))
     }
 
-    /// Sends the heartbeats of all groups that the node leads, until the node has no groups. They are sent at
-    /// the same moment, so that heartbeats to the same peer share one message.
+    /// Sends the heartbeats of all groups that the node leads, until the node has no groups.
     pub(crate) fn start_heartbeats(&self, node: &Arc<Node>) {
-        let node = Arc::downgrade(node);
-        let interval = self.parts.heartbeat;
-        self.runtime().spawn(async move {
-            loop {
-                tokio::time::sleep(interval).await;
-                let groups = node.upgrade().map(|node| node.groups());
-                let groups = groups.unwrap_or_default();
-                if groups.is_empty() {
-                    return;
-                }
-                for group in groups {
-                    group.send_heartbeat().await;
-                }
-            }
-        });
+        let label = node.id().to_string();
+        let metrics = &self.parts.metrics;
+        let heartbeats = NodeHeartbeats {
+            node: Arc::downgrade(node),
+            peers: node.peers().clone(),
+            interval: self.parts.heartbeat,
+            runtime: self.runtime().clone(),
+            dormant_groups: metrics.gauge("cairn_raft_dormant_groups", &[("node", &label)]),
+        };
+        self.runtime().spawn(heartbeats.run());
     }
 
     /// Watches a group: reports a fatal error, tracks the addresses of the members, and exports whether this

@@ -105,11 +105,7 @@ impl Group {
 
     /// Whether a member has recently responded to this node's heartbeats. Meaningful only on the leader.
     pub(crate) fn responded_recently(&self, node: NodeId) -> bool {
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let responses = metrics.heartbeat.as_ref();
-        let last = responses.and_then(|responses| responses.get(&node.get()).copied().flatten());
-        last.is_some_and(|at| at.elapsed() < self.election_max * 2)
+        self.has_responded(&self.raft.metrics().borrow_watched(), node.get())
     }
 
     /// Returns the index of the first entry that a member lacks which has responded within `FOLLOWER_GRACE`;
@@ -249,7 +245,10 @@ impl Group {
     ) -> Result<(), ChangeError> {
         // Passing `true` keeps replaced voters as learners. The last step of the change removes them if
         // necessary.
-        let changing = self.raft.change_membership(change, true);
+        let changing = async {
+            self.wake_for_write().await;
+            self.raft.change_membership(change, true).await
+        };
         let changed = tokio::time::timeout(timeout, changing).await;
         let changed = changed.map_err(|_| ChangeError::Timeout(timeout))?;
         changed.map(drop).map_err(not_changed)
@@ -295,6 +294,7 @@ impl Group {
         self.wait_until_ready(&successors, timeout / 2).await?;
         let elapsed = self.clock.monotonic().saturating_sub(started);
         let timed_out = || TransferError::Timeout(successor, timeout);
+        self.wake();
         let triggered = self.raft.trigger().transfer_leader(successor.get()).await;
         triggered.map_err(|_| timed_out())?;
         let me = *self.raft.node_id();

@@ -56,7 +56,11 @@ impl HeartbeatBatches {
                 .into_iter()
                 .map(|beat| (beat.request, beat.answer))
                 .unzip();
-            distribute(senders, call(raft::HeartbeatRequest { beats }).await);
+            let request = raft::HeartbeatRequest {
+                beats,
+                idle_groups: Vec::new(),
+            };
+            distribute(senders, call(request).await);
         }
         let answer = answered
             .await
@@ -182,6 +186,7 @@ mod tests {
         });
         raft::HeartbeatResponse {
             answers: answers.collect(),
+            accepted_groups: Vec::new(),
         }
     }
 
@@ -248,7 +253,10 @@ mod tests {
             let answers = vec![raft::HeartbeatAnswer {
                 answer: Some(refusal),
             }];
-            Ok(raft::HeartbeatResponse { answers })
+            Ok(raft::HeartbeatResponse {
+                answers,
+                accepted_groups: Vec::new(),
+            })
         };
         let error = batches
             .send(peer(1), heartbeat(1), refusal)

@@ -18,6 +18,7 @@ use prost::Message;
 use crate::consensus::{
     Entry, LogId, Membership, Proposal, SnapshotMeta, StoredMembership, TypeConfig, Vote,
 };
+use crate::group::IdlePosition;
 
 /// Format version of stored values.
 const STORED_VERSION: u8 = 1;
@@ -234,6 +235,27 @@ fn optional<T: Stored>(proto: Option<T::Proto>) -> Result<Option<T>, MessageErro
 
 fn group_number(group: u32) -> Result<u16, MessageError> {
     u16::try_from(group).map_err(|_| MessageError::Range("group"))
+}
+
+/// Converts a group's number and position to protobuf.
+pub(crate) fn idle_group((group, position): &(u16, IdlePosition)) -> raft::IdleGroup {
+    raft::IdleGroup {
+        group: u32::from(*group),
+        vote: Some(position.vote.to_proto()),
+        last_log_id: Some(position.last_log_id.to_proto()),
+    }
+}
+
+/// Converts a group's number and position from protobuf.
+///
+/// # Errors
+/// When a field is missing or out of range.
+pub(crate) fn read_idle_group(proto: raft::IdleGroup) -> Result<(u16, IdlePosition), MessageError> {
+    let position = IdlePosition {
+        vote: required(proto.vote, "vote")?,
+        last_log_id: required(proto.last_log_id, "last log id")?,
+    };
+    Ok((group_number(proto.group)?, position))
 }
 
 /// Converts an append request to protobuf.

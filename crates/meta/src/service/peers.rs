@@ -9,15 +9,15 @@ mod commits;
 mod pacing;
 mod snapshots;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::future::Future;
 use std::sync::{Arc, OnceLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
 use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::{CallerIdentity, Role};
-use cairn_rpc::proto::raft::HoldProposalsRequest;
 use cairn_rpc::proto::raft::raft_client::RaftClient;
+use cairn_rpc::proto::raft::{HeartbeatRequest, HoldProposalsRequest};
 use cairn_rpc::server::MAX_MESSAGE_LEN;
 use cairn_runtime::RwLock;
 use cairn_types::id::{ClusterId, GroupId, NodeId};
@@ -39,6 +39,7 @@ use super::heartbeats::HeartbeatBatches;
 use super::messages::{self, MessageError, SnapshotHeader};
 use crate::config::Dial;
 use crate::consensus::{Snapshot, TypeConfig, Vote};
+use crate::group::IdlePosition;
 use crate::skew::ClockSkew;
 use crate::space::PeerRooms;
 use crate::stand_ins::StandIns;
@@ -185,6 +186,28 @@ impl Peers {
         {
             tracing::debug!(%node, %status, "failed to delay the proposals of a node");
         }
+    }
+
+    /// Offers the positions of idle groups to a node, and returns the groups that it accepted. A node of an earlier
+    /// release accepts none. Returns `None` if the node does not respond within `timeout`, or has a stand-in.
+    pub(crate) async fn send_node_heartbeat(
+        &self,
+        node: u64,
+        positions: &[(u16, IdlePosition)],
+        timeout: Duration,
+    ) -> Option<BTreeSet<u32>> {
+        let (group, _) = *positions.first()?;
+        if self.shared.stand_ins.contains(group, node) {
+            return None;
+        }
+        let request = HeartbeatRequest {
+            beats: Vec::new(),
+            idle_groups: positions.iter().map(messages::idle_group).collect(),
+        };
+        let mut client = self.client(Purpose::Messages, group, node).ok()?;
+        let call = client.heartbeat(self.shared.request(request));
+        let response = self.shared.response((group, node), timeout, call).await;
+        Some(response.ok()?.accepted_groups.into_iter().collect())
     }
 
     fn member(&self, group: u16, target: u64) -> MemberNetwork {

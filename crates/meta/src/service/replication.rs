@@ -89,6 +89,13 @@ impl RaftService {
         Ok(messages::append_response(&response))
     }
 
+    /// Passes the offer of an idle group's leader to the group. Returns the group's number if it accepts.
+    fn accept(&self, idle: raft::IdleGroup) -> Option<u32> {
+        let (group, position) = messages::read_idle_group(idle).ok()?;
+        let is_accepted = self.node.group(group)?.accept_offer(position);
+        is_accepted.then_some(u32::from(group))
+    }
+
     /// Processes a request for a vote or a pre-vote. A pre-vote does not change this node's vote.
     async fn process_vote(
         &self,
@@ -151,7 +158,11 @@ impl Raft for RaftService {
         request: Request<raft::HeartbeatRequest>,
     ) -> Result<Response<raft::HeartbeatResponse>, Status> {
         let (caller, request) = self.admit(request)?;
-        let from = request.beats.first().map_or(0, sender);
+        let idle_vote = request.idle_groups.first().and_then(|idle| idle.vote);
+        let idle_sender = idle_vote.map_or(0, |vote| vote.node);
+        let from = request.beats.first().map_or(idle_sender, sender);
+        let idle_groups = request.idle_groups.into_iter();
+        let accepted_groups = idle_groups.filter_map(|idle| self.accept(idle)).collect();
         let answers = request.beats.into_iter().map(async |beat| {
             let answer = match self.append(beat).await {
                 Ok(response) => raft::heartbeat_answer::Answer::Response(response),
@@ -162,7 +173,11 @@ impl Raft for RaftService {
             }
         });
         let answers = futures::future::join_all(answers).await;
-        Ok(self.respond(&caller, from, raft::HeartbeatResponse { answers }))
+        let response = raft::HeartbeatResponse {
+            answers,
+            accepted_groups,
+        };
+        Ok(self.respond(&caller, from, response))
     }
 
     async fn vote(

@@ -254,6 +254,10 @@ pub const TABLE: &[MetricRow] = &[
         "Time to apply one batch of Raft log entries to the metadata tables",
     ),
     gauge(
+        "cairn_raft_dormant_groups",
+        "Idle Raft groups that have stopped their own heartbeats and timers, by node",
+    ),
+    gauge(
         "cairn_raft_is_leader",
         "1 if the node leads the Raft group, 0 if it does not, by group and node",
     ),

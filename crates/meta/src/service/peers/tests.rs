@@ -44,6 +44,7 @@ impl Raft for StalledReceiver {
             }
         });
         Ok(Response::new(raft::HeartbeatResponse {
+            accepted_groups: Vec::new(),
             answers: answers.collect(),
         }))
     }
