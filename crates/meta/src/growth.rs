@@ -29,8 +29,11 @@ use crate::group::Group;
 use crate::node::Node;
 use crate::service::messages::Stored;
 
-/// Time between two checks of the root group.
+/// Shortest time between two checks of the root group.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Longest time between two checks of an unchanged root group, after which a failed read is repeated.
+const UNCHANGED_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Timeout for the commands of one check.
 const COMMANDS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -47,19 +50,27 @@ pub(crate) fn founding_position() -> LogId {
 pub(crate) async fn run(node: Arc<Node>) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
-        let Some((in_use, founding)) = latest(&node) else {
+        let Some(mut applied) = node.root().map(|root| root.raft().watch_apply_progress()) else {
             continue;
         };
-        let total = founding.total;
-        if let Err(error) = node.add_groups(in_use, founding).await {
-            let reason = format!("start added data groups: {}", error_chain(&error));
-            node.failure().report(reason);
-            return;
+        // Read before the tables, so that no change is missed.
+        let checked = applied.get();
+        if let Some((in_use, founding)) = latest(&node) {
+            let total = founding.total;
+            if let Err(error) = node.add_groups(in_use, founding).await {
+                let reason = format!("start added data groups: {}", error_chain(&error));
+                node.failure().report(reason);
+                return;
+            }
+            if in_use < total {
+                // The next check repeats what has not succeeded.
+                let opening = open(&node, in_use + 1..=total);
+                let _ = tokio::time::timeout(COMMANDS_TIMEOUT, opening).await;
+                continue;
+            }
         }
-        if in_use < total {
-            // The next check repeats what has not succeeded.
-            let _ = tokio::time::timeout(COMMANDS_TIMEOUT, open(&node, in_use + 1..=total)).await;
-        }
+        let changed = applied.wait_until(|now| *now != checked);
+        let _ = tokio::time::timeout(UNCHANGED_INTERVAL, changed).await;
     }
 }
 

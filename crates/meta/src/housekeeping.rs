@@ -19,6 +19,9 @@ use crate::space::{FeedTotals, limit_feeds};
 /// Interval of the clock checks.
 const CLOCK_INTERVAL: Duration = Duration::from_millis(200);
 
+/// Interval of the clock checks while all groups are dormant and the clock is right.
+const IDLE_CLOCK_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Number of clock checks between repeated warnings about the same problem.
 const CHECKS_BETWEEN_WARNINGS: u32 = 150;
 
@@ -32,6 +35,9 @@ const EXPIRY_COMMANDS_MAX: u32 = 100;
 /// Interval at which log sizes are measured.
 const LOG_INTERVAL: Duration = Duration::from_millis(500);
 
+/// Interval at which log sizes are measured while all groups are dormant.
+const IDLE_LOG_INTERVAL: Duration = Duration::from_secs(2);
+
 /// Starts the housekeeping tasks of a node. They also cover groups that are started later.
 pub(crate) fn start(node: &Arc<Node>, tasks: &Tasks, log_bytes: u64) {
     let clock = Arc::clone(node);
@@ -40,7 +46,11 @@ pub(crate) fn start(node: &Arc<Node>, tasks: &Tasks, log_bytes: u64) {
         let mut wrong_checks = 0_u32;
         let count = |checks: u32, again: bool| if again { checks.saturating_add(1) } else { 0 };
         loop {
-            tokio::time::sleep(CLOCK_INTERVAL).await;
+            if blocked_checks == 0 && wrong_checks == 0 && is_idle(&clock) {
+                polling::beat(IDLE_CLOCK_INTERVAL).await;
+            } else {
+                tokio::time::sleep(CLOCK_INTERVAL).await;
+            }
             blocked_checks = count(blocked_checks, is_blocked_by_clock(&clock));
             if blocked_checks % CHECKS_BETWEEN_WARNINGS == 5 {
                 tracing::warn!(
@@ -78,7 +88,11 @@ pub(crate) fn start(node: &Arc<Node>, tasks: &Tasks, log_bytes: u64) {
     let logs = Arc::clone(node);
     tasks.spawn_essential("meta log", async move {
         loop {
-            tokio::time::sleep(LOG_INTERVAL).await;
+            if is_idle(&logs) {
+                polling::beat(IDLE_LOG_INTERVAL).await;
+            } else {
+                tokio::time::sleep(LOG_INTERVAL).await;
+            }
             purge_logs(&logs, log_bytes).await;
             for group in logs.groups() {
                 if let Some(cause) = group.tables().take_snapshot_error() {
@@ -87,6 +101,12 @@ pub(crate) fn start(node: &Arc<Node>, tasks: &Tasks, log_bytes: u64) {
             }
         }
     });
+}
+
+/// Whether the node has groups, and all of them are dormant.
+fn is_idle(node: &Node) -> bool {
+    let groups = node.groups();
+    !groups.is_empty() && groups.iter().all(|group| group.is_dormant())
 }
 
 /// Whether this node cannot propose commands in some group only because of clock skew: it is the leader and

@@ -23,7 +23,7 @@ use crate::growth;
 use crate::node::Node;
 use crate::service::members::{self, Members};
 use crate::state::Tables;
-use cairn_runtime::{Mutex, error_chain};
+use cairn_runtime::{Mutex, error_chain, polling};
 
 /// Time between two checks of the members.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -49,7 +49,7 @@ pub(crate) async fn run(node: Arc<Node>, source: MemberSource) {
         uneven_since: None,
     };
     loop {
-        tokio::time::sleep(keeper.interval()).await;
+        polling::beat(keeper.interval()).await;
         if let Err(reason) = keeper.reconcile().await {
             tracing::warn!(reason, "failed to reconcile group membership");
         }
@@ -83,7 +83,7 @@ impl Keeper {
         };
         // Leadership is confirmed with a majority first. Otherwise another node might already be the leader,
         // and this node's list of registered members might be out of date.
-        if !root.is_leader() || root.confirm_leadership().await.is_err() {
+        if !root.is_leader() || !self.has_work(&root)? || root.confirm_leadership().await.is_err() {
             self.announced.clear();
             self.uneven_since = None;
             return Ok(());
@@ -99,6 +99,17 @@ impl Keeper {
             self.spread_leaders(&root, &targets).await;
         }
         Ok(())
+    }
+
+    /// Whether members or leaders need a change, according to this node's tables. Sends no message.
+    fn has_work(&self, root: &Group) -> Result<bool, String> {
+        let targets = self.targets(root)?;
+        if targets.iter().any(|(_, target)| target.voters.is_empty()) {
+            return Ok(false);
+        }
+        let spreads_leaders = matches!(self.source, MemberSource::Registered);
+        Ok(targets.iter().any(needs_change)
+            || (spreads_leaders && self.plan_transfer(root, &targets).is_some()))
     }
 
     fn targets(&self, root: &Group) -> Result<Vec<Target>, String> {
@@ -120,12 +131,7 @@ impl Keeper {
     /// Changes the members of all groups to their targets. Returns whether any group differed from its target.
     async fn change_members(&mut self, targets: &[Target]) -> bool {
         let mut groups: Vec<&Target> = targets.iter().collect();
-        groups.retain(|(group, target)| {
-            // A leader that has lost its vote keeps leading until the change is requested again.
-            let leader = group.leader();
-            leader.is_some_and(|leader| !target.voters.contains_key(&leader))
-                || !plan::is_settled(target, &group.membership())
-        });
+        groups.retain(|target| needs_change(target));
         // The first voters of new groups stay those of the root group, so that they have a majority if it has one.
         groups.retain(|(group, _)| {
             group.id() != GroupId::ROOT || !growth::awaits_election(&self.node)
@@ -302,6 +308,14 @@ impl Keeper {
         };
         plan::transfer(&leaders, &all.filter(is_available).collect(), may_lead)
     }
+}
+
+/// Whether a group differs from its target.
+fn needs_change((group, target): &Target) -> bool {
+    // A leader that has lost its vote keeps leading until the change is requested again.
+    let leader = group.leader();
+    leader.is_some_and(|leader| !target.voters.contains_key(&leader))
+        || !plan::is_settled(target, &group.membership())
 }
 
 /// Returns the metadata nodes that are registered in the root group.

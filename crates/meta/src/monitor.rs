@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_runtime::polling;
 use cairn_types::cluster::MetaNode;
 use cairn_types::id::{GroupId, NodeId};
 use futures::future::join_all;
@@ -45,7 +46,7 @@ pub(crate) async fn run(node: Arc<Node>) {
     let mut peers = BTreeMap::new();
     let mut leaders = FailedChecks::default();
     loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        polling::beat(CHECK_INTERVAL).await;
         // An unreadable topology is not logged here, because the keeper already reports it.
         let Some(Ok(mut registered)) = node.root().map(|root| keeper::registered(&root)) else {
             continue;
@@ -62,17 +63,11 @@ pub(crate) async fn run(node: Arc<Node>) {
 
 async fn check_peers(node: &Node, peers: &[MetaNode], failed: &mut BTreeMap<NodeId, FailedChecks>) {
     failed.retain(|id, _| peers.iter().any(|peer| peer.id == *id));
-    let calls = peers
-        .iter()
-        .map(|peer| node.peers().identify(GroupId::ROOT, peer.id));
-    for (peer, identity) in peers.iter().zip(join_all(calls).await) {
+    let checks = peers.iter().map(|peer| is_reachable(node, peer.id));
+    for (peer, has_responded) in peers.iter().zip(join_all(checks).await) {
         let name = &peer.name;
         let address = &peer.address;
-        match failed
-            .entry(peer.id)
-            .or_default()
-            .record(identity.is_some())
-        {
+        match failed.entry(peer.id).or_default().record(has_responded) {
             Some(Outage::Began) => {
                 tracing::warn!(node = %name, %address, "metadata node is unreachable");
             }
@@ -82,6 +77,15 @@ async fn check_peers(node: &Node, peers: &[MetaNode], failed: &mut BTreeMap<Node
             None => {}
         }
     }
+}
+
+/// Whether a peer responds. It is called only if no recent response to a heartbeat shows that.
+async fn is_reachable(node: &Node, peer: NodeId) -> bool {
+    let has_responded = node
+        .groups()
+        .iter()
+        .any(|group| group.responded_recently(peer));
+    has_responded || node.peers().identify(GroupId::ROOT, peer).await.is_some()
 }
 
 fn check_leaders(node: &Node, failed: &mut FailedChecks) {

@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_runtime::polling;
 use cairn_types::cluster::Topology;
 use cairn_types::id::{GroupId, NodeId};
 use cairn_types::namespace::{
@@ -27,6 +28,9 @@ use crate::service::processes::{SILENCE_TIMEOUT, Streak};
 
 /// Time between two attempts to activate newer rules.
 const ATTEMPT_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Time between two checks for the rules of a later release, once those of this release are active.
+const ACTIVE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Age in milliseconds up to which a cluster counts as new.
 const NEW_CLUSTER_AGE_MS: u64 = 60_000;
@@ -55,7 +59,11 @@ impl Gate {
 /// activates rules that this release lacks. Runs until then.
 pub(crate) async fn run(node: Arc<Node>) {
     while node.activated_version() <= APPLY_VERSION {
-        tokio::time::sleep(ATTEMPT_INTERVAL).await;
+        if node.apply_version() < APPLY_VERSION {
+            tokio::time::sleep(ATTEMPT_INTERVAL).await;
+        } else {
+            polling::beat(ACTIVE_INTERVAL).await;
+        }
         activate(&node).await;
     }
     node.failure().report(format!(
