@@ -2,6 +2,7 @@
 //! or times out.
 
 mod attempts;
+mod changes;
 mod error;
 mod hosted;
 mod leases;
@@ -42,6 +43,8 @@ use tonic::{Response, Status};
 use attempts::Attempts;
 /// Kind of a service that runs beside the root group's leader.
 pub use cairn_rpc::proto::meta::HostedKind;
+pub use changes::Changes;
+use changes::LogWatches;
 pub use error::{MutateError, QueryError};
 pub(crate) use leases::RegisteredLease;
 pub use nodes::{MetaBackup, MetaDisk, MetaNodeStatus, MetaScrubStatus, NodeError, ReplicaStatus};
@@ -112,6 +115,7 @@ struct SharedMetaClient {
     known_format: Mutex<u32>,
     /// Last advice of any leader: see `MetaClient::is_crowded`.
     is_crowded: AtomicBool,
+    watches: LogWatches,
 }
 
 impl MetaClient {
@@ -187,6 +191,7 @@ impl MetaClient {
                 unanswered_since: Mutex::default(),
                 known_format: Mutex::default(),
                 is_crowded: AtomicBool::new(false),
+                watches: LogWatches::default(),
             }),
         }
     }
@@ -291,10 +296,10 @@ impl MetaClient {
         dialer.learn_names(&meta.chain(storage).collect::<Vec<_>>());
     }
 
-    /// Returns the channel to each known node, with the identity for calls to that node.
-    pub(crate) fn channels(&self) -> Vec<(Channel, CallerIdentity)> {
+    /// Returns each known node with its channel, and the identity for calls to that node.
+    pub(crate) fn channels(&self) -> Vec<(NodeId, Channel, CallerIdentity)> {
         let nodes = self.shared.nodes.load();
-        let channel = |node: &Node| (node.channel.clone(), node.caller.clone());
+        let channel = |node: &Node| (node.id, node.channel.clone(), node.caller.clone());
         nodes.iter().map(channel).collect()
     }
 
@@ -475,8 +480,10 @@ impl SharedMetaClient {
         self.unanswered_since
             .lock()
             .retain(|silent, _| *silent == GroupId::ROOT && group != GroupId::ROOT);
-        let mut leaders = self.leaders.lock();
-        leaders.insert(group, node);
+        let former = self.leaders.lock().insert(group, node);
+        if former != Some(node) {
+            self.watches.interrupt(group);
+        }
     }
 
     /// Records a failed attempt at `node`. If the error named another node as `leader`, remembers that node.
@@ -484,6 +491,7 @@ impl SharedMetaClient {
     fn record_failure(&self, group: GroupId, node: NodeId, leader: Option<NodeId>) {
         let now = self.clock.monotonic();
         self.unanswered_since.lock().entry(group).or_insert(now);
+        self.watches.interrupt(group);
         let mut leaders = self.leaders.lock();
         match leader.filter(|leader| *leader != node) {
             Some(leader) => {

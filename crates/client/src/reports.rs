@@ -143,10 +143,9 @@ impl Reports {
         F: Future<Output = Result<Response<T>, Status>>,
     {
         let calls = FuturesUnordered::new();
-        for (channel, caller) in self.meta.channels() {
-            calls.push(response(call(ReportsClient::with_interceptor(
-                channel, caller,
-            ))));
+        for (node, channel, caller) in self.meta.channels() {
+            let calling = call(ReportsClient::with_interceptor(channel, caller));
+            calls.push(response(self.meta.clone(), node, calling));
         }
         calls
     }
@@ -185,8 +184,16 @@ impl From<meta::ProcessList> for ProcessList {
 }
 
 /// Waits for a response until the timeout, which also covers the time to connect.
-async fn response<T>(call: impl Future<Output = Result<Response<T>, Status>>) -> Option<T> {
-    match tokio::time::timeout(RESPONSE_TIMEOUT, call).await.ok()? {
+async fn response<T>(
+    meta: MetaClient,
+    node: NodeId,
+    call: impl Future<Output = Result<Response<T>, Status>>,
+) -> Option<T> {
+    let Ok(result) = tokio::time::timeout(RESPONSE_TIMEOUT, call).await else {
+        meta.record_silence(node);
+        return None;
+    };
+    match result {
         Ok(response) => Some(response.into_inner()),
         Err(status) => {
             if status.code() != Code::Unimplemented {

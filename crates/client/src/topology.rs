@@ -11,17 +11,17 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use cairn_runtime::Tasks;
 use cairn_runtime::phases::{self, Phase};
+use cairn_runtime::{Tasks, polling};
 use cairn_types::cluster::{
     ChangedIds, Controls, Disk, DiskCondition, MemberMove, PlacementGroup, Pool, StorageNode,
     Topology,
 };
-use cairn_types::id::{DiskId, Epoch, NodeId, PlacementGroupId, PoolId};
+use cairn_types::id::{DiskId, Epoch, GroupId, NodeId, PlacementGroupId, PoolId};
 use cairn_types::namespace::{RootQuery, RootView};
 use futures::future::BoxFuture;
 
-use crate::meta::{MetaClient, QueryError};
+use crate::meta::{Changes, MetaClient, QueryError};
 use members::MemberIndex;
 use spread::Spread;
 
@@ -197,15 +197,23 @@ impl TopologyCache {
         Self::with(None, Layout::new(topology))
     }
 
-    /// Starts the task that refreshes the cache periodically.
+    /// Starts the task that refreshes the cache periodically, unless the root group is unchanged. Also calls
+    /// [`MetaClient::watch_changes`].
     pub fn watch(&self, tasks: &Tasks) {
+        let Some(meta) = &self.shared.meta else {
+            return;
+        };
+        meta.watch_changes(tasks);
+        let mut changes = Changes::new(meta);
         let cache = self.clone();
         tasks.spawn_essential("watch topology", async move {
             loop {
-                tokio::time::sleep(REFRESH_INTERVAL).await;
+                polling::beat(REFRESH_INTERVAL).await;
+                changes.wait(GroupId::ROOT).await;
                 // The old topology stays in use. A request that needs a newer one refreshes the cache itself.
                 if let Err(error) = cache.refresh().await {
                     tracing::debug!(%error, "failed to refresh the topology");
+                    changes.reset();
                 }
             }
         });
@@ -372,7 +380,7 @@ fn slots(disks: &[Disk]) -> HashMap<DiskId, usize> {
 #[cfg(test)]
 mod tests {
     use cairn_types::cluster::Profile;
-    use cairn_types::id::{ClusterId, GroupId};
+    use cairn_types::id::ClusterId;
 
     use super::*;
 

@@ -10,8 +10,8 @@ use cairn_rpc::proto::meta::{
     MutateRequest, MutateResponse, QueryRequest, QueryResponse, RecodeRequest, RecodeResponse,
     RequestBackupRequest, RequestBackupResponse, StatusRequest, StatusResponse, TakeTokensRequest,
     TakeTokensResponse, TransferLeaderRequest, TransferLeaderResponse, WatchFeedsRequest,
-    WatchFeedsResponse, WatchIdentitiesRequest, WatchIdentitiesResponse, mutate_response,
-    query_response,
+    WatchFeedsResponse, WatchIdentitiesRequest, WatchIdentitiesResponse, WatchLogRequest,
+    WatchLogResponse, mutate_response, query_response,
 };
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{MutationRequest, Query, Refusal, Reply, View};
@@ -148,6 +148,13 @@ impl<N: MetadataNode> Meta for MetadataService<N> {
         &self,
         _: Request<WatchFeedsRequest>,
     ) -> Result<Response<WatchFeedsResponse>, Status> {
+        Err(unimplemented())
+    }
+
+    async fn watch_log(
+        &self,
+        _: Request<WatchLogRequest>,
+    ) -> Result<Response<WatchLogResponse>, Status> {
         Err(unimplemented())
     }
 

@@ -1,5 +1,6 @@
 //! gRPC service for mutations and queries from gateways, workers and operators.
 
+mod changes;
 mod feeds;
 mod identities;
 mod permissions;
@@ -249,6 +250,16 @@ impl Meta for MetadataService {
         let message = self.admit_serving_role(request)?;
         let is_exceeded = self.wait_for_feeds(message).await?;
         Ok(Response::new(meta::WatchFeedsResponse { is_exceeded }))
+    }
+
+    async fn watch_log(
+        &self,
+        request: Request<meta::WatchLogRequest>,
+    ) -> Result<Response<meta::WatchLogResponse>, Status> {
+        let (_, message) = admit(&self.node, META_CALLERS, request)?;
+        let group = self.group(message.group)?;
+        let applied_index = changes::wait_for_change(&group, message.known).await?;
+        Ok(Response::new(meta::WatchLogResponse { applied_index }))
     }
 
     async fn take_tokens(

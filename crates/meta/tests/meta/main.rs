@@ -6,6 +6,7 @@
 )]
 
 mod backup;
+mod changes;
 mod cluster;
 mod damage;
 mod feeds;

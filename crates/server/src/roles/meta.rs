@@ -266,7 +266,10 @@ fn serve_grpc(
     let router = cairn_rpc::server::builder(&process.context.metrics)
         .add_service(InterceptedService::new(metadata, turns.gateway_watch()))
         .add_service(replication)
-        .add_service(meta.reports_service())
+        .add_service(InterceptedService::new(
+            meta.reports_service(),
+            turns.gateway_watch(),
+        ))
         .add_service(InterceptedService::new(turns.server(), neighbor_check));
     sockets::spawn_service(
         "meta service",

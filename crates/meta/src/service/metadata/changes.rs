@@ -1,0 +1,40 @@
+//! Long poll for any change of a group, with which idle processes avoid linearizable reads.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use cairn_rpc::status::not_leader;
+use cairn_runtime::polling;
+use openraft::async_runtime::WatchReceiver;
+use tonic::Status;
+
+use crate::group::Group;
+
+/// Longest time for which a call waits.
+const WATCH_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// Interval at which a waiting call checks that the leader still has its majority.
+const MAJORITY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Returns the applied index as soon as it differs from `known`, or at the timeout. Fails when this node does not
+/// lead the group with a majority, which includes its shutdown. Cancel safe.
+pub(super) async fn wait_for_change(group: &Group, known: Option<u64>) -> Result<u64, Status> {
+    let mut metrics = group.raft().metrics();
+    let mut timeout = pin!(tokio::time::sleep(WATCH_TIMEOUT));
+    while group.is_leader() && group.has_live_leader() {
+        let applied = group.tables().applied_index();
+        if known != Some(applied) {
+            return Ok(applied);
+        }
+        tokio::select! {
+            changed = metrics.changed() => {
+                if changed.is_err() {
+                    break;
+                }
+            }
+            () = polling::beat(MAJORITY_INTERVAL) => {}
+            () = &mut timeout => return Ok(group.tables().applied_index()),
+        }
+    }
+    Err(not_leader(None))
+}
