@@ -15,7 +15,7 @@ use cairn_census::conversion::{
 use cairn_census::retirement;
 use cairn_client::topology::Layout;
 use cairn_client::{
-    Blobs, MetaClient, MutateError, QueryError, ShardClient, TopologyCache, WorkRecords,
+    Blobs, Changes, MetaClient, MutateError, QueryError, ShardClient, TopologyCache, WorkRecords,
 };
 use cairn_engine::{RecodeError, Recoded};
 use cairn_runtime::{Backoff, Metrics, polling};
@@ -126,6 +126,7 @@ impl Converter {
             let mut retiring = Pass::default();
             let mut backoff = BACKOFF;
             let mut has_maintenance = false;
+            let mut changes = Changes::new(&self.meta);
             loop {
                 let is_responsible = (self.is_responsible)(GroupId::ROOT);
                 if is_responsible && !has_maintenance {
@@ -133,7 +134,8 @@ impl Converter {
                 }
                 let started = self.now();
                 let result = if is_responsible && has_maintenance {
-                    self.run_round(&mut fallback, &mut retiring).await
+                    self.run_round(&mut fallback, &mut retiring, &mut changes)
+                        .await
                 } else {
                     Ok(RoundResult::Idle)
                 };
@@ -147,6 +149,7 @@ impl Converter {
                     Err(error) => {
                         // Elections cause these errors, and the metadata nodes report their own problems.
                         tracing::debug!(reason = &error as &dyn Error, "failed to convert blobs");
+                        changes.reset();
                         tokio::time::sleep(IDLE_INTERVAL).await;
                     }
                 }
@@ -160,6 +163,7 @@ impl Converter {
         &self,
         fallback: &mut Pass,
         retiring: &mut Pass,
+        changes: &mut Changes,
     ) -> Result<RoundResult, RoundError> {
         let layout = self.topology.current();
         let is_due = fallback.is_due(&layout, self.now(), is_provisional);
@@ -178,6 +182,9 @@ impl Converter {
             }
             return Ok(result);
         }
+        if !changes.take(GroupId::ROOT) {
+            return self.empty_retiring(&layout, retiring).await;
+        }
         let records = WorkRecords::new(self.meta.clone());
         let all = Conversions::load(&records).await?;
         for request in &all.requests {
@@ -188,6 +195,8 @@ impl Converter {
         let Some(first) = all.unfinished().into_iter().next() else {
             return self.empty_retiring(&layout, retiring).await;
         };
+        // The next round must find the request again, even if this one stores nothing.
+        changes.reset();
         let mut journal = all.journal.clone();
         let result = self.continue_request(first, &mut journal).await?;
         if journal != all.journal {

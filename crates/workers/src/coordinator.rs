@@ -13,7 +13,7 @@ use cairn_client::topology::Layout;
 use cairn_client::{
     Blobs, MetaClient, MutateError, QueryError, ShardClient, ShardError, TopologyCache, WorkRecords,
 };
-use cairn_runtime::{Metrics, SharedClock};
+use cairn_runtime::{Metrics, SharedClock, polling};
 use cairn_types::cluster::PlacementGroup;
 use cairn_types::id::GroupId;
 use cairn_types::namespace::maintenance::MAX_BATCH_LEN;
@@ -28,7 +28,7 @@ use crate::repair::{Admission, CensusState, Progress, Queue};
 use crate::{IsResponsible, moves, repair};
 
 /// Interval at which the process checks whether it leads the root group.
-const LEADERSHIP_INTERVAL: Duration = Duration::from_millis(200);
+const LEADERSHIP_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Interval at which a leader checks whether all processes support repair, until they do.
 const ACTIVATION_INTERVAL: Duration = Duration::from_millis(500);
@@ -106,7 +106,7 @@ impl Coordinator {
     async fn await_turn(&self, absences: &Absences) {
         loop {
             if !self.check_leadership(absences) {
-                tokio::time::sleep(LEADERSHIP_INTERVAL).await;
+                polling::beat(LEADERSHIP_INTERVAL).await;
             } else if self.meta.has_maintenance().await.unwrap_or(false) {
                 return;
             } else {
@@ -117,7 +117,7 @@ impl Coordinator {
 
     async fn await_deposition(&self, absences: &Absences) {
         while self.check_leadership(absences) {
-            tokio::time::sleep(LEADERSHIP_INTERVAL).await;
+            polling::beat(LEADERSHIP_INTERVAL).await;
         }
     }
 

@@ -10,16 +10,16 @@ use std::time::Duration;
 
 use cairn_client::shards::DiskSummary;
 use cairn_client::topology::Layout;
-use cairn_runtime::Mutex;
+use cairn_runtime::{Mutex, polling};
 use cairn_types::cluster::{DiskCondition, DiskHealth, StorageNode};
 use cairn_types::id::{DiskId, NodeId};
 use cairn_types::namespace::{MaintenanceMutation, RootMutation};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use tokio::sync::watch;
-use tokio::time::MissedTickBehavior;
 
 use crate::coordinator::{StepError, Term};
+use crate::pause_for_beat;
 pub(crate) use absences::Absences;
 use reports::Verdict;
 pub(crate) use reports::{NodeReport, NodeReports};
@@ -174,13 +174,16 @@ impl DiskStates {
     }
 }
 
-/// Waits for `pause`, or until the disks change.
+/// Waits like [`pause_for_beat`], or until the disks change.
 pub(crate) async fn pause_until_change(
     changes: &mut watch::Receiver<Option<Outline>>,
-    pause: Duration,
+    interval: Duration,
+    rest: Duration,
 ) {
-    // Both outcomes end the pause.
-    let _ = tokio::time::timeout(pause, changes.changed()).await;
+    tokio::select! {
+        () = pause_for_beat(interval, rest) => {}
+        _ = changes.changed() => {}
+    }
 }
 
 /// Keeps `term.disks` and the conditions in the topology up to date, forever.
@@ -203,10 +206,7 @@ async fn query_nodes(term: &Term<'_>) {
     let mut reports = NodeReports::default();
     let mut queries = FuturesUnordered::new();
     let mut pending = BTreeSet::new();
-    let mut rounds = tokio::time::interval(QUERY_INTERVAL);
-    rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        rounds.tick().await;
         let layout = term.topology.current();
         for node in &layout.topology().nodes {
             if pending.insert(node.id) {
@@ -224,6 +224,7 @@ async fn query_nodes(term: &Term<'_>) {
         let layout = term.topology.current();
         let now = term.now();
         term.disks.update(&layout, &mut reports, term.absences, now);
+        polling::beat(QUERY_INTERVAL).await;
     }
 }
 

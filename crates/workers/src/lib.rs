@@ -39,7 +39,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_client::{Blobs, MetaClient, ShardClient, TopologyCache};
-use cairn_runtime::{Metrics, SharedClock, Tasks};
+use cairn_runtime::{Metrics, SharedClock, Tasks, polling, timer_now};
 use cairn_types::id::GroupId;
 
 pub use collect::Collector;
@@ -74,6 +74,7 @@ pub type IsResponsible = Arc<dyn Fn(GroupId) -> bool + Send + Sync + 'static>;
 #[derive(Clone)]
 pub struct Workers {
     is_responsible: IsResponsible,
+    meta: MetaClient,
     blobs: Blobs,
     leases: Arc<LeaseWatch>,
     shards: ShardClient,
@@ -96,7 +97,8 @@ impl Workers {
         Self {
             is_responsible,
             leases: Arc::new(LeaseWatch::new(&meta, Arc::clone(&clock))),
-            blobs: Blobs::new(meta),
+            blobs: Blobs::new(meta.clone()),
+            meta,
             shards,
             topology,
             clock,
@@ -124,4 +126,10 @@ impl Workers {
             .filter(|group| (self.is_responsible)(*group))
             .collect()
     }
+}
+
+/// Waits for the next beat of `interval`, or for `rest` if that ends later. Cancel safe.
+fn pause_for_beat(interval: Duration, rest: Duration) -> tokio::time::Sleep {
+    let beat = polling::beat(interval).deadline();
+    tokio::time::sleep_until(beat.max(timer_now() + rest))
 }

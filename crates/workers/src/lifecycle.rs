@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use cairn_client::{MetaClient, TopologyCache};
 use cairn_lifecycle::Day;
-use cairn_runtime::Metrics;
+use cairn_runtime::{Metrics, polling};
 use cairn_types::id::GroupId;
 use futures::StreamExt;
 use futures::future::BoxFuture;
@@ -88,7 +88,7 @@ impl Lifecycle {
                     Some(group) = running.next() => {
                         served.remove(&group);
                     }
-                    () = tokio::time::sleep(self.poll_interval()) => {}
+                    () = polling::beat(self.poll_interval()) => {}
                 }
             }
         })
@@ -100,7 +100,7 @@ impl Lifecycle {
         let lanes: Vec<_> = Lane::all().map(|lane| lanes::run(&worker, lane)).collect();
         let deposed = async {
             while (self.is_responsible)(group) {
-                tokio::time::sleep(self.poll_interval()).await;
+                polling::beat(self.poll_interval()).await;
             }
         };
         tokio::select! {

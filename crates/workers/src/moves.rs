@@ -43,7 +43,7 @@ pub(crate) async fn run(term: &Term<'_>) {
     let mut marked_at = None;
     let mut leftovers_due = Duration::ZERO;
     loop {
-        let mut pause = SEARCH_INTERVAL;
+        let mut rest = Duration::ZERO;
         let round = async {
             if term.now() >= leftovers_due {
                 empty::lift_leftover_fences(term).await?;
@@ -60,7 +60,7 @@ pub(crate) async fn run(term: &Term<'_>) {
             mark_filled_groups(term, &mut marked_at).await?;
             rebalancer.run_round(term).await?;
             if term.topology.current().topology().epoch == epoch {
-                pause = pause.max(term.since(started) * PAUSE_PER_SEARCH_TIME);
+                rest = term.since(started) * PAUSE_PER_SEARCH_TIME;
             }
             Ok::<(), StepError>(())
         };
@@ -69,7 +69,7 @@ pub(crate) async fn run(term: &Term<'_>) {
             // The failed step may have left a fence behind.
             leftovers_due = Duration::ZERO;
         }
-        pause_until_change(&mut changes, pause).await;
+        pause_until_change(&mut changes, SEARCH_INTERVAL, rest).await;
     }
 }
 

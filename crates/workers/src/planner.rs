@@ -8,7 +8,7 @@ use cairn_census::planning::{
     PlanningError, ensure_pool, extend_pool, lacks_groups, of_class, present_disks,
 };
 use cairn_client::topology::Layout;
-use cairn_client::{MetaClient, ShardClient, TopologyCache};
+use cairn_client::{Changes, MetaClient, ShardClient, TopologyCache};
 use cairn_erasure::placement::default_profile;
 use cairn_runtime::polling;
 use cairn_types::cluster::Profile;
@@ -74,38 +74,46 @@ impl Planner {
     pub fn run(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let mut history = RoundHistory::default();
+            let mut changes = Changes::new(&self.meta);
             loop {
-                let mut pause = PLANNING_INTERVAL;
-                if (self.is_responsible)(GroupId::ROOT) {
-                    match self.run_round(&mut history).await {
-                        Ok(result) => {
-                            history.failed_rounds = 0;
-                            pause = match result {
-                                RoundResult::Unfinished => PLANNING_INTERVAL,
-                                RoundResult::Finished => polling::scaled(IDLE_INTERVAL),
-                            };
-                        }
-                        Err(error) => {
-                            if history.failed_rounds.is_multiple_of(ROUNDS_PER_WARNING) {
-                                let reason = &error as &dyn std::error::Error;
-                                tracing::warn!(
-                                    reason,
-                                    "failed to plan the placement of new objects"
-                                );
-                            }
-                            history.failed_rounds += 1;
-                        }
-                    }
-                } else {
+                if !(self.is_responsible)(GroupId::ROOT) {
                     history = RoundHistory::default();
+                    polling::beat(PLANNING_INTERVAL).await;
+                    continue;
                 }
-                tokio::time::sleep(pause).await;
+                let may_be_outdated = changes.take(GroupId::ROOT);
+                match self.run_round(&mut history, may_be_outdated).await {
+                    Ok(RoundResult::Finished) => {
+                        history.failed_rounds = 0;
+                        polling::pause(IDLE_INTERVAL).await;
+                        continue;
+                    }
+                    Ok(RoundResult::Unfinished) => history.failed_rounds = 0,
+                    Err(error) => {
+                        if history.failed_rounds.is_multiple_of(ROUNDS_PER_WARNING) {
+                            let reason = &error as &dyn std::error::Error;
+                            tracing::warn!(reason, "failed to plan the placement of new objects");
+                        }
+                        history.failed_rounds += 1;
+                    }
+                }
+                changes.reset();
+                // Not a beat, because the number of rounds measures for how long the disks have been stable.
+                tokio::time::sleep(PLANNING_INTERVAL).await;
             }
         })
     }
 
-    async fn run_round(&self, history: &mut RoundHistory) -> Result<RoundResult, PlanningError> {
-        let layout = self.topology.refresh().await?;
+    async fn run_round(
+        &self,
+        history: &mut RoundHistory,
+        may_be_outdated: bool,
+    ) -> Result<RoundResult, PlanningError> {
+        let layout = if may_be_outdated {
+            self.topology.refresh().await?
+        } else {
+            self.topology.current()
+        };
         let present = present_disks(&layout, &self.shards);
         history.record(&layout, &present);
         let default_disks = of_class(&layout, &present, "");

@@ -6,8 +6,8 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use cairn_client::QueryError;
-use cairn_runtime::Backoff;
+use cairn_client::{Changes, QueryError};
+use cairn_runtime::{Backoff, polling};
 use cairn_types::id::GroupId;
 use cairn_types::namespace::data::FreedBlob;
 
@@ -42,6 +42,8 @@ struct FreedListCursor {
     backoff: Backoff,
     /// End of the retry pause, on the monotonic clock.
     retry_at: Duration,
+    /// Whether the last round found the whole list empty.
+    is_empty: bool,
 }
 
 /// Removes freed blobs every `interval`, forever. Pauses less while it finds some, and not at all while there
@@ -49,12 +51,17 @@ struct FreedListCursor {
 pub(crate) async fn run(workers: &Workers, interval: Duration) {
     let mut remover = ShardRemover::new(workers.clock.clone());
     let mut cursors: HashMap<GroupId, FreedListCursor> = HashMap::new();
+    let mut changes = Changes::new(&workers.meta);
     loop {
         let mut pause = interval;
         let groups = workers.responsibilities();
         cursors.retain(|group, _| groups.contains(group));
         for group in groups {
             let cursor = cursors.entry(group).or_default();
+            if !changes.take(group) && cursor.is_empty {
+                continue;
+            }
+            cursor.is_empty = false;
             match run_round(workers, &mut remover, cursor, group).await {
                 Ok(longest) => pause = pause.min(longest),
                 Err(error) => tracing::debug!(%error, %group, "failed to reclaim freed blobs"),
@@ -62,7 +69,7 @@ pub(crate) async fn run(workers: &Workers, interval: Duration) {
         }
         let has_more = remover.catch_up(workers).await;
         if !has_more && !pause.is_zero() {
-            tokio::time::sleep(pause).await;
+            polling::beat(pause).await;
         }
     }
 }
@@ -75,6 +82,7 @@ async fn run_round(
     group: GroupId,
 ) -> Result<Duration, ReclaimError> {
     let after = cursor.position(workers.clock.monotonic());
+    let is_first_page = after.is_none();
     let page = workers.blobs.freed(group, after, PAGE).await?;
     let freed = backup::releasable(&workers.blobs, group, &page).await;
     let mut done = Vec::new();
@@ -90,7 +98,9 @@ async fn run_round(
             .inc_by(done.len() as u64);
     }
     let has_skipped = done.len() < page.len();
+    let is_empty = is_first_page && page.is_empty();
     let has_more = cursor.advance(page, has_skipped, workers.clock.monotonic());
+    cursor.is_empty = is_empty;
     Ok(if has_more {
         Duration::ZERO
     } else if done.is_empty() {

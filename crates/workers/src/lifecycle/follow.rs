@@ -5,8 +5,9 @@
 
 use std::time::Duration;
 
-use cairn_client::Blobs;
+use cairn_client::{Blobs, Changes};
 use cairn_runtime::metrics::gauge_value;
+use cairn_runtime::polling;
 use cairn_types::id::BucketId;
 use cairn_types::namespace::data::GroupStatus;
 use cairn_types::time::Timestamp;
@@ -36,6 +37,7 @@ const PAGES_PER_SCAN_STEP: u32 = 8;
 struct Follower<'a> {
     worker: &'a GroupWorker<'a>,
     backlog: Backlog,
+    changes: Changes,
     /// Status of the group at the previous poll.
     status: Option<GroupStatus>,
     /// Time before which no further key is due as long as the status stays the same.
@@ -67,13 +69,14 @@ pub(super) async fn run(worker: &GroupWorker<'_>) {
             review_at = clock.monotonic() + process.review_interval();
         }
         if let Err(error) = follower.poll_and_work().await {
+            follower.changes.reset();
             worker.recover(error).await;
         }
         let oldest = follower.backlog.oldest_unfinished();
         let delay_ms = oldest.map_or(0, |due| worker.expected_clock().millis_since(due));
         delay_gauge.set(gauge_value(delay_ms / 1000));
         if !follower.has_work() {
-            tokio::time::sleep(process.poll_interval()).await;
+            polling::beat(process.poll_interval()).await;
         }
     }
 }
@@ -83,6 +86,7 @@ impl<'a> Follower<'a> {
         Self {
             worker,
             backlog: Backlog::default(),
+            changes: Changes::new(&worker.process.meta),
             status: None,
             quiet_until: Timestamp::default(),
             scans: Vec::new(),
@@ -124,9 +128,12 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
-    /// Adds the keys that have become due to the backlog. For an idle group, this reads only its status.
+    /// Adds the keys that have become due to the backlog. For an idle group, this reads at most its status.
     async fn poll(&mut self) -> Result<(), StepError> {
         let worker = self.worker;
+        if !self.changes.take(worker.group) {
+            return self.look_ahead(worker.expected_clock()).await;
+        }
         let blobs = Blobs::new(worker.process.meta.clone());
         let status = blobs.status(worker.group).await?;
         worker.observe_clock(status);

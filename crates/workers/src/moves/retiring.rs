@@ -24,6 +24,7 @@ use super::empty::{has_blobs, lift_leftover_fences, record_fence};
 use super::is_given_up;
 use super::stale::{may_clear, next_page};
 use crate::coordinator::{StepError, Term};
+use crate::pause_for_beat;
 use crate::repair::PAUSE_PER_SEARCH_TIME;
 
 /// Shortest pause between two rounds.
@@ -57,8 +58,7 @@ pub(crate) async fn run(term: &Term<'_>) {
         } else {
             1
         };
-        let pause = term.since(started) * factor;
-        tokio::time::sleep(pause.max(ROUND_INTERVAL)).await;
+        pause_for_beat(ROUND_INTERVAL, term.since(started) * factor).await;
     }
 }
 

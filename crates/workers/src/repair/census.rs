@@ -12,7 +12,7 @@ use std::time::Duration;
 use cairn_census::reports::CENSUS_RECORD;
 use cairn_census::{Census, GroupTotals, PASS_RECORD, Pass};
 use cairn_client::QueryError;
-use cairn_runtime::Mutex;
+use cairn_runtime::{Mutex, polling};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{BlobId, PlacementGroupId};
 
@@ -148,7 +148,7 @@ pub(super) async fn run(term: &Term<'_>) {
         }
         let ended = term.now();
         loop {
-            tokio::time::sleep(CHECK_INTERVAL.min(interval)).await;
+            polling::beat(CHECK_INTERVAL.min(interval)).await;
             let has_changed = term.census.is_requested.load(Ordering::Relaxed)
                 || changes.has_changed().unwrap_or(false)
                 || term.topology.current().topology().epoch != epoch;

@@ -76,7 +76,7 @@ pub(super) async fn run(term: &Term<'_>) {
                 repair.unreferenced = unreferenced;
                 repair.finish(fruitless, term.now());
             }
-            () = tokio::time::sleep(CHECK_INTERVAL) => {}
+            () = polling::beat(CHECK_INTERVAL) => {}
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cairn_client::Changes;
 use cairn_runtime::polling;
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{BlobId, GroupId};
@@ -49,29 +50,38 @@ pub(super) async fn run(term: &Term<'_>) {
 /// Repairs the degraded blobs of a data group on the disks that have this health.
 async fn keep_repairing(term: &Term<'_>, group: GroupId, health: DiskHealth) {
     let mut changes = term.disks.changes();
+    let mut group_changes = Changes::new(term.meta);
+    let mut is_empty = false;
     loop {
-        let mut pause = SEARCH_INTERVAL;
-        if !term.is_paused() && term.disks.has_any(health) {
+        let mut rest = Duration::ZERO;
+        is_empty &= !group_changes.take(group);
+        if !is_empty && !term.is_paused() && term.disks.has_any(health) {
             let started = term.now();
             match search(term, group, health).await {
-                Ok(0) => pause = pause.max(term.since(started) * PAUSE_PER_SEARCH_TIME),
-                Ok(_) => {}
+                Ok(None) => is_empty = true,
+                Ok(Some(0)) => rest = term.since(started) * PAUSE_PER_SEARCH_TIME,
+                Ok(Some(_)) => {}
                 Err(error) => tracing::debug!(%error, %group, "failed to repair degraded blobs"),
             }
         }
-        pause_until_change(&mut changes, pause).await;
+        pause_until_change(&mut changes, SEARCH_INTERVAL, rest).await;
     }
 }
 
-/// Goes through the list of degraded blobs once. Returns the number of restored shards.
-async fn search(term: &Term<'_>, group: GroupId, health: DiskHealth) -> Result<usize, StepError> {
+/// Goes through the list of degraded blobs once. Returns the number of restored shards; `None` if the list is
+/// empty.
+async fn search(
+    term: &Term<'_>,
+    group: GroupId,
+    health: DiskHealth,
+) -> Result<Option<usize>, StepError> {
     let is_selected = |disk| term.disks.health(disk) == Some(health);
     let mut after = None;
     let mut restored = 0;
     while !term.is_paused() {
         let mut entries = term.blobs.degraded(group, after, PAGE_LEN).await?;
         let Some(last) = entries.last().map(|entry| entry.extent.blob) else {
-            break;
+            return Ok(after.map(|_| restored));
         };
         entries.retain(|entry| lacks_shard_on(term, entry, health));
         if entries.is_empty() {
@@ -92,7 +102,7 @@ async fn search(term: &Term<'_>, group: GroupId, health: DiskHealth) -> Result<u
         restored += restoration.restored;
         after = Some(last);
     }
-    Ok(restored)
+    Ok(Some(restored))
 }
 
 /// Returns whether the commit of a blob has left out a shard whose member now has this health.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use cairn_census::RepairReport;
 use cairn_census::reports::{Obstacle, REPAIR_RECORD, disks_hash};
 use cairn_client::topology::Layout;
-use cairn_runtime::{Mutex, millis};
+use cairn_runtime::{Mutex, millis, polling};
 
 use crate::coordinator::Term;
 
@@ -81,7 +81,7 @@ pub(super) async fn run(term: &Term<'_>) {
     let mut windows = <[RateWindow; 2]>::default();
     let mut reported_at = term.now();
     loop {
-        tokio::time::sleep(REPORT_INTERVAL).await;
+        polling::beat(REPORT_INTERVAL).await;
         update(term, &mut report, &mut windows, term.since(reported_at));
         reported_at = term.now();
         if published.as_ref() == Some(&report) {

@@ -8,7 +8,7 @@ use cairn_census::Census;
 use cairn_census::reports::Obstacle;
 use cairn_census::schedule::{self, Job, Load};
 use cairn_client::topology::Layout;
-use cairn_runtime::{Backoff, Mutex};
+use cairn_runtime::{Backoff, Mutex, polling};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{DiskId, Epoch, PlacementGroupId};
 use futures::StreamExt;
@@ -311,7 +311,7 @@ pub(super) async fn run(term: &Term<'_>) {
         tokio::select! {
             Some((group, result)) = passes.next() => term.queue.finish(group, result, term.now()),
             Some(()) = sweeps.next() => {}
-            () = tokio::time::sleep(CHECK_INTERVAL) => {}
+            () = polling::beat(CHECK_INTERVAL) => {}
         }
     }
 }

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use cairn_client::Changes;
 use cairn_runtime::polling;
 use cairn_types::archive::RemoteCopy;
 use cairn_types::id::GroupId;
@@ -51,6 +52,8 @@ impl Transfers {
             while self.meta.apply_version().await.unwrap_or(0) < LIFECYCLE_VERSION {
                 tokio::time::sleep(interval).await;
             }
+            let mut changes = Changes::new(&self.meta);
+            let mut empty_groups = BTreeSet::new();
             loop {
                 let mut pass = Pass {
                     transfers: &self,
@@ -60,8 +63,17 @@ impl Transfers {
                     unavailable: BTreeSet::new(),
                 };
                 for &group in &self.topology.current().topology().data_groups {
-                    if let Err(error) = Box::pin(pass.sweep_group(group)).await {
-                        tracing::debug!(%error, %group, "failed to sweep remote copies");
+                    if !is_responsible(group)
+                        || (!changes.take(group) && empty_groups.contains(&group))
+                    {
+                        continue;
+                    }
+                    empty_groups.remove(&group);
+                    match Box::pin(pass.sweep_group(group)).await {
+                        Ok(is_empty) => empty_groups.extend(is_empty.then_some(group)),
+                        Err(error) => {
+                            tracing::debug!(%error, %group, "failed to sweep remote copies")
+                        }
                     }
                 }
                 let pause = if pass.has_failures {
@@ -87,7 +99,8 @@ impl Transfers {
 }
 
 impl Pass<'_> {
-    async fn sweep_group(&mut self, group: GroupId) -> Result<(), StepError> {
+    /// Goes through the unreferenced copies of a group once. Returns whether it has found that there are none.
+    async fn sweep_group(&mut self, group: GroupId) -> Result<bool, StepError> {
         let Transfers {
             schedule, topology, ..
         } = self.transfers;
@@ -95,7 +108,7 @@ impl Pass<'_> {
         while (self.is_responsible)(group) {
             let page = schedule.unreferenced_copies(group, after).await?;
             if page.is_empty() {
-                break;
+                return Ok(after.is_none());
             }
             // In metadata from a backup, a reserved copy may hold the only bytes that are left of a version.
             let controls = topology.refresh().await?.controls();
@@ -121,7 +134,7 @@ impl Pass<'_> {
                 schedule.forget_copies(group, &deleted).await?;
             }
         }
-        Ok(())
+        Ok(false)
     }
 
     fn is_abandoned(&self, reserved: &UnreferencedCopy) -> bool {
