@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cairn_client::{Buckets, QueryError, Quotas};
+use cairn_client::{Buckets, Changes, QueryError, Quotas, TopologyCache};
 use cairn_identity::Topic;
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, Tasks, polling};
 use cairn_types::account::CanonicalId;
+use cairn_types::id::GroupId;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::feed::ConsumerPage;
 use cairn_types::settings::Quota;
@@ -52,27 +53,42 @@ type Labels = [(&'static str, String); 2];
 struct Gauges(BTreeMap<&'static str, BTreeMap<Labels, u64>>);
 
 /// Starts the tasks that keep the metrics up to date.
-pub fn start(buckets: Buckets, metrics: Metrics, tasks: &Tasks) {
+pub fn start(buckets: Buckets, topology: TopologyCache, metrics: Metrics, tasks: &Tasks) {
     tasks.spawn_essential(
         "bucket metrics",
-        follow_usage(buckets.clone(), metrics.clone()),
+        follow_usage(buckets.clone(), topology.clone(), metrics.clone()),
     );
-    tasks.spawn_essential("feed metrics", follow_feeds(buckets, metrics));
+    tasks.spawn_essential("feed metrics", follow_feeds(buckets, topology, metrics));
+}
+
+/// Waits for a beat of `PASS_INTERVAL` at which any group may have changed since the previous wait.
+async fn await_change(changes: &mut Changes, topology: &TopologyCache) {
+    loop {
+        polling::pause(PASS_INTERVAL).await;
+        let layout = topology.current();
+        let data_groups = layout.topology().data_groups.iter().copied();
+        if changes.take_any(data_groups.chain([GroupId::ROOT])) {
+            return;
+        }
+    }
 }
 
 /// Keeps the metrics of buckets and owners up to date, until the future is dropped. A bucket whose data group is
 /// unavailable keeps its last values.
-async fn follow_usage(buckets: Buckets, metrics: Metrics) {
+async fn follow_usage(buckets: Buckets, topology: TopologyCache, metrics: Metrics) {
     let mut exported = BTreeSet::new();
     let mut owners = BTreeMap::new();
+    let mut changes = Changes::new(buckets.meta());
     loop {
         if let Err(error) = update_buckets(&buckets, &metrics, &mut exported).await {
             tracing::debug!(%error, "failed to list the buckets for their metrics");
+            changes.reset();
         }
         if let Err(error) = update_owners(&buckets, &metrics, &mut owners).await {
             tracing::debug!(%error, "failed to list the quotas for their metrics");
+            changes.reset();
         }
-        polling::pause(PASS_INTERVAL).await;
+        await_change(&mut changes, &topology).await;
     }
 }
 
@@ -163,20 +179,26 @@ fn set_owner(metrics: &Metrics, owner: &CanonicalId, values: [Option<u64>; 4]) {
 
 /// Keeps the backlog per target and per rule of replication up to date. The gauges keep their last values while a
 /// data group is unavailable.
-async fn follow_feeds(buckets: Buckets, metrics: Metrics) {
+async fn follow_feeds(buckets: Buckets, topology: TopologyCache, metrics: Metrics) {
     let mut exported = Gauges::default();
     let mut pages = Vec::new();
+    let mut changes = Changes::new(buckets.meta());
     loop {
         match measure_feeds(&buckets, &mut pages).await {
             Ok((gauges, consumers)) => {
                 exported.replace(gauges, &metrics);
+                if consumers > 0 {
+                    // The lag of a consumer grows without any change.
+                    changes.reset();
+                }
                 tokio::time::sleep(feeds::pause_after(consumers)).await;
             }
             Err(error) => {
                 tracing::debug!(%error, "failed to read the consumers for their metrics");
+                changes.reset();
             }
         }
-        tokio::time::sleep(PASS_INTERVAL).await;
+        await_change(&mut changes, &topology).await;
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::Awaited;
+use cairn_client::{Awaited, Changes};
 use cairn_runtime::{error_chain, timer_now};
 use cairn_types::id::GroupId;
 use cairn_types::namespace::feed::{Consumer, ConsumerId, ConsumerKind, ConsumerPage, LEASE_TIME};
@@ -74,13 +74,9 @@ impl Group {
     async fn acquire(&self) -> Instant {
         let mut known = None;
         let mut known_since = timer_now();
+        let mut changes = Changes::new(&self.shared.meta);
         loop {
-            // No long poll reports a promotion.
-            let wait_time = if (self.shared.is_quiet)() {
-                POLL_INTERVAL
-            } else {
-                WAIT_TIME
-            };
+            let was_quiet = (self.shared.is_quiet)();
             let page = self.pending().await;
             let now = timer_now();
             if page.lease != known {
@@ -94,7 +90,14 @@ impl Group {
                     && now < known_since + LEASE_TIME
             });
             if !is_taken && page.consumers.is_empty() {
-                self.wait(page.stamp, wait_time).await;
+                // No long poll reports a promotion.
+                if was_quiet || (self.shared.is_quiet)() {
+                    self.wait(page.stamp, POLL_INTERVAL).await;
+                } else {
+                    // The wait for the stamp takes one call per second, which an unchanged group does not need.
+                    changes.wait(self.id).await;
+                    self.wait(page.stamp, WAIT_TIME).await;
+                }
                 sleep_until(now + LIST_INTERVAL).await;
             } else if !is_taken && self.lease().await == Some(true) {
                 return now;

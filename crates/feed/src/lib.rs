@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_client::{Feeds, MetaClient};
+use cairn_client::{Changes, Feeds, MetaClient};
 use cairn_runtime::{SharedClock, Tasks, polling, random};
 use cairn_types::id::GroupId;
 use cairn_types::namespace::feed::ConsumerKind;
@@ -45,6 +45,7 @@ pub struct Runner {
 
 /// State that all tasks of a process share.
 struct Shared {
+    meta: MetaClient,
     feeds: Feeds,
     clock: SharedClock,
     handlers: BTreeMap<ConsumerKind, Arc<dyn Handler>>,
@@ -65,6 +66,7 @@ pub fn start(runner: Runner, tasks: &Tasks) {
         is_quiet,
     } = runner;
     let shared = Arc::new(Shared {
+        meta: meta.clone(),
         feeds: Feeds::new(meta.clone()),
         clock: Arc::clone(meta.clock()),
         handlers,
@@ -76,7 +78,9 @@ pub fn start(runner: Runner, tasks: &Tasks) {
     });
     tasks.spawn_essential("feeds", async move {
         let mut started = 0;
+        let mut changes = Changes::new(&meta);
         loop {
+            changes.wait(GroupId::ROOT).await;
             let count = groups_with_feeds(&meta).await;
             while started < count {
                 started += 1;

@@ -154,7 +154,12 @@ impl<'a> MonitoredProcess<'a> {
         tasks.spawn_essential("monitor", monitor.run());
         if self.serves_s3 {
             let buckets = Buckets::new(clients.meta.clone());
-            gauges::start(buckets, clients.context.metrics.clone(), tasks);
+            gauges::start(
+                buckets,
+                clients.topology.clone(),
+                clients.context.metrics.clone(),
+                tasks,
+            );
         }
     }
 }

@@ -12,11 +12,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use cairn_client::{Buckets, MetaClient, QueryError, Quotas};
+use cairn_client::{Buckets, Changes, MetaClient, QueryError, Quotas};
 use cairn_runtime::phases::{self, Phase};
-use cairn_runtime::{Metrics, Tasks};
+use cairn_runtime::{Metrics, Tasks, polling};
 use cairn_types::account::CanonicalId;
-use cairn_types::id::{BucketId, Epoch};
+use cairn_types::id::{BucketId, Epoch, GroupId};
 use cairn_types::namespace::IDENTITY_VERSION;
 use cairn_types::namespace::quota::OwnerQuotas;
 use cairn_types::settings::Quota;
@@ -97,11 +97,14 @@ impl RateLimiter {
         let shared = Arc::clone(&self.shared);
         tasks.spawn_essential("watch quotas", async move {
             let quotas = Quotas::new(Buckets::new(shared.meta.clone()));
+            let mut changes = Changes::new(&shared.meta);
             loop {
+                changes.wait(GroupId::ROOT).await;
                 if let Err(error) = shared.refresh(&quotas).await {
                     tracing::debug!(%error, "failed to refresh the quotas of accounts");
+                    changes.reset();
                 }
-                tokio::time::sleep(REFRESH_INTERVAL).await;
+                polling::beat(REFRESH_INTERVAL).await;
             }
         });
     }

@@ -8,6 +8,7 @@ use cairn_types::id::GroupId;
 use tokio::time::{sleep, timeout};
 
 use crate::cluster::Cluster;
+use crate::harness::eventually;
 use crate::identities::{TIMEOUT, client};
 
 /// Polls the root group like a worker, until the query is skipped.
@@ -25,6 +26,8 @@ async fn poll_until_unchanged(meta: &MetaClient, changes: &mut Changes) {
 async fn group_is_unchanged_until_a_write_or_the_loss_of_its_majority() {
     let mut cluster = Cluster::start_with(&SystemClock::shared(), 10_000, None).await;
     let meta = client(&cluster);
+    let is_active = async || meta.has_maintenance().await.unwrap();
+    eventually("the format has work records", is_active).await;
     let mut changes = Changes::new(&meta);
     assert!(changes.take(GroupId::ROOT));
     assert!(changes.take(GroupId::ROOT), "nothing watches yet");
@@ -39,7 +42,7 @@ async fn group_is_unchanged_until_a_write_or_the_loss_of_its_majority() {
     poll_until_unchanged(&meta, &mut changes).await;
     let leader = meta.leader(GroupId::ROOT).unwrap().get();
     for follower in (1..=3).filter(|id| *id != leader) {
-        cluster.take(follower).stop().await;
+        cluster.take(follower).kill();
     }
     timeout(TIMEOUT, changes.wait(GroupId::ROOT)).await.unwrap();
     tasks.stop();
