@@ -283,7 +283,11 @@ impl Group {
         if self.quorum_loss.is_paused() {
             return Err(ReadError::NoQuorum);
         }
-        let confirmed = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
+        let confirmed = tokio::select! {
+            biased;
+            confirmed = self.raft.ensure_linearizable(ReadPolicy::ReadIndex) => confirmed,
+            never = self.repeat_heartbeats_while_dormant() => match never {},
+        };
         let term = confirmed.map(|read| read.committed_leader_id().term);
         term.map_err(|error| match error {
             RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)) => {

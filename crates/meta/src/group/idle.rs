@@ -1,5 +1,6 @@
 //! Applies the rules of `dormancy` to a running group.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
@@ -7,6 +8,9 @@ use openraft::{Instant, RaftMetrics, ServerState};
 
 use super::{Group, IdlePosition};
 use crate::consensus::TypeConfig;
+
+/// Time after which a dormant leader repeats the heartbeats for a read.
+const READ_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Result of a group's regular check.
 pub(crate) struct DormancyCheck {
@@ -62,6 +66,17 @@ impl Group {
         if has_skipped_heartbeats && !self.has_fresh_lease() {
             // After a failure, openraft rejects the entry with the proper error.
             let _ = Box::pin(self.confirm_leadership()).await;
+        }
+    }
+
+    /// Repeats the heartbeats for a waiting read. openraft sends them once, and relies on the regular ones if they
+    /// fail. Cancel safe.
+    pub(super) async fn repeat_heartbeats_while_dormant(&self) -> Infallible {
+        loop {
+            tokio::time::sleep(READ_RETRY_INTERVAL).await;
+            if self.is_dormant() {
+                self.send_heartbeat().await;
+            }
         }
     }
 
