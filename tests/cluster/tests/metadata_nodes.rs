@@ -194,6 +194,25 @@ fn last_metadata_node_logs_the_loss_and_the_return_of_its_peers() {
 }
 
 #[test]
+fn idle_groups_become_dormant_and_survive_the_death_of_their_leader() {
+    let cluster = start_cluster("dormant", &arguments("3"));
+    let buckets = create_buckets(&runtime(), &cluster, "dormant", DATA_GROUPS);
+    let leader = root_leader(&cluster);
+    cluster.admin_stdout(&["transfer-leader", "1", &leader]);
+    let dormant = || cluster.metric_sum(Role::Meta, "cairn_raft_dormant_groups", &[]);
+    // The root group and two data groups, on three nodes.
+    assert!(wait::until(TIMEOUT, || dormant() == 9), "{}", dormant());
+
+    cluster.kill(&[&leader]);
+
+    cluster.wait_for_status("others lead", |status| {
+        status.is_led() && !status.led().contains_key(leader.as_str())
+    });
+    assert_serves(&cluster, &buckets);
+    cluster.finish(&[]);
+}
+
+#[test]
 fn majority_replaces_a_leader_that_reaches_only_one_follower() {
     let namespace = match Namespace::create() {
         Ok(namespace) => namespace,

@@ -31,7 +31,7 @@ const LINES: &[&str] = &[
     "during a sync",
 ];
 
-/// Parts of the names and labels of counters.
+/// Parts of the names and labels of counters, and of gauges as a process left them.
 const COUNTERS: &[&str] = &[
     "Snapshot",
     "cairn_disk_damage_found_total",
@@ -40,6 +40,7 @@ const COUNTERS: &[&str] = &[
     "cairn_engine_hedged_reads_total",
     "cairn_engine_left_out_shards_total",
     "cairn_lifecycle_actions_total",
+    "cairn_raft_dormant_groups",
     "cairn_repair_rebuilt_shards_total",
     "cairn_worker_condemned_blobs_total",
     "cairn_worker_reclaimed_blobs_total",

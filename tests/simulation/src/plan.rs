@@ -1,6 +1,7 @@
 //! Choices that a seed makes before its run: topology, settings, load and faults.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use crate::faults::{FAULTS, Fault};
@@ -29,6 +30,8 @@ pub(crate) struct Plan {
     pub(crate) has_large_upload: bool,
     /// Time for which clients and faults are active.
     pub(crate) storm: Duration,
+    /// Whether the clients pause during the storm; see `lull`.
+    has_lull: bool,
     pub(crate) faults: Vec<Fault>,
     /// Longest time between the beginnings of two faults.
     pub(crate) fault_interval_ms: u64,
@@ -102,6 +105,7 @@ impl Plan {
         let has_flood = one_in(25);
         // A copy of the generator takes no number from it, so the seeds that once failed keep their plans.
         let is_crowded = fastrand::Rng::with_seed(!fastrand::get_seed()).u8(..3) == 0;
+        let has_lull = fastrand::Rng::with_seed(fastrand::get_seed() ^ 1).u8(..3) == 0;
         let settings = SETTINGS.iter().map(|(name, values)| (*name, pick(values)));
         Self {
             tick: Duration::from_millis(pick(&[2, 5, 10, 10, 10, 10, 10])),
@@ -120,12 +124,23 @@ impl Plan {
             keys: pick(&[1, 2, 8]),
             has_large_upload: one_in(20),
             storm: Duration::from_secs(pick(&[8, 12, 20])),
+            has_lull,
             faults,
             fault_interval_ms: pick(&[1000, 2000, 4000]),
             has_flood,
             pauses_repair: !needs_repair && fastrand::bool(),
             change,
             backup_settings: backups::draw_settings(),
+        }
+    }
+
+    /// Returns the part of the storm in which clients send no requests, so that faults meet dormant groups. It is
+    /// empty for most seeds.
+    pub(crate) fn lull(&self) -> Range<Duration> {
+        if self.has_lull {
+            self.storm / 4..self.storm * 7 / 8
+        } else {
+            Duration::ZERO..Duration::ZERO
         }
     }
 

@@ -78,7 +78,9 @@ impl Workload {
         let plan = &self.cluster.plan;
         let end = world::elapsed() + plan.storm;
         // No request waits for another, so the load goes on while a fault holds up some of them.
-        let clients = moments(plan.storm, plan.request_interval_ms).map(|at| async move {
+        let starts = moments(plan.storm, plan.request_interval_ms);
+        let starts = starts.filter(|at| !plan.lull().contains(at));
+        let clients = starts.map(|at| async move {
             tokio::time::sleep(at).await;
             // Clients that give up early cancel work at every stage.
             let patience =

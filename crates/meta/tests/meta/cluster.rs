@@ -18,7 +18,7 @@ use tonic::Code;
 
 use crate::harness::{
     CLUSTER, DATA, HourAhead, Net, RetryingClient, Running, Stopwatch, WeakLink, config,
-    eventually, get, members, mutate, now, put_request,
+    eventually, get, members, mutate, now, put, put_request,
 };
 
 pub(crate) struct Cluster {
@@ -121,6 +121,15 @@ impl Cluster {
         leader().unwrap()
     }
 
+    /// Whether both groups are dormant on all nodes.
+    fn is_dormant(&self) -> bool {
+        self.nodes.iter().all(|node| dormant_groups(node) == 2)
+    }
+
+    async fn wait_until_dormant(&self) {
+        eventually("all groups are dormant", async || self.is_dormant()).await;
+    }
+
     /// Waits until all nodes have applied the same entries, and checks that their state hashes agree.
     async fn check_agreement(&self) {
         let alike = || {
@@ -137,6 +146,14 @@ impl Cluster {
             "{hashes:x?}"
         );
     }
+}
+
+fn dormant_groups(node: &Running) -> i64 {
+    let id = node.id.to_string();
+    let labels = [("node", id.as_str())];
+    node.metrics
+        .gauge("cairn_raft_dormant_groups", &labels)
+        .get()
 }
 
 fn leads(node: &Running) -> bool {
@@ -164,6 +181,58 @@ async fn acknowledged_objects_survive_the_death_of_the_leader() {
     }
     cluster.restart(leader).await;
     cluster.check_agreement().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn dormant_group_serves_reads_and_wakes_for_a_write() {
+    let cluster = Cluster::start(10_000).await;
+    let mut client = cluster.client();
+    client.put("key", "before").await;
+    let is_dormant_despite_reads = async || {
+        let content = cluster.client().get("key").await;
+        assert_eq!(content.as_deref(), Some("before"));
+        cluster.is_dormant()
+    };
+    eventually("reads leave the groups dormant", is_dormant_despite_reads).await;
+
+    // Without reads, the leader's lease expires, and so do the last responses to its heartbeats.
+    let stopwatch = Stopwatch::start();
+    let is_ready = async || {
+        let is_late = stopwatch.elapsed() > Duration::from_millis(1_500);
+        is_late && cluster.is_dormant() && cluster.nodes.iter().all(|node| node.meta.is_ready())
+    };
+    eventually("dormant nodes are ready", is_ready).await;
+    let terms = || Vec::from_iter(cluster.data().iter().map(|group| group.term));
+    let before = terms();
+    let mut leader = cluster.node(cluster.leader().await).client();
+    if let Err(status) = put(&mut leader, "key", "after").await {
+        assert_ne!(terms(), before, "only an election excuses {status}");
+        client.put("key", "after").await;
+    }
+    assert_eq!(client.get("key").await.as_deref(), Some("after"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn dormant_followers_replace_a_dead_leader_and_a_lone_leader_is_not_ready() {
+    let mut cluster = Cluster::start(10_000).await;
+    let mut client = cluster.client();
+    client.put("before", "x").await;
+    cluster.wait_until_dormant().await;
+
+    let leader = cluster.leader().await;
+    cluster.take(leader).kill();
+    client.put("after", "x").await;
+    assert!(client.get("before").await.is_some());
+    cluster.restart(leader).await;
+    cluster.check_agreement().await;
+    cluster.wait_until_dormant().await;
+
+    let leader = cluster.leader().await;
+    let leader = cluster.take(leader);
+    cluster.nodes.clear();
+    let has_noticed = async || !leader.meta.is_ready() && dormant_groups(&leader) == 0;
+    eventually("the leader notices the loss", has_noticed).await;
+    assert!(get(&mut leader.client(), "after").await.is_err());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
