@@ -1,13 +1,19 @@
 //! Settings of a single server: the section `[serve]`, and the settings that such a server cannot use.
 
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use cairn_types::cluster::Profile;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::parse_profile;
+use crate::period::Period;
 use crate::settings::Setting;
 use crate::{Config, ConfigError};
+
+/// Limits of `serve.disk_sleep`. Daily work, such as the census, must not be postponed until it counts as overdue.
+const DISK_SLEEPS: RangeInclusive<Duration> = Duration::from_mins(1)..=Duration::from_hours(12);
 
 /// Settings of clusters, each with the one that a single server has for that purpose.
 const OF_CLUSTERS: [(&str, &str); 7] = [
@@ -57,6 +63,8 @@ pub struct ServeSection {
     provision_file: PathBuf,
     /// URL at which clients reach the S3 API.
     public_url: String,
+    /// Longest time for which an idle server leaves its disks alone; zero if it checks them all the time.
+    disk_sleep: Period,
 }
 
 impl Config {
@@ -74,7 +82,18 @@ impl Config {
         apply(&serve.profile, &mut dev.profile);
         apply(&serve.provision_file, &mut dev.provision_file);
         apply(&serve.public_url, &mut dev.public_url);
+        let sleep = serve.disk_sleep;
+        if !sleep.get().is_zero() && !DISK_SLEEPS.contains(&sleep.get()) {
+            let reason = format!("must be from 1m to 12h, or 0 for no sleep, not {sleep}");
+            return Err(ConfigError::value("serve.disk_sleep", reason));
+        }
         parse_profile("serve.profile", &serve.profile).map(drop)
+    }
+
+    /// Returns the longest rest of the disks of an idle server; `None` if they never rest, or the data is in memory.
+    pub fn disk_sleep(&self) -> Option<Duration> {
+        let sleep = self.serve.disk_sleep.get();
+        (!sleep.is_zero() && !self.dev.in_memory).then_some(sleep)
     }
 
     /// Returns the data directories of one server: `serve.directories`, or else `dev.directories`.
@@ -161,6 +180,22 @@ impl Config {
 mod tests {
     use super::*;
     use crate::Environment;
+
+    #[test]
+    fn disk_sleep_is_off_by_default_and_has_limits() {
+        let load = |typed| {
+            let environment = Environment::from_pairs(&[("CAIRN_SERVE_DISK_SLEEP", typed)]);
+            Config::load(None, &environment).map(|config| config.disk_sleep())
+        };
+        assert_eq!(Config::default().disk_sleep(), None);
+        assert_eq!(load("0").unwrap(), None);
+        assert_eq!(load("1h").unwrap(), Some(Duration::from_hours(1)));
+        for typed in ["59s", "13h"] {
+            let message = load(typed).unwrap_err().to_string();
+            assert!(message.contains("from 1m to 12h"), "{message}");
+        }
+        assert!(load("3600").is_err());
+    }
 
     #[test]
     fn one_server_needs_no_section_of_a_cluster_and_variables_still_win() {

@@ -8,6 +8,7 @@ mod backoff;
 pub mod clock;
 pub mod cpu;
 mod dedicated;
+pub mod disk_sleep;
 mod error_chain;
 pub mod file_system;
 pub mod huge_pages;
