@@ -14,7 +14,7 @@ use std::time::Duration;
 use cairn_census::reports::Counts;
 use cairn_keys::Keys;
 use cairn_runtime::metrics::gauge_value;
-use cairn_runtime::{Metrics, Mutex, SharedClock, millis, polling, random};
+use cairn_runtime::{Metrics, Mutex, SharedClock, disk_sleep, millis, polling, random};
 use cairn_types::cluster::DiskState;
 use cairn_types::word::Extensible;
 use futures::future::BoxFuture;
@@ -207,7 +207,7 @@ impl Monitor {
         loop {
             polling::pause(CHECK_INTERVAL).await;
             let now = self.clock.now().as_millis();
-            if now.abs_diff(looked_ms) < millis(HISTORY_INTERVAL) {
+            if now.abs_diff(looked_ms) < millis(HISTORY_INTERVAL) || disk_sleep::is_resting() {
                 continue;
             }
             looked_ms = now;

@@ -28,12 +28,12 @@ use cairn_rpc::socket::{AddressError, Dialer};
 use cairn_rpc::status;
 use cairn_rpc::tls::NodeName;
 use cairn_runtime::phases::{self, Phase};
-use cairn_runtime::{Mutex, SharedClock, random};
+use cairn_runtime::{Mutex, SharedClock, disk_sleep, random};
 use cairn_types::cluster::Topology;
 use cairn_types::id::{GroupId, NodeId, RequestId};
 use cairn_types::namespace::feed::Origin;
 use cairn_types::namespace::{
-    Mutation, MutationRequest, Query, Refusal, Reply, SettingsGuard, View,
+    DataMutation, Mutation, MutationRequest, Query, Refusal, Reply, SettingsGuard, View,
 };
 use cairn_types::time::Timestamp;
 use futures::future::BoxFuture;
@@ -352,6 +352,10 @@ impl MetaClient {
     ) -> BoxFuture<'_, Result<Indexed<Reply>, MutateError>> {
         Box::pin(async move {
             let _waiting = phases::wait(Phase::Metadata);
+            // The write probe is a check, and must not keep the disks awake.
+            if !matches!(mutation, Mutation::Data(DataMutation::ProbeCommit(_))) {
+                disk_sleep::wake().await;
+            }
             // An id starts with its time, so that the rows of recent requests lie together. Random places would
             // spread millions of short-lived rows over all compactions. 80 random bits remain.
             let new_id =

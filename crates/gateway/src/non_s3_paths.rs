@@ -13,6 +13,7 @@ use crate::local_call::is_local;
 use crate::request_body::RequestBody;
 use crate::response_body::ResponseBody;
 pub use controls::ControlHandler;
+pub(crate) use health::is_health_path;
 pub use health::is_reserved_bucket_name;
 
 /// Path on the S3 port that is not part of the S3 API.

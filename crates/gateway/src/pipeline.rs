@@ -15,6 +15,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_runtime::disk_sleep;
 use cairn_s3::auth::Verified;
 use cairn_s3::code::Code;
 use cairn_s3::dialect::Dialect;
@@ -45,7 +46,7 @@ use crate::faults::Disconnect;
 use crate::header_case;
 use crate::listen::ListenerKind;
 use crate::minio;
-use crate::non_s3_paths::NonS3Endpoint;
+use crate::non_s3_paths::{NonS3Endpoint, is_health_path};
 use crate::ops::{self, OperationContext, SettingMode, post_object};
 use crate::origin::Origin;
 use crate::proxies::ConnectionSource;
@@ -103,6 +104,9 @@ impl Gateway {
     ) -> Result<Response<ResponseBody>, Disconnect> {
         let received_at = self.clock.monotonic();
         let (mut parts, body) = request.into_parts();
+        if !is_health_path(parts.uri.path()) {
+            disk_sleep::wake().await;
+        }
         if source.listener() == ListenerKind::Website {
             return Ok(self.serve_website(parts, source).boxed().await);
         }

@@ -166,11 +166,14 @@ async fn serve_until_stopped(
         frontend.become_ready(&plan, &admin, replicas).await?;
         reload_on_hangups(hangups, &plan.setup, &admin).await
     };
+    let supervisor = &mut roles.supervisor;
+    let supervising = supervisor.supervise(&plan.secrets, &admin.monitor, plan.config.disk_sleep());
     let reason = tokio::select! {
         stop = signals.stop_requested() => stop.map_err(Into::into),
-        failure = Box::pin(roles.supervisor.supervise(&plan.secrets)) => Err(failure),
+        failure = Box::pin(supervising) => Err(failure),
         Err(error) = opening => Err(error),
     };
+    supervisor.end_rest().await;
     if let Ok(signal) = &reason {
         tracing::info!(signal, "stopping");
         shutdown::drain(&frontend.s3_tasks, &plan.config).await;

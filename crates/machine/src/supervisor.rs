@@ -6,6 +6,7 @@
 
 mod placement;
 pub(crate) mod pool;
+mod rest;
 mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,6 +14,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Result;
+use cairn_admin::Monitor;
 use cairn_admin::status::ServerStatus;
 use cairn_client::{MetaClient, TopologyCache};
 use cairn_process::keys::master_key::Secrets;
@@ -20,6 +22,7 @@ use cairn_storage::Storage;
 use cairn_types::id::{DiskId, NodeId};
 use tokio::sync::watch;
 
+use self::rest::IdleTimer;
 use crate::directories::{Directories, Directory, Presence};
 use crate::replicas::{Replicas, VoterChange};
 
@@ -60,12 +63,26 @@ pub(crate) struct Progress {
 }
 
 impl Supervisor {
-    /// Runs rounds until the server has to stop, and returns the reason. Cancel safe if the server then stops.
-    pub(crate) async fn supervise(&mut self, secrets: &Secrets) -> anyhow::Error {
+    /// Runs rounds until the server has to stop, and returns the reason. Between two rounds, the disks of an idle
+    /// server rest for up to `disk_sleep`. Cancel safe if the server then calls `end_rest` and stops.
+    pub(crate) async fn supervise(
+        &mut self,
+        secrets: &Secrets,
+        monitor: &Monitor,
+        disk_sleep: Option<Duration>,
+    ) -> anyhow::Error {
+        let mut idle = IdleTimer::start();
         loop {
             tokio::time::sleep(ROUND_INTERVAL).await;
             if let Err(error) = self.run_round(secrets).await {
                 return error;
+            }
+            if let Some(longest) = disk_sleep
+                && idle.has_expired()
+                && self.may_rest(monitor)
+            {
+                self.rest(longest).await;
+                idle = IdleTimer::start();
             }
         }
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_catalog::StoreError;
-use cairn_runtime::{Tasks, error_chain, polling};
+use cairn_runtime::{Tasks, disk_sleep, error_chain, polling};
 use cairn_types::namespace::{DataMutation, Mutation};
 use futures::future::join_all;
 use openraft::LogIdOptionExt;
@@ -71,6 +71,7 @@ pub(crate) fn start(node: &Arc<Node>, tasks: &Tasks, log_bytes: u64) {
         let mut totals = FeedTotals::default();
         loop {
             polling::pause(CHORE_INTERVAL).await;
+            disk_sleep::until_awake().await;
             let budget = expiry.space().feed_budget();
             if let Err(error) = limit_feeds(&expiry, budget, &mut totals).await {
                 tracing::warn!(error = error_chain(&error), "failed to measure the feeds");

@@ -8,7 +8,7 @@ use cairn_client::shards::FrameCheck;
 use cairn_erasure::frame::{FrameError, HASH_LEN, ShardRoot, verify_frames};
 use cairn_erasure::geometry::STRIPES_MAX;
 use cairn_runtime::pool::{ThreadPool, ThreadsClosed};
-use cairn_runtime::{Metrics, Mutex, SharedClock, millis};
+use cairn_runtime::{Metrics, Mutex, SharedClock, disk_sleep, millis};
 use cairn_types::id::{BlobId, Epoch, PlacementGroupId};
 
 use crate::disk::{Disk, Space};
@@ -443,11 +443,14 @@ impl Shards {
 
     /// Like `status`, but with a timeout. After a timeout, the last known status is returned if the disk has
     /// completed other jobs meanwhile, because it is then merely busy. Otherwise the disk counts as not
-    /// responding.
+    /// responding. A disk that rests is not measured.
     ///
     /// # Errors
     /// The disk is out of service, or does not respond.
     pub async fn status_within(&self, limit: Duration) -> Result<DiskStatus, OutOfService> {
+        if disk_sleep::is_resting() {
+            return self.core.cached_status();
+        }
         let finished_before = self.threads.finished_jobs();
         match tokio::time::timeout(limit, self.status()).await {
             Ok(status) => status,

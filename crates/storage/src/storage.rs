@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cairn_client::TopologyCache;
 use cairn_client::shards::SharedDisk;
-use cairn_runtime::{Metrics, Mutex, SharedClock, Tasks};
+use cairn_runtime::{Metrics, Mutex, SharedClock, Tasks, disk_sleep};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{ClusterId, DiskId, NodeId};
 use futures::future::BoxFuture;
@@ -355,6 +355,7 @@ impl Storage {
         self.tasks.spawn_essential("disk-collect", async move {
             loop {
                 tokio::time::sleep(COLLECT_INTERVAL).await;
+                disk_sleep::until_awake().await;
                 let Ok(shards) = slot.shards() else {
                     continue;
                 };

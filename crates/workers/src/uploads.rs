@@ -8,7 +8,7 @@ use std::time::Duration;
 use cairn_client::{
     Blobs, Buckets, MetaClient, MutateError, QueryError, Schedule, TopologyCache, Uploads,
 };
-use cairn_runtime::Metrics;
+use cairn_runtime::{Metrics, disk_sleep};
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::{ListUploads, ListedUpload, UploadKey};
@@ -59,7 +59,7 @@ impl UploadExpiry {
             let interval = (self.abort_after / 4).clamp(SEARCH_INTERVALS.0, SEARCH_INTERVALS.1);
             loop {
                 tokio::time::sleep(interval).await;
-                if let Err(error) = Box::pin(self.search()).await {
+                if let Err(error) = disk_sleep::when_awake(Box::pin(self.search())).await {
                     tracing::debug!(%error, "failed to search for forgotten uploads");
                 }
             }

@@ -4,6 +4,7 @@
 //! SHA-256 of the body: `POST /admin/v1/add-node?sha256=<64 hexadecimal digits>`.
 
 use bytes::Bytes;
+use cairn_runtime::disk_sleep;
 use futures::future::BoxFuture;
 use http::{Method, Request};
 use hyper::body::Incoming;
@@ -175,6 +176,9 @@ macro_rules! endpoints {
                 $body: &'a [u8],
             ) -> BoxFuture<'a, Result<String, ErrorResponse>> {
                 Box::pin(async move {
+                    if self.needs_disks() {
+                        disk_sleep::wake().await;
+                    }
                     Ok(match self {
                         $($(Self::$name => Box::pin($future).await?.into_json(),)*)*
                     })
@@ -304,6 +308,15 @@ endpoints! {
 }
 
 impl Endpoint {
+    /// Whether the call ends a rest of the disks. Those that only show the state of the server do not.
+    fn needs_disks(self) -> bool {
+        let shows_traffic = matches!(
+            self,
+            Self::Requests | Self::OwnRequests | Self::Top | Self::OwnTop
+        );
+        self.method() == Method::POST && !shows_traffic
+    }
+
     /// Checks the method and the signature of a request, and runs it.
     pub(super) async fn respond(
         self,

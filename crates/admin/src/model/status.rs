@@ -39,7 +39,7 @@ pub use keys::{EncryptionStatus, MasterKeyState, MasterKeyStatus};
 pub use metadata::{GroupBacklog, GroupStatus, MetaDiskStatus, MetaRows, ReplicaStatus};
 pub use nodes::{NodeRole, NodeState, NodeStatus};
 pub use readiness::{NotReadyReason, Readiness, Writes};
-pub use safety::{DirectoryStatus, ServerStatus, Survival};
+pub use safety::{DirectoryStatus, DiskRest, ServerStatus, Survival};
 pub use subject::Subject;
 
 /// Timeout for each response of a group or a node while a status is collected.
@@ -198,6 +198,11 @@ impl ClusterStatus {
     /// Returns whether a warning names a check that is still to be made. Such a status is not called healthy.
     pub fn is_incomplete(&self) -> bool {
         self.has_finding(&[FindingKind::CheckPending, FindingKind::CensusMissing])
+    }
+
+    /// Returns the current rest of a single server's disks.
+    pub fn disk_rest(&self) -> Option<DiskRest> {
+        self.server.as_ref()?.rest
     }
 
     /// Returns whether any problem or warning is of one of these kinds.

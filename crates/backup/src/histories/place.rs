@@ -16,7 +16,7 @@ use anyhow::{Context, Result};
 use cairn_census::history::{Cause, History, PlaceObstacle, PlaceRecord};
 use cairn_client::{MetaClient, TopologyCache, WorkRecords};
 use cairn_meta::BackupStore;
-use cairn_runtime::polling;
+use cairn_runtime::{disk_sleep, polling};
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{Control, MaintenanceMutation, QUIET_VERSION};
 use cairn_workers::IsResponsible;
@@ -158,6 +158,7 @@ impl Place {
         let mut seen = None;
         let mut due = Duration::ZERO;
         loop {
+            disk_sleep::until_awake().await;
             let is_quiet = is_responsible(GroupId::ROOT).then(|| self.is_paused());
             if let Some(is_quiet) = is_quiet
                 && (seen != Some(is_quiet) || clock.monotonic() >= due)

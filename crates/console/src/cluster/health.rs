@@ -113,6 +113,13 @@ impl HealthPage<'_> {
         ))
     }
 
+    /// Returns the sentences on the age of the last check, while the disks rest.
+    fn rest_note(&self) -> Option<String> {
+        let checked_ms = self.status.disk_rest()?.checked_ms;
+        let age = format::duration(self.now_ms.saturating_sub(checked_ms) / 1000);
+        Some(text::health::disks_rest(age))
+    }
+
     /// Returns the erasure profiles that are in use.
     fn profiles(&self) -> String {
         let used = self

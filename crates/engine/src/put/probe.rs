@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_client::reports::WriteHealth;
 use cairn_client::{Blobs, MutateError, QueryError};
-use cairn_runtime::{Metrics, error_chain, random};
+use cairn_runtime::{Metrics, disk_sleep, error_chain, random};
 use cairn_types::id::{BlobId, GroupId};
 use cairn_types::namespace::{Refusal, WRITE_PROBE_VERSION};
 use cairn_types::object::Extent;
@@ -103,7 +103,7 @@ impl WriteProbe {
         }
     }
 
-    /// Probes now and then periodically, until the future is dropped.
+    /// Probes now and then periodically, until the future is dropped. Pauses while the disks rest.
     ///
     /// A failure is published once it has lasted for `Config::disk_timeout`, because the write of a client waits
     /// that long too. A refusal by the collection horizon is published at once.
@@ -112,6 +112,7 @@ impl WriteProbe {
             let shared = &self.observed.shared;
             let mut failing_since = None;
             loop {
+                disk_sleep::until_awake().await;
                 if *self.health.borrow() == WriteHealth::Unsuspected {
                     self.publish(WriteHealth::Probing);
                 }

@@ -44,6 +44,11 @@ pub fn is_reserved_bucket_name(name: &str) -> bool {
     PATHS.iter().any(|path| first_segment(path) == name)
 }
 
+/// Whether a request for `path` may be a health check.
+pub(crate) fn is_health_path(path: &str) -> bool {
+    PATHS.contains(&path)
+}
+
 /// Checks the server's health if the request is an unsigned, path-style GET or HEAD of a health path. Returns
 /// `None` for all other requests, and if the path addresses an existing bucket.
 pub(super) async fn check(gateway: &Gateway, parts: &Parts) -> Option<Report> {

@@ -16,6 +16,10 @@ use super::roster::{Directory, Presence, Roster};
 /// Time for which the server waits for a directory to store or return a small file.
 pub(super) const FILE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Time for which requests wait for sleeping disks. A hard disk needs up to 15 s, and some enclosures start their
+/// disks one after another.
+const SPIN_UP_TIMEOUT: Duration = Duration::from_secs(45);
+
 /// Lock for each directory that is held during an access, so that a directory that hangs blocks only one thread.
 pub(super) type Turns = BTreeMap<PathBuf, Arc<Mutex<()>>>;
 
@@ -60,9 +64,24 @@ impl Directories {
         turn.is_some_and(|turn| turn.try_lock().is_err())
     }
 
+    /// Writes to all present directories at the same time, and waits until their disks have responded.
+    pub(crate) async fn spin_up(&mut self) {
+        self.in_each_within(SPIN_UP_TIMEOUT, Directory::is_present, rewrite_roster)
+            .await;
+    }
+
     /// Runs blocking `work` for the selected directories at the same time. Returns the results that arrive in time.
     pub(crate) async fn in_each<T: Send + 'static>(
         &mut self,
+        is_selected: impl Fn(&Directory) -> bool,
+        work: impl Fn(&Directory) -> Option<T> + Clone + Send + 'static,
+    ) -> BTreeMap<PathBuf, T> {
+        self.in_each_within(FILE_TIMEOUT, is_selected, work).await
+    }
+
+    async fn in_each_within<T: Send + 'static>(
+        &mut self,
+        timeout: Duration,
         is_selected: impl Fn(&Directory) -> bool,
         work: impl Fn(&Directory) -> Option<T> + Clone + Send + 'static,
     ) -> BTreeMap<PathBuf, T> {
@@ -80,7 +99,7 @@ impl Directories {
                 let _turn = turn.try_lock().ok()?;
                 work(&directory).map(|result| (directory.path, result))
             });
-            jobs.push(tokio::time::timeout(FILE_TIMEOUT, job));
+            jobs.push(tokio::time::timeout(timeout, job));
         }
         join_all(jobs)
             .await
@@ -90,6 +109,14 @@ impl Directories {
             .flatten()
             .collect()
     }
+}
+
+/// Writes a directory's copy of the roster again, unless its medium has been exchanged. Blocks.
+fn rewrite_roster(listed: &Directory) -> Option<()> {
+    listed
+        .read_again()
+        .filter(|found| found.is_same_as(listed))?;
+    Roster::read(&listed.path)?.write(&listed.path).ok()
 }
 
 pub(super) fn warn_of_other_history(directory: &Directory) {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_rpc::bytes::from_u128;
+use cairn_runtime::disk_sleep;
 use cairn_types::id::{GroupId, NodeId};
 use futures::future::join_all;
 
@@ -81,8 +82,9 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
         }
         seen_stream = stream;
         let node = Arc::clone(&snapshotter.node);
+        let round = Box::pin(snapshotter.round(is_snapshot_requested, is_requested));
         let result = tokio::select! {
-            result = snapshotter.round(is_snapshot_requested, is_requested) => Some(result),
+            result = disk_sleep::when_awake(round) => Some(result),
             () = until_folder_changes(&backup, &node, status.place) => None,
         };
         // The present writer repeats what is missing, and reports the result.

@@ -5,6 +5,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_runtime::disk_sleep;
+
 use super::{Backup, DISK_RETRY_INTERVAL};
 
 /// Longest pause after a failure.
@@ -57,7 +59,7 @@ pub(super) async fn run(backup: Arc<Backup>) {
         if !has_stream || !(is_awaited || disks.is_due()) {
             continue;
         }
-        let result = disks.run().await;
+        let result = disk_sleep::when_awake(disks.run()).await;
         backup.update(|progress| {
             progress.is_look_up_due = true;
             if let Ok(report) = &result {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_runtime::{Metrics, Mutex, Tasks, error_chain, threads};
+use cairn_runtime::{Metrics, Mutex, Tasks, disk_sleep, error_chain, threads};
 
 use super::reclaim::reclaim;
 use super::sweep::Sweeper;
@@ -60,6 +60,7 @@ async fn measure_forever(node: Arc<Node>, metrics: Metrics) {
             log_crowding(&disk.directory, &rows);
         }
         tokio::time::sleep(MEASURE_INTERVAL).await;
+        disk_sleep::until_awake().await;
         let measuring = on_database(&node, |database| {
             database.space().set_usage(database.usage()?);
             database.space().measure();
@@ -141,6 +142,7 @@ async fn reclaim_forever(node: Arc<Node>) {
     let mut pause = RECLAIM_INTERVAL;
     loop {
         tokio::time::sleep(pause).await;
+        disk_sleep::until_awake().await;
         let started = node.clock().monotonic();
         let log_len = node
             .groups()

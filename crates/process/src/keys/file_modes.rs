@@ -7,7 +7,7 @@ use std::time::Duration;
 use cairn_admin::SelfChecks;
 use cairn_admin::status::ServerStatus;
 use cairn_config::{Config, Environment, RootKeys};
-use cairn_runtime::{polling, threads};
+use cairn_runtime::{disk_sleep, polling, threads};
 use rustix::fs::StatVfsMountFlags;
 use tokio::sync::watch;
 
@@ -56,6 +56,7 @@ impl KeyFiles {
         checks: SelfChecks,
     ) {
         loop {
+            disk_sleep::until_awake().await;
             let mut files = self.clone();
             if let Some(server) = &server {
                 let status = server.borrow();

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cairn_client::shards::FrameCheck;
 use cairn_erasure::frame::{FRAME_LEN, HASH_LEN, verify_frames};
+use cairn_runtime::disk_sleep;
 use cairn_runtime::metrics::Timer;
 use cairn_runtime::pool::ThreadsClosed;
 use cairn_types::id::BlobId;
@@ -407,6 +408,7 @@ impl DataRange {
                 disk.read(segment, offset, len)?
             };
             core.metrics.read_bytes.inc_by(to_u64(bytes.len()));
+            disk_sleep::record_use();
             Ok(bytes)
         };
         let stripe = self.slice.stripe;

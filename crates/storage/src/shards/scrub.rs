@@ -12,7 +12,7 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use cairn_client::shards::ScrubProgress;
-use cairn_runtime::Mutex;
+use cairn_runtime::{Mutex, disk_sleep};
 use cairn_types::time::Timestamp;
 
 use self::plan::Plan;
@@ -44,6 +44,10 @@ const START_GRACE: Duration = Duration::from_mins(1);
 
 /// Shortest time in milliseconds between two writes of the position. A crash repeats the work since the last.
 const SAVE_INTERVAL_MS: u64 = 30_000;
+
+/// Time in milliseconds by which a pass may lag when the disks begin to rest. The scrub makes up for each rest
+/// afterwards; its steps at the even pace would keep the disks awake forever.
+const TOLERATED_LAG_MS: u64 = 60_000;
 
 /// Settings of the scrub, which may change at any time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -139,6 +143,12 @@ impl Shards {
             let is_due = record.is_urgent()
                 || (!has_just_opened && record.is_behind(settings.period, now, live_bytes));
             let position = record.position.filter(|_| is_due);
+            let earlier = now.saturating_sub(TOLERATED_LAG_MS);
+            let must_catch_up =
+                record.is_urgent() || record.is_behind(settings.period, earlier, live_bytes);
+            if position.is_some() && must_catch_up {
+                disk_sleep::record_use();
+            }
             let is_save_due = live_bytes > 0
                 && state.record != state.saved
                 && millis(start) >= state.saved_at + SAVE_INTERVAL_MS;

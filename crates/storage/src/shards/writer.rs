@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_erasure::frame::HASH_LEN;
-use cairn_runtime::Mutex;
 use cairn_runtime::metrics::Timer;
 use cairn_runtime::threads::{self, JoinHandle};
+use cairn_runtime::{Mutex, disk_sleep};
 use cairn_types::id::{BlobId, Epoch};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
@@ -500,6 +500,7 @@ impl WriterThread {
         }
         open.end += len;
         self.core.metrics.written_bytes.inc_by(len);
+        disk_sleep::record_use();
         self.unsynced_bytes += len;
         Ok(CellLocation {
             segment,

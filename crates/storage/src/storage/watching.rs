@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_client::TopologyCache;
-use cairn_runtime::polling;
+use cairn_runtime::{disk_sleep, polling};
 
 use super::{DiskSlot, Storage};
 use crate::shards::{CHECK_INTERVAL, ScrubSettings};
@@ -42,9 +42,10 @@ impl Storage {
 async fn keep_checking(slot: Arc<DiskSlot>) {
     loop {
         polling::pause(CHECK_INTERVAL).await;
+        disk_sleep::until_awake().await;
         if let Ok(shards) = slot.shards() {
             // An error was logged when it occurred.
-            let _ = shards.check().await;
+            let _ = disk_sleep::when_awake(shards.check()).await;
         }
         slot.release_if_failed();
     }
@@ -52,6 +53,7 @@ async fn keep_checking(slot: Arc<DiskSlot>) {
 
 async fn keep_scrubbing(slot: Arc<DiskSlot>, topology: TopologyCache, own_period: Duration) {
     loop {
+        disk_sleep::until_awake().await;
         let settings = scrub_settings(&topology, own_period);
         let pause = async { slot.shards()?.scrub(settings).await }.await;
         tokio::time::sleep(pause.unwrap_or(Duration::from_secs(1))).await;

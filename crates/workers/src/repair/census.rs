@@ -12,7 +12,7 @@ use std::time::Duration;
 use cairn_census::reports::CENSUS_RECORD;
 use cairn_census::{Census, GroupTotals, PASS_RECORD, Pass};
 use cairn_client::QueryError;
-use cairn_runtime::{Mutex, polling};
+use cairn_runtime::{Mutex, disk_sleep, polling};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::{BlobId, PlacementGroupId};
 
@@ -112,6 +112,7 @@ pub(super) async fn run(term: &Term<'_>) {
     let mut changes = term.disks.changes();
     let mut written_at = None;
     loop {
+        disk_sleep::until_awake().await;
         postponing::await_disks(term).await;
         let started = term.now();
         let epoch = term.topology.current().topology().epoch;
@@ -122,7 +123,7 @@ pub(super) async fn run(term: &Term<'_>) {
             .pass
             .take_if(|pass| !pass.is_worth_continuing(now));
         let is_continued = unfinished.pass.is_some();
-        let counted = Box::pin(unfinished.count(term)).await;
+        let counted = disk_sleep::when_awake(Box::pin(unfinished.count(term))).await;
         let duration = term.since(started);
         match counted {
             Ok(census) => {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cairn_client::{Buckets, MetaClient, QueryError, Schedule, TopologyCache, Uploads};
 use cairn_lifecycle::Configuration;
-use cairn_runtime::{millis, polling};
+use cairn_runtime::{disk_sleep, millis, polling};
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::{ListUploads, UploadKey};
@@ -47,6 +47,7 @@ pub fn search_abandoned_uploads(
     Box::pin(async move {
         tokio::time::sleep(polling::scaled(START_GRACE)).await;
         loop {
+            disk_sleep::until_awake().await;
             let groups = topology.current().topology().data_groups.clone();
             let mut pause = RECHECK_INTERVAL;
             match Box::pin(search(&meta, &groups)).await {

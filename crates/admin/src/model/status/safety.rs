@@ -64,6 +64,17 @@ pub struct ServerStatus {
     /// Clause about another store that was known when this one was created, while this one has had no object.
     #[serde(skip)]
     pub other_store: Option<String>,
+    /// Current rest of the disks; `None` while they are awake.
+    pub rest: Option<DiskRest>,
+}
+
+/// Time in which an idle server leaves its disks alone, so that the status shows them as they were at its start.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiskRest {
+    /// Last check of the disks, in milliseconds since 1970.
+    pub checked_ms: u64,
+    /// Next check of the disks unless work wakes them earlier, in milliseconds since 1970.
+    pub next_check_ms: u64,
 }
 
 /// Directory of a single server.

@@ -7,7 +7,7 @@ use cairn_admin::SelfChecks;
 use cairn_admin::master_key::{ClusterKeyList, secret_counts};
 use cairn_client::{Accounts, MetaClient};
 use cairn_crypto::{KeyId, KeyRing, MasterKey};
-use cairn_runtime::{Tasks, polling, threads};
+use cairn_runtime::{Tasks, disk_sleep, polling, threads};
 
 use super::copies::Copies;
 use super::file::{self, Content};
@@ -62,6 +62,7 @@ impl LoadedKeys {
                             .err()
                     }
                     Place::Directories(copies) => {
+                        disk_sleep::until_awake().await;
                         reload_copies(copies, &keys.ring, meta.as_ref()).await;
                         copies.error(&keys.ring.keys())
                     }

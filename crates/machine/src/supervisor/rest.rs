@@ -1,0 +1,82 @@
+//! Lets the disks of an idle server rest, and spins them up again.
+//!
+//! After a rest, the disks stay awake for at least `IDLE_GRACE`. All checks that have waited run in that time.
+
+use std::time::Duration;
+
+use cairn_admin::Monitor;
+use cairn_admin::status::DiskRest;
+use cairn_runtime::{disk_sleep, millis, polling, timer_now};
+use tokio::time::{Instant, timeout};
+
+use super::Supervisor;
+
+/// Time without work before a rest. It covers every periodic check, and the removal of deleted objects' shards.
+const IDLE_GRACE: Duration = Duration::from_mins(1);
+
+/// Timer that starts again at each use of the disks.
+pub(super) struct IdleTimer {
+    used_at: Instant,
+}
+
+impl IdleTimer {
+    pub(super) fn start() -> Self {
+        Self {
+            used_at: timer_now(),
+        }
+    }
+
+    /// Returns whether the disks were not used for `IDLE_GRACE`. A use counts from the next call on.
+    pub(super) fn has_expired(&mut self) -> bool {
+        let now = timer_now();
+        if disk_sleep::take_use() {
+            self.used_at = now;
+        }
+        now >= self.used_at + polling::scaled(IDLE_GRACE)
+    }
+}
+
+impl Supervisor {
+    /// Whether the store is checked and whole. Otherwise the server must notice at once when a disk returns.
+    pub(super) fn may_rest(&self, monitor: &Monitor) -> bool {
+        let directories = &self.directories;
+        let mut expected = directories.expected();
+        expected.all(|one| one.is_present() && !directories.hangs(one))
+            && monitor
+                .latest()
+                .is_some_and(|status| status.problems.is_empty() && !status.is_incomplete())
+    }
+
+    /// Lets the disks rest until work needs them, or for `longest`. Returns when they have spun up.
+    pub(super) async fn rest(&mut self, longest: Duration) {
+        let checked_ms = self.meta.clock().now().as_millis();
+        let rest = DiskRest {
+            checked_ms,
+            next_check_ms: checked_ms + millis(longest),
+        };
+        disk_sleep::set_resting(true);
+        // The backup would otherwise ship the commits of the last write probe during the rest.
+        let is_quiet = tokio::select! {
+            biased;
+            () = disk_sleep::until_used() => false,
+            () = self.replicas.flush_backup() => true,
+        };
+        if is_quiet {
+            self.status.send_modify(|status| status.rest = Some(rest));
+            tracing::debug!("the disks rest");
+            // Both outcomes end the rest.
+            let _ = timeout(longest, disk_sleep::until_used()).await;
+        }
+        self.end_rest().await;
+    }
+
+    /// Spins up the disks if they rest. Work and checks wait until then, so none of their timeouts covers that time.
+    pub(crate) async fn end_rest(&mut self) {
+        if disk_sleep::is_resting() {
+            self.directories.spin_up().await;
+            self.status.send_modify(|status| status.rest = None);
+            disk_sleep::set_resting(false);
+            tracing::debug!("the disks are awake");
+        }
+    }
+}
