@@ -1,5 +1,6 @@
 """The claims in the status of a single server, and how each is cashed."""
 
+import contextlib
 import json
 import math
 import random
@@ -27,6 +28,8 @@ ANNOUNCE_SECONDS = 20
 UNCAPPED_MESSAGES = 6
 # Number of small objects up to which the promised room is tried.
 SMALL_OBJECTS = 20
+# Time in which a server that is awake writes to its directories, if it has several.
+REST_SECONDS = 6
 
 
 def start_and_compare(owner: Owner, machine: Machine, moment: float = math.inf) -> str | None:
@@ -209,7 +212,27 @@ def find_unannounced(owner: Owner, kinds: set[str]) -> str | None:
     return None
 
 
+def read_rest(_owner: Owner, status: Status) -> int | None:
+    return status.field("server", "rest", "checked_ms")
+
+
+def find_writes(owner: Owner, _checked_ms: int) -> str | None:
+    def list_changes() -> set[tuple[Path, int]]:
+        changes = set()
+        for path in (path for disk in owner.disks for path in disk.rglob("*")):
+            with contextlib.suppress(FileNotFoundError):
+                changes.add((path, path.stat().st_mtime_ns))
+        return changes
+
+    before = list_changes()
+    time.sleep(REST_SECONDS)
+    written = sorted({str(path) for path, _ in before ^ list_changes()})
+    return f"the server has written to {', '.join(written)}" if written else None
+
+
 CLAIMS = [
+    # First, because the other claims wake the disks.
+    Claim("rest", read_rest, find_writes, []),
     Claim("health-path", read_health, call_health_path, AREAS),
     Claim("announced", read_lasting_problems, find_unannounced, []),
     Claim("acknowledged", read_availability, read_everything, AREAS),

@@ -13,6 +13,7 @@ mod master_keys;
 mod media;
 mod modes;
 mod mounts;
+mod sleep;
 mod two_histories;
 mod upkeep;
 mod words;

@@ -1,0 +1,62 @@
+//! The disks of an idle server rest.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use cairn_dev_tests::wait;
+
+use super::{TIMEOUT, has, serve, start_with_objects, status_now, wait_for_status, write};
+
+/// Time in which a server that is awake writes to each of its directories.
+const WATCH_INTERVAL: Duration = Duration::from_secs(6);
+
+/// Returns the time of the last change of everything below a directory.
+fn changes(directory: &Path) -> BTreeMap<PathBuf, Option<SystemTime>> {
+    let mut found = BTreeMap::new();
+    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
+        let changed = entry.metadata().and_then(|file| file.modified());
+        found.insert(entry.path(), changed.ok());
+        found.extend(changes(&entry.path()));
+    }
+    found
+}
+
+#[test]
+fn idle_server_leaves_its_disks_alone_until_a_request_needs_them() {
+    let (_scratch, options) = serve(3);
+    let options = options
+        .env("CAIRN_SERVE_DISK_SLEEP", "1h")
+        .env("CAIRN_TEST_POLLING_DIVISOR", "10");
+    let server = start_with_objects(&options);
+    let wait_for_rest = || {
+        let status = wait_for_status(&server, |status| status["server"]["rest"].is_object());
+        status["server"]["rest"].clone()
+    };
+    let files = || -> Vec<_> { options.disks.iter().map(|disk| changes(disk)).collect() };
+
+    // Work that was under way when the rest began may still write, so a second look is allowed.
+    let rest = wait::poll(TIMEOUT, || {
+        let rest = wait_for_rest();
+        let before = files();
+        assert!(server.is_ready() && server.try_scrape().is_some());
+        let has_written = wait::until(WATCH_INTERVAL, || files() != before);
+        (!has_written && status_now(&server)["server"]["rest"] == rest).then_some(rest)
+    });
+    let rest = rest.unwrap_or_else(|| panic!("the disks do not rest\n{}", server.log_tail()));
+    let checked_ms = rest["checked_ms"].as_u64().unwrap();
+    assert_eq!(rest["next_check_ms"], checked_ms + 3_600_000);
+    let text = server.admin(&["status"]).stdout;
+    assert!(text.contains("the disks rest: last checked"), "{text}");
+
+    assert!(has(&server, "first"));
+    write(&server, "later");
+    assert!(has(&server, "later"));
+    let status = status_now(&server);
+    assert_ne!(status["server"]["rest"], rest);
+    assert!(status["problems"][0].is_null(), "{status}");
+
+    wait_for_rest();
+    assert!(server.terminate(TIMEOUT).success());
+}
