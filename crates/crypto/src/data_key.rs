@@ -1,6 +1,7 @@
 //! Data keys, which encrypt the bytes of one version, and the keys that seal them.
 
 use cairn_runtime::{Secret, random};
+use cairn_types::encryption::KeyFingerprint;
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 
@@ -40,7 +41,16 @@ impl DataKey {
 
     /// Returns the value that replaces an MD5 in an ETag. Without the key, it confirms no guess of the content.
     pub fn mask_md5(&self, md5: [u8; 16]) -> [u8; 16] {
-        let mac = derive(self.expose(), "etag", &md5);
+        self.derive_prefix("etag", &md5)
+    }
+
+    /// Returns a hash that identifies the key and may be stored.
+    pub fn fingerprint(&self) -> KeyFingerprint {
+        KeyFingerprint::new(u64::from_be_bytes(self.derive_prefix("fingerprint", &[])))
+    }
+
+    fn derive_prefix<const LEN: usize>(&self, label: &str, input: &[u8]) -> [u8; LEN] {
+        let mac = derive(self.expose(), label, input);
         *mac.first_chunk().expect("a MAC has 32 bytes")
     }
 }

@@ -413,6 +413,7 @@ impl StagedBody {
             checksum: self.checksum.clone(),
             content: self.content.clone(),
             default_checksum: self.default_checksum.clone(),
+            key_fingerprint: (self.options.encryption.as_ref()).map(|(key, _)| key.fingerprint()),
         }
     }
 

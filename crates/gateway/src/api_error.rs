@@ -613,6 +613,7 @@ impl From<Refusal> for ApiError {
             // These refusals are not the client's fault, so they are temporary errors. A retry starts from
             // the current state.
             Refusal::BlobCondemned { .. }
+            | Refusal::DataKeyChanged
             | Refusal::RequestTooOld { .. }
             | Refusal::RequestTooNew { .. }
             | Refusal::GenesisConflict

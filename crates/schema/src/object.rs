@@ -4,6 +4,7 @@ mod content;
 mod storage_class;
 
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
+use cairn_types::encryption::KeyFingerprint;
 use cairn_types::etag::ETag;
 use cairn_types::id::{Order, VersionId};
 use cairn_types::import::ForeignId;
@@ -129,6 +130,7 @@ impl From<&NewPart> for proto::NewPart {
             checksum: part.checksum.as_ref().map(Into::into),
             content: Some((&part.content).into()),
             default_checksum: part.default_checksum.as_ref().map(Into::into),
+            key_fingerprint: part.key_fingerprint.map(KeyFingerprint::get),
         }
     }
 }
@@ -147,6 +149,7 @@ impl TryFrom<proto::NewPart> for NewPart {
                 .default_checksum
                 .map(TryInto::try_into)
                 .transpose()?,
+            key_fingerprint: message.key_fingerprint.map(KeyFingerprint::new),
         })
     }
 }

@@ -54,6 +54,10 @@ pub struct KmsParameters {
     pub is_bucket_key_enabled: bool,
 }
 
+/// One-way hash of a data key, by which the metadata compares keys that it cannot open.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct KeyFingerprint(u64);
+
 /// Named key in the root group that seals data keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterKey {
@@ -79,6 +83,18 @@ pub struct KeyVersion {
 impl Encryption {
     /// Maximum length of a sealed data key in bytes.
     pub const SEALED_KEY_LEN_MAX: usize = 2048;
+}
+
+impl KeyFingerprint {
+    /// Creates a fingerprint from the bits that `get` returns.
+    pub const fn new(bits: u64) -> Self {
+        Self(bits)
+    }
+
+    /// Returns the bits of the hash.
+    pub const fn get(self) -> u64 {
+        self.0
+    }
 }
 
 impl KmsParameters {

@@ -6,7 +6,7 @@ use crate::account::CanonicalId;
 use crate::archive::Archive;
 use crate::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use crate::cluster::Profile;
-use crate::encryption::Encryption;
+use crate::encryption::{Encryption, KeyFingerprint};
 use crate::etag::ETag;
 use crate::id::{BlobId, UploadId, VersionId};
 use crate::name::ObjectKey;
@@ -218,4 +218,6 @@ pub struct NewPart {
     /// The object's checksum is computed from this field, because `checksum` may use a different algorithm
     /// for each part. Clients never see this field.
     pub default_checksum: Option<Checksum>,
+    /// Data key that has encrypted the bytes, if known. Must match `UploadInfo::shared_key` if that is set.
+    pub key_fingerprint: Option<KeyFingerprint>,
 }

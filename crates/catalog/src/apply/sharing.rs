@@ -3,6 +3,8 @@
 //! A copy has rows of its own, also for its parts, and shares only blobs. The extents are read from the source's
 //! rows in the same command, so no deletion or replacement can come in between.
 
+mod part;
+
 use cairn_types::id::{BucketId, UploadId, VersionId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{
@@ -34,6 +36,7 @@ pub(super) fn change<S: Store>(
         SharingMutation::Copy(bucket, copy) => {
             copy_object(context, *bucket, copy).map(DataReply::Committed)
         }
+        SharingMutation::CopyPart(shared) => part::copy(context, shared),
         SharingMutation::Rename(bucket, rename) => {
             if let Some(token) = rename.token
                 && let Some(reply) = request::find_token(context, token)?

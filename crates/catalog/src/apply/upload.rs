@@ -63,6 +63,7 @@ pub(super) fn create<S: Store>(
         condition: upload.condition.clone(),
         newest_at_creation: (context.apply_version() >= 2).then(|| versions.newest_order()),
         sequence,
+        shared_key: None,
     };
     let entry = UploadEntryRow {
         checksum: upload.checksum,
@@ -102,17 +103,11 @@ pub(super) fn put_part<S: Store>(
     {
         return Err(Refusal::ChecksumKindMismatch.into());
     }
+    if info.shared_key.is_some() && info.shared_key != part.key_fingerprint {
+        return Err(Refusal::DataKeyChanged.into());
+    }
     blob::check_new(context, extents(&part.content))?;
     let quota = QuotaCheck::begin(context, upload.bucket, bucket.quota)?;
-    let mut range = context.range(upload.bucket)?;
-    let row_key = key::data::part(upload, number);
-    let referrer = BlobReferrer::part(upload, number);
-    if let Some(replaced) = context.get(&row_key)? {
-        blob::free(context, &referrer, extents(&replaced.content))?;
-        subtract_part(&mut range.counters, replaced.len)?;
-    }
-    range.counters.parts += 1;
-    range.counters.part_bytes += part.len;
     let row = PartRow {
         len: part.len,
         etag: part.etag.clone(),
@@ -121,13 +116,34 @@ pub(super) fn put_part<S: Store>(
         content: part.content.clone(),
         default_checksum: part.default_checksum.clone(),
     };
+    let referrer = insert_part(context, upload, number, &row)?;
     blob::add_references(context, &referrer, extents(&part.content))?;
-    context.put(row_key, &row);
-    context.put_range(upload.bucket, &range);
     quota.finish(context)?;
     Ok(DataReply::PartCommitted {
         last_modified: context.date(),
     })
+}
+
+/// Stores and counts a part of an open upload, and frees an earlier part with the same number. Returns the
+/// referrer that the caller must add to the part's blobs.
+pub(super) fn insert_part<S: Store>(
+    context: &mut CommandContext<'_, S>,
+    upload: &UploadKey,
+    number: u16,
+    row: &PartRow,
+) -> Result<BlobReferrer, StoreError> {
+    let mut range = context.range(upload.bucket)?;
+    let row_key = key::data::part(upload, number);
+    let referrer = BlobReferrer::part(upload, number);
+    if let Some(replaced) = context.get(&row_key)? {
+        blob::free(context, &referrer, extents(&replaced.content))?;
+        subtract_part(&mut range.counters, replaced.len)?;
+    }
+    range.counters.parts += 1;
+    range.counters.part_bytes += row.len;
+    context.put(row_key, row);
+    context.put_range(upload.bucket, &range);
+    Ok(referrer)
 }
 
 /// Returns the refusal of a part whose upload is not open. A part that no upload would accept is reported as

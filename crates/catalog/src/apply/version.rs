@@ -1,13 +1,15 @@
 //! Adaptation of mutations to the active version of the apply rules.
 
-use cairn_types::namespace::{DataMutation, IMPORT_PROOF_VERSION, Mutation, Refusal};
+use cairn_types::namespace::{
+    DataMutation, IMPORT_PROOF_VERSION, Mutation, PART_SHARING_VERSION, Refusal,
+};
 
 /// Prepares a mutation to be proposed under `apply_version`. The leader must call this first, because
 /// replicas that run an older release would ignore newer fields and diverge, or would stop at unknown values.
 ///
 /// Under version 1, a part's `default_checksum` and a deletion's `must_exist` are cleared instead of causing
-/// a refusal, and so is the proof of an imported version before version 10. The request then has the same effect
-/// as in the older release.
+/// a refusal, and so are the proof of an imported version and the key fingerprint of a part before version 10.
+/// The request then has the same effect as in the older release.
 ///
 /// # Errors
 /// `UpgradeIncomplete` if the mutation needs a newer version.
@@ -16,7 +18,12 @@ pub fn adapt_to_version(mutation: &mut Mutation, apply_version: u32) -> Result<(
         return Err(Refusal::UpgradeIncomplete);
     }
     match (apply_version, mutation) {
-        (1, Mutation::Data(DataMutation::PutPart { part, .. })) => part.default_checksum = None,
+        (..PART_SHARING_VERSION, Mutation::Data(DataMutation::PutPart { part, .. })) => {
+            part.key_fingerprint = None;
+            if apply_version == 1 {
+                part.default_checksum = None;
+            }
+        }
         (1, Mutation::Data(DataMutation::DeleteObjects { targets, .. })) => {
             for target in targets {
                 target.condition.must_exist = false;

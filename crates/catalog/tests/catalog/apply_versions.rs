@@ -74,6 +74,7 @@ fn put_part(algorithm: ChecksumAlgorithm, default_checksum: Option<Checksum>) ->
         checksum: Some(object_checksum(algorithm)),
         content: Content::Inline(Bytes::from_static(b"x")),
         default_checksum,
+        key_fingerprint: None,
     };
     Mutation::Data(DataMutation::PutPart {
         upload: upload(),

@@ -53,6 +53,7 @@ fn put_part(group: &mut Group, upload: &UploadKey, len: u64, content: Content) -
         checksum: None,
         content,
         default_checksum: None,
+        key_fingerprint: None,
     };
     group.mutate(DataMutation::PutPart {
         upload: upload.clone(),

@@ -464,6 +464,7 @@ impl Script {
             default_checksum: spec
                 .is_none()
                 .then(|| bodies::checksum(ChecksumAlgorithm::DEFAULT, &[body])),
+            key_fingerprint: None,
         }
     }
 

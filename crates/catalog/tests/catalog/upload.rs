@@ -66,6 +66,7 @@ pub(crate) fn put_part(
             checksum: None,
             content: Content::Extents(extents),
             default_checksum: None,
+            key_fingerprint: None,
         },
     })
 }
@@ -252,6 +253,7 @@ fn part_with_etag_that_is_no_md5_is_refused() {
             checksum: None,
             content: Content::Extents(Vec::new()),
             default_checksum: None,
+            key_fingerprint: None,
         },
     });
     assert_eq!(refused, Err(malformed()));

@@ -384,6 +384,7 @@ fn completion_can_be_repeated_while_version_exists() {
             checksum: None,
             content: Content::Extents(vec![extent(blob, 10)]),
             default_checksum: None,
+            key_fingerprint: None,
         },
     };
     assert!(group.mutate(put_part).is_ok());

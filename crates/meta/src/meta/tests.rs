@@ -227,6 +227,7 @@ async fn parts_of_a_large_aborted_upload_expire_at_once() {
             checksum: None,
             content: Content::Inline(Bytes::from_static(b"x")),
             default_checksum: None,
+            key_fingerprint: None,
         };
         let upload = upload.clone();
         change(

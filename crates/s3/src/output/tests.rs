@@ -293,6 +293,7 @@ fn list_parts_response_matches_s3() {
             condition: WriteCondition::Always,
             newest_at_creation: None,
             sequence: None,
+            shared_key: None,
         },
         initiator: owner(),
         owner: owner(),

@@ -72,6 +72,7 @@ impl From<&Refusal> for proto::Refusal {
             Refusal::ReplicaConflict => Kind::ReplicaConflict(Empty {}),
             Refusal::ReplicaFromFuture => Kind::ReplicaFromFuture(Empty {}),
             Refusal::NotShareable => Kind::NotShareable(Empty {}),
+            Refusal::DataKeyChanged => Kind::DataKeyChanged(Empty {}),
             Refusal::TokenMismatch => Kind::TokenMismatch(Empty {}),
             Refusal::Account(refusal) => Kind::Account(account_refusal_message(*refusal).into()),
             Refusal::Malformed { reason } => Kind::Malformed(Reason {
@@ -145,6 +146,7 @@ impl TryFrom<proto::Refusal> for Refusal {
                 Kind::ReplicaConflict(Empty {}) => Self::ReplicaConflict,
                 Kind::ReplicaFromFuture(Empty {}) => Self::ReplicaFromFuture,
                 Kind::NotShareable(Empty {}) => Self::NotShareable,
+                Kind::DataKeyChanged(Empty {}) => Self::DataKeyChanged,
                 Kind::TokenMismatch(Empty {}) => Self::TokenMismatch,
                 Kind::Account(number) => {
                     Self::Account(account_refusal(Field::new("Refusal", "account"), number)?)

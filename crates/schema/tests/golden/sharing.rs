@@ -1,18 +1,21 @@
 //! Commands for shared blobs.
 
 use bytes::Bytes;
+use cairn_types::checksum::{Checksum, ChecksumAlgorithm};
+use cairn_types::encryption::KeyFingerprint;
 use cairn_types::id::{Order, VersionId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::DataMutation;
 use cairn_types::namespace::data::{
-    Rename, RenameTarget, RenameToken, SharedCopy, Sharers, SharingMutation, WriteCondition,
+    Rename, RenameTarget, RenameToken, SharedCopy, SharedKey, SharedPart, Sharers, SharingMutation,
+    WriteCondition,
 };
 use cairn_types::object::ObjectHeaders;
 use cairn_types::settings::ObjectSettings;
 
-use super::{BUCKET, blob, key};
+use super::{BUCKET, blob, key, upload};
 
-pub(super) fn fixtures() -> [(&'static str, DataMutation); 3] {
+pub(super) fn fixtures() -> [(&'static str, DataMutation); 4] {
     let source = VersionId::new(Order::new(5), 7);
     let to = ObjectKey::parse("to").expect("a valid key");
     let copy = SharedCopy {
@@ -22,6 +25,19 @@ pub(super) fn fixtures() -> [(&'static str, DataMutation); 3] {
         headers: ObjectHeaders::default(),
         settings: ObjectSettings::default(),
         condition: WriteCondition::IfAbsent,
+    };
+    let part = SharedPart {
+        upload: upload(),
+        number: 2,
+        from: to.clone(),
+        source,
+        checksum: Some(
+            Checksum::new(ChecksumAlgorithm::Sha1, &[20; 20]).expect("the right length"),
+        ),
+        key: Some(SharedKey {
+            fingerprint: KeyFingerprint::new(9),
+            sealed: Bytes::from_static(b"key"),
+        }),
     };
     let rename = Rename {
         from: key(),
@@ -41,6 +57,7 @@ pub(super) fn fixtures() -> [(&'static str, DataMutation); 3] {
     };
     [
         ("shared_copy", SharingMutation::Copy(BUCKET, Box::new(copy))),
+        ("shared_part", SharingMutation::CopyPart(Box::new(part))),
         ("rename", SharingMutation::Rename(BUCKET, Box::new(rename))),
         ("replace_shared", replace),
     ]

@@ -1,6 +1,7 @@
 //! Strategies for mutations, queries and replies of data groups.
 
 use bytes::Bytes;
+use cairn_types::encryption::KeyFingerprint;
 use cairn_types::id::Order;
 use cairn_types::namespace::data::{
     ClockStep, Committed, CompletedPart, Counters, DeleteCondition, DeleteRefusal, DeleteTarget,
@@ -402,6 +403,7 @@ pub fn upload_info() -> impl Strategy<Value = UploadInfo> {
                     condition,
                     newest_at_creation: newest,
                     sequence,
+                    shared_key: sequence.map(|bits| KeyFingerprint::new(!bits)),
                 }
             },
         )

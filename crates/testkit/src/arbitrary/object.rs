@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use cairn_types::cluster::Profile;
+use cairn_types::encryption::KeyFingerprint;
 use cairn_types::etag::ETag;
 use cairn_types::id::{Order, VersionId};
 use cairn_types::object::{
@@ -256,13 +257,15 @@ pub fn new_part() -> impl Strategy<Value = NewPart> {
         option::of(object_checksum()),
         new_content(),
         option::of(checksum()),
+        option::of(any::<u64>().prop_map(KeyFingerprint::new)),
     )
-        .prop_map(|(etag, checksum, content, default_checksum)| NewPart {
+        .prop_map(|(etag, checksum, content, default_checksum, key)| NewPart {
             len: plain_len(&content),
             etag,
             checksum,
             content,
             default_checksum,
+            key_fingerprint: key,
         })
 }
 

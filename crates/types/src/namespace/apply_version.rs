@@ -1,6 +1,6 @@
 //! Versions of the apply rules, and the version that a mutation requires.
 
-use super::data::{LifecycleMutation, WriteCondition, extents};
+use super::data::{LifecycleMutation, SharingMutation, WriteCondition, extents};
 use super::feed::FeedMutation;
 use super::{AccountMutation, Control, DataMutation, MaintenanceMutation, Mutation, RootMutation};
 use crate::account::{Account, IssuedKey};
@@ -60,6 +60,7 @@ use crate::version::NamedVersion;
 /// - the mark of objects that were uploaded without a signature
 /// - bucket policies that grant actions which only MinIO has there
 /// - the proofs of imported versions
+/// - parts that are copied by reference
 ///
 /// A command of an older version can follow one of a newer version, because leaders of data groups learn of
 /// the activation with a delay. Fields that a newer version has stored therefore keep their effect under all
@@ -130,6 +131,9 @@ pub const IMPORT_VERSION: u32 = 9;
 
 /// Apply version that introduced copies by reference and renames.
 pub const SHARING_VERSION: u32 = 9;
+
+/// Apply version that introduced copies of parts by reference.
+pub const PART_SHARING_VERSION: u32 = 10;
 
 /// Apply version that introduced quiet stores.
 pub const QUIET_VERSION: u32 = 10;
@@ -236,6 +240,9 @@ fn version_above_9(mutation: &Mutation) -> Option<u32> {
     match mutation {
         Mutation::Data(DataMutation::Import(_, ImportMutation::Prove { .. })) => {
             Some(IMPORT_PROOF_VERSION)
+        }
+        Mutation::Data(DataMutation::Sharing(SharingMutation::CopyPart(_))) => {
+            Some(PART_SHARING_VERSION)
         }
         _ if is_restored(mutation) => Some(RESTORED_VERSION),
         _ => has_disk_sites(mutation).then_some(DISK_SITE_VERSION),

@@ -20,7 +20,8 @@ pub use mutation::{
 };
 pub use query::{DataQuery, ListObjects, ListUploads, ListVersions};
 pub use sharing::{
-    MAX_SHARERS, Rename, RenameTarget, RenameToken, SharedCopy, Sharers, SharingMutation,
+    MAX_SHARERS, Rename, RenameTarget, RenameToken, SharedCopy, SharedKey, SharedPart, Sharers,
+    SharingMutation,
 };
 pub use view::{
     BlobEntry, BlobHolder, BlobSharer, ClockStep, Counters, DataView, FreedBlob, GroupStatus,

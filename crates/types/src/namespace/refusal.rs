@@ -155,6 +155,9 @@ pub enum Refusal {
     /// The source of a copy by reference does not qualify. The caller has to copy the bytes.
     #[error("the bytes of the source cannot be shared")]
     NotShareable,
+    /// The upload has adopted another data key since the part was encrypted. The caller has to encrypt it again.
+    #[error("the data key of the upload has changed")]
+    DataKeyChanged,
     /// The client's token was used for a request with other parameters.
     #[error("the token was used with other parameters")]
     TokenMismatch,

@@ -156,6 +156,7 @@ async fn uploads_and_objects_are_removed_only_while_the_collector_is_on() {
         checksum: None,
         content: body.content,
         default_checksum: None,
+        key_fingerprint: None,
     };
     let stored = store.uploads.put_part(&store.bucket, &upload, 1, &part);
     stored.await.unwrap();

@@ -102,6 +102,7 @@ fn upload_rows(golden: &mut Golden) {
         condition: WriteCondition::Always,
         newest_at_creation: None,
         sequence: None,
+        shared_key: None,
     };
     let open = UploadRow::Open(info.clone());
     golden.row("upload-open", &key::data::upload(&upload), &open);

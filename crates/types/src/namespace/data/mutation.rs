@@ -277,7 +277,8 @@ pub enum DataMutation {
         /// Headers, checksum type and settings of the future object.
         upload: NewUpload,
     },
-    /// Commits a part, replacing any earlier part with the same number.
+    /// Commits a part, replacing any earlier part with the same number. Refused with `DataKeyChanged` if the
+    /// upload has adopted a data key that is not the one of the part.
     PutPart {
         /// Upload that the part belongs to.
         upload: UploadKey,

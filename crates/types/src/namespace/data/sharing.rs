@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 
-use super::WriteCondition;
+use super::{UploadKey, WriteCondition};
+use crate::checksum::Checksum;
+use crate::encryption::KeyFingerprint;
 use crate::id::{BlobId, BucketId, VersionId};
 use crate::name::ObjectKey;
 use crate::object::{Extent, ObjectHeaders};
@@ -18,6 +20,10 @@ pub enum SharingMutation {
     /// Commits a version like `PutObject`, with the bytes, parts, ETag and checksum of another one. Refused with
     /// `NotShareable` if the source is gone, archived, of another class, or has [`MAX_SHARERS`] already.
     Copy(BucketId, Box<SharedCopy>),
+    /// Commits a part like `PutPart`, with the bytes and the ETag of the source's part of the same number. Refused
+    /// with `NotShareable` in the same cases as `Copy`, if the checksum that the upload needs is neither stored nor
+    /// given, or if the upload has parts under another data key.
+    CopyPart(Box<SharedPart>),
     /// Moves an object to another key. Refused with `PreconditionFailed` if source or target are not as expected,
     /// with `InvalidBucketState` if the bucket ever had versioning, and with `InvalidObjectState` if the source is
     /// archived.
@@ -59,6 +65,32 @@ pub struct SharedCopy {
     pub settings: ObjectSettings,
     /// Condition on the current object of `to`.
     pub condition: WriteCondition,
+}
+
+/// New part that refers to the bytes of a part of an existing version.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SharedPart {
+    /// Upload that the new part belongs to.
+    pub upload: UploadKey,
+    /// Number of both parts. Encrypted bytes are valid only under the number that they were written for.
+    pub number: u16,
+    /// Key of the source, in the bucket of the upload.
+    pub from: ObjectKey,
+    /// Version of `from` that was authorized. The copy is refused if it is gone.
+    pub source: VersionId,
+    /// Checksum of the bytes, for a source that has none with the algorithm of the upload.
+    pub checksum: Option<Checksum>,
+    /// Data key of the source; `None` if source and upload are not encrypted.
+    pub key: Option<SharedKey>,
+}
+
+/// Data key of a source, which an upload without parts adopts.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SharedKey {
+    /// Value for `UploadInfo::shared_key`.
+    pub fingerprint: KeyFingerprint,
+    /// Key, sealed as the encryption of the upload requires. Ignored if the upload has adopted the key already.
+    pub sealed: Bytes,
 }
 
 /// Move of an object with all its metadata, including the modification time.

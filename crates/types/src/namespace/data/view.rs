@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::{LifecycleView, ListedDataKey, WriteCondition};
 use crate::account::CanonicalId;
 use crate::checksum::{ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
+use crate::encryption::KeyFingerprint;
 use crate::etag::ETag;
 use crate::id::{BlobId, BucketId, Order, UploadId, VersionId};
 use crate::name::ObjectKey;
@@ -288,6 +289,8 @@ pub struct UploadInfo {
     /// Number that counts the uploads of a key range in the order of their creation, whatever the clock does.
     /// `None` for uploads created before apply version 9.
     pub sequence: Option<u64>,
+    /// Data key that the upload has adopted from the source of its first part, in place of its own.
+    pub shared_key: Option<KeyFingerprint>,
 }
 
 /// Result of a query of a data group.

@@ -1,9 +1,10 @@
 //! Conversion of copies by reference, renames, and replacements of shared blobs.
 
 use bytes::Bytes;
+use cairn_types::encryption::KeyFingerprint;
 use cairn_types::id::{BlobId, BucketId};
 use cairn_types::namespace::data::{
-    Rename, RenameTarget, RenameToken, SharedCopy, Sharers, SharingMutation,
+    Rename, RenameTarget, RenameToken, SharedCopy, SharedKey, SharedPart, Sharers, SharingMutation,
 };
 
 use crate::field::{DecodeError, Field, bits_128, decode_all, encode_all};
@@ -23,6 +24,7 @@ impl From<&SharingMutation> for proto::SharingMutation {
                 settings: object_settings_message(&copy.settings),
                 condition: Some((&copy.condition).into()),
             }),
+            SharingMutation::CopyPart(part) => Kind::SharedPart(part.as_ref().into()),
             SharingMutation::Rename(bucket, rename) => Kind::Rename(sharing_mutation::Rename {
                 bucket: bucket.get(),
                 from: rename.from.as_str().to_owned(),
@@ -74,6 +76,7 @@ impl TryFrom<proto::SharingMutation> for SharingMutation {
                     condition: at("condition").decode(copy.condition)?,
                 }),
             ),
+            Kind::SharedPart(part) => Self::CopyPart(Box::new(part.try_into()?)),
             Kind::Rename(rename) => Self::Rename(
                 BucketId::new(rename.bucket),
                 Box::new(Rename {
@@ -111,6 +114,41 @@ impl TryFrom<proto::SharingMutation> for SharingMutation {
                     }
                 },
             },
+        })
+    }
+}
+
+impl From<&SharedPart> for sharing_mutation::SharedPart {
+    fn from(part: &SharedPart) -> Self {
+        Self {
+            upload: Some((&part.upload).into()),
+            number: part.number.into(),
+            from: part.from.as_str().to_owned(),
+            source: version_id_bytes(part.source),
+            checksum: part.checksum.as_ref().map(Into::into),
+            key: part.key.as_ref().map(|key| sharing_mutation::SharedKey {
+                fingerprint: key.fingerprint.get(),
+                sealed: key.sealed.clone(),
+            }),
+        }
+    }
+}
+
+impl TryFrom<sharing_mutation::SharedPart> for SharedPart {
+    type Error = DecodeError;
+
+    fn try_from(message: sharing_mutation::SharedPart) -> Result<Self, DecodeError> {
+        let at = |name| Field::new("SharingMutation.SharedPart", name);
+        Ok(Self {
+            upload: at("upload").decode(message.upload)?,
+            number: at("number").narrow(message.number)?,
+            from: at("from").object_key(&message.from)?,
+            source: version_id(at("source"), &message.source)?,
+            checksum: message.checksum.map(TryInto::try_into).transpose()?,
+            key: message.key.map(|key| SharedKey {
+                fingerprint: KeyFingerprint::new(key.fingerprint),
+                sealed: key.sealed,
+            }),
         })
     }
 }

@@ -1,5 +1,6 @@
 //! Conversion of the rows in results of data queries.
 
+use cairn_types::encryption::KeyFingerprint;
 use cairn_types::id::{BlobId, Order, UploadId};
 use cairn_types::namespace::data::{
     ClockStep, Counters, FreedBlob, GroupStatus, ListedContent, ListedObject, ListedPart,
@@ -291,6 +292,7 @@ impl From<&UploadInfo> for proto::UploadInfo {
             condition: upload_condition_message(&info.condition),
             newest_at_creation: info.newest_at_creation.map(Order::get),
             sequence: info.sequence,
+            shared_key: info.shared_key.map(KeyFingerprint::get),
         }
     }
 }
@@ -309,6 +311,7 @@ impl TryFrom<proto::UploadInfo> for UploadInfo {
             condition: upload_condition(message.condition)?,
             newest_at_creation: message.newest_at_creation.map(Order::new),
             sequence: message.sequence,
+            shared_key: message.shared_key.map(KeyFingerprint::new),
         })
     }
 }
