@@ -143,7 +143,7 @@ impl Schedule {
             };
             let change = async {
                 while self.site.local.term() == term {
-                    tokio::time::sleep(TERM_INTERVAL).await;
+                    polling::beat(TERM_INTERVAL).await;
                 }
             };
             tokio::select! {

@@ -24,7 +24,7 @@ use cairn_rpc::proto::storage::{
     PinBlobsRequest, RemoveBlobsRequest,
 };
 use cairn_rpc::server::MAX_MESSAGE_LEN;
-use cairn_runtime::{Mutex, SharedClock, Tasks};
+use cairn_runtime::{Mutex, SharedClock, Tasks, polling};
 use cairn_types::cluster::{DiskHealth, StorageNode};
 use cairn_types::id::{BlobId, DiskId, Epoch, NodeId, PlacementGroupId};
 use futures::future::BoxFuture;
@@ -174,7 +174,7 @@ impl ShardClient {
                 } else {
                     health::UNAVAILABLE_REFRESH_INTERVAL
                 };
-                tokio::time::sleep(interval).await;
+                polling::beat(interval).await;
             }
         });
     }

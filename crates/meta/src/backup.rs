@@ -32,7 +32,7 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use cairn_runtime::metrics::gauge_value;
-use cairn_runtime::{Backoff, Metrics, Mutex, Tasks, millis};
+use cairn_runtime::{Backoff, Metrics, Mutex, Tasks, millis, polling};
 use cairn_types::id::{GroupId, NodeId};
 use tokio::sync::oneshot;
 
@@ -366,7 +366,7 @@ async fn follow_writer(node: Arc<Node>, backup: Arc<Backup>) {
         {
             backup.progress().status.shipped_lens = status.shipped_lens;
         }
-        tokio::time::sleep(PEER_INTERVAL).await;
+        polling::beat(PEER_INTERVAL).await;
     }
 }
 

@@ -8,6 +8,7 @@ use cairn_client::{Accounts, IdentityCache};
 use cairn_crypto::package::sealed_under;
 use cairn_crypto::{KeyRing, MasterKey, Purpose};
 use cairn_keys::ClusterKeys;
+use cairn_runtime::polling;
 use cairn_types::account::{AccessKeyId, AccountEntry, IssuedKey, SealedSecret};
 use cairn_types::namespace::{AccountMutation, ResealedKey};
 use futures::future::BoxFuture;
@@ -29,7 +30,7 @@ impl MasterKeys {
             let cache = IdentityCache::new(meta);
             let mut damaged = HashSet::new();
             loop {
-                tokio::time::sleep(BATCH_INTERVAL).await;
+                polling::beat(BATCH_INTERVAL).await;
                 if self.ring.ids().len() == 1 {
                     continue;
                 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use cairn_rpc::bytes::from_u128;
-use cairn_runtime::random;
+use cairn_runtime::{polling, random};
 use openraft::LogIdOptionExt;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -54,7 +54,7 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
     let mut seen_request = 0;
     let mut backoff = shipper.backup.backoff(shipper.backup.config.interval);
     loop {
-        tokio::time::sleep(POLL_INTERVAL).await;
+        polling::beat(POLL_INTERVAL).await;
         let flushes = std::mem::take(&mut *shipper.backup.flushes.lock());
         let is_leader = shipper.node.term_as_root_leader().is_some();
         if is_leader != was_leader {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_rpc::bytes::from_u128;
-use cairn_runtime::disk_sleep;
+use cairn_runtime::{disk_sleep, polling};
 use cairn_types::id::{GroupId, NodeId};
 use futures::future::join_all;
 
@@ -55,7 +55,7 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
         rejected: None,
     };
     loop {
-        tokio::time::sleep(POLL_INTERVAL).await;
+        polling::beat(POLL_INTERVAL).await;
         let (stream, is_snapshot_requested, status) = {
             let mut progress = backup.progress();
             let stream = progress

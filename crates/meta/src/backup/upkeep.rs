@@ -8,6 +8,7 @@ use std::time::Duration;
 use cairn_runtime::disk_sleep;
 
 use super::{Backup, DISK_RETRY_INTERVAL};
+use cairn_runtime::polling;
 
 /// Longest pause after a failure.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
@@ -50,7 +51,7 @@ pub(super) async fn run(backup: Arc<Backup>) {
     };
     let mut backoff = backup.backoff(RETRY_INTERVAL);
     loop {
-        tokio::time::sleep(DISK_RETRY_INTERVAL).await;
+        polling::beat(DISK_RETRY_INTERVAL).await;
         let (has_stream, is_awaited) = {
             let progress = backup.progress();
             let is_awaited = progress.upkeep.topology_epoch < progress.shipped.topology_epoch;

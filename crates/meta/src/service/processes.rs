@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use cairn_rpc::identity::Role;
 use cairn_rpc::proto::meta::ProcessReport;
+use cairn_runtime::polling;
 use cairn_types::id::NodeId;
 
 use crate::node::Node;
@@ -69,7 +70,7 @@ struct Checks {
 /// Keeps the table of a node up to date. Runs forever.
 pub(crate) async fn run(node: Arc<Node>) {
     loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        polling::beat(CHECK_INTERVAL).await;
         let term = node.term_as_root_leader();
         node.processes().check(node.clock().monotonic(), term);
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_runtime::{Metrics, Mutex, Tasks, disk_sleep, error_chain, threads};
+use cairn_runtime::{Metrics, Mutex, Tasks, disk_sleep, error_chain, polling, threads};
 
 use super::reclaim::reclaim;
 use super::sweep::Sweeper;
@@ -59,7 +59,7 @@ async fn measure_forever(node: Arc<Node>, metrics: Metrics) {
             was_crowded = rows.is_crowded;
             log_crowding(&disk.directory, &rows);
         }
-        tokio::time::sleep(MEASURE_INTERVAL).await;
+        polling::beat(MEASURE_INTERVAL).await;
         disk_sleep::until_awake().await;
         let measuring = on_database(&node, |database| {
             database.space().set_usage(database.usage()?);
@@ -141,7 +141,11 @@ async fn reclaim_forever(node: Arc<Node>) {
     let sweeper = Arc::new(Mutex::new(Sweeper::new(Arc::clone(node.clock()))));
     let mut pause = RECLAIM_INTERVAL;
     loop {
-        tokio::time::sleep(pause).await;
+        if pause == RECLAIM_INTERVAL {
+            polling::beat(pause).await;
+        } else {
+            tokio::time::sleep(pause).await;
+        }
         disk_sleep::until_awake().await;
         let started = node.clock().monotonic();
         let log_len = node

@@ -14,6 +14,7 @@ use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::Role;
 use cairn_rpc::socket::Dialer;
 use cairn_rpc::tls::NodeName;
+use cairn_runtime::polling;
 use cairn_types::id::{ClusterId, GroupId, NodeId};
 use futures::future::join_all;
 
@@ -237,7 +238,7 @@ impl Rediscovery {
         let mut restored_ms = first.map_or(0, |first| last_restore_ms(&first, self.cluster));
         let mut rounds: u64 = 0;
         loop {
-            tokio::time::sleep(CHECK_INTERVAL).await;
+            polling::beat(CHECK_INTERVAL).await;
             if self.unknown_leader().is_none() && self.client.unanswered_for() < SILENCE_TIMEOUT {
                 rounds = 0;
                 continue;

@@ -24,7 +24,7 @@ use cairn_process::system::signals::Signals;
 use cairn_process::system::{shutdown, sockets};
 use cairn_provisioning::WatchedFile;
 use cairn_rpc::identity::{CallerIdentity, Role};
-use cairn_runtime::{Tasks, random};
+use cairn_runtime::{Tasks, polling, random};
 use cairn_types::id::NodeId;
 
 use super::members::MemberFiles;
@@ -279,7 +279,7 @@ impl ConnectionLimit {
                 self.slots.resize(count + self.extra_listeners).await;
                 last_count = role_connections;
             }
-            tokio::time::sleep(registration::TOPOLOGY_CHECK_INTERVAL).await;
+            polling::beat(registration::TOPOLOGY_CHECK_INTERVAL).await;
         }
     }
 }

@@ -110,7 +110,7 @@ impl MemberKeeper {
                 last_nodes = nodes;
                 waited = Duration::ZERO;
             }
-            tokio::time::sleep(TOPOLOGY_CHECK_INTERVAL).await;
+            polling::beat(TOPOLOGY_CHECK_INTERVAL).await;
             waited += TOPOLOGY_CHECK_INTERVAL;
         }
     }

@@ -14,7 +14,7 @@ use cairn_config::Role;
 use cairn_crypto::{KeyId, KeyRing};
 use cairn_process::keys::master_key::remedy_for_key_file;
 use cairn_process::monitoring::MonitoredProcess;
-use cairn_runtime::Tasks;
+use cairn_runtime::{Tasks, polling};
 use cairn_types::namespace::APPLY_VERSION;
 use tokio::sync::watch;
 
@@ -95,7 +95,7 @@ impl Reporter {
         tasks.spawn_essential("report", async move {
             let mut is_logged = false;
             loop {
-                tokio::time::sleep(REPORT_INTERVAL).await;
+                polling::beat(REPORT_INTERVAL).await;
                 if let Err(error) = self.send().await {
                     readiness.set(|| Readiness::NotReady(NotReadyReason::ReleaseTooOld));
                     if !std::mem::replace(&mut is_logged, true) {

@@ -24,7 +24,7 @@ use cairn_rpc::identity::{
     COMPUTE_CALLERS, CallerCheck, CallerIdentity, REPAIR_CALLERS, Role, STORAGE_CALLERS,
 };
 use cairn_rpc::socket::{Dialer, Incoming};
-use cairn_runtime::{LowPriorityPool, Tasks, random, threads};
+use cairn_runtime::{LowPriorityPool, Tasks, polling, random, threads};
 use cairn_storage::config::Mount;
 use cairn_storage::{Compute, Repair, Storage, identify_all};
 use cairn_types::cluster::{Location, StorageNode, Topology};
@@ -294,7 +294,7 @@ fn has_disks(topology: &Topology, name: &str) -> bool {
 /// Registers disks that respond late or are added, and closes removed ones. Runs forever.
 async fn keep_registered(mut running: RegisteredStorage) {
     loop {
-        tokio::time::sleep(registration::TOPOLOGY_CHECK_INTERVAL).await;
+        polling::beat(registration::TOPOLOGY_CHECK_INTERVAL).await;
         if let Err(error) = running.register_changes().await {
             tracing::error!(error = format!("{error:#}"), "failed to register disks");
         }

@@ -72,7 +72,7 @@ impl Transfers {
                     match Box::pin(pass.sweep_group(group)).await {
                         Ok(is_empty) => empty_groups.extend(is_empty.then_some(group)),
                         Err(error) => {
-                            tracing::debug!(%error, %group, "failed to sweep remote copies")
+                            tracing::debug!(%error, %group, "failed to sweep remote copies");
                         }
                     }
                 }

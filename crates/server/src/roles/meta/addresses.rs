@@ -7,7 +7,7 @@ use cairn_client::TopologyCache;
 use cairn_meta::Dial;
 use cairn_rpc::identity::Role;
 use cairn_rpc::socket::Dialer;
-use cairn_runtime::{RwLock, Tasks};
+use cairn_runtime::{RwLock, Tasks, polling};
 use cairn_types::id::NodeId;
 
 use crate::roles::registration;
@@ -41,7 +41,7 @@ pub(super) fn follow_topology(addresses: &Addresses, topology: &TopologyCache, t
                 let nodes = layout.topology().meta_nodes.iter();
                 *addresses.write() = nodes.map(|node| (node.id, node.address.clone())).collect();
             }
-            tokio::time::sleep(registration::TOPOLOGY_CHECK_INTERVAL).await;
+            polling::beat(registration::TOPOLOGY_CHECK_INTERVAL).await;
         }
     });
 }

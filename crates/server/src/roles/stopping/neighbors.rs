@@ -11,6 +11,7 @@ use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::socket::Dialer;
 use cairn_rpc::turns::{Absence, GetTurnResponse, Phase, get_turn};
+use cairn_runtime::polling;
 use cairn_types::cluster::ReplicaState;
 use cairn_types::id::NodeId;
 use futures::future::join_all;
@@ -150,7 +151,7 @@ impl Neighbors {
         loop {
             let lagging = self.find_lagging().await;
             self.survey(&lagging).await;
-            tokio::time::sleep(WATCH_INTERVAL).await;
+            polling::beat(WATCH_INTERVAL).await;
         }
     }
 
