@@ -7,13 +7,13 @@ use cairn_types::checksum::Checksum;
 use cairn_types::id::{GroupId, UploadId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{
-    Committed, CompletedPart, ListUploads, ListedPart, ListedUpload, PartContent, UploadInfo,
-    UploadKey, WriteCondition,
+    Committed, CompletedPart, ListUploads, ListedPart, ListedUpload, PartContent, SharedPart,
+    SharingMutation, UploadInfo, UploadKey, WriteCondition,
 };
 use cairn_types::namespace::feed::Origin;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::namespace::{
-    DataMutation, DataQuery, DataReply, DataView, Refusal, SettingsGuard,
+    DataMutation, DataQuery, DataReply, DataView, PART_SHARING_VERSION, Refusal, SettingsGuard,
 };
 use cairn_types::object::{NewPart, NewUpload};
 use cairn_types::time::Timestamp;
@@ -153,11 +153,25 @@ impl Uploads {
             number,
             part: part.clone(),
         };
-        let reply = self.mutate_upload(bucket, upload, mutation).await?;
-        reply.try_map(|reply| match reply {
-            DataReply::PartCommitted { last_modified } => Ok(last_modified),
-            _ => Err(MutateError::unexpected_reply(group)),
-        })
+        self.commit_part(bucket, upload, mutation).await
+    }
+
+    /// Like `put_part` for a copy by reference: see [`SharingMutation::CopyPart`].
+    ///
+    /// # Errors
+    /// See `MutateError`. After `NotShareable` or `UpgradeIncomplete`, the bytes can still be copied.
+    pub async fn copy_part(
+        &self,
+        bucket: &BucketEntry,
+        part: &SharedPart,
+    ) -> Result<Indexed<Timestamp>, MutateError> {
+        // A leader of an earlier release cannot decode the mutation.
+        self.buckets.require_format(PART_SHARING_VERSION).await?;
+        if bucket.group_of(part.upload.key.as_str()) != bucket.group_of(part.from.as_str()) {
+            return Err(Refusal::NotShareable.into());
+        }
+        let mutation = DataMutation::Sharing(SharingMutation::CopyPart(Box::new(part.clone())));
+        self.commit_part(bucket, &part.upload, mutation).await
     }
 
     /// Combines the parts of an upload into one version of its key.
@@ -345,6 +359,20 @@ impl Uploads {
                 next,
             }),
             _ => Err(QueryError::unexpected_view()),
+        })
+    }
+
+    async fn commit_part(
+        &self,
+        bucket: &BucketEntry,
+        upload: &UploadKey,
+        mutation: DataMutation,
+    ) -> Result<Indexed<Timestamp>, MutateError> {
+        let group = bucket.group_of(upload.key.as_str());
+        let reply = self.mutate_upload(bucket, upload, mutation).await?;
+        reply.try_map(|reply| match reply {
+            DataReply::PartCommitted { last_modified } => Ok(last_modified),
+            _ => Err(MutateError::unexpected_reply(group)),
         })
     }
 

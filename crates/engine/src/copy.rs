@@ -1,5 +1,7 @@
 //! Server-side copies: reads an existing version as the `Source` of a new write.
 
+mod sharers;
+
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,6 +40,14 @@ pub struct CopySource {
 }
 
 impl CopySource {
+    /// Creates a source that declares no checksum.
+    pub(crate) const fn new(reader: RangeReader) -> Self {
+        Self {
+            reader,
+            checksum: None,
+        }
+    }
+
     /// Returns the number of bytes to be copied.
     #[expect(clippy::len_without_is_empty, reason = "it is no collection")]
     pub fn len(&self) -> u64 {
@@ -98,9 +108,6 @@ impl Engine {
     /// Opens the blobs of one body as a source, so that they can be copied as they are stored.
     pub(crate) async fn staged_source(&self, extents: &[Extent]) -> Result<CopySource, ReadError> {
         let reader = Box::pin(self.get_staged(extents)).await?;
-        Ok(CopySource {
-            reader,
-            checksum: None,
-        })
+        Ok(CopySource::new(reader))
     }
 }

@@ -21,7 +21,7 @@ use cairn_crypto::DataKey;
 use cairn_erasure::FRAME_LEN;
 use cairn_runtime::phases;
 use cairn_types::namespace::root::BucketEntry;
-use cairn_types::object::{Extent, ObjectVersion};
+use cairn_types::object::{Content, Extent, ObjectVersion};
 use futures::future::BoxFuture;
 use tokio::sync::oneshot;
 
@@ -176,6 +176,18 @@ impl Engine {
     pub(crate) async fn get_staged(&self, extents: &[Extent]) -> Result<RangeReader, ReadError> {
         let len = extents.iter().map(|extent| extent.stored_len).sum();
         let plan = ReadPlan::for_extents(&self.shared, extents, len).await?;
+        Ok(RangeReader::new(&self.shared, plan, 0..len, Consumer::Copy))
+    }
+
+    /// Like `get_staged`, for the `len` bytes of clear text of a part that is encrypted with `key`.
+    pub(crate) async fn get_staged_part(
+        &self,
+        content: &Content,
+        len: u64,
+        key: &DataKey,
+        part: u16,
+    ) -> Result<RangeReader, ReadError> {
+        let plan = ReadPlan::for_staged_part(&self.shared, content, len, key, part).await?;
         Ok(RangeReader::new(&self.shared, plan, 0..len, Consumer::Copy))
     }
 }

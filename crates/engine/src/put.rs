@@ -8,6 +8,7 @@ mod encrypt;
 pub(crate) mod narrow;
 pub(crate) mod probe;
 pub(crate) mod recode;
+mod reencrypt;
 pub(crate) mod refill;
 mod shard_uploads;
 pub(crate) mod stragglers;

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_engine::{CopySource, DeclaredChecksums, ReadError, Source};
+use cairn_engine::{CopyFrom, CopySource, DeclaredChecksums, Engine, ReadError, Source};
 use cairn_runtime::CpuPool;
 use cairn_s3::checksum::Hasher;
-use cairn_types::checksum::{ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
+use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 
 /// Maximum length of a chunk that is hashed inline instead of on the CPU pool. SHA-256 takes about 200 µs for
 /// this length.
@@ -67,6 +67,25 @@ impl Source for CopyBody {
             default_checksum: None,
         }
     }
+}
+
+/// Reads the bytes of a copy's source only to compute their checksum.
+///
+/// # Errors
+/// See `Engine::get`.
+pub(crate) async fn read_checksum(
+    engine: &Engine,
+    from: &CopyFrom,
+    algorithm: ChecksumAlgorithm,
+) -> Result<Checksum, ReadError> {
+    let range = from.range.clone().unwrap_or(0..from.version.len);
+    let starting = engine.get(&from.bucket, &from.version, range, from.key.as_ref());
+    let mut download = starting.await?;
+    let mut hasher = Hasher::new(algorithm);
+    while let Some(bytes) = download.next().await? {
+        hasher = update_hash(engine.cpu(), hasher, bytes).await;
+    }
+    Ok(hasher.finish())
 }
 
 async fn update_hash(cpu: &CpuPool, mut hasher: Hasher, bytes: Bytes) -> Hasher {

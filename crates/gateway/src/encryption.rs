@@ -153,8 +153,19 @@ impl Gateway {
     }
 }
 
+/// Whether a copy may keep the data key and the ETag of its source. Another KMS key or a customer's key calls for
+/// a data key that the old key cannot open.
+pub(crate) fn can_share_key(source: Option<&Encryption>, copy: Option<&Encryption>) -> bool {
+    use EncryptionMode::{ClusterDefault, Kms, S3};
+    match (source.map(|one| &one.mode), copy.map(|one| &one.mode)) {
+        (None, None) | (Some(ClusterDefault | S3), Some(ClusterDefault | S3)) => true,
+        (Some(Kms(old)), Some(Kms(new))) => old == new,
+        _ => false,
+    }
+}
+
 /// Converts an error of a key provider. Like AWS, it names a disabled key by its ARN.
-fn key_failure(region: &str, error: KeyError) -> ApiError {
+pub(crate) fn key_failure(region: &str, error: KeyError) -> ApiError {
     match error {
         KeyError::Disabled(name) => KeyError::Disabled(key_arn(region, &name)).into(),
         error => error.into(),

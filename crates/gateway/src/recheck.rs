@@ -68,7 +68,7 @@ impl Recheck {
     /// # Errors
     /// That of `work`, or the denial of the request.
     pub(crate) async fn during<T, E: From<ApiError>>(
-        mut self,
+        &mut self,
         mut work: impl Future<Output = Result<T, E>> + Unpin,
     ) -> Result<T, E> {
         let value = loop {

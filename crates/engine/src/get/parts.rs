@@ -24,7 +24,7 @@ pub(crate) enum PartRows<'a> {
 impl PartRows<'_> {
     /// Reads up to `limit` rows of a completed upload in ascending order, starting with part `from`. There are
     /// none if the version was removed.
-    pub(super) async fn page(
+    pub(crate) async fn page(
         self,
         key: &ObjectKey,
         upload: UploadId,

@@ -172,6 +172,19 @@ impl ReadPlan {
         builder.finish(len)
     }
 
+    /// Creates the plan for all `len` bytes of clear text of an encrypted body that is staged as `part`.
+    pub(super) async fn for_staged_part(
+        shared: &SharedEngine,
+        content: &Content,
+        len: u64,
+        key: &DataKey,
+        part: u16,
+    ) -> Result<Self, ReadError> {
+        let mut builder = PlanBuilder::new(shared, 0..len, ReadForm::Decrypted(BodyKey::new(key)));
+        builder.push_body(content, part).await?;
+        builder.finish(len)
+    }
+
     /// Returns the next step without advancing, or `None` at the end.
     pub(super) fn peek(&self, size: ReadSize) -> Option<ReadStep> {
         Some(match self.sections.get(self.section)? {
@@ -354,14 +367,18 @@ impl<'a> PlanBuilder<'a> {
                 .pop_front()
                 .filter(|part| part.number == span.number && part.len == span.len)
                 .ok_or(ReadError::Superseded)?;
-            match &part.content {
-                Content::Inline(bytes) => self.push_inline(bytes, part.number)?,
-                Content::Extents(extents) => self.push_extents(extents, part.number).await?,
-                Content::Archived => return Err(ReadError::Archived),
-                Content::Parts { .. } => return Err(invalid_record("a part has nested parts")),
-            }
+            self.push_body(&part.content, part.number).await?;
         }
         Ok(())
+    }
+
+    async fn push_body(&mut self, content: &Content, part: u16) -> Result<(), ReadError> {
+        match content {
+            Content::Inline(bytes) => self.push_inline(bytes, part),
+            Content::Extents(extents) => self.push_extents(extents, part).await,
+            Content::Archived => Err(ReadError::Archived),
+            Content::Parts { .. } => Err(invalid_record("a part has nested parts")),
+        }
     }
 }
 

@@ -13,7 +13,7 @@ use cairn_types::storage_class::StorageClass;
 use http::HeaderMap;
 
 use super::key_access::{GENERATE_DATA_KEY, authorize_key};
-use super::{key_failure, wrapping_key};
+use super::{can_share_key, key_failure, wrapping_key};
 use crate::Gateway;
 use crate::api_error::{ApiError, UnavailableReason};
 use crate::authorize::{BucketAccess, RequestCaller};
@@ -111,18 +111,9 @@ impl ChosenEncryption {
         Ok(())
     }
 
-    /// Whether a copy with this encryption may keep the data key and the ETag of its source. Another KMS key or a
-    /// customer's key calls for a data key that the old key cannot open.
+    /// Whether a copy with this encryption may keep the data key and the ETag of its source.
     pub(crate) fn can_share(&self, source: Option<&Encryption>) -> bool {
-        use EncryptionMode::{ClusterDefault, Kms, S3};
-        match (
-            source.map(|one| &one.mode),
-            self.encryption().map(|one| &one.mode),
-        ) {
-            (None, None) | (Some(ClusterDefault | S3), Some(ClusterDefault | S3)) => true,
-            (Some(Kms(old)), Some(Kms(new))) => old == new,
-            _ => false,
-        }
+        can_share_key(source, self.encryption())
     }
 
     /// Whether the choice is still the one that the bucket's configuration calls for.

@@ -2,17 +2,20 @@
 
 use cairn_client::{Indexed, MutateError};
 use cairn_engine::{CommittedPart, CopyFrom, ObjectMetadata, StagedBody, Target};
+use cairn_keys::Keys;
 use cairn_s3::input::UploadInput;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::{Committed, SharedCopy, WriteCondition};
 use cairn_types::object::ObjectHeaders;
+use futures::FutureExt;
 use http::HeaderMap;
 
 use crate::acl::RequestedSettings;
 use crate::api_error::ApiError;
 use crate::authorize::{BucketAccess, SettingsRetries, upload_key};
-use crate::encryption::ChosenEncryption;
+use crate::encryption::{ChosenEncryption, key_failure};
+use crate::recheck::Recheck;
 use crate::request_log::note;
 use crate::rules::BucketRules;
 
@@ -29,6 +32,18 @@ pub(super) struct NewObject {
 }
 
 impl NewObject {
+    /// Whether the object can share the blobs of `from`, as far as that shows without a commit.
+    pub(super) fn can_share(&self, access: &BucketAccess, from: &CopyFrom) -> bool {
+        let source = &from.version;
+        access.entry().bucket == from.bucket.bucket
+            && source.archive.is_none()
+            && self.headers.storage_class == source.headers.storage_class
+            && self
+                .encryption
+                .can_share(source.headers.encryption.as_deref())
+            && self.encryption.is_current(&access.rules().encryption)
+    }
+
     /// Adds `x-amz-expiration` if a lifecycle rule expires the version that the object has become.
     pub(super) fn report_expiration(
         &self,
@@ -89,11 +104,7 @@ pub(super) async fn commit_shared(
     let mut retries = SettingsRetries::default();
     loop {
         let (engine, bucket) = access.guarded_engine();
-        let is_possible = bucket.bucket == from.bucket.bucket
-            && object.headers.storage_class == source.headers.storage_class
-            && chosen.can_share(source.headers.encryption.as_deref())
-            && chosen.is_current(&access.rules().encryption);
-        if !is_possible {
+        if bucket.bucket != from.bucket.bucket || !object.can_share(access, from) {
             return Ok(None);
         }
         let encryption = chosen
@@ -123,21 +134,74 @@ pub(super) async fn commit_shared(
     }
 }
 
-/// Commits a part of an upload. If the bucket's settings have changed, authorizes the request again.
+/// Prepares another attempt after a copy by reference was refused: see `Engine::make_room_for_sharers`. Returns
+/// whether the attempt can succeed.
+///
+/// # Errors
+/// The request is denied meanwhile.
+pub(super) async fn make_room_for_sharers(
+    access: &BucketAccess,
+    recheck: &mut Recheck,
+    from: &CopyFrom,
+    part: Option<u16>,
+) -> Result<bool, ApiError> {
+    let engine = access.engine().get();
+    let making = engine.make_room_for_sharers(from, part);
+    let made = recheck.during(making.map(Ok::<_, ApiError>)).await?;
+    access.engine().restart_deadline();
+    if let Err(error) = &made {
+        tracing::debug!(?error, "failed to give the source of a copy new blobs");
+    }
+    Ok(made.is_ok())
+}
+
+/// Commits a part of an upload. If the bucket's settings have changed, authorizes the request again. If the
+/// upload has adopted another data key meanwhile, encrypts the part again.
 pub(super) async fn commit_part(
+    keys: &Keys,
     access: &BucketAccess,
     input: &UploadInput,
     number: u16,
     mut staged: StagedBody,
 ) -> Result<Indexed<CommittedPart>, ApiError> {
     let mut retries = SettingsRetries::default();
+    // The key of an upload changes at most once.
+    let mut has_first_key = true;
     loop {
         let (engine, bucket) = access.guarded_engine();
         let upload = upload_key(&bucket, input);
         let committed = engine.commit_part(&bucket, &upload, number, &mut staged);
         match committed.await {
             Ok(committed) => return Ok(committed),
+            Err(MutateError::Refused(Refusal::DataKeyChanged)) if has_first_key => {
+                has_first_key = false;
+                staged = reencrypt(keys, access, input, staged).boxed().await?;
+            }
             Err(error) => retries.reauthorize(access, error.into()).await?,
         }
     }
+}
+
+/// Encrypts a staged part with the data key that its upload has now. The caller was authorized for that key,
+/// because only the data key has changed and not the key that seals it.
+async fn reencrypt(
+    keys: &Keys,
+    access: &BucketAccess,
+    input: &UploadInput,
+    staged: StagedBody,
+) -> Result<StagedBody, ApiError> {
+    let engine = access.engine().get();
+    let target = Target {
+        bucket: access.entry(),
+        key: input.key.clone(),
+    };
+    let upload = upload_key(&target.bucket, input);
+    let info = engine.uploads().info(&target.bucket, &upload).await?.value;
+    let encryption = info.headers.encryption.ok_or(Refusal::DataKeyChanged)?;
+    let key = keys.open(&encryption, None).await;
+    let key = key.map_err(|error| key_failure(access.caller().region(), error))?;
+    let staged_again = engine.reencrypt(&target, &staged, (key, *encryption));
+    let staged_again = staged_again.await?;
+    access.engine().restart_deadline();
+    Ok(staged_again)
 }

@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use cairn_client::Indexed;
-use cairn_engine::{CopyFrom, CopySource as CopyBytes, ReadError};
+use cairn_engine::{CopyFrom, CopySource as CopyBytes, ReadError, StageOptions, Target};
 use cairn_policy::Action;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
@@ -22,14 +22,16 @@ use cairn_types::version::{NamedVersion, Versioning};
 use futures::{FutureExt, TryFutureExt};
 use http::HeaderMap;
 
-use super::commit::{NewObject, commit, commit_shared};
+use super::commit::{NewObject, commit, commit_shared, make_room_for_sharers};
 use super::{OperationContext, OperationResult, quota};
 use crate::api_error::ApiError;
+use crate::authorize::BucketAccess;
 use crate::bucket_headers::add_bucket_charge;
 use crate::cold_tier::check_readable;
 use crate::copy_body::CopyBody;
 use crate::delayed_response::{CompletedWork, Work};
 use crate::encryption::ChosenEncryption;
+use crate::recheck::Recheck;
 use crate::request_log::note;
 use crate::rules::BucketRules;
 
@@ -159,7 +161,7 @@ async fn begin(context: OperationContext<'_>) -> Result<Option<(Work, HeaderMap)
     let mut encryption = encryption.await?;
     encryption.report(context.gateway, &mut response_headers);
     let options = encryption.stage_options(headers.storage_class);
-    let mut object = NewObject {
+    let object = NewObject {
         key: input.key,
         headers,
         encryption,
@@ -174,14 +176,49 @@ async fn begin(context: OperationContext<'_>) -> Result<Option<(Work, HeaderMap)
         return Ok(None);
     };
     let body = CopyBody::new(bytes, algorithm, context.engine().cpu().clone());
-    let recheck = context.recheck();
-    let work = async move {
-        let staging = access.engine().stage(&target, len, body, &options);
-        let staged = recheck.during(pin!(staging.err_into::<ApiError>())).await?;
-        let stored = commit(&access, &mut object, staged).await?;
-        Ok(completed(&access.rules(), &object, &stored))
+    let copy = SlowCopy {
+        access,
+        recheck: context.recheck(),
+        target,
+        object,
+        shared_source: is_shared.then_some(from),
     };
+    let work = copy.run(len, body, options);
     Ok(Some((work.boxed(), response_headers)))
+}
+
+/// Copy that has to write bytes, so that its response may begin early.
+struct SlowCopy {
+    access: Arc<BucketAccess>,
+    recheck: Recheck,
+    target: Target,
+    object: NewObject,
+    /// Source, if the copy should share its blobs.
+    shared_source: Option<CopyFrom>,
+}
+
+impl SlowCopy {
+    /// Commits a reference to new blobs of the source if the old ones have too many sharers, or else copies `body`.
+    async fn run(
+        mut self,
+        len: u64,
+        body: CopyBody,
+        options: StageOptions,
+    ) -> Result<CompletedWork, ApiError> {
+        let access = &self.access;
+        if let Some(from) = &self.shared_source
+            && self.object.can_share(access, from)
+            && make_room_for_sharers(access, &mut self.recheck, from, None).await?
+            && let Some(stored) = commit_shared(access, &self.object, from).await?
+        {
+            return Ok(completed(&access.rules(), &self.object, &stored));
+        }
+        let staging = access.engine().stage(&self.target, len, body, &options);
+        let staging = pin!(staging.err_into::<ApiError>());
+        let staged = self.recheck.during(staging).await?;
+        let stored = commit(access, &mut self.object, staged).await?;
+        Ok(completed(&access.rules(), &self.object, &stored))
+    }
 }
 
 /// Returns the requested algorithm, or else that of the source, or else CRC-64/NVME.

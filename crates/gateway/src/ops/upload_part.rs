@@ -43,7 +43,7 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
             .err_into::<ApiError>()
     );
     let staged = context.recheck().during(staging).await?;
-    let stored = commit_part(access, &input.target, input.number, staged).await?;
+    let stored = commit_part(&gateway.keys, access, &input.target, input.number, staged).await?;
     if let Some(len) = len {
         note::object_len(len);
     }

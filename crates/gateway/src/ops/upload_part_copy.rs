@@ -1,16 +1,20 @@
 //! `UploadPartCopy`.
 
+mod reference;
+
 use std::ops::Range;
 use std::pin::pin;
 use std::sync::Arc;
 
-use cairn_engine::{CopySource, ReadError};
+use cairn_client::Indexed;
+use cairn_engine::{CommittedPart, ReadError, StageOptions};
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::input::UploadPartCopyInput;
 use cairn_s3::output::part_copied;
 use cairn_types::checksum::ChecksumAlgorithm;
-use futures::TryFutureExt;
+use cairn_types::namespace::data::UploadInfo;
+use futures::{FutureExt, TryFutureExt};
 use http::HeaderMap;
 
 use super::commit::commit_part;
@@ -18,66 +22,97 @@ use super::copy_object::{find_source, open_source};
 use super::{OperationContext, OperationResult, quota};
 use crate::api_error::ApiError;
 use crate::copy_body::CopyBody;
-use crate::delayed_response::CompletedWork;
+use crate::delayed_response::{CompletedWork, Work};
+use reference::PartReference;
 
 /// Maximum length of a part: 5 GiB.
 const PART_LEN_MAX: u64 = 5 << 30;
 
-/// Copies bytes of an object into a part. The part's checksum uses the upload's algorithm. If the upload has
-/// none, the default algorithm is used, and the response omits the checksum.
+/// Copies bytes of an object into a part, by reference if possible. The part's checksum uses the upload's
+/// algorithm. If the upload has none, the default algorithm is used, and the response omits the checksum.
 pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let input = UploadPartCopyInput::parse(&context.request())?;
     let info = context.upload_info(&input.target).await?;
-    let gateway = context.gateway;
-    let customer = input.customer_key.as_ref();
-    let options = gateway.part_options(
+    let options = context.gateway.part_options(
         context.bucket_access()?,
         &info.headers,
-        customer,
+        input.customer_key.as_ref(),
         input.number,
     );
     let options = options.await?;
-    let access = Arc::clone(context.bucket_access()?);
-    let target = context.target(&input.target.key)?;
-    let (bytes, mut response_headers) = open_range(context, &input).await?;
-    let encryption = info.headers.encryption.as_deref();
-    gateway.report_encryption(&mut response_headers, encryption, customer);
-    let len = bytes.len();
-    quota::check_len(&access, Some(len)).await?;
-    let cpu = context.engine().cpu().clone();
-    let algorithm = info.checksum.map(|(algorithm, _)| algorithm);
-    let body = CopyBody::new(bytes, algorithm.unwrap_or(ChecksumAlgorithm::DEFAULT), cpu);
-    let recheck = context.recheck();
-    let work = async move {
-        let staging = access.engine().stage(&target, len, body, &options);
-        let staged = recheck.during(pin!(staging.err_into::<ApiError>())).await?;
-        let copied = commit_part(&access, &input.target, input.number, staged).await?;
-        let part = &copied.value;
-        let checksum = part.checksum.as_ref().filter(|_| algorithm.is_some());
-        Ok(CompletedWork {
-            index: copied.index,
-            element: part_copied(&part.etag, part.last_modified, checksum),
-            headers: HeaderMap::new(),
-        })
-    };
-    context
-        .respond_delayed(Box::pin(work), response_headers)
-        .await
-}
-
-/// Opens the requested bytes of the source, and returns them with the source's response headers.
-async fn open_range(
-    context: OperationContext<'_>,
-    input: &UploadPartCopyInput,
-) -> Result<(CopySource, HeaderMap), ApiError> {
     for _ in context.request_engine.read_attempts() {
-        let selected = |len| range(input, len);
-        let (from, headers) = find_source(context, &input.source, false, selected).await?;
-        if let Some(bytes) = open_source(context, &from).await? {
-            return Ok((bytes, headers));
+        if let Some((work, headers)) = begin(context, &input, &info, &options).boxed().await? {
+            return context.respond_delayed(work, headers).await;
         }
     }
     Err(ReadError::Superseded.into())
+}
+
+/// Commits a copy by reference, or else opens the source. Returns the remaining work and the response headers,
+/// or `None` if the source was replaced meanwhile and nothing was written.
+async fn begin(
+    context: OperationContext<'_>,
+    input: &UploadPartCopyInput,
+    info: &UploadInfo,
+    options: &StageOptions,
+) -> Result<Option<(Work, HeaderMap)>, ApiError> {
+    let gateway = context.gateway;
+    let access = Arc::clone(context.bucket_access()?);
+    let target = context.target(&input.target.key)?;
+    let selected = |len| range(input, len);
+    let (from, mut response_headers) = find_source(context, &input.source, false, selected).await?;
+    let encryption = info.headers.encryption.as_deref();
+    let customer = input.customer_key.as_ref();
+    gateway.report_encryption(&mut response_headers, encryption, customer);
+    let copied = range(input, from.version.len)?;
+    let len = copied.end - copied.start;
+    quota::check_len(&access, Some(len)).await?;
+    let algorithm = info.checksum.map(|(algorithm, _)| algorithm);
+    let reference = PartReference::prepare(context, input, info, &from).await?;
+    if let Some(reference) = &reference
+        && let Some(part) = reference.commit(&access).await?
+    {
+        let work = std::future::ready(Ok(completed(&part, algorithm)));
+        return Ok(Some((work.boxed(), response_headers)));
+    }
+    let Some(bytes) = open_source(context, &from).await? else {
+        return Ok(None);
+    };
+    let cpu = context.engine().cpu().clone();
+    let body = CopyBody::new(bytes, algorithm.unwrap_or(ChecksumAlgorithm::DEFAULT), cpu);
+    let mut recheck = context.recheck();
+    let keys = gateway.keys.clone();
+    let upload = input.target.clone();
+    let options = options.clone();
+    let work = async move {
+        if let Some(reference) = reference
+            && let Some(part) = reference
+                .commit_after_reading(&access, &mut recheck, &from)
+                .boxed()
+                .await?
+        {
+            return Ok(completed(&part, algorithm));
+        }
+        let staging = access.engine().stage(&target, len, body, &options);
+        let staged = recheck.during(pin!(staging.err_into::<ApiError>())).await?;
+        let part = commit_part(&keys, &access, &upload, options.part, staged).await?;
+        Ok(completed(&part, algorithm))
+    };
+    Ok(Some((work.boxed(), response_headers)))
+}
+
+/// Returns the end of the response for a committed part. `algorithm` is that of the upload.
+fn completed(
+    committed: &Indexed<CommittedPart>,
+    algorithm: Option<ChecksumAlgorithm>,
+) -> CompletedWork {
+    let part = &committed.value;
+    let checksum = part.checksum.as_ref().filter(|_| algorithm.is_some());
+    CompletedWork {
+        index: committed.index,
+        element: part_copied(&part.etag, part.last_modified, checksum),
+        headers: HeaderMap::new(),
+    }
 }
 
 /// Returns the range to be copied from a source of `len` bytes.

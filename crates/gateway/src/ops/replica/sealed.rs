@@ -153,6 +153,7 @@ impl SealedRequest<'_> {
             .stage(&target, body, input.body, class, input.number)
             .await?;
         let stored = commit_part(
+            &context.gateway.keys,
             context.bucket_access()?,
             &input.target,
             input.number,
