@@ -356,11 +356,14 @@ impl BackupProgress {
     }
 }
 
-/// Copies the position of the stream from the writer, forever. Any node may have to continue the stream.
+/// Copies the position of the stream from the writer whenever this node has entries beyond it, forever. Any node may
+/// have to continue the stream.
 async fn follow_writer(node: Arc<Node>, backup: Arc<Backup>) {
     loop {
         let leader = node.root().and_then(|root| root.leader());
-        if let Some(leader) = leader.filter(|leader| *leader != node.id())
+        let has_unshipped = (node.groups().iter())
+            .any(|group| group.tables().applied_index() >= backup.first_unshipped(group.id()));
+        if let Some(leader) = leader.filter(|leader| has_unshipped && *leader != node.id())
             && let Some(status) = status_of(&node, leader).await
             && !status.shipped_lens.is_empty()
         {

@@ -5,10 +5,9 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_runtime::disk_sleep;
+use cairn_runtime::{disk_sleep, polling};
 
 use super::{Backup, DISK_RETRY_INTERVAL};
-use cairn_runtime::polling;
 
 /// Longest pause after a failure.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
