@@ -258,7 +258,7 @@ impl Meta for MetadataService {
     ) -> Result<Response<meta::WatchLogResponse>, Status> {
         let (_, message) = admit(&self.node, META_CALLERS, request)?;
         let group = self.group(message.group)?;
-        let applied_index = changes::wait_for_change(&group, message.known).await?;
+        let applied_index = changes::wait_for_change(&self.node, &group, message.known).await?;
         Ok(Response::new(meta::WatchLogResponse { applied_index }))
     }
 
