@@ -232,10 +232,16 @@ impl Decryptor {
         for buffer in stored {
             self.push(buffer, &mut plain)?;
         }
-        self.runs
-            .is_empty()
-            .then_some(plain)
-            .ok_or(DecryptError::Length)
+        self.check_complete().map(|()| plain)
+    }
+
+    /// Checks that all runs are decrypted.
+    ///
+    /// # Errors
+    /// `Length` if stored bytes are missing.
+    pub fn check_complete(&self) -> Result<(), DecryptError> {
+        let is_complete = self.runs.is_empty();
+        is_complete.then_some(()).ok_or(DecryptError::Length)
     }
 
     /// Decrypts whole packages of the current run, and returns the requested bytes in them, if any. The cipher

@@ -29,7 +29,7 @@ use crate::budget::{GrantedRead, Reservation};
 use crate::engine::{Engine, SharedEngine};
 use crate::error::ReadError;
 pub use background::BlobReader;
-use blob::ReadSize;
+use blob::{Decryption, DecryptionTime, ReadOutput, ReadSize};
 pub use download::Download;
 pub(crate) use hedge_budget::HedgeBudget;
 pub(crate) use latency::ReadLatency;
@@ -61,6 +61,11 @@ pub(crate) struct RangeReader {
     copy_memory: Option<Reservation>,
     /// Bytes of finished reads, in order.
     ready: VecDeque<Bytes>,
+    /// Finished read that follows `ready`. Each of its cells is decrypted when the client requests it, so that the
+    /// socket copies the bytes from the processor's cache.
+    encrypted: Option<Decryption>,
+    /// Time at which a client's reads after the first are decrypted; `OnArrival` once a package has failed.
+    decryption_time: DecryptionTime,
     len: u64,
     has_begun: bool,
     /// Whether a read has failed. From then on the stream returns only errors, so that it never ends as if it
@@ -86,7 +91,7 @@ enum StartedRead {
     /// Bytes from the metadata record, which need no read.
     Inline(Bytes),
     Stripe {
-        result: oneshot::Receiver<Result<Vec<Bytes>, ReadError>>,
+        result: oneshot::Receiver<Result<ReadOutput, ReadError>>,
         len: usize,
     },
 }
@@ -208,6 +213,8 @@ impl RangeReader {
             is_memory_scarce: false,
             copy_memory: None,
             ready: VecDeque::new(),
+            encrypted: None,
+            decryption_time: DecryptionTime::OnDemand,
             len: range.end - range.start,
             has_begun: false,
             has_failed: false,
@@ -231,6 +238,7 @@ impl RangeReader {
         self.reads.clear();
         self.reading_bytes = 0;
         self.ready.clear();
+        self.encrypted = None;
         self.plan.rewind();
     }
 
@@ -242,6 +250,18 @@ impl RangeReader {
         loop {
             if let Some(bytes) = self.ready.pop_front() {
                 return Ok(Some(bytes));
+            }
+            if let Some(encrypted) = &mut self.encrypted {
+                match encrypted.next().await {
+                    Ok(Some(pieces)) => self.ready.extend(pieces),
+                    Ok(None) => self.encrypted = None,
+                    // The repeated read reports the error, unless parity makes up for the damage.
+                    Err(_) => {
+                        self.decryption_time = DecryptionTime::OnArrival;
+                        self.rewind();
+                    }
+                }
+                continue;
             }
             self.start_next_read().await?;
             self.read_ahead();
@@ -375,7 +395,7 @@ impl RangeReader {
         }
     }
 
-    /// Waits for the first started read and moves its bytes to `ready`. Cancel safe.
+    /// Waits for the first started read and moves its bytes to `ready` or `encrypted`. Cancel safe.
     async fn await_first_read(&mut self) -> Result<(), ReadError> {
         let Some(first) = self.reads.front_mut() else {
             return Ok(());
@@ -386,7 +406,8 @@ impl RangeReader {
                 let result = result.await.unwrap_or(Err(ReadError::Stopping));
                 self.reading_bytes -= *len;
                 match result {
-                    Ok(pieces) => self.ready.extend(pieces),
+                    Ok(ReadOutput::Ready(pieces)) => self.ready.extend(pieces),
+                    Ok(ReadOutput::Encrypted(encrypted)) => self.encrypted = Some(encrypted),
                     Err(error) => {
                         self.has_failed = true;
                         return Err(error);
@@ -416,6 +437,12 @@ impl RangeReader {
     /// is dropped.
     fn start_read(&mut self, step: ReadStep, memory: Option<Reservation>) {
         self.plan.advance(&step);
+        // The first read decrypts at once, so that its failure precedes the response.
+        let time = if self.consumer == Consumer::Client && self.has_begun {
+            self.decryption_time
+        } else {
+            DecryptionTime::OnArrival
+        };
         self.has_begun = true;
         let stripe = match step {
             ReadStep::Inline(bytes) => {
@@ -429,7 +456,7 @@ impl RangeReader {
         let reading = async move {
             // Boxed because spawning moves a task several times.
             let result = tokio::select! {
-                result = Box::pin(stripe.run(&shared, memory)) => result,
+                result = Box::pin(stripe.run_or_defer(&shared, memory, time)) => result,
                 () = sender.closed() => return,
             };
             // Sending fails if the download was dropped.

@@ -1,11 +1,12 @@
 //! Reads from one blob: maps object bytes to the cells that store them, and decrypts these.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_client::shards::FrameCheck;
-use cairn_crypto::body::{BodyKey, Decryptor, PackageId, PackageRun};
+use cairn_crypto::body::{BodyKey, DecryptError, Decryptor, PackageId, PackageRun};
 use cairn_erasure::{CellSlice, FRAME_LEN, Geometry};
 use cairn_types::encryption::{PACKAGE_LEN, PACKAGE_OVERHEAD, PACKAGE_PLAIN_LEN};
 use cairn_types::id::BlobId;
@@ -57,6 +58,31 @@ pub(crate) struct BlobRead {
     pub(crate) slices: Vec<CellSlice>,
     /// Packages that the slices consist of; empty if nothing is decrypted.
     pub(crate) runs: Vec<PackageRun>,
+}
+
+/// Time at which the packages of a read are decrypted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum DecryptionTime {
+    /// During the read, which finds and replaces a damaged cell.
+    OnArrival,
+    /// When the bytes are needed. If a package fails, the caller must read it again with `OnArrival`.
+    OnDemand,
+}
+
+/// Result of a read.
+pub(super) enum ReadOutput {
+    /// Requested bytes, in order.
+    Ready(Vec<Bytes>),
+    Encrypted(Decryption),
+}
+
+/// Packages of a read that are neither verified nor decrypted yet.
+pub(super) struct Decryption {
+    decryptor: Decryptor,
+    stored: VecDeque<Bytes>,
+    /// Bytes that were decrypted since the task last let others have its thread.
+    step_len: usize,
+    memory: Option<Reservation>,
 }
 
 impl BlobLocation {
@@ -187,28 +213,83 @@ impl BlobRead {
             ));
         };
         let read = |check| async move {
-            let mut stored = self
-                .fetch_with(shared, Purpose::Client(check))
-                .await?
-                .slices;
-            let len: usize = stored.iter().map(Bytes::len).sum();
-            if self.runs.len() == 1 && len < JOINED_LEN_LIMIT {
-                stored = vec![concat(stored, len)];
+            let mut decryption = self.fetch_packages(shared, key, check).await?;
+            let mut plain = Vec::new();
+            while let Some(buffers) = decryption.next().await? {
+                plain.extend(buffers);
             }
-            decrypt(Decryptor::new(key, self.runs.iter().cloned()), stored).await
+            Ok::<_, ReadError>(plain)
         };
         // The tags detect any damage, so hashing is only needed to find out which cell has it.
         let plain = match read(FrameCheck::Tags).await {
             Err(ReadError::Decrypt(_)) => Box::pin(read(FrameCheck::Hashes)).await?,
             plain => plain?,
         };
-        let packages_len = |bytes: &Bytes| {
-            bytes.len() + bytes.len().div_ceil(PACKAGE_PLAIN_LEN) * PACKAGE_OVERHEAD
+        Ok(attach_to_decrypted(memory, plain))
+    }
+
+    /// Like `run`, but can leave the decryption to the caller.
+    pub(super) async fn run_or_defer(
+        &self,
+        shared: &SharedEngine,
+        memory: Option<Reservation>,
+        time: DecryptionTime,
+    ) -> Result<ReadOutput, ReadError> {
+        match &self.location.decryption {
+            Some((key, _)) if time == DecryptionTime::OnDemand => {
+                let mut decryption = self.fetch_packages(shared, key, FrameCheck::Tags).await?;
+                decryption.memory = memory;
+                Ok(ReadOutput::Encrypted(decryption))
+            }
+            Some(_) | None => self.run(shared, memory).await.map(ReadOutput::Ready),
+        }
+    }
+
+    async fn fetch_packages(
+        &self,
+        shared: &SharedEngine,
+        key: &BodyKey,
+        check: FrameCheck,
+    ) -> Result<Decryption, ReadError> {
+        let fetched = self.fetch_with(shared, Purpose::Client(check)).await?;
+        let mut stored = fetched.slices;
+        let len: usize = stored.iter().map(Bytes::len).sum();
+        if self.runs.len() == 1 && len < JOINED_LEN_LIMIT {
+            stored = vec![concat(stored, len)];
+        }
+        Ok(Decryption {
+            decryptor: Decryptor::new(key, self.runs.iter().cloned()),
+            stored: stored.into(),
+            step_len: 0,
+            memory: None,
+        })
+    }
+}
+
+impl Decryption {
+    /// Decrypts the next cell, and returns its requested bytes with their share of the memory, or `None` at the end.
+    /// Cancel safe.
+    ///
+    /// Runs on the caller's thread. That is the same work as TLS does on these threads. On the CPU pool, downloads
+    /// would wait for the hashing of uploads.
+    pub(super) async fn next(&mut self) -> Result<Option<Vec<Bytes>>, DecryptError> {
+        if self.step_len >= DECRYPTION_STEP_LEN && !self.stored.is_empty() {
+            self.step_len = 0;
+            tokio::task::yield_now().await;
+        }
+        let Some(cell) = self.stored.pop_front() else {
+            return self.decryptor.check_complete().map(|()| None);
         };
-        let mut lens: Vec<usize> = plain.iter().map(packages_len).collect();
-        // The last buffer takes all that is left.
-        lens.pop();
-        Ok(attach(memory, plain, lens.into_iter().chain([self.len()])))
+        self.step_len += cell.len();
+        let mut plain = Vec::new();
+        self.decryptor.push(cell, &mut plain)?;
+        let memory = if self.stored.is_empty() {
+            self.memory.take()
+        } else {
+            let len: usize = plain.iter().map(|buffer| packages_len(buffer)).sum();
+            self.memory.as_mut().map(|memory| memory.split(len))
+        };
+        Ok(Some(attach_to_decrypted(memory, plain)))
     }
 }
 
@@ -216,21 +297,16 @@ fn share_a_stripe(first: &CellSlice, second: &CellSlice) -> bool {
     first.stripe == second.stripe
 }
 
-/// Decrypts on the thread that has received the frames. That is the same work as TLS does on these threads.
-/// On the CPU pool, downloads would wait for the hashing of uploads.
-async fn decrypt(mut decryptor: Decryptor, stored: Vec<Bytes>) -> Result<Vec<Bytes>, ReadError> {
-    let mut plain = Vec::new();
-    let mut step_len = 0;
-    for buffer in stored {
-        if step_len >= DECRYPTION_STEP_LEN {
-            step_len = 0;
-            tokio::task::yield_now().await;
-        }
-        step_len += buffer.len();
-        decryptor.push(buffer, &mut plain)?;
-    }
-    decryptor.finish([])?;
-    Ok(plain)
+/// Returns the length in bytes of the packages that held `plain`.
+fn packages_len(plain: &[u8]) -> usize {
+    plain.len() + plain.len().div_ceil(PACKAGE_PLAIN_LEN) * PACKAGE_OVERHEAD
+}
+
+/// Gives each buffer the memory of its packages, and the last one all that is left.
+fn attach_to_decrypted(memory: Option<Reservation>, plain: Vec<Bytes>) -> Vec<Bytes> {
+    let mut lens: Vec<usize> = plain.iter().map(|buffer| packages_len(buffer)).collect();
+    lens.pop();
+    attach(memory, plain, lens.into_iter().chain([usize::MAX]))
 }
 
 fn attach(

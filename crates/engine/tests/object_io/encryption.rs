@@ -221,6 +221,27 @@ async fn altered_package_with_valid_frame_hashes_fails_only_the_reads_that_need_
 }
 
 #[tokio::test]
+async fn damage_in_cells_that_were_read_ahead_is_replaced_or_ends_the_download() {
+    for cell_len in [1 << 16, 100_032] {
+        let cluster = start("4+2", cell_len).await;
+        let bytes = pattern(2 * MIB);
+        cluster.put("key", &bytes).await.unwrap();
+        let (blob, _) = cluster.blob_of("key").await;
+        // The first read of this range lies behind the damaged cell of its stripe.
+        let first = 3 * cell_len as usize + 1_000;
+        cluster.disks.damage(disk(1), blob, 4_000);
+        assert_range(&cluster, &bytes, first, bytes.len()).await;
+        assert_range(&cluster, &bytes, 0, bytes.len()).await;
+
+        cluster.disks.rehash(disk(1), blob);
+        let altered = cluster.get_range("key", first as u64, bytes.len() as u64);
+        assert!(matches!(altered.await, Err(ReadError::Decrypt(_))));
+        let used = cluster.metrics.gauge("cairn_engine_budget_used_bytes", &[]);
+        until("all memory is returned", async || used.get() == 0).await;
+    }
+}
+
+#[tokio::test]
 async fn etag_hides_the_md5_for_kms_and_customer_keys_but_digest_and_length_are_checked() {
     for mode in [
         EncryptionMode::Kms(KmsParameters {
