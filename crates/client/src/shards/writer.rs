@@ -67,14 +67,10 @@ enum QueueItem {
 /// Value that the caller attached to a cell, dropped once the cell has left this process.
 type DropToken = Box<dyn Any + Send>;
 
-/// Maximum number of cell bytes in one message over a socket. It is small for two reasons. HTTP/2 accepts a whole
-/// message even if the connection is stalled, and the message then leaves the memory budget. And a storage node of
-/// an earlier release keeps a buffer twice as large for each stream, also while the upload waits for its client.
-const MESSAGE_LEN: usize = 64 * 1024;
-
-/// Message size limit for the last cell of a shard. It can exceed `MESSAGE_LEN` because the stream ends after
-/// this cell, which frees its buffers.
-const LAST_CELL_MESSAGE_LEN: usize = 128 * 1024;
+/// Maximum number of cell bytes in one message over a socket. Each message costs system calls on both sides, and a
+/// cell in several messages is copied; at 4+2, the cells of an encrypted object of 1 MiB fit into one. A message is
+/// still less than the longest cell, because a busy disk holds one of each upload outside any memory budget.
+const MESSAGE_LEN: usize = 320 * 1024;
 
 /// Time after which the previous cell is assumed to be sent, measured from when the connection starts waiting
 /// for the next one. This is a good estimate: the connection requests a new message when it has less than 1
@@ -247,12 +243,10 @@ impl ShardMessages {
     /// Returns the next part of the current cell, or `None` if all of it was returned.
     fn next_cell_message(&mut self) -> Option<WriteShardRequest> {
         let cell = self.rest.as_mut()?;
-        let len_max = if !self.splits_cells {
-            usize::MAX
-        } else if cell.is_followed {
+        let len_max = if self.splits_cells {
             MESSAGE_LEN
         } else {
-            LAST_CELL_MESSAGE_LEN
+            usize::MAX
         };
         let data = cell.data.split_to(cell.data.len().min(len_max));
         let message = CellMessage {
@@ -351,8 +345,8 @@ mod tests {
     #[tokio::test]
     async fn long_cell_is_sent_in_several_messages() {
         let (sender, messages) = messages();
-        let data: Bytes = (0_u32..300_000).map(|at| at.to_be_bytes()[2]).collect();
-        let frame_hashes: Bytes = (0..5 * 16).collect();
+        let data: Bytes = (0_u32..700_000).map(|at| at.to_be_bytes()[2]).collect();
+        let frame_hashes: Bytes = (0..11 * 16).collect();
         let long = Cell {
             stripe: 7,
             data: data.clone(),
@@ -370,9 +364,9 @@ mod tests {
             })
             .collect();
         let lens: Vec<_> = pieces.iter().map(|piece| piece.data.len()).collect();
-        assert_eq!(lens, [131_072, 131_072, 37_856]);
+        assert_eq!(lens, [327_680, 327_680, 44_640]);
         let rests: Vec<_> = pieces.iter().map(|piece| piece.rest_len).collect();
-        assert_eq!(rests, [168_928, 37_856, 0]);
+        assert_eq!(rests, [372_320, 44_640, 0]);
         let joined: Vec<u8> = pieces
             .iter()
             .flat_map(|piece| piece.data.to_vec())
