@@ -1,152 +1,63 @@
-//! The compression function of MD5 for several streams, with one stream in each 32-bit lane of a vector.
-//!
-//! Source: RFC 1321, section 3.4.
+//! Moves the states and blocks of several streams into vectors, with one stream in each 32-bit lane.
 
 #![expect(
     clippy::inline_always,
     reason = "only inlined code is compiled for the instruction set that is selected at run time"
 )]
 
-use fearless_simd::{Bytes, Level, Simd, SimdBase, SimdInt, dispatch, u32x4, u32x8};
+use fearless_simd::{Bytes, Simd, SimdBase, SimdInt};
 
-use crate::Block;
+use crate::stream::Block;
 
 /// Number of lanes of the widest vector.
 const LANES_MAX: usize = 16;
 
 /// Number of 32-bit words in a block.
-const WORDS: usize = 16;
+pub(crate) const WORDS: usize = 16;
 
-/// Constant of each step: the integer part of `2³² × |sin(step + 1)|`.
-const SINES: [u32; 64] = [
-    0xd76a_a478,
-    0xe8c7_b756,
-    0x2420_70db,
-    0xc1bd_ceee,
-    0xf57c_0faf,
-    0x4787_c62a,
-    0xa830_4613,
-    0xfd46_9501,
-    0x6980_98d8,
-    0x8b44_f7af,
-    0xffff_5bb1,
-    0x895c_d7be,
-    0x6b90_1122,
-    0xfd98_7193,
-    0xa679_438e,
-    0x49b4_0821,
-    0xf61e_2562,
-    0xc040_b340,
-    0x265e_5a51,
-    0xe9b6_c7aa,
-    0xd62f_105d,
-    0x0244_1453,
-    0xd8a1_e681,
-    0xe7d3_fbc8,
-    0x21e1_cde6,
-    0xc337_07d6,
-    0xf4d5_0d87,
-    0x455a_14ed,
-    0xa9e3_e905,
-    0xfcef_a3f8,
-    0x676f_02d9,
-    0x8d2a_4c8a,
-    0xfffa_3942,
-    0x8771_f681,
-    0x6d9d_6122,
-    0xfde5_380c,
-    0xa4be_ea44,
-    0x4bde_cfa9,
-    0xf6bb_4b60,
-    0xbebf_bc70,
-    0x289b_7ec6,
-    0xeaa1_27fa,
-    0xd4ef_3085,
-    0x0488_1d05,
-    0xd9d4_d039,
-    0xe6db_99e5,
-    0x1fa2_7cf8,
-    0xc4ac_5665,
-    0xf429_2244,
-    0x432a_ff97,
-    0xab94_23a7,
-    0xfc93_a039,
-    0x655b_59c3,
-    0x8f0c_cc92,
-    0xffef_f47d,
-    0x8584_5dd1,
-    0x6fa8_7e4f,
-    0xfe2c_e6e0,
-    0xa301_4314,
-    0x4e08_11a1,
-    0xf753_7e82,
-    0xbd3a_f235,
-    0x2ad7_d2bb,
-    0xeb86_d391,
-];
+/// State of a stream, which has `N` words, and the blocks to add to it.
+pub(crate) type Lane<'a, const N: usize> = (&'a mut [u32; N], &'a [Block]);
 
-/// State of a stream, and the blocks to add to it.
-pub(crate) type Lane<'a> = (&'a mut [u32; 4], &'a [Block]);
-
-/// Returns the number of lanes at this level.
-pub(crate) fn count(level: Level) -> usize {
-    fn of<S: Simd>(_: S) -> usize {
-        S::u32s::LEN
-    }
-    dispatch!(level, simd => of(simd))
-}
-
-/// Adds the blocks of each lane to its state. There are at most `count(level)` lanes, all with equally many
-/// blocks.
+/// Returns the states as vectors, and the blocks of each lane. Spare lanes repeat the blocks of other lanes.
 ///
-/// Uses the narrowest vector that has enough lanes. A wider one takes more shuffles to load, and fewer execution
-/// units can process 512 bits.
-pub(crate) fn compress(level: Level, lanes: &mut [Lane<'_>]) {
-    match lanes.len() {
-        ..=4 => dispatch!(level, simd => compress_in::<_, u32x4<_>>(simd, lanes)),
-        5..=8 => dispatch!(level, simd => compress_in::<_, u32x8<_>>(simd, lanes)),
-        _ => dispatch!(level, simd => compress_natively(simd, lanes)),
-    }
-}
-
-#[inline(always)]
-fn compress_natively<S: Simd>(simd: S, lanes: &mut [Lane<'_>]) {
-    compress_in::<S, S::u32s>(simd, lanes);
-}
-
-/// Like `compress`, with vectors of type `V`.
+/// Panics: unless there are 1 to `V::LEN` lanes, all with equally many blocks.
 #[inline(always)]
 #[expect(clippy::indexing_slicing, reason = "the assertion covers all indexes")]
-pub(crate) fn compress_in<S: Simd, V: SimdInt<S, Element = u32>>(simd: S, lanes: &mut [Lane<'_>]) {
+pub(crate) fn load<'a, S: Simd, V: SimdInt<S, Element = u32>, const N: usize>(
+    simd: S,
+    lanes: &[Lane<'a, N>],
+) -> ([V; N], [&'a [Block]; LANES_MAX]) {
     let block_count = lanes.first().map_or(0, |(_, blocks)| blocks.len());
     let are_alike = lanes.iter().all(|(_, blocks)| blocks.len() == block_count);
     assert!(are_alike && (1..=V::LEN).contains(&lanes.len()));
-    // Spare lanes repeat other lanes, and their results are dropped.
-    let inputs: [&[Block]; LANES_MAX] = std::array::from_fn(|lane| lanes[lane % lanes.len()].1);
-    let mut state = [V::splat(simd, 0); 4];
+    let mut state = [V::splat(simd, 0); N];
     for (lane, (words, _)) in lanes.iter().enumerate() {
         for (vector, word) in state.iter_mut().zip(**words) {
             vector[lane] = word;
         }
     }
-    // If the compiler sees the constants, it adds them last, which makes the chain of dependent instructions longer.
-    let sines = std::hint::black_box(&SINES);
-    for block in 0..block_count {
-        let words = load_words(simd, &inputs, block);
-        add_block(&mut state, &words, sines);
-    }
+    let inputs = std::array::from_fn(|lane| lanes[lane % lanes.len()].1);
+    (state, inputs)
+}
+
+/// Writes the vectors back to the states of the lanes that `load` was given.
+#[inline(always)]
+pub(crate) fn store<S: Simd, V: SimdInt<S, Element = u32>, const N: usize>(
+    state: &[V; N],
+    lanes: &mut [Lane<'_, N>],
+) {
     for (lane, (words, _)) in lanes.iter_mut().enumerate() {
         **words = state.map(|vector| vector[lane]);
     }
 }
 
-/// Loads one block of each lane. Vector `n` of the result has word `n` of every lane.
+/// Loads one block of each lane. Vector `n` of the result has word `n` of every lane, little-endian.
 #[inline(always)]
 #[expect(
     clippy::indexing_slicing,
     reason = "the lane count divides the number of words"
 )]
-fn load_words<S: Simd, V: SimdInt<S, Element = u32>>(
+pub(crate) fn load_words<S: Simd, V: SimdInt<S, Element = u32>>(
     simd: S,
     inputs: &[&[Block]; LANES_MAX],
     block: usize,
@@ -169,27 +80,4 @@ fn load_words<S: Simd, V: SimdInt<S, Element = u32>>(
         words[first..first + V::LEN].copy_from_slice(&rows[..V::LEN]);
     }
     words
-}
-
-/// Runs the 64 steps for one block.
-#[inline(always)]
-fn add_block<S: Simd, V: SimdInt<S, Element = u32>>(
-    state: &mut [V; 4],
-    words: &[V; WORDS],
-    sines: &[u32; 64],
-) {
-    let [mut a, mut b, mut c, mut d] = *state;
-    // Each step depends on the step before only through `b`, so everything else is added first.
-    macro_rules! round {
-        ($mix:expr, $word:expr, $shifts:expr, $($step:literal)*) => {$(
-            let shift = $shifts[$step % 4];
-            let sum = a + words[const { ($word.0 * $step + $word.1) % WORDS }] + sines[$step] + $mix;
-            (a, b, c, d) = (d, b + (sum << shift | sum >> (32 - shift)), b, c);
-        )*};
-    }
-    round!(d ^ (b & (c ^ d)), (1, 16), [7_u32, 12, 17, 22], 0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15);
-    round!((c & !d) | (b & d), (5, 1), [5_u32, 9, 14, 20], 16 17 18 19 20 21 22 23 24 25 26 27 28 29 30 31);
-    round!(b ^ (c ^ d), (3, 5), [4_u32, 11, 16, 23], 32 33 34 35 36 37 38 39 40 41 42 43 44 45 46 47);
-    round!(c ^ (b | !d), (7, 16), [6_u32, 10, 15, 21], 48 49 50 51 52 53 54 55 56 57 58 59 60 61 62 63);
-    *state = [state[0] + a, state[1] + b, state[2] + c, state[3] + d];
 }

@@ -125,7 +125,7 @@ fn take_batch(jobs: &Mutex<VecDeque<Job>>, id: &Arc<()>) -> Vec<Job> {
     let Some(own) = position.and_then(|position| jobs.remove(position)) else {
         return Vec::new();
     };
-    let others = jobs.len().min(cairn_hashes::lane_count() - 1);
+    let others = jobs.len().min(Md5::lane_count() - 1);
     jobs.drain(..others).chain([own]).collect()
 }
 
@@ -137,7 +137,7 @@ fn hash(mut jobs: Vec<Job>) {
             .map(|job| job.pieces.pop_front().unwrap_or_default())
             .collect();
         let states = jobs.iter_mut().map(|job| &mut job.md5);
-        cairn_hashes::update_all(states.zip(pieces.iter().map(Bytes::as_ref)));
+        Md5::update_all(states.zip(pieces.iter().map(Bytes::as_ref)));
         drop(pieces);
         for job in jobs.extract_if(.., |job| job.pieces.is_empty()) {
             // Sending fails if the upload was cancelled.
