@@ -11,6 +11,7 @@ pub(crate) mod recode;
 mod reencrypt;
 pub(crate) mod refill;
 mod shard_uploads;
+mod signed_chunks;
 pub(crate) mod stragglers;
 mod stripe;
 

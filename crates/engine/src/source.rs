@@ -67,6 +67,28 @@ pub trait Source: Send {
     /// and checksum of the whole body before it returns `None`.
     fn next(&mut self) -> impl Future<Output = Result<Option<Bytes>, Self::Error>> + Send;
 
+    /// Offers to compute the SHA-256 of the body's signed chunks, many at once. Called before the first `next`, if at
+    /// all. A source that accepts the offer defers the verification of any number of chunks at the start of the body.
+    ///
+    /// The engine passes all their hashes to `verify_deferred_chunk` before it calls `next` for the end of the body.
+    /// The default implementation defers nothing.
+    fn defer_chunks(&mut self) {}
+
+    /// Returns the positions in the body at which the unverified deferred chunks end, strictly ascending. Includes
+    /// each such chunk of which `next` has returned a byte.
+    fn deferred_chunk_ends(&self) -> Vec<u64> {
+        Vec::new()
+    }
+
+    /// Verifies the first unverified deferred chunk, whose bytes have the hash `sha256`.
+    ///
+    /// # Errors
+    /// The chunk's signature is wrong.
+    fn verify_deferred_chunk(&mut self, sha256: &[u8; 32]) -> Result<(), Self::Error> {
+        let _ = sha256;
+        Ok(())
+    }
+
     /// Returns the declared checksums. Called after `next` returned `None`, because a trailer may hold them.
     fn declared(&self) -> DeclaredChecksums;
 }
@@ -98,6 +120,15 @@ impl<S: Source> Body<S> {
             has_ended: false,
             length,
         }
+    }
+
+    pub(crate) fn source(&self) -> &S {
+        &self.source
+    }
+
+    /// Returns the source, for other purposes than reading from it.
+    pub(crate) fn source_mut(&mut self) -> &mut S {
+        &mut self.source
     }
 
     /// Returns whether any byte was ever read.

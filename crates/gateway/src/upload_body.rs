@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use cairn_engine::{DeclaredChecksums, Source};
+use cairn_hashes::Sha256;
 use cairn_s3::body::{BodyError, VerifiedBody};
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
@@ -68,6 +69,20 @@ where
                 .map_err(|error| BodyError::Transport(error.into()))?;
         }
         Ok(piece)
+    }
+
+    fn defer_chunks(&mut self) {
+        if Sha256::gains_from_lanes() {
+            self.body.defer_chunks();
+        }
+    }
+
+    fn deferred_chunk_ends(&self) -> Vec<u64> {
+        self.body.deferred_chunk_ends()
+    }
+
+    fn verify_deferred_chunk(&mut self, sha256: &[u8; 32]) -> Result<(), UploadBodyError> {
+        Ok(self.body.verify_deferred_chunk(sha256)?)
     }
 
     fn declared(&self) -> DeclaredChecksums {

@@ -48,7 +48,7 @@ impl Sha256 {
 
     /// Hashes the next bytes of any number of streams. The bytes of each stream come in any number of pieces.
     ///
-    /// Cost: with lanes, up to eight streams take about as long as three would with `ring`. CPU-bound.
+    /// Cost: with lanes, up to eight streams take a little longer than two would with `ring`. CPU-bound.
     pub fn update_all<'a, P: IntoIterator<Item = &'a [u8]>>(
         streams: impl IntoIterator<Item = (&'a mut Self, P)>,
     ) {

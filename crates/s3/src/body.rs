@@ -4,6 +4,7 @@
 mod chunks;
 mod declaration;
 mod form;
+mod signatures;
 mod verified;
 
 pub use chunks::{ChunkDecoder, ChunkError, ChunkEvent};

@@ -8,7 +8,7 @@ use cairn_types::checksum::{Checksum, ChecksumAlgorithm};
 use crc_fast::CrcAlgorithm;
 use md5::Md5;
 use sha1::Sha1;
-use sha2::{Digest, Sha256, Sha512};
+use sha2::{Digest, Sha512};
 use xxhash_rust::xxh3::Xxh3Default;
 use xxhash_rust::xxh64::Xxh64;
 
@@ -38,6 +38,10 @@ enum HashState {
     XxHash3(Xxh3Default),
     XxHash128(Xxh3Default),
 }
+
+/// SHA-256 of one stream. On processors without SHA instructions, `ring` uses AVX, and `sha2` does not.
+#[derive(Clone)]
+pub(crate) struct Sha256(Box<ring::digest::Context>);
 
 impl Hasher {
     /// Creates a hasher that has processed no bytes yet.
@@ -81,7 +85,7 @@ impl Hasher {
                 checksum_of(value.get(from..).unwrap_or_default())
             }
             HashState::Sha1(digest) => checksum_of(&digest.finalize()),
-            HashState::Sha256(digest) => checksum_of(&digest.finalize()),
+            HashState::Sha256(digest) => checksum_of(&digest.finish()),
             HashState::Sha512(digest) => checksum_of(&digest.finalize()),
             HashState::Md5(digest) => checksum_of(&digest.finalize()),
             HashState::XxHash64(digest) => checksum_of(&digest.digest().to_be_bytes()),
@@ -95,6 +99,27 @@ impl Hasher {
 impl fmt::Debug for Hasher {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Hasher({})", self.algorithm.name())
+    }
+}
+
+impl Sha256 {
+    pub(crate) fn new() -> Self {
+        Self(Box::new(ring::digest::Context::new(&ring::digest::SHA256)))
+    }
+
+    pub(crate) fn update(&mut self, bytes: &[u8]) {
+        self.0.update(bytes);
+    }
+
+    pub(crate) fn finish(self) -> [u8; 32] {
+        let digest = self.0.finish();
+        digest.as_ref().try_into().expect("SHA-256 has 32 bytes")
+    }
+}
+
+impl fmt::Debug for Sha256 {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Sha256").finish_non_exhaustive()
     }
 }
 

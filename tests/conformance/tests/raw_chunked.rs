@@ -162,6 +162,23 @@ fn wrong_chunk_signature_stores_nothing() {
 }
 
 #[test]
+fn changed_byte_in_one_of_many_signed_chunks_stores_nothing() {
+    let bucket = Bucket::create_blocking();
+    let body = content("key", 600_000);
+    let chunks: Vec<&[u8]> = body.chunks(65_536).collect();
+    for at in [1_000, 300_000, 599_000] {
+        let upload = Upload::new(put(&bucket), STREAMING, body.len());
+        let (mut framed, _) = signed_chunks(&upload, &chunks);
+        framed[at] ^= 1;
+        framed.extend(b"\r\n");
+        let response = upload.send(framed);
+        let expected = (403, "SignatureDoesNotMatch".to_owned());
+        assert_eq!(response.status_and_code(), expected, "byte {at}");
+        assert_absent(&bucket);
+    }
+}
+
+#[test]
 fn changed_byte_in_signed_chunk_stores_nothing() {
     let bucket = Bucket::create_blocking();
     let body = content("key", 300_000);

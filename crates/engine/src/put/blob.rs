@@ -23,6 +23,7 @@ use super::encrypt::StripeEncryptor;
 use super::narrow;
 use super::shard_uploads::{DurableShards, EncodedStripe, NewBlob, NoQuorum, ShardUploads};
 use super::stripe::{BlobLength, ONGOING_BODY_TIMEOUT, PlainStripe, StripeCutter};
+use crate::abandoned::UncommittedBlobs;
 use crate::budget::{BudgetExhausted, Reservation};
 use crate::engine::SharedEngine;
 use crate::error::StageError;
@@ -140,8 +141,8 @@ fn limit_stripes(length: BlobLength, placement: &Placement) -> BlobLength {
 /// Writes the next bytes of the body as one blob with this placement. The blob is narrow if its stored length
 /// is at most `narrow_len_max`.
 ///
-/// Three independent steps take most of the time and run concurrently: reading the next stripe, encoding and
-/// sending the current one, and adding the current one to the digest.
+/// Four independent steps take most of the time and run concurrently: reading the next stripe; and for the current
+/// one, hashing its signed chunks, encoding and sending it, and adding it to the digest.
 async fn write_to<S: Source>(
     placement: &Placement,
     writer: &mut BodyWriter<'_, S>,
@@ -150,7 +151,6 @@ async fn write_to<S: Source>(
     digest: &mut Md5Digest,
 ) -> Result<Extent, FailedAttempt<S::Error>> {
     let shared = writer.shared;
-    let uncommitted = &mut writer.uncommitted;
     let mut encryptor = writer.format.encryptor(writer.body.read_len());
     let stripes = StripeCutter::new(
         shared,
@@ -166,20 +166,8 @@ async fn write_to<S: Source>(
     // is read. So the second stripe is read only after a quorum of disks has accepted the shards, by which
     // time unavailable disks and an outdated topology have been detected.
     let whole_blob = first.is_last.then(|| first.received.clone());
-    let id = BlobId::new(
-        placement.group.id,
-        uncommitted.group(),
-        shared.clock.now().as_millis(),
-        random::u32(),
-    );
     let profile = stripes.profile();
-    let blob = Arc::new(NewBlob {
-        id,
-        profile,
-        shards: narrow::choose_shards(shared, placement, profile),
-    });
-    // The blob must be under the drop guard before the first side effect.
-    uncommitted.add(id, target_disks(placement, &blob));
+    let blob = new_blob(shared, placement, profile, &mut writer.uncommitted);
     let mut uploads = ShardUploads::start(shared, placement, &blob);
     if whole_blob.is_none()
         && let Err(error) = uploads.await_accepted().await
@@ -192,6 +180,8 @@ async fn write_to<S: Source>(
     while let Some(stripe) = current.take() {
         let plain_bytes = stripe.received.clone();
         blob_len += stripe.stored_len as u64;
+        let chunks = writer.chunks.job(stripes.body(), &stripe.received);
+        let chunks = OptionFuture::from(chunks.map(|job| job.run(&shared.cpu))).map(Ok);
         let next_is_read = watch::Sender::new(false);
         let next = (!stripe.is_last).then_some(stripe.number + 1);
         let read_next = async {
@@ -215,7 +205,12 @@ async fn write_to<S: Source>(
             Ok(())
         };
         let hash = hash_stripe(shared, digest, plain_bytes, &next_is_read).map(Ok);
-        (current, (), ()) = futures::try_join!(read_next, encode_and_send, hash)?;
+        let (chunks, following, (), ()) =
+            futures::try_join!(chunks, read_next, encode_and_send, hash)?;
+        if let Some(chunks) = chunks {
+            writer.chunks.verify(stripes.body(), chunks)?;
+        }
+        current = following;
     }
     let (durable, ()) = futures::join!(uploads.finish(), digest.flush(&shared.cpu));
     let durable = match durable {
@@ -223,6 +218,29 @@ async fn write_to<S: Source>(
         Err(error) => return Err(without_quorum(shared, error, whole_blob.as_ref()).await),
     };
     Ok(extent(placement, &blob, &writer.format, blob_len, durable))
+}
+
+/// Chooses the id and the shards of a blob, and puts it under the drop guard, as it must be before the first side
+/// effect.
+fn new_blob(
+    shared: &SharedEngine,
+    placement: &Placement,
+    profile: Profile,
+    uncommitted: &mut UncommittedBlobs,
+) -> Arc<NewBlob> {
+    let id = BlobId::new(
+        placement.group.id,
+        uncommitted.group(),
+        shared.clock.now().as_millis(),
+        random::u32(),
+    );
+    let blob = Arc::new(NewBlob {
+        id,
+        profile,
+        shards: narrow::choose_shards(shared, placement, profile),
+    });
+    uncommitted.add(id, target_disks(placement, &blob));
+    blob
 }
 
 /// Adds a stripe to the digest. Leaves it queued only if other bodies may take it along, and if the next stripe,

@@ -11,6 +11,7 @@ use cairn_types::storage_class::StorageClass;
 use super::blob;
 use super::digest::Md5Digest;
 use super::encrypt::{StripeEncryptor, encrypt_inline};
+use super::signed_chunks::ChunkHasher;
 use super::stripe::BlobLength;
 use crate::abandoned::UncommittedBlobs;
 use crate::engine::SharedEngine;
@@ -41,6 +42,7 @@ pub(crate) struct BodyWriter<'a, S> {
     pub(super) class: StorageClass,
     /// MD5 of the source's bytes.
     pub(super) digest: Md5Digest,
+    pub(super) chunks: ChunkHasher,
     pub(super) uncommitted: UncommittedBlobs,
 }
 
@@ -99,6 +101,7 @@ impl<'a, S: Source> BodyWriter<'a, S> {
             format,
             class,
             digest: Md5Digest::default(),
+            chunks: ChunkHasher::default(),
             // The drop guard must exist before the first side effect.
             uncommitted: shared.abandoned.guard(group),
         }
@@ -115,7 +118,11 @@ impl<'a, S: Source> BodyWriter<'a, S> {
         };
         match usize::try_from(len) {
             Ok(len) if len <= self.shared.config.inline_len_max => self.read_short(len).await,
-            Ok(_) | Err(_) => self.write_blobs(len).await.map(Content::Extents),
+            Ok(_) | Err(_) => {
+                // The other cases read the end of the body before its last stripe is hashed.
+                self.body.source_mut().defer_chunks();
+                self.write_blobs(len).await.map(Content::Extents)
+            }
         }
     }
 

@@ -90,6 +90,11 @@ impl<'a, S: Source> StripeCutter<'a, S> {
         self.geometry.profile()
     }
 
+    /// Returns the body, for other purposes than reading from it.
+    pub(super) fn body(&mut self) -> &mut Body<S> {
+        self.body
+    }
+
     /// Reads the next stripe, which has this number, into memory from the budget.
     ///
     /// After a full stripe of a body of unknown length, this waits until more bytes arrive or the body ends. Only

@@ -21,6 +21,7 @@ mod phases;
 mod puts;
 mod recode;
 mod reductions;
+mod signed_chunks;
 mod slow_clients;
 mod versions;
 mod write_probe;

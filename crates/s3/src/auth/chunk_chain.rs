@@ -42,6 +42,11 @@ impl ChunkChain {
         self.verify("AWS4-HMAC-SHA256-PAYLOAD", &content, signature)
     }
 
+    /// Continues the chain after a chunk with this signature, without verifying it. A clone of the chain must do that.
+    pub(crate) const fn skip_chunk(&mut self, signature: [u8; 32]) {
+        self.previous = signature;
+    }
+
     /// Returns whether `signature` is valid for the trailers. `lines` contains one line `name:value\n` per
     /// trailer.
     pub(crate) fn accept_trailers(&mut self, lines: &str, signature: [u8; 32]) -> bool {

@@ -7,13 +7,13 @@ use bytes::{Bytes, BytesMut};
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use http_body::Body;
 use md5::{Digest, Md5};
-use ring::digest::SHA256;
 
 use super::chunks::{ChunkDecoder, ChunkError, ChunkEvent};
 use super::declaration::{BodyDeclaration, DeclaredChecksum};
 use super::form::PayloadForm;
-use crate::auth::{ChunkChain, Verified};
-use crate::checksum::{self, Hasher};
+use super::signatures::ChunkSignatures;
+use crate::auth::Verified;
+use crate::checksum::{self, Hasher, Sha256};
 use crate::code::Code;
 use crate::error::S3Error;
 use crate::form::FormError;
@@ -35,7 +35,10 @@ pub struct VerifiedBody<B> {
     /// Received bytes that are not decoded yet.
     pending: Bytes,
     content: ContentVerifier,
-    chunks: Option<ChunkVerifier>,
+    /// Decoder of an aws-chunked body.
+    decoder: Option<ChunkDecoder>,
+    /// Signatures of an aws-chunked body, if it has any. Boxed to keep request futures small.
+    signatures: Option<Box<ChunkSignatures>>,
     ended: bool,
 }
 
@@ -90,44 +93,11 @@ pub enum BodyError {
     Form(#[from] FormError),
 }
 
-/// Decoder for an aws-chunked body, with the state for verifying its chunk signatures.
-#[derive(Debug)]
-struct ChunkVerifier {
-    decoder: ChunkDecoder,
-    chain: Option<ChunkChain>,
-    sha256: BodySha256,
-    signature: Option<[u8; 32]>,
-}
-
-/// SHA-256 of a body or a chunk. On processors without SHA instructions, `ring` uses AVX, and `sha2` does not.
-struct BodySha256(Box<ring::digest::Context>);
-
-impl BodySha256 {
-    fn new() -> Self {
-        Self(Box::new(ring::digest::Context::new(&SHA256)))
-    }
-
-    fn update(&mut self, bytes: &[u8]) {
-        self.0.update(bytes);
-    }
-
-    fn finish(self) -> [u8; 32] {
-        let digest = self.0.finish();
-        digest.as_ref().try_into().expect("SHA-256 has 32 bytes")
-    }
-}
-
-impl std::fmt::Debug for BodySha256 {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("BodySha256").finish_non_exhaustive()
-    }
-}
-
 /// Running length and hashes of the content that was read so far.
 #[derive(Debug)]
 struct ContentVerifier {
     len: u64,
-    sha256: Option<BodySha256>,
+    sha256: Option<Sha256>,
     hasher: Option<Hasher>,
     second_hasher: Option<Hasher>,
     verified: Option<ObjectChecksum>,
@@ -148,23 +118,22 @@ where
     ) -> Self {
         let form = declaration.form();
         let algorithm = declaration.checksum_algorithm().or(default_checksum);
-        let chunks = form.is_chunked().then(|| ChunkVerifier {
-            decoder: ChunkDecoder::new(form.has_signed_chunks(), form.has_trailer()),
-            chain: verified.chunks(),
-            sha256: BodySha256::new(),
-            signature: None,
-        });
+        let decoder = form
+            .is_chunked()
+            .then(|| ChunkDecoder::new(form.has_signed_chunks(), form.has_trailer()));
+        let chain = form.is_chunked().then(|| verified.chunks()).flatten();
         Self {
             body,
             pending: Bytes::new(),
             content: ContentVerifier {
                 len: 0,
-                sha256: matches!(form, PayloadForm::Signed(_)).then(BodySha256::new),
+                sha256: matches!(form, PayloadForm::Signed(_)).then(Sha256::new),
                 hasher: algorithm.map(Hasher::new),
                 second_hasher: None,
                 verified: None,
             },
-            chunks,
+            decoder,
+            signatures: chain.map(|chain| Box::new(ChunkSignatures::new(chain))),
             ended: false,
             declaration,
         }
@@ -176,6 +145,35 @@ where
     pub fn with_second_checksum(mut self, algorithm: ChecksumAlgorithm) -> Self {
         self.content.second_hasher = Some(Hasher::new(algorithm));
         self
+    }
+
+    /// Leaves the SHA-256 of signed chunks to the caller, where hashing several at once is possible. The deferred
+    /// chunks are the first ones of the body. No effect if the length is unknown. Call this before the body is read.
+    ///
+    /// The caller must pass the hash of each deferred chunk to `verify_deferred_chunk` before it reads on after the
+    /// last byte of the content. Otherwise the body fails with `BodyError::Signature`.
+    pub fn defer_chunks(&mut self) {
+        if let (Some(signatures), Some(len)) = (&mut self.signatures, self.declaration.len()) {
+            signatures.defer(len);
+        }
+    }
+
+    /// Returns the positions in the content at which the unverified deferred chunks end, ascending. The last one may
+    /// not have been read completely.
+    pub fn deferred_chunk_ends(&self) -> Vec<u64> {
+        let signatures = self.signatures.iter();
+        signatures
+            .flat_map(|signatures| signatures.deferred_ends())
+            .collect()
+    }
+
+    /// Verifies the signature of the first unverified deferred chunk, whose bytes have the hash `sha256`.
+    ///
+    /// # Errors
+    /// `Signature` if the signature is wrong, or if there is no such chunk. The body must not be read afterwards.
+    pub fn verify_deferred_chunk(&mut self, sha256: &[u8; 32]) -> Result<(), BodyError> {
+        let signatures = self.signatures.as_mut().ok_or(BodyError::Signature)?;
+        signatures.verify_deferred(sha256)
     }
 
     /// Returns what the request's head declares about the body.
@@ -266,31 +264,47 @@ where
     /// Decodes the next piece of content from the pending bytes. Returns `None` if this step yields no
     /// content, for example because it only consumed a chunk header.
     fn decode(&mut self) -> Result<Option<Bytes>, BodyError> {
-        let Some(chunks) = &mut self.chunks else {
+        let Some(decoder) = &mut self.decoder else {
             return Ok(Some(std::mem::take(&mut self.pending)));
         };
-        match chunks.decoder.next(&mut self.pending)? {
+        match decoder.next(&mut self.pending)? {
             None => Ok(None),
             Some(ChunkEvent::Begin { signature, len }) => {
                 let declared = self.declaration.len().unwrap_or(BODY_LIMIT);
                 if len > declared.saturating_sub(self.content.len) {
                     return Err(BodyError::Length);
                 }
-                chunks.signature = signature;
+                if let Some(signatures) = &mut self.signatures {
+                    let signature = signature.ok_or(BodyError::Signature)?;
+                    signatures.begin_chunk(self.content.len, len, signature);
+                }
                 Ok(None)
             }
             Some(ChunkEvent::Data(data)) => {
-                if chunks.chain.is_some() {
-                    chunks.sha256.update(&data);
+                if let Some(signatures) = &mut self.signatures {
+                    signatures.update(&data);
                 }
                 Ok(Some(data))
             }
-            Some(ChunkEvent::EndOfChunk) => chunks.verify_chunk().map(|()| None),
+            Some(ChunkEvent::EndOfChunk) => {
+                if let Some(signatures) = &mut self.signatures {
+                    signatures.end_chunk()?;
+                }
+                Ok(None)
+            }
             Some(ChunkEvent::End {
                 trailers,
                 signature,
             }) => {
-                chunks.check_trailers(&trailers, signature, self.declaration.form())?;
+                match (&mut self.signatures, signature) {
+                    (Some(signatures), Some(signature)) => {
+                        signatures.verify_trailers(&trailers, signature)?
+                    }
+                    (Some(_), None) if self.declaration.form().has_trailer() => {
+                        return Err(BodyError::Trailers);
+                    }
+                    (Some(_), None) | (None, _) => {}
+                }
                 self.apply_trailers(&trailers).map(|()| None)
             }
         }
@@ -335,15 +349,18 @@ where
     /// Checks the length, hash and checksum of the complete content.
     fn finish(&mut self) -> Result<(), BodyError> {
         let is_cut = self
-            .chunks
+            .decoder
             .as_ref()
-            .is_some_and(|chunks| !chunks.decoder.is_complete());
+            .is_some_and(|decoder| !decoder.is_complete());
         let is_short = self
             .declaration
             .len()
             .is_some_and(|declared| declared != self.content.len);
         if is_cut || is_short {
             return Err(BodyError::Length);
+        }
+        if let Some(signatures) = &self.signatures {
+            signatures.finish()?;
         }
         if let (PayloadForm::Signed(declared), Some(sha256)) =
             (self.declaration.form(), self.content.sha256.take())
@@ -371,47 +388,6 @@ where
             kind: ChecksumKind::FullObject,
         });
         Ok(())
-    }
-}
-
-impl ChunkVerifier {
-    fn verify_chunk(&mut self) -> Result<(), BodyError> {
-        let Some(chain) = &mut self.chain else {
-            return Ok(());
-        };
-        let sha256 = std::mem::replace(&mut self.sha256, BodySha256::new()).finish();
-        let signature = self.signature.take().ok_or(BodyError::Signature)?;
-        if chain.accept_chunk(&sha256, signature) {
-            Ok(())
-        } else {
-            Err(BodyError::Signature)
-        }
-    }
-
-    fn check_trailers(
-        &mut self,
-        trailers: &[(String, String)],
-        signature: Option<[u8; 32]>,
-        form: PayloadForm,
-    ) -> Result<(), BodyError> {
-        let Some(chain) = &mut self.chain else {
-            return Ok(());
-        };
-        match signature {
-            Some(signature) => {
-                let lines: Vec<String> = trailers
-                    .iter()
-                    .map(|(name, value)| format!("{name}:{value}\n"))
-                    .collect();
-                if chain.accept_trailers(&lines.concat(), signature) {
-                    Ok(())
-                } else {
-                    Err(BodyError::Signature)
-                }
-            }
-            None if form.has_trailer() => Err(BodyError::Trailers),
-            None => Ok(()),
-        }
     }
 }
 

@@ -409,6 +409,70 @@ async fn any_change_to_a_signed_body_is_detected() {
     }
 }
 
+/// Reads a body in signed chunks, and verifies those that it defers, but only the first `verified_max`. Returns the
+/// number of deferred chunks.
+async fn read_deferred(wire: &[u8], len: usize, verified_max: usize) -> Result<usize, Code> {
+    let len = len.to_string();
+    let pairs = [("x-amz-decoded-content-length", len.as_str())];
+    let (declaration, verified) = declare(PayloadForm::SignedChunks, &pairs).unwrap();
+    let pieces = wire.chunks(10_000).map(Bytes::copy_from_slice).collect();
+    let mut body = VerifiedBody::new(Pieces(pieces), declaration, &verified, None);
+    body.defer_chunks();
+    let code = |error: BodyError| S3Error::from(error).code();
+    let mut content = Vec::new();
+    let mut start = 0;
+    let mut count = 0;
+    while let Some(piece) = body.next().await.map_err(code)? {
+        content.extend_from_slice(&piece);
+        for end in body.deferred_chunk_ends() {
+            let end = usize::try_from(end).unwrap();
+            if end <= content.len() && count < verified_max {
+                let sha256: [u8; 32] = sha2::Sha256::digest(&content[start..end]).into();
+                body.verify_deferred_chunk(&sha256).map_err(code)?;
+                start = end;
+                count += 1;
+            }
+        }
+    }
+    Ok(count)
+}
+
+#[tokio::test]
+async fn chunks_are_deferred_up_to_the_first_unsuitable_one() {
+    let cases: [(&[usize], usize); 5] = [
+        (&[16_384; 4], 4),
+        (&[16_384; 3], 0),
+        (&[16_383; 5], 0),
+        (&[16_384, 16_384, 1, 16_384, 16_384], 2),
+        (&[16_384, 60_000, 16_384], 1),
+    ];
+    for (lens, expected) in cases {
+        let chunks: Vec<_> = lens.iter().map(|len| vec![7_u8; *len]).collect();
+        let wire = sign(PayloadForm::SignedChunks, &chunks, "");
+        let count = read_deferred(&wire, lens.iter().sum(), usize::MAX).await;
+        assert_eq!(count, Ok(expected), "{lens:?}");
+    }
+}
+
+#[tokio::test]
+async fn deferred_chunk_that_is_changed_or_never_verified_fails_the_body() {
+    const LEN: usize = 16_384;
+    let chunks: Vec<_> = (0..4_u8).map(|number| vec![number; LEN]).collect();
+    let wire = sign(PayloadForm::SignedChunks, &chunks, "");
+    let rejected = Err(Code::SignatureDoesNotMatch);
+    assert_eq!(read_deferred(&wire, 4 * LEN, 3).await, rejected);
+    let header_len = "4000;chunk-signature=\r\n".len() + 64;
+    for number in 0..4 {
+        let data = number * (header_len + LEN + 2) + header_len;
+        // The last digit of the signature, and the first and the last byte of the chunk.
+        for at in [data - 3, data, data + LEN - 1] {
+            let mut forged = wire.clone();
+            forged[at] = if forged[at] == b'0' { b'1' } else { b'0' };
+            assert_eq!(read_deferred(&forged, 4 * LEN, 4).await, rejected, "{at}");
+        }
+    }
+}
+
 #[tokio::test]
 async fn trailers_without_a_valid_signature_are_rejected() {
     let form = PayloadForm::SignedChunksWithTrailer;
