@@ -9,6 +9,7 @@ use crate::pool::ThreadPool;
 #[derive(Clone)]
 pub struct CpuPool {
     threads: Arc<ThreadPool>,
+    thread_count: usize,
 }
 
 /// The threads of the pool could not be started.
@@ -25,7 +26,13 @@ impl CpuPool {
         let threads = threads.max(1);
         Ok(Self {
             threads: Arc::new(ThreadPool::new("cpu", threads, threads * 9)?),
+            thread_count: threads,
         })
+    }
+
+    /// Returns the number of jobs that run at once.
+    pub const fn thread_count(&self) -> usize {
+        self.thread_count
     }
 
     /// Runs `job` on the pool and returns its result. Once the job is queued, it is completed even if the

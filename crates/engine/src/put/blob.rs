@@ -39,8 +39,13 @@ const ASYNC_ENCODING_LEN: usize = 65 * 1024;
 /// connection, or for the queue of a disk in this process.
 const IN_FLIGHT_COPIES: usize = 2;
 
-/// Maximum time that a stripe waits to be hashed together with those of other bodies.
-const HASHING_GRACE: Duration = Duration::from_millis(50);
+/// Interval at which a stripe that waits to be hashed together with those of other bodies checks whether it may go on
+/// waiting.
+const HASHING_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Maximum number of those intervals. The lanes are full only if a stripe waits until the next one has arrived, which
+/// takes longest on a busy server.
+const HASHING_INTERVALS_MAX: usize = 6;
 
 /// Maximum number of attempts to write a blob. A retry is possible only while the bytes read so far are still
 /// in memory.
@@ -212,8 +217,7 @@ async fn write_to<S: Source>(
         }
         current = following;
     }
-    let (durable, ()) = futures::join!(uploads.finish(), digest.flush(&shared.cpu));
-    let durable = match durable {
+    let durable = match hash_rest_during(shared, digest, uploads.finish()).await {
         Ok(durable) => durable,
         Err(error) => return Err(without_quorum(shared, error, whole_blob.as_ref()).await),
     };
@@ -243,8 +247,8 @@ fn new_blob(
     blob
 }
 
-/// Adds a stripe to the digest. Leaves it queued only if other bodies may take it along, and if the next stripe,
-/// which could be waiting for its memory, arrives soon.
+/// Adds a stripe to the digest. While other bodies may take it along, leaves it queued until the next stripe has
+/// arrived, unless that could be waiting for its memory.
 async fn hash_stripe(
     shared: &SharedEngine,
     digest: &mut Md5Digest,
@@ -252,22 +256,52 @@ async fn hash_stripe(
     next_is_read: &watch::Sender<bool>,
 ) {
     digest.push(&shared.hash_queue, &shared.cpu, stripe).await;
-    let may_wait = digest.has_company() && !shared.stripe_budget.common().is_scarce();
-    let grace = if may_wait {
-        HASHING_GRACE
-    } else {
-        Duration::ZERO
-    };
-    if !is_set_within(next_is_read, grace).await {
+    if !await_in_company(shared, digest, 1, next_is_read).await {
         digest.flush(&shared.cpu).await;
     }
 }
 
+/// Hashes the last stripe while `finish` waits for the disks, and returns its result.
+///
+/// If there are more bodies than threads to hash them, the stripe is left for other bodies to take along until the disks
+/// are done. That saves CPU time, but may delay the response by the time to hash one stripe.
+async fn hash_rest_during<T>(
+    shared: &SharedEngine,
+    digest: &mut Md5Digest,
+    finish: impl Future<Output = T>,
+) -> T {
+    let is_finished = watch::Sender::new(false);
+    let finish = finish.inspect(|_| {
+        is_finished.send_replace(true);
+    });
+    let hash = async {
+        await_in_company(shared, digest, shared.cpu.thread_count(), &is_finished).await;
+        digest.flush(&shared.cpu).await;
+    };
+    futures::join!(finish, hash).0
+}
+
+/// Waits for a flag while at least `others_min` other bodies are being hashed and memory is not scarce, for a limited
+/// time. Returns whether the flag is set.
+async fn await_in_company(
+    shared: &SharedEngine,
+    digest: &Md5Digest,
+    others_min: usize,
+    flag: &watch::Sender<bool>,
+) -> bool {
+    for _ in 0..HASHING_INTERVALS_MAX {
+        if digest.other_count() < others_min
+            || shared.stripe_budget.common().is_scarce()
+            || is_set_within(flag, HASHING_INTERVAL).await
+        {
+            break;
+        }
+    }
+    *flag.borrow()
+}
+
 /// Waits for a flag, for `timeout` at most. Returns whether it is set.
 async fn is_set_within(flag: &watch::Sender<bool>, timeout: Duration) -> bool {
-    if timeout.is_zero() {
-        return *flag.borrow();
-    }
     let mut flag = flag.subscribe();
     tokio::time::timeout(timeout, flag.wait_for(|is_set| *is_set))
         .await

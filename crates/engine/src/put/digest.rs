@@ -79,12 +79,12 @@ impl Md5Digest {
         self.queued = Some(QueuedJob { id, jobs, result });
     }
 
-    /// Whether other bodies are being hashed, for which the queued bytes may wait.
-    pub(super) fn has_company(&self) -> bool {
+    /// Returns the number of other bodies that are being hashed, for which the queued bytes may wait.
+    pub(super) fn other_count(&self) -> usize {
         // The queue and this body have one reference each.
         self.membership
             .as_ref()
-            .is_some_and(|members| Arc::strong_count(members) > 2)
+            .map_or(0, |members| Arc::strong_count(members).saturating_sub(2))
     }
 
     /// Hashes the queued bytes now.
@@ -186,11 +186,11 @@ mod tests {
         let cpu = CpuPool::new(1).unwrap();
         let [mut first, mut second, mut dropped] = std::array::from_fn(|_| Md5Digest::default());
         first.push(&queue, &cpu, stripe(1, 2)).await;
-        assert!(!first.has_company());
+        assert_eq!(first.other_count(), 0);
         second.push(&queue, &cpu, stripe(2, 2)).await;
         dropped.push(&queue, &cpu, stripe(3, 2)).await;
         drop(dropped);
-        assert!(first.has_company());
+        assert_eq!(first.other_count(), 1);
         assert_eq!(queue.jobs.lock().len(), 2);
         first.flush(&cpu).await;
         assert!(queue.jobs.lock().is_empty());
