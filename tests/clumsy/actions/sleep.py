@@ -8,7 +8,7 @@ IDLE_SECONDS = 60
 
 
 @action(1, when=lambda owner: not owner.mistakes)
-def let_the_disks_sleep(owner: Owner) -> None:
+def let_the_idle_disks_sleep(owner: Owner) -> None:
     """The setting is removed afterwards, because the other steps expect that a fault is noticed within seconds."""
     variables = owner.machine.server.variables
     with owner.stopped():
