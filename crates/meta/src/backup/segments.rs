@@ -5,13 +5,16 @@ use std::sync::Arc;
 
 use cairn_rpc::bytes::from_u128;
 use cairn_runtime::{polling, random};
-use openraft::LogIdOptionExt;
+use cairn_schema::decode_command;
+use cairn_types::namespace::{DataMutation, Mutation};
+use openraft::{EntryPayload, LogIdOptionExt};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::coverage::Coverage;
 use super::cut::{Cut, catch_up, take_cut};
 use super::files::{Folder, MESSAGE_LEN};
 use super::{Backup, BackupError, BackupProgress, POLL_INTERVAL};
+use crate::consensus::{Entry, Proposal};
 use crate::group::Group;
 use crate::growth::founding_position;
 use crate::node::Node;
@@ -21,6 +24,10 @@ use crate::service::{BackupEntries, BackupPlace, BackupSegment, BackupStatus};
 /// Number of unshipped entries at which a segment is written before the interval has passed. That many entries
 /// with the largest inline objects fill a quarter of the default log, so the log need not grow for them.
 const EARLY_ENTRIES: u64 = 1_000;
+
+/// Maximum number of entries, and of their bytes in one group, that wait for a later segment in an idle store.
+const IDLE_ENTRIES_MAX: u64 = 256;
+const IDLE_LEN_MAX: usize = 256 * 1024;
 
 /// End of the stream of segments.
 struct StreamEnd {
@@ -71,12 +78,13 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
         let had_failed = !status.log_error.is_empty();
         let is_early =
             status.requested_ms != seen_request || (!had_failed && shipper.has_backlog());
-        if clock.monotonic() < due && !is_early && flushes.is_empty() {
+        let is_routine = !is_early && flushes.is_empty();
+        if clock.monotonic() < due && is_routine {
             continue;
         }
         seen_request = status.requested_ms;
         due = clock.monotonic() + shipper.backup.config.interval;
-        let result = shipper.round(is_leader).await;
+        let result = shipper.round(is_leader, is_routine).await;
         if result.is_ok() {
             backoff.reset();
         } else {
@@ -136,7 +144,7 @@ impl Shipper {
         })
     }
 
-    async fn round(&mut self, is_leader: bool) -> Result<(), BackupError> {
+    async fn round(&mut self, is_leader: bool, is_routine: bool) -> Result<(), BackupError> {
         if let Some(root) = self.node.root().filter(|_| is_leader) {
             // A new leader may not have applied the beginning of a history yet.
             catch_up(&self.node, &root).await?;
@@ -164,6 +172,11 @@ impl Shipper {
             // The cut belongs to a new history, whose folder the next round begins.
             return Ok(());
         }
+        if is_routine && self.backup.is_on_disks() && self.lacks_only_idle_entries(&cut)? {
+            self.backup
+                .update(|progress| progress.shipped_ms = cut.time_ms);
+            return Ok(());
+        }
         if !self.ship(&folder, &cut).await? {
             self.begin_stream(&folder, &cut).await?;
         }
@@ -175,6 +188,36 @@ impl Shipper {
             progress.shipped = cut.coverage;
         });
         Ok(())
+    }
+
+    /// Whether the backup has all changes up to `cut` already, because the few entries that it lacks are idle ones.
+    /// A segment for each write probe would be a new file on every disk, several times a minute.
+    fn lacks_only_idle_entries(&self, cut: &Cut) -> Result<bool, BackupError> {
+        let Some(end) = &self.end else {
+            return Ok(false);
+        };
+        let shipped: u64 = end.lens.iter().sum();
+        // The results of the last segment must be published, and the stream must reach the newest snapshot.
+        let is_settled = {
+            let progress = self.backup.progress();
+            progress.has_base()
+                && progress.status.shipped_lens == end.lens
+                && progress.snapshot_cut <= Some(shipped)
+        };
+        let groups = self.node.groups();
+        let has_same_groups = groups.len() == end.lens.len() && groups.len() == cut.groups.len();
+        if !is_settled || !has_same_groups || cut.sum() > shipped + IDLE_ENTRIES_MAX {
+            return Ok(false);
+        }
+        for ((group, &from), &(goal, _)) in groups.iter().zip(&end.lens).zip(&cut.groups) {
+            if from < goal {
+                let entries = group.read_log(from, goal, IDLE_LEN_MAX)?;
+                if entries.len() as u64 != goal - from || !entries.iter().all(is_idle_entry) {
+                    return Ok(false);
+                }
+            }
+        }
+        Ok(true)
     }
 
     /// Forgets the end of the stream if its last segment is gone, as after the place was put back to an older copy. The
@@ -340,6 +383,19 @@ impl Shipper {
         });
         Ok(())
     }
+}
+
+/// Whether an entry is a write probe or a cleanup. A restored store does not miss these, and cleans up by itself.
+fn is_idle_entry(entry: &Entry) -> bool {
+    let EntryPayload::Normal(Proposal(bytes)) = &entry.payload else {
+        return false;
+    };
+    decode_command(bytes.clone()).is_ok_and(|command| {
+        matches!(
+            command.request.mutation,
+            Mutation::Data(DataMutation::ProbeCommit(_) | DataMutation::RunCleanup)
+        )
+    })
 }
 
 /// Returns the hash of the last of the first `len` entries; 0 if the log does not have that entry.
