@@ -18,6 +18,7 @@ use cairn_admin::Monitor;
 use cairn_admin::status::ServerStatus;
 use cairn_client::{MetaClient, TopologyCache};
 use cairn_process::keys::master_key::Secrets;
+use cairn_runtime::polling;
 use cairn_storage::Storage;
 use cairn_types::id::{DiskId, NodeId};
 use tokio::sync::watch;
@@ -73,7 +74,7 @@ impl Supervisor {
     ) -> anyhow::Error {
         let mut idle = IdleTimer::start();
         loop {
-            tokio::time::sleep(ROUND_INTERVAL).await;
+            polling::beat(ROUND_INTERVAL).await;
             if let Err(error) = self.run_round(secrets).await {
                 return error;
             }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_runtime::metrics::gauge_value;
-use cairn_runtime::{Metrics, Tasks, disk_sleep, error_chain, threads};
+use cairn_runtime::{Metrics, Tasks, disk_sleep, error_chain, polling, threads};
 use cairn_types::cluster::Controls;
 use cairn_types::id::{GroupId, NodeId};
 use cairn_types::time::Timestamp;
@@ -68,7 +68,7 @@ pub(crate) fn start(node: &Arc<Node>, period: Duration, tasks: &Tasks, metrics: 
     scrubber.publish();
     tasks.spawn_essential("meta scrub", async move {
         loop {
-            tokio::time::sleep(CHECK_INTERVAL).await;
+            polling::beat(CHECK_INTERVAL).await;
             if let Err(error) = disk_sleep::when_awake(Box::pin(scrubber.advance())).await {
                 tracing::warn!(error = %error_chain(&error), "failed to scrub the metadata; retrying");
                 tokio::time::sleep(RETRY_INTERVAL).await;

@@ -47,6 +47,7 @@ pub(crate) use metrics::remove_disk_gauges;
 pub(crate) use pacing::{FULL_SHARE, PAUSE_MAX};
 pub(crate) use ranges::{RangeBytes, frames_of};
 pub use reader::{CellFrames, CellSlice, LocatedShard, ReadError};
+pub(crate) use scrub::IDLE_INTERVAL as SCRUB_IDLE_INTERVAL;
 pub use scrub::ScrubSettings;
 pub use sweep::SourceCell;
 

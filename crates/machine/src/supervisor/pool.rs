@@ -7,6 +7,7 @@ use cairn_admin::status::ServerStatus;
 use cairn_census::planning::{ensure_pool, extend_pool};
 use cairn_erasure::placement::default_profile;
 use cairn_process::nodes::disks::RegisteredStorage;
+use cairn_runtime::polling;
 use cairn_types::cluster::Profile;
 use cairn_types::id::DiskId;
 use tokio::sync::watch;
@@ -46,7 +47,7 @@ impl PoolKeeper {
     pub(crate) async fn run(mut self) {
         let mut known = self.staying_disks();
         loop {
-            tokio::time::sleep(ROUND_INTERVAL).await;
+            polling::beat(ROUND_INTERVAL).await;
             if let Err(error) = self.run_round(&mut known).await {
                 tracing::warn!(
                     error = format!("{error:#}"),

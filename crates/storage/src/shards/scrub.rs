@@ -37,7 +37,7 @@ const RATE_LEN_MIN: u64 = 16 << 20;
 const RATE_LEN_MAX: u64 = 4 << 30;
 
 /// Pause when no step is due.
-const IDLE_INTERVAL: Duration = Duration::from_millis(500);
+pub(crate) const IDLE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Time after the opening of a disk in which only a requested or confirming pass runs, unless the period is shorter.
 const START_GRACE: Duration = Duration::from_mins(1);

@@ -7,7 +7,7 @@ use cairn_client::TopologyCache;
 use cairn_runtime::{disk_sleep, polling};
 
 use super::{DiskSlot, Storage};
-use crate::shards::{CHECK_INTERVAL, ScrubSettings};
+use crate::shards::{CHECK_INTERVAL, SCRUB_IDLE_INTERVAL, ScrubSettings};
 
 impl Storage {
     /// Starts to check and scrub all disks, including those that are added later. The scrub follows the
@@ -56,7 +56,10 @@ async fn keep_scrubbing(slot: Arc<DiskSlot>, topology: TopologyCache, own_period
         disk_sleep::until_awake().await;
         let settings = scrub_settings(&topology, own_period);
         let pause = async { slot.shards()?.scrub(settings).await }.await;
-        tokio::time::sleep(pause.unwrap_or(Duration::from_secs(1))).await;
+        match pause {
+            Ok(pause) if pause != SCRUB_IDLE_INTERVAL => tokio::time::sleep(pause).await,
+            Ok(_) | Err(_) => polling::beat(SCRUB_IDLE_INTERVAL).await,
+        }
     }
 }
 
