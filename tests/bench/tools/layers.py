@@ -15,7 +15,7 @@ USER_LAYERS = {
     "copying": r"^_*(memmove|memcpy|memset)|^runtime\.mem(move|clr)",
     "allocator": r"^_*(mi_|int_malloc|int_free|malloc|c?free|realloc|calloc|unlink_chunk)|^operator (new|delete)",
     # The lanes of MD5 are inlined into a function of the SIMD library.
-    "MD5": r"md5|fearless_simd",
+    "MD5": r"md5|fearless_simd::generated",
     "SHA and CRC": r"sha1|sha2|crc_fast|hmac|hash/crc",
     "erasure coding": r"reedsolomon|reed_solomon|cairn_erasure::field",
     "frame hashes": r"xxh3|xxhash|twox|cairn_erasure::frame|highwayhash",
