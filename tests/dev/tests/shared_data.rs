@@ -1,5 +1,7 @@
 //! Copies within a bucket and renames write no shards, and their data lives as long as its last version.
 
+mod parts;
+
 use std::time::Duration;
 
 use cairn_dev_tests::body::Pattern;
@@ -7,7 +9,9 @@ use cairn_dev_tests::request::Request;
 use cairn_dev_tests::server::Server;
 use cairn_dev_tests::wait;
 
-use crate::fixture::{BUCKET, KIB, MIB, TestObject, check_all, runtime, six_disks, write_all};
+use crate::fixture::{
+    BUCKET, KIB, MIB, TestObject, check_all, one_disk_server, runtime, six_disks, write_all,
+};
 use crate::healing::{replace, wait_until_healed};
 use crate::quotas::{provisioned, put};
 
@@ -141,4 +145,25 @@ fn copy_onto_itself_rewrites_the_bytes() {
     let request = copy("a", "a").header("x-amz-server-side-encryption", "AES256");
     server.root().send(request).ok();
     assert!(wait::until(TIMEOUT, || written() > before + 1_000_000));
+}
+
+#[test]
+fn copies_after_the_fifteenth_share_among_themselves() {
+    let (_scratch, server) = one_disk_server("shared-many", &[]);
+    let root = server.root();
+    root.send(Request::new("PUT", format!("/{BUCKET}"))).ok();
+    let content = Pattern::of("source", 0, MIB).bytes();
+    let put = Request::key("PUT", BUCKET, "source").body(content.clone());
+    root.send(put).ok();
+
+    for number in 1..=35 {
+        root.send(copy("source", &number.to_string())).ok();
+    }
+
+    let live = || server.scrape().count("cairn_disk_live_bytes", &[]);
+    assert!(wait::until(TIMEOUT, || live() / MIB == 3), "{}", live());
+    for key in ["source", "15", "16", "35"] {
+        let stored = root.send(Request::key("GET", BUCKET, key));
+        assert!(stored.ok().body == content, "{key}");
+    }
 }

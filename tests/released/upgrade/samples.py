@@ -59,6 +59,13 @@ class Samples:
         upload, parts, body = self.upload(s3, "parts", (5 * MIB, 1000))
         completed = s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts})
         self.bodies["parts", completed["VersionId"]] = body
+        # Before format 10 is active, a new gateway must copy the bytes of a part instead of sharing them.
+        target = {"Bucket": self.bucket, "Key": "last part"}
+        target["UploadId"] = s3.create_multipart_upload(**target)["UploadId"]
+        source = {"CopySource": f"{self.bucket}/parts", "CopySourceRange": f"bytes={5 * MIB}-{len(body) - 1}"}
+        etag = s3.upload_part_copy(**target, **source, PartNumber=2)["CopyPartResult"]["ETag"]
+        completed = s3.complete_multipart_upload(**target, MultipartUpload={"Parts": [{"PartNumber": 2, "ETag": etag}]})
+        self.bodies["last part", completed["VersionId"]] = body[5 * MIB :]
         self.open_upload = self.upload(s3, "open", (30_000,))
 
     def upload(self, s3: Any, key: str, sizes: tuple[int, ...]) -> tuple[dict[str, str], list[Any], bytes]:

@@ -1,5 +1,7 @@
 //! Copies by reference, renames, and the replacement of shared blobs.
 
+mod parts;
+
 use cairn_types::id::{BlobId, PlacementGroupId};
 use cairn_types::namespace::data::{
     BlobEntry, DeleteTarget, KeyAction, MAX_SHARERS, Rename, RenameTarget, RenameToken, SharedCopy,
