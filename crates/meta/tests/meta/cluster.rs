@@ -202,7 +202,7 @@ async fn dormant_group_serves_reads_and_wakes_for_a_write() {
         is_late && cluster.is_dormant() && cluster.nodes.iter().all(|node| node.meta.is_ready())
     };
     eventually("dormant nodes are ready", is_ready).await;
-    let terms = || Vec::from_iter(cluster.data().iter().map(|group| group.term));
+    let terms = || -> Vec<u64> { cluster.data().iter().map(|group| group.term).collect() };
     let before = terms();
     let mut leader = cluster.node(cluster.leader().await).client();
     if let Err(status) = put(&mut leader, "key", "after").await {
