@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::fmt::Display;
 use std::time::Duration;
 
-use cairn_runtime::{Mutex, Tasks};
+use cairn_runtime::{Mutex, Tasks, polling};
 
 use crate::meta::MetaClient;
 use crate::topology::TopologyCache;
@@ -58,7 +58,7 @@ pub fn watch_metadata_nodes(meta: &MetaClient, topology: &TopologyCache, tasks: 
     tasks.spawn_essential("watch metadata nodes", async move {
         let outages = OutageLog::new("metadata");
         loop {
-            tokio::time::sleep(PROBE_INTERVAL).await;
+            polling::beat(PROBE_INTERVAL).await;
             let layout = topology.current();
             let probes = layout.topology().meta_nodes.iter().map(|node| async {
                 let error = meta.node_status(node.id).await.err();

@@ -1,6 +1,6 @@
 //! Hints that a metadata group has not changed, with which periodic work skips its queries.
 //!
-//! For each group that is asked about, a process keeps one call of `WatchLog` open at the leader. The leader replies
+//! For each group that it follows, a process keeps one call of `WatchLog` open at the leader. The leader replies
 //! when it applies an entry or loses its majority. The group is *unchanged* only while that call is open. In every
 //! other case it counts as changed, so that its readers poll: under load, during elections, with a leader of an
 //! earlier release, and before [`MetaClient::watch_changes`].
