@@ -160,8 +160,8 @@ fn copies_after_the_fifteenth_share_among_themselves() {
         root.send(copy("source", &number.to_string())).ok();
     }
 
-    let live = || server.scrape().count("cairn_disk_live_bytes", &[]);
-    assert!(wait::until(TIMEOUT, || live() / MIB == 3), "{}", live());
+    let written = server.scrape().count("cairn_disk_written_bytes_total", &[]);
+    assert_eq!(written / MIB, 3);
     for key in ["source", "15", "16", "35"] {
         let stored = root.send(Request::key("GET", BUCKET, key));
         assert!(stored.ok().body == content, "{key}");

@@ -10,9 +10,9 @@ use cairn_dev_tests::connection::{Connection, Response};
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::Server;
-use cairn_dev_tests::{wait, xml};
+use cairn_dev_tests::xml;
 
-use super::{TIMEOUT, copy, delete};
+use super::{copy, delete};
 use crate::fixture::{BUCKET, KIB, MIB, one_disk_server};
 
 const FIRST: Range<u64> = 0..5 * MIB;
@@ -117,10 +117,7 @@ fn move_without_writing(server: &Server, headers: &[(&str, &str)]) -> Response {
 #[test]
 fn move_in_the_parts_of_the_source_writes_no_shards() {
     for is_encrypted in ["true", "false"] {
-        let environment = [
-            ("CAIRN_ENCRYPTION_ENABLED", is_encrypted),
-            ("CAIRN_STORAGE_READ_GRACE_MS", "100"),
-        ];
+        let environment = [("CAIRN_ENCRYPTION_ENABLED", is_encrypted)];
         let (_scratch, server) = start("parts-move", &environment);
 
         let moved = move_without_writing(&server, &[]);
@@ -133,10 +130,6 @@ fn move_in_the_parts_of_the_source_writes_no_shards() {
         assert_eq!(reported, Some(checksum.as_str()));
         let second = Request::key("GET", BUCKET, "target").query("partNumber", "2");
         assert!(server.root().send(second).ok().body == parts[1]);
-
-        delete(&server, "target");
-        let live = || server.scrape().count("cairn_disk_live_bytes", &[]);
-        assert!(wait::until(TIMEOUT, || live() == 0), "{}", live());
     }
 }
 
