@@ -80,7 +80,7 @@ impl ChunkJob {
 
     fn hash(mut self) -> HashedChunks {
         let mut hasher = std::mem::take(&mut self.hasher);
-        let mut hashes = Vec::new();
+        let mut states = Vec::new();
         let mut ranges = Vec::new();
         for &end in &self.ends {
             if hasher.position == self.range.end {
@@ -88,14 +88,14 @@ impl ChunkJob {
             }
             let range = hasher.position..end.min(self.range.end);
             hasher.position = range.end;
-            hashes.push(std::mem::take(&mut hasher.open));
+            states.push(std::mem::take(&mut hasher.open));
             ranges.push(range);
         }
         let contents = ranges.into_iter().map(|range| self.slices(range));
-        Sha256::update_all(hashes.iter_mut().zip(contents));
+        Sha256::update_all(states.iter_mut().zip(contents));
         let ended_count = self.ends.partition_point(|end| *end <= self.range.end);
-        let digests = hashes.drain(..ended_count).map(Sha256::finish).collect();
-        hasher.open = hashes.pop().unwrap_or_default();
+        let digests = states.drain(..ended_count).map(Sha256::finish).collect();
+        hasher.open = states.pop().unwrap_or_default();
         HashedChunks { hasher, digests }
     }
 

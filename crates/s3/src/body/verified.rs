@@ -298,7 +298,7 @@ where
             }) => {
                 match (&mut self.signatures, signature) {
                     (Some(signatures), Some(signature)) => {
-                        signatures.verify_trailers(&trailers, signature)?
+                        signatures.verify_trailers(&trailers, signature)?;
                     }
                     (Some(_), None) if self.declaration.form().has_trailer() => {
                         return Err(BodyError::Trailers);
