@@ -153,10 +153,9 @@ async fn serve_until_stopped(
     let opening = async {
         websites::serve(sites, &gateway, &slots, &frontend.s3_tasks);
         for port in [main_port].into_iter().chain(extra_ports) {
-            let proxies = trusted_proxies(&plan.config.s3);
             let kind = port.kind;
-            let listener = Listener::new(port.listen()?, tls.clone());
-            let listener = listener.with_proxies(proxies).with_kind(kind);
+            let listener = Listener::new(port.listen()?, tls.clone()).with_kind(kind);
+            let listener = listener.with_proxies(trusted_proxies(&plan.config.s3));
             let tasks = frontend.s3_tasks.clone();
             let serving = listen::serve(listener, Arc::clone(&gateway), slots.clone(), tasks);
             frontend
@@ -166,14 +165,13 @@ async fn serve_until_stopped(
         frontend.become_ready(&plan, &admin, replicas).await?;
         reload_on_hangups(hangups, &plan.setup, &admin).await
     };
-    let supervisor = &mut roles.supervisor;
-    let supervising = supervisor.supervise(&plan.secrets, &admin.monitor, plan.config.disk_sleep());
+    let disk_sleep = plan.config.disk_sleep();
     let reason = tokio::select! {
         stop = signals.stop_requested() => stop.map_err(Into::into),
-        failure = Box::pin(supervising) => Err(failure),
+        failure = Box::pin(roles.supervisor.supervise(&plan.secrets, &admin.monitor, disk_sleep)) => Err(failure),
         Err(error) = opening => Err(error),
     };
-    supervisor.end_rest().await;
+    roles.supervisor.end_rest().await;
     if let Ok(signal) = &reason {
         tracing::info!(signal, "stopping");
         shutdown::drain(&frontend.s3_tasks, &plan.config).await;
