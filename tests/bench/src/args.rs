@@ -55,9 +55,20 @@ pub(crate) struct TargetArgs {
     /// Environment variable of the started server, as NAME=VALUE; repeatable.
     #[arg(long = "env", global = true, value_parser = parse_variable)]
     pub(crate) environment: Vec<(String, String)>,
-    /// Sign the hash of every body, as most SDKs do over http.
-    #[arg(long, global = true)]
-    pub(crate) sign_payload: bool,
+    /// Way in which the signature covers the body of an upload.
+    #[arg(long, global = true, value_enum, default_value_t = Signing::None)]
+    pub(crate) sign: Signing,
+}
+
+/// Way in which the signature covers a body.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Signing {
+    /// Not at all, as with most SDKs over HTTPS.
+    None,
+    /// One hash of the whole body, as with boto3 and the AWS CLI over HTTP.
+    Body,
+    /// Chunks of 64 KiB, as with warp, mc and the Java SDK over HTTP.
+    Chunks,
 }
 
 #[derive(Debug, Subcommand)]

@@ -11,7 +11,7 @@ use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{Options, Server, StartError};
 use cairn_dev_tests::sign::Signer;
 
-use crate::args::TargetArgs;
+use crate::args::{Signing, TargetArgs};
 
 /// Timeout for one request, long enough for a 64 MiB upload to a slow disk.
 const REQUEST_TIMEOUT: Duration = Duration::from_mins(5);
@@ -133,9 +133,9 @@ pub(crate) fn options(args: &TargetArgs) -> (Scratch, Options) {
 /// Configures a client for measurements.
 pub(crate) fn configured(client: S3Client, args: &TargetArgs) -> S3Client {
     let client = client.with_timeout(REQUEST_TIMEOUT);
-    if args.sign_payload {
-        client
-    } else {
-        client.with_unsigned_bodies()
+    match args.sign {
+        Signing::None => client.with_unsigned_bodies(),
+        Signing::Body => client,
+        Signing::Chunks => client.with_signed_chunks(),
     }
 }

@@ -16,6 +16,8 @@ from servers import Server
 
 KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
 SAMPLE_INTERVAL_SECONDS = 0.1
+# Values of `cairn-bench --sign`. The first is what warp does.
+SIGNINGS = ("chunks", "body", "none")
 
 
 @dataclass(frozen=True)
@@ -206,13 +208,13 @@ def warp(binary: Path) -> Tool:
     return measure
 
 
-def cairn_bench(binary: Path, *options: str) -> Tool:
+def cairn_bench(binary: Path, signing: str) -> Tool:
     """A LIST counts requests of up to 1,000 keys."""
 
     def measure(server: Server, name: str, seconds: int) -> Measurement:
         workload = WORKLOADS[name]
         endpoints = ",".join(f"http://{address}" for address in server.addresses)
-        command = [binary, "run", "--json", "--endpoint", endpoints, "--keep", *options]
+        command = [binary, "run", "--json", "--endpoint", endpoints, "--keep", "--sign", signing]
         command += ["--op", workload.operation, "--size", workload.object_bytes, "--clients", workload.clients]
         run = run_tool([*command, "--objects", workload.objects, "--seconds", seconds], server)
         (report,) = json.loads(run.output)

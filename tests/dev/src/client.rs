@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full};
+use http_body_util::{BodyExt, Either, Full};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
@@ -16,6 +16,7 @@ use hyper_util::rt::TokioExecutor;
 use crate::connection::Response;
 use crate::request::Request;
 use crate::sign::Signer;
+use crate::signed_chunks::SignedChunks;
 use crate::xml;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_mins(1);
@@ -27,14 +28,24 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Client of one endpoint, or of several in turn. Clones share the connections.
 #[derive(Clone, Debug)]
 pub struct S3Client {
-    pool: Client<HttpConnector, Full<Bytes>>,
+    pool: Client<HttpConnector, OutgoingBody>,
     // Never empty.
     hosts: Arc<[String]>,
     turn: Arc<AtomicUsize>,
     signer: Signer,
     token: Option<String>,
     timeout: Duration,
-    signs_bodies: bool,
+    body_signing: BodySigning,
+}
+
+type OutgoingBody = Either<Full<Bytes>, SignedChunks>;
+
+/// Way in which a signature covers the body of a request.
+#[derive(Clone, Copy, Debug)]
+enum BodySigning {
+    Unsigned,
+    Whole,
+    Chunks,
 }
 
 /// Effect of an operation, as far as the client can determine from the response.
@@ -92,7 +103,7 @@ impl S3Client {
             signer,
             token: None,
             timeout: REQUEST_TIMEOUT,
-            signs_bodies: true,
+            body_signing: BodySigning::Whole,
         }
     }
 
@@ -100,7 +111,14 @@ impl S3Client {
     /// server.
     #[must_use]
     pub fn with_unsigned_bodies(mut self) -> Self {
-        self.signs_bodies = false;
+        self.body_signing = BodySigning::Unsigned;
+        self
+    }
+
+    /// Sends bodies in signed chunks of 64 KiB, instead of signing the hash of the whole body.
+    #[must_use]
+    pub fn with_signed_chunks(mut self) -> Self {
+        self.body_signing = BodySigning::Chunks;
         self
     }
 
@@ -268,16 +286,7 @@ impl S3Client {
     }
 
     async fn exchange(&self, request: Request, mut on_piece: impl FnMut(&[u8])) -> SendResult {
-        let mut request = match (self.signs_bodies, &request.payload) {
-            (false, None) => request.unsigned(),
-            _ => request,
-        };
-        if let Some(token) = &self.token {
-            request = request.with("x-amz-security-token", token);
-        }
-        let host = self.next_host();
-        let request = request.signed(&self.signer, host);
-        let response = self.pool.request(outgoing(host, &request)).await;
+        let response = self.pool.request(self.signed(request)).await;
         let response = response.map_err(|error| {
             if error.is_connect() {
                 SendError::Connect(error)
@@ -303,6 +312,25 @@ impl S3Client {
         })
     }
 
+    /// Signs a request for the next host.
+    fn signed(&self, mut request: Request) -> http::Request<OutgoingBody> {
+        if let Some(token) = &self.token {
+            request = request.with("x-amz-security-token", token);
+        }
+        let host = self.next_host();
+        match (self.body_signing, &request.payload) {
+            (BodySigning::Unsigned, None) => request = request.unsigned(),
+            (BodySigning::Chunks, None) if !request.body.is_empty() => {
+                let (head, body) = SignedChunks::sign(request, &self.signer, host);
+                return outgoing(host, &head, Either::Right(body));
+            }
+            _ => {}
+        }
+        let request = request.signed(&self.signer, host);
+        let body = Full::new(request.body.clone());
+        outgoing(host, &request, Either::Left(body))
+    }
+
     fn next_host(&self) -> &str {
         let turn = self.turn.fetch_add(1, Ordering::Relaxed) % self.hosts.len();
         self.hosts.get(turn).expect("below the number of hosts")
@@ -323,7 +351,7 @@ pub fn part_element(number: u32, etag: &str) -> String {
     format!("<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>")
 }
 
-fn outgoing(host: &str, request: &Request) -> http::Request<Full<Bytes>> {
+fn outgoing(host: &str, request: &Request, body: OutgoingBody) -> http::Request<OutgoingBody> {
     let mut builder = http::Request::builder()
         .method(request.method)
         .uri(format!("http://{host}{}", request.target()));
@@ -331,7 +359,7 @@ fn outgoing(host: &str, request: &Request) -> http::Request<Full<Bytes>> {
         builder = builder.header(name, value);
     }
     builder
-        .body(Full::new(request.body.clone()))
+        .body(body)
         .expect("requests are built from encoded paths and printable headers")
 }
 

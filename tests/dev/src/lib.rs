@@ -30,6 +30,7 @@ pub mod rng;
 pub mod scratch;
 pub mod server;
 pub mod sign;
+mod signed_chunks;
 pub mod skip;
 pub mod small_disk;
 pub mod tool;
