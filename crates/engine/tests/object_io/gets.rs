@@ -88,12 +88,13 @@ async fn range_beyond_the_end_is_rejected() {
 
 #[tokio::test]
 async fn m_lost_or_damaged_shards_are_decoded_from_the_others() {
-    // An encrypted stripe is read twice, and the first attempt decodes the lost cell too.
+    // An encrypted stripe is read twice, and the first attempt decodes the lost cell too. So do up to three reads
+    // ahead, which are dropped when the second stripe fails to decrypt.
     for (skips_verification, encryption, decoded_cells) in [
-        (false, None, 8),
-        (true, None, 8),
-        (false, Some(EncryptionMode::S3), 12),
-        (true, Some(EncryptionMode::S3), 12),
+        (false, None, 8..=8),
+        (true, None, 8..=8),
+        (false, Some(EncryptionMode::S3), 13..=15),
+        (true, Some(EncryptionMode::S3), 13..=15),
     ] {
         let cluster = Cluster::start(Setup {
             has_remote_disks: skips_verification,
@@ -113,10 +114,8 @@ async fn m_lost_or_damaged_shards_are_decoded_from_the_others() {
         cluster.disks.lose(disk(2), blob);
         assert!(cluster.get("key").await.unwrap() == bytes);
         // Each of the four stripes lacks two data cells.
-        assert_eq!(
-            cluster.counter("cairn_engine_degraded_reads_total"),
-            decoded_cells
-        );
+        let decoded = cluster.counter("cairn_engine_degraded_reads_total");
+        assert!(decoded_cells.contains(&decoded), "{decoded}");
     }
 }
 
