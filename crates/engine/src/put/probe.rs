@@ -1,7 +1,7 @@
 //! Write probe: finds out whether this process can store objects, by taking the steps of a write itself.
 //!
-//! A probe places and writes one blob that is just too long to be inline, reads it back, and commits it in every
-//! data group. It leaves nothing behind: disks do not keep its shards, and its commit has no effect. The blob is
+//! A probe places and writes one blob that is just too long to be inline, reads it back, and commits it in data
+//! groups. It leaves nothing behind: disks do not keep its shards, and its commit has no effect. The blob is
 //! not narrow: if the group has a write quorum for it, any subset of the members has one for a narrow blob.
 
 use std::convert::Infallible;
@@ -60,6 +60,14 @@ enum Outcome {
     Skipped,
 }
 
+/// Data groups in which a probe commits.
+#[derive(Clone, Copy)]
+enum Scope {
+    All,
+    /// One group, which this number selects. Commits in all groups would keep an idle store busy.
+    One(usize),
+}
+
 #[derive(Debug, thiserror::Error)]
 enum ProbeError {
     #[error("query the metadata")]
@@ -103,7 +111,8 @@ impl WriteProbe {
         }
     }
 
-    /// Probes now and then periodically, until the future is dropped. Pauses while the disks rest.
+    /// Probes now and then periodically, until the future is dropped. Pauses while the disks rest. The data groups
+    /// take turns, but all of them are probed at first, and after a failure of a probe or of a client's write.
     ///
     /// A failure is published once it has lasted for `Config::disk_timeout`, because the write of a client waits
     /// that long too. A refusal by the collection horizon is published at once.
@@ -111,15 +120,16 @@ impl WriteProbe {
         Box::pin(async move {
             let shared = &self.observed.shared;
             let mut failing_since = None;
+            let mut scope = Scope::All;
             loop {
                 disk_sleep::until_awake().await;
                 if *self.health.borrow() == WriteHealth::Unsuspected {
                     self.publish(WriteHealth::Probing);
                 }
-                let mut result = self.probe().await;
+                let mut result = self.probe(scope).await;
                 if matches!(result, Err(ProbeError::Overtaken(_))) {
                     // The process may have been paused between write and commit.
-                    result = self.probe().await;
+                    result = self.probe(scope).await;
                 }
                 let now = shared.clock.monotonic();
                 failing_since = result.is_err().then(|| failing_since.unwrap_or(now));
@@ -135,10 +145,10 @@ impl WriteProbe {
                     Err(_) | Ok(_) => WriteHealth::Unsuspected,
                 });
                 sleep(RETRY_INTERVAL).await;
-                if matches!(result, Ok(Outcome::Passed)) {
-                    // Both outcomes end the pause.
-                    let _ = timeout(PROBE_INTERVAL, shared.write_failed.notified()).await;
-                }
+                let write_failed = shared.write_failed.notified();
+                let is_routine = matches!(result, Ok(Outcome::Passed))
+                    && timeout(PROBE_INTERVAL, write_failed).await.is_err();
+                scope = if is_routine { scope.next() } else { Scope::All };
             }
         })
     }
@@ -155,7 +165,7 @@ impl WriteProbe {
         }
     }
 
-    async fn probe(&self) -> Result<Outcome, ProbeError> {
+    async fn probe(&self, scope: Scope) -> Result<Outcome, ProbeError> {
         let shared = &self.engine.shared;
         let steps = async {
             if shared.meta.apply_version().await? < WRITE_PROBE_VERSION {
@@ -170,7 +180,7 @@ impl WriteProbe {
                 Err(error) => return Err(error.into()),
             };
             let extent = self.write_and_read(&placement).await?;
-            let groups = layout.topology().data_groups.clone();
+            let groups = scope.select(&layout.topology().data_groups);
             let commits = stream::iter(groups).map(|group| self.commit(group, &extent));
             // The results are in order, so that repeated failures name the same group.
             commits
@@ -232,6 +242,25 @@ impl WriteProbe {
     }
 }
 
+impl Scope {
+    fn next(self) -> Self {
+        match self {
+            Self::All => Self::One(0),
+            Self::One(turn) => Self::One(turn.wrapping_add(1)),
+        }
+    }
+
+    fn select(self, groups: &[GroupId]) -> Vec<GroupId> {
+        match self {
+            Self::All => groups.to_vec(),
+            Self::One(turn) => {
+                let position = turn % groups.len().max(1);
+                groups.get(position).copied().into_iter().collect()
+            }
+        }
+    }
+}
+
 impl Engine {
     /// Brings the next probe forward, unless the error concerns only one request.
     pub(super) fn report_failed_commit(&self, error: &MutateError) {
@@ -280,5 +309,19 @@ impl Source for ProbeBody {
 
     fn declared(&self) -> DeclaredChecksums {
         DeclaredChecksums::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn groups_take_turns_after_a_probe_of_all() {
+        let groups = [1, 2, 3].map(GroupId::new);
+        let scopes = std::iter::successors(Some(Scope::All), |scope| Some(scope.next()));
+        let probed: Vec<_> = scopes.take(5).map(|scope| scope.select(&groups)).collect();
+        assert_eq!(probed[0], groups);
+        assert_eq!(probed[1..].concat(), [1, 2, 3, 1].map(GroupId::new));
     }
 }
