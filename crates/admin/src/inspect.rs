@@ -118,6 +118,15 @@ impl Inspector {
         }
     }
 
+    /// Returns this inspector with another client for its queries of the groups.
+    pub(crate) fn querying_with(&self, meta: MetaClient) -> Self {
+        Self {
+            blobs: Blobs::new(meta.clone()),
+            meta,
+            ..self.clone()
+        }
+    }
+
     /// Returns the current state of the cluster within seven seconds. Queries the root group, then all other
     /// groups and all nodes, and then counts the blobs on unavailable disks. If the root group is
     /// unreachable, the nodes and disks are taken from the last topology that this process received.
@@ -226,7 +235,7 @@ impl Inspector {
 
     /// Checks that every group has a reachable leader, and that metadata and shards can be written. Takes at
     /// most four seconds. Disks that count as unwritable are queried again; the state of the others is usually
-    /// at most two seconds old.
+    /// at most five seconds old.
     pub(crate) async fn writable(&self) -> Readiness {
         let Ok(Ok(layout)) = timeout(STATUS_TIMEOUT, self.topology.refresh()).await else {
             return Readiness::NotReady(NotReadyReason::NoMetadataLeader);

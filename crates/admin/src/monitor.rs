@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_census::reports::Counts;
+use cairn_client::RepeatedQueries;
 use cairn_keys::Keys;
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, Mutex, SharedClock, disk_sleep, millis, polling, random};
@@ -165,8 +166,12 @@ impl Monitor {
 
     /// Checks the cluster now, and updates the metrics.
     pub(crate) async fn status(&self) -> ClusterStatus {
+        self.status_from(&self.inspector).await
+    }
+
+    async fn status_from(&self, inspector: &Inspector) -> ClusterStatus {
         let started_at = self.clock.monotonic();
-        let mut status = Box::pin(self.inspector.status()).await;
+        let mut status = Box::pin(inspector.status()).await;
         self.add_times(&mut status.findings);
         status.add_advice();
         let ended_at = self.clock.monotonic();
@@ -190,8 +195,10 @@ impl Monitor {
     }
 
     async fn keep_checking(&self) {
+        let mut queries = RepeatedQueries::new(&self.inspector.meta);
         loop {
-            let status = self.status().await;
+            let inspector = self.inspector.querying_with(queries.next_round());
+            let status = self.status_from(&inspector).await;
             self.periodic.send_replace(Some(Arc::new(status)));
             polling::pause(CHECK_INTERVAL).await;
             if self.inspector.keys.serves_s3 {

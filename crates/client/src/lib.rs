@@ -34,7 +34,7 @@ pub use buckets::Buckets;
 pub use decoder::Decoder;
 pub use feeds::{Awaited, Feeds};
 pub use identity_follower::{IdentityFollower, IdentitySnapshot};
-pub use meta::{Changes, Indexed, MetaClient, MutateError, QueryError};
+pub use meta::{Changes, Indexed, MetaClient, MutateError, QueryError, RepeatedQueries};
 pub use objects::Objects;
 pub use peers::Peers;
 pub use quotas::Quotas;

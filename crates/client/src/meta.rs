@@ -7,6 +7,7 @@ mod error;
 mod hosted;
 mod leases;
 mod nodes;
+mod repeated;
 mod tokens;
 mod typed;
 mod watch;
@@ -48,6 +49,8 @@ use changes::LogWatches;
 pub use error::{MutateError, QueryError};
 pub(crate) use leases::RegisteredLease;
 pub use nodes::{MetaBackup, MetaDisk, MetaNodeStatus, MetaScrubStatus, NodeError, ReplicaStatus};
+pub use repeated::RepeatedQueries;
+use repeated::Round;
 
 type NodeStub = Stub<InterceptedService<Channel, CallerIdentity>>;
 
@@ -95,6 +98,8 @@ pub struct MetaClient {
     origin: Option<Arc<Origin>>,
     /// Deadline on the monotonic clock. `None`: only the request timeout applies.
     deadline: Option<Duration>,
+    /// Set in the clients of [`RepeatedQueries`].
+    round: Option<Arc<Round>>,
 }
 
 struct SharedMetaClient {
@@ -180,6 +185,7 @@ impl MetaClient {
             guard: None,
             origin: None,
             deadline: None,
+            round: None,
             shared: Arc::new(SharedMetaClient {
                 caller,
                 dialer,
@@ -416,6 +422,24 @@ impl MetaClient {
     /// # Errors
     /// `Refused` is a definite result, for example that the requested item does not exist.
     pub fn query<'a>(
+        &'a self,
+        group: GroupId,
+        query: &'a Query,
+    ) -> BoxFuture<'a, Result<Indexed<View>, QueryError>> {
+        let Some(round) = &self.round else {
+            return self.send_query(group, query);
+        };
+        Box::pin(async move {
+            let result = match round.find(group, query) {
+                Some(result) => result,
+                None => self.send_query(group, query).await?,
+            };
+            round.keep(group, query, &result);
+            Ok(result)
+        })
+    }
+
+    fn send_query<'a>(
         &'a self,
         group: GroupId,
         query: &'a Query,

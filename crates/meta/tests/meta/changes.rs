@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_client::{Changes, MetaClient, WorkRecords};
+use cairn_client::{Changes, MetaClient, RepeatedQueries, WorkRecords};
 use cairn_runtime::{SystemClock, Tasks};
 use cairn_types::id::GroupId;
 use tokio::time::{sleep, timeout};
@@ -45,5 +45,45 @@ async fn group_is_unchanged_until_a_write_or_the_loss_of_its_majority() {
         cluster.take(follower).kill();
     }
     timeout(TIMEOUT, changes.wait(GroupId::ROOT)).await.unwrap();
+    tasks.stop();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn repeated_query_is_sent_again_only_after_a_change() {
+    let cluster = Cluster::start_with(&SystemClock::shared(), 10_000, None).await;
+    let meta = client(&cluster);
+    let is_active = async || meta.has_maintenance().await.unwrap();
+    eventually("the format has work records", is_active).await;
+    let tasks = Tasks::new();
+    meta.watch_changes(&tasks);
+    let records = WorkRecords::new(meta.clone());
+    records.put("test", "old".into()).await.unwrap();
+
+    let mut queries = RepeatedQueries::new(&meta);
+    let reusing = async {
+        loop {
+            let round = queries.next_round();
+            // After its deadline, a client sends no query.
+            let offline = WorkRecords::new(round.with_deadline(Duration::ZERO));
+            if let Ok(value) = offline.get("test").await {
+                return value;
+            }
+            WorkRecords::new(round).get("test").await.unwrap();
+            sleep(Duration::from_millis(20)).await;
+        }
+    };
+    assert_eq!(timeout(TIMEOUT, reusing).await.unwrap().unwrap(), "old");
+
+    records.put("test", "new".into()).await.unwrap();
+    let renewing = async {
+        loop {
+            let value = WorkRecords::new(queries.next_round()).get("test").await;
+            if value.unwrap().unwrap() == "new" {
+                return;
+            }
+            sleep(Duration::from_millis(20)).await;
+        }
+    };
+    timeout(TIMEOUT, renewing).await.unwrap();
     tasks.stop();
 }
