@@ -12,8 +12,11 @@ use crate::topology::TopologyCache;
 /// Number of consecutive failed probes that count as an outage. One failure may only mean the node is busy.
 const OUTAGE_FAILURES: u32 = 2;
 
-/// Pause between probes of the metadata nodes.
+/// Pause between probes of the metadata nodes after a failure.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Pause between probes while all metadata nodes answer.
+const ROUTINE_PROBE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Outage tracker for the nodes of one role. Logs one line when an outage starts and one when it ends.
 pub(crate) struct OutageLog {
@@ -58,7 +61,11 @@ pub fn watch_metadata_nodes(meta: &MetaClient, topology: &TopologyCache, tasks: 
     tasks.spawn_essential("watch metadata nodes", async move {
         let outages = OutageLog::new("metadata");
         loop {
-            polling::beat(PROBE_INTERVAL).await;
+            if outages.failures.lock().is_empty() {
+                polling::pause(ROUTINE_PROBE_INTERVAL).await;
+            } else {
+                polling::beat(PROBE_INTERVAL).await;
+            }
             let layout = topology.current();
             let probes = layout.topology().meta_nodes.iter().map(|node| async {
                 let error = meta.node_status(node.id).await.err();

@@ -91,17 +91,16 @@ impl Reports {
         Self { meta }
     }
 
-    /// Sends the report of this process. Returns the highest apply version that a node reports as active;
-    /// `None` if no node responds. Takes 1.5 seconds at most.
-    pub fn send<'a>(&'a self, report: &'a ProcessReport) -> BoxFuture<'a, Option<u32>> {
+    /// Sends the report of this process. Returns, for each node, the apply version that it reports as active;
+    /// `None` if it does not respond. Takes 1.5 seconds at most.
+    pub fn send<'a>(&'a self, report: &'a ProcessReport) -> BoxFuture<'a, Vec<Option<u32>>> {
         Box::pin(async move {
             let responses = self.call_all(|mut stub| {
                 let report = report.clone();
                 async move { stub.report(report).await }
             });
-            let responses: Vec<_> = responses.collect().await;
-            let responses = responses.into_iter().flatten();
-            responses.map(|response| response.apply_version).max()
+            let versions = responses.map(|response| Some(response?.apply_version));
+            versions.collect().await
         })
     }
 

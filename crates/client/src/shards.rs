@@ -161,18 +161,20 @@ impl ShardClient {
     }
 
     /// Starts the task that queries the state of all disks, so that requests avoid unavailable ones. The
-    /// interval is two seconds, and shorter while a node does not reply or reports a disk out of service.
-    /// The task also logs the outages of nodes.
+    /// interval is two seconds. It is shorter while a node does not reply or reports a disk out of service, and
+    /// longer while this process uses no disk. The task also logs the outages of nodes.
     pub fn watch(&self, tasks: &Tasks) {
         let client = self.clone();
         tasks.spawn_essential("watch disks", async move {
             let outages = OutageLog::new("storage");
             loop {
                 let all_in_service = client.refresh_health(&outages).await;
-                let interval = if all_in_service {
-                    health::REFRESH_INTERVAL
-                } else {
+                let interval = if !all_in_service {
                     health::UNAVAILABLE_REFRESH_INTERVAL
+                } else if client.health.is_idle() {
+                    health::IDLE_REFRESH_INTERVAL
+                } else {
+                    health::REFRESH_INTERVAL
                 };
                 polling::beat(interval).await;
             }

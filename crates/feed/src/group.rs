@@ -94,9 +94,7 @@ impl Group {
                 if was_quiet || (self.shared.is_quiet)() {
                     self.wait(page.stamp, POLL_INTERVAL).await;
                 } else {
-                    // The wait for the stamp takes one call per second, which an unchanged group does not need.
-                    changes.wait(self.id).await;
-                    self.wait(page.stamp, WAIT_TIME).await;
+                    self.wait_for_stamp(page.stamp, &mut changes).await;
                 }
                 sleep_until(now + LIST_INTERVAL).await;
             } else if !is_taken && self.lease().await == Some(true) {
@@ -186,6 +184,20 @@ impl Group {
     async fn lease(&self) -> Option<bool> {
         let leased = self.shared.feeds.lease(self.id, self.shared.holder).await;
         leased.ok()
+    }
+
+    /// Waits until the stamp may have changed. That takes one call per second, but none while the group is unchanged.
+    async fn wait_for_stamp(&self, stamp: u64, changes: &mut Changes) {
+        changes.wait(self.id).await;
+        let unchanged = async {
+            while changes.take(self.id) {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            () = self.wait(stamp, WAIT_TIME) => {}
+            () = unchanged => {}
+        }
     }
 
     async fn wait(&self, stamp: u64, max: Duration) {

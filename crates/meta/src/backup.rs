@@ -51,6 +51,12 @@ pub use versions::{FileVersion, FileVersions, LockSupport, VersionLock, Versione
 /// Interval at which both tasks check whether work is due.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The same interval while all groups are dormant.
+const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Interval at which a node copies the writer's position while all groups are dormant.
+const IDLE_PEER_INTERVAL: Duration = Duration::from_secs(10);
+
 /// First pause after a failure on the cluster's own disks, which are often away only for a restart.
 const DISK_RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -369,8 +375,22 @@ async fn follow_writer(node: Arc<Node>, backup: Arc<Backup>) {
         {
             backup.progress().status.shipped_lens = status.shipped_lens;
         }
-        polling::beat(PEER_INTERVAL).await;
+        if node.is_idle() {
+            polling::pause(IDLE_PEER_INTERVAL).await;
+        } else {
+            polling::beat(PEER_INTERVAL).await;
+        }
     }
+}
+
+/// Waits until the next check whether work is due.
+async fn await_poll(node: &Node) {
+    let interval = if node.is_idle() {
+        IDLE_POLL_INTERVAL
+    } else {
+        POLL_INTERVAL
+    };
+    polling::beat(interval).await;
 }
 
 /// Returns another node's view of the backup; `None` if that node has none, or does not respond.

@@ -46,7 +46,7 @@ pub(crate) fn start(node: &Arc<Node>, tasks: &Tasks, log_bytes: u64) {
         let mut wrong_checks = 0_u32;
         let count = |checks: u32, again: bool| if again { checks.saturating_add(1) } else { 0 };
         loop {
-            if blocked_checks == 0 && wrong_checks == 0 && is_idle(&clock) {
+            if blocked_checks == 0 && wrong_checks == 0 && clock.is_idle() {
                 polling::beat(IDLE_CLOCK_INTERVAL).await;
             } else {
                 tokio::time::sleep(CLOCK_INTERVAL).await;
@@ -89,7 +89,7 @@ pub(crate) fn start(node: &Arc<Node>, tasks: &Tasks, log_bytes: u64) {
     let logs = Arc::clone(node);
     tasks.spawn_essential("meta log", async move {
         loop {
-            if is_idle(&logs) {
+            if logs.is_idle() {
                 polling::beat(IDLE_LOG_INTERVAL).await;
             } else {
                 tokio::time::sleep(LOG_INTERVAL).await;
@@ -102,12 +102,6 @@ pub(crate) fn start(node: &Arc<Node>, tasks: &Tasks, log_bytes: u64) {
             }
         }
     });
-}
-
-/// Whether the node has groups, and all of them are dormant.
-fn is_idle(node: &Node) -> bool {
-    let groups = node.groups();
-    !groups.is_empty() && groups.iter().all(|group| group.is_dormant())
 }
 
 /// Whether this node cannot propose commands in some group only because of clock skew: it is the leader and

@@ -319,6 +319,12 @@ impl Node {
         self.groups.read().clone()
     }
 
+    /// Whether the node has groups, and all of them are dormant.
+    pub(crate) fn is_idle(&self) -> bool {
+        let groups = self.groups();
+        !groups.is_empty() && groups.iter().all(|group| group.is_dormant())
+    }
+
     /// Returns a group, if it runs on this node.
     pub(crate) fn group(&self, group: u16) -> Option<Arc<Group>> {
         let groups = self.groups.read();

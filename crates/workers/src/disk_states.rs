@@ -27,6 +27,12 @@ pub(crate) use reports::{NodeReport, NodeReports};
 /// Interval of queries to each storage node.
 const QUERY_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Interval of queries while the disks are idle.
+const IDLE_QUERY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Time for which all disks must have been in service and unchanged to count as idle.
+const IDLE_GRACE: Duration = Duration::from_mins(1);
+
 /// Time after the start of a round of queries at which the replies are evaluated, even if some are missing.
 const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -39,6 +45,8 @@ pub(crate) struct DiskStates {
     outline: watch::Sender<Option<Outline>>,
     /// Result of the last round of queries.
     findings: watch::Sender<Findings>,
+    /// Time of the last round that found a disk out of service, or a change of its health or contents.
+    active_at: Mutex<Duration>,
 }
 
 /// Health of each readable disk, with the incarnation of its node. Any change may cause or end a shortfall.
@@ -72,6 +80,11 @@ impl DiskStates {
 
     pub(crate) fn is_readable(&self, disk: DiskId) -> bool {
         self.health(disk).is_some()
+    }
+
+    /// Returns whether all disks have been in service for a while, with the same health and contents.
+    pub(crate) fn is_idle(&self, now: Duration) -> bool {
+        now >= *self.active_at.lock() + IDLE_GRACE
     }
 
     /// Returns the disks that serve reads.
@@ -163,7 +176,16 @@ impl DiskStates {
             (*disk, (summary.health, incarnation))
         });
         let outline = Some(outline.collect());
-        *self.readable.lock() = summaries;
+        let mut readable = self.readable.lock();
+        let is_unchanged = readable
+            .values()
+            .map(usage)
+            .eq(summaries.values().map(usage));
+        if !is_unchanged || summaries.len() < topology.disks.len() {
+            *self.active_at.lock() = now;
+        }
+        *readable = summaries;
+        drop(readable);
         self.outline.send_if_modified(|known| {
             let is_new = *known != outline && (is_complete || known.is_some());
             if is_new {
@@ -172,6 +194,11 @@ impl DiskStates {
             is_new
         });
     }
+}
+
+/// Returns the part of a disk's summary that stays the same while the store is idle.
+fn usage(disk: &DiskSummary) -> (DiskId, DiskHealth, u64, u64) {
+    (disk.disk, disk.health, disk.live_bytes, disk.damaged_cells)
 }
 
 /// Waits like [`pause_for_beat`], or until the disks change.
@@ -224,7 +251,12 @@ async fn query_nodes(term: &Term<'_>) {
         let layout = term.topology.current();
         let now = term.now();
         term.disks.update(&layout, &mut reports, term.absences, now);
-        polling::beat(QUERY_INTERVAL).await;
+        let interval = if pending.is_empty() && term.disks.is_idle(now) {
+            IDLE_QUERY_INTERVAL
+        } else {
+            QUERY_INTERVAL
+        };
+        polling::beat(interval).await;
     }
 }
 

@@ -1,6 +1,7 @@
 //! Last known state of disks, so that reads and writes avoid unavailable, slow and full ones.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use cairn_runtime::{Mutex, SharedClock};
@@ -11,6 +12,13 @@ use super::{DiskSummary, slow_among};
 
 /// Interval of status queries to the nodes.
 pub(super) const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Interval of status queries while the process is idle. It must stay below the time after which a stopping node
+/// concludes that no gateway is running.
+pub(super) const IDLE_REFRESH_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Time without a read or a write of shards after which the process counts as idle.
+const IDLE_GRACE: Duration = Duration::from_mins(1);
 
 /// Interval of status queries while a node does not reply or a disk is out of service. It is short, so that a
 /// recovered disk is soon used again.
@@ -40,6 +48,8 @@ const MIN_FREE_BYTES: u64 = 16 * 1024 * 1024;
 pub(super) struct KnownDisks {
     clock: SharedClock,
     disks: Mutex<HashMap<DiskId, DiskState>>,
+    /// Start of the last read or write, in seconds on the monotonic clock.
+    used_at_secs: AtomicU64,
 }
 
 /// Known health of one disk. All times are on the monotonic clock.
@@ -80,6 +90,7 @@ impl DiskState {
 impl KnownDisks {
     pub(super) fn new(clock: SharedClock) -> Self {
         Self {
+            used_at_secs: AtomicU64::new(clock.monotonic().as_secs()),
             clock,
             disks: Mutex::default(),
         }
@@ -93,6 +104,17 @@ impl KnownDisks {
     pub(super) fn adopt(&self, other: &Self) {
         let disks = other.disks.lock().clone();
         *self.disks.lock() = disks;
+    }
+
+    /// Records the start of a read or a write.
+    pub(super) fn record_use(&self) {
+        let now = self.clock.monotonic().as_secs();
+        self.used_at_secs.store(now, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        let used_at = Duration::from_secs(self.used_at_secs.load(Ordering::Relaxed));
+        self.clock.monotonic() >= used_at + IDLE_GRACE
     }
 
     /// Records a failed request whose outcome is unknown.
@@ -248,6 +270,17 @@ mod tests {
     use cairn_types::time::Timestamp;
 
     use super::*;
+
+    #[test]
+    fn process_is_idle_once_it_has_not_used_a_disk_for_a_while() {
+        let clock = ManualClock::new(Timestamp::from_millis(1_000));
+        let health = KnownDisks::new(clock.clone());
+        assert!(!health.is_idle());
+        clock.advance(IDLE_GRACE);
+        assert!(health.is_idle());
+        health.record_use();
+        assert!(!health.is_idle());
+    }
 
     #[test]
     fn writes_avoid_a_disk_that_is_full_out_of_service_or_failed_recently() {

@@ -88,6 +88,7 @@ impl ShardClient {
         slices: &[Slice],
         check: FrameCheck,
     ) -> Result<FrameStream, ShardError> {
+        self.health.record_use();
         let request = read_request(address, slices, check);
         if let Some(reads) = self.shared_reads(address, slices)
             && let Some(reply) = reads.read(&request).await

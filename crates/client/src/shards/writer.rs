@@ -139,6 +139,7 @@ impl ShardClient {
         CellSender,
         impl Future<Output = Result<[u8; 16], ShardError>> + Send + 'static,
     ) {
+        self.health.record_use();
         let (queue, cells) = mpsc::channel(queue_len);
         let client = self.clone();
         let upload = async move {

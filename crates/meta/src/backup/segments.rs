@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use cairn_rpc::bytes::from_u128;
-use cairn_runtime::{polling, random};
+use cairn_runtime::random;
 use cairn_schema::decode_command;
 use cairn_types::namespace::{DataMutation, Mutation};
 use openraft::{EntryPayload, LogIdOptionExt};
@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::coverage::Coverage;
 use super::cut::{Cut, catch_up, take_cut};
 use super::files::{Folder, MESSAGE_LEN};
-use super::{Backup, BackupError, BackupProgress, POLL_INTERVAL};
+use super::{Backup, BackupError, BackupProgress, await_poll};
 use crate::consensus::{Entry, Proposal};
 use crate::group::Group;
 use crate::growth::founding_position;
@@ -61,7 +61,7 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
     let mut seen_request = 0;
     let mut backoff = shipper.backup.backoff(shipper.backup.config.interval);
     loop {
-        polling::beat(POLL_INTERVAL).await;
+        await_poll(&shipper.node).await;
         let flushes = std::mem::take(&mut *shipper.backup.flushes.lock());
         let is_leader = shipper.node.term_as_root_leader().is_some();
         if is_leader != was_leader {

@@ -5,14 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_rpc::bytes::from_u128;
-use cairn_runtime::{disk_sleep, polling};
+use cairn_runtime::disk_sleep;
 use cairn_types::id::{GroupId, NodeId};
 use futures::future::join_all;
 
 use super::cut::{catch_up, take_cut};
 use super::files::{self, Folder, MESSAGE_LEN};
 use super::replay::{Replay, TRIAL_DIRECTORY};
-use super::{Backup, BackupError, PEER_INTERVAL, POLL_INTERVAL, millis, retention, status_of};
+use super::{
+    Backup, BackupError, PEER_INTERVAL, POLL_INTERVAL, await_poll, millis, retention, status_of,
+};
 use crate::group::Group;
 use crate::node::Node;
 use crate::salvage::Scratch;
@@ -55,7 +57,7 @@ pub(super) async fn run(node: Arc<Node>, backup: Arc<Backup>) {
         rejected: None,
     };
     loop {
-        polling::beat(POLL_INTERVAL).await;
+        await_poll(&snapshotter.node).await;
         let (stream, is_snapshot_requested, status) = {
             let mut progress = backup.progress();
             let stream = progress

@@ -15,7 +15,7 @@ use cairn_types::id::NodeId;
 
 use crate::node::Node;
 
-/// Time without a call after which a process counts as stopped: five times the interval of its calls.
+/// Time without a call after which a process counts as stopped. It calls every two to four seconds.
 pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Interval at which expired entries are removed and the leadership is checked.

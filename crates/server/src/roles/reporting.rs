@@ -20,7 +20,8 @@ use tokio::sync::watch;
 
 use super::{Process, SharedProbe};
 
-/// Pause between two reports. The metadata nodes forget a process after ten seconds.
+/// Pause between two reports. One is skipped if all metadata nodes have just received the same. They forget a
+/// process after ten seconds.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The cluster has activated a format that this release lacks.
@@ -91,15 +92,23 @@ pub(super) async fn start(
 impl Reporter {
     /// Sends the first report, and starts the task that repeats it.
     async fn start(self, readiness: SharedProbe, tasks: &Tasks) -> Result<(), ReleaseTooOld> {
-        self.send().await?;
+        self.send(&self.current()).await?;
         tasks.spawn_essential("report", async move {
             let mut is_logged = false;
+            let mut delivered = None;
             loop {
                 polling::beat(REPORT_INTERVAL).await;
-                if let Err(error) = self.send().await {
-                    readiness.set(|| Readiness::NotReady(NotReadyReason::ReleaseTooOld));
-                    if !std::mem::replace(&mut is_logged, true) {
-                        tracing::error!(%error, "this process must be upgraded");
+                let report = self.current();
+                if delivered.take().as_ref() == Some(&report) {
+                    continue;
+                }
+                match self.send(&report).await {
+                    Ok(has_reached_all) => delivered = has_reached_all.then_some(report),
+                    Err(error) => {
+                        readiness.set(|| Readiness::NotReady(NotReadyReason::ReleaseTooOld));
+                        if !std::mem::replace(&mut is_logged, true) {
+                            tracing::error!(%error, "this process must be upgraded");
+                        }
                     }
                 }
             }
@@ -107,16 +116,21 @@ impl Reporter {
         Ok(())
     }
 
-    async fn send(&self) -> Result<(), ReleaseTooOld> {
+    fn current(&self) -> ProcessReport {
         let ids = self.ring.iter().flat_map(KeyRing::ids);
-        let report = ProcessReport {
+        ProcessReport {
             master_keys: ids.map(KeyId::to_u64).collect(),
             write_failure: self.write_health.borrow().failure(),
             ..self.checks.add_to(self.report.clone())
-        };
-        match self.reports.send(&report).await {
+        }
+    }
+
+    /// Returns whether all metadata nodes have received the report.
+    async fn send(&self, report: &ProcessReport) -> Result<bool, ReleaseTooOld> {
+        let versions = self.reports.send(report).await;
+        match versions.iter().flatten().copied().max() {
             Some(active) if active > APPLY_VERSION => Err(ReleaseTooOld(active)),
-            _ => Ok(()),
+            _ => Ok(versions.iter().all(Option::is_some)),
         }
     }
 }
@@ -232,7 +246,7 @@ mod tests {
         assert_eq!(probe(), Readiness::Ready);
 
         active.store(APPLY_VERSION + 1, Ordering::SeqCst);
-        tokio::time::sleep(2 * REPORT_INTERVAL).await;
+        tokio::time::sleep(3 * REPORT_INTERVAL).await;
         assert_eq!(probe(), Readiness::NotReady(NotReadyReason::ReleaseTooOld));
     }
 }

@@ -60,6 +60,8 @@ enum Occasion {
     /// Shards are missing, or will be because a member takes none; or the last census is not published.
     Shortfall,
     Routine,
+    /// Like `Routine`, while the contents of the disks do not change.
+    Idle,
 }
 
 impl CensusState {
@@ -86,6 +88,19 @@ impl CensusState {
 }
 
 impl Occasion {
+    /// Returns the reason for the next census if nothing has changed since the last one.
+    fn without_change(term: &Term<'_>, is_published: bool) -> Self {
+        if term.collector.is_some_and(Collector::is_due) {
+            Self::Collection
+        } else if !(is_published && term.census.is_whole() && all_members_take_shards(term)) {
+            Self::Shortfall
+        } else if term.disks.is_idle(term.now()) {
+            Self::Idle
+        } else {
+            Self::Routine
+        }
+    }
+
     /// Returns the pause after a census that took `duration`.
     fn pause(self, duration: Duration) -> Duration {
         let (factor, shortest_secs) = match self {
@@ -95,6 +110,7 @@ impl Occasion {
             Self::Collection => (10, 0),
             Self::Shortfall => (10, 2),
             Self::Routine => (100, 30),
+            Self::Idle => (100, 120),
         };
         (duration * factor).clamp(Duration::from_secs(shortest_secs), LONGEST_INTERVAL)
     }
@@ -155,15 +171,8 @@ pub(super) async fn run(term: &Term<'_>) {
                 || term.topology.current().topology().epoch != epoch;
             let occasion = if has_changed {
                 Occasion::Change
-            } else if term.collector.is_some_and(Collector::is_due) {
-                Occasion::Collection
-            } else if written_at.is_some()
-                && term.census.is_whole()
-                && all_members_take_shards(term)
-            {
-                Occasion::Routine
             } else {
-                Occasion::Shortfall
+                Occasion::without_change(term, written_at.is_some())
             };
             if term.since(ended) >= occasion.pause(duration) {
                 break;

@@ -21,6 +21,9 @@ use super::TurnsService;
 /// Interval of surveys while this node does not wait. They measure for how long a neighbor has been down.
 const WATCH_INTERVAL: Duration = Duration::from_secs(5);
 
+/// Interval of these surveys while all neighbors are serving. An absence may seem shorter by that much.
+const ROUTINE_WATCH_INTERVAL: Duration = Duration::from_secs(20);
+
 /// Timeout for refreshing the topology. It is short, because a whole cluster may be shutting down.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -150,8 +153,13 @@ impl Neighbors {
     pub(super) async fn watch(&mut self) -> Infallible {
         loop {
             let lagging = self.find_lagging().await;
-            self.survey(&lagging).await;
-            polling::beat(WATCH_INTERVAL).await;
+            let survey = self.survey(&lagging).await;
+            let mut neighbors = survey.neighbors.iter();
+            if neighbors.all(|neighbor| neighbor.condition == Condition::Serving) {
+                polling::pause(ROUTINE_WATCH_INTERVAL).await;
+            } else {
+                polling::beat(WATCH_INTERVAL).await;
+            }
         }
     }
 

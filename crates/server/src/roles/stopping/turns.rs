@@ -17,7 +17,7 @@ use super::{Reporter, Step};
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Time without a call from any gateway after which the whole cluster counts as shutting down. A running
-/// gateway calls every two seconds, and at least every seven while a node does not respond.
+/// gateway calls every two to five seconds, and at least every seven while a node does not respond.
 const GATEWAY_GRACE: Duration = Duration::from_secs(10);
 
 /// Waits until this node may stop, or until the timeout of the request. Records the risk if the node goes on

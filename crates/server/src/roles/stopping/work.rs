@@ -10,8 +10,8 @@ use cairn_storage::{Intake, IntakeMode};
 
 use super::Reporter;
 
-/// Time for which a storage node still accepts shards after it has begun to report its stop. Gateways query
-/// the storage nodes every two seconds.
+/// Time for which a storage node still accepts shards after it has begun to report its stop. Gateways that use
+/// the disks query the storage nodes every two seconds.
 const NOTICE_GRACE: Duration = Duration::from_secs(3);
 
 /// Timeout for the writes in flight on a storage node. It is limited, because other nodes wait for their
