@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cairn_client::{Buckets, Changes, QueryError, Quotas, TopologyCache};
+use cairn_client::{Buckets, Changes, QueryError, Quotas, RepeatedQueries, TopologyCache};
 use cairn_identity::Topic;
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, Tasks, polling};
@@ -183,7 +183,9 @@ async fn follow_feeds(buckets: Buckets, topology: TopologyCache, metrics: Metric
     let mut exported = Gauges::default();
     let mut pages = Vec::new();
     let mut changes = Changes::new(buckets.meta());
+    let mut queries = RepeatedQueries::new(buckets.meta());
     loop {
+        let buckets = Buckets::new(queries.next_round());
         match measure_feeds(&buckets, &mut pages).await {
             Ok((gauges, consumers)) => {
                 exported.replace(gauges, &metrics);

@@ -64,6 +64,7 @@ pub struct Inspector {
     summary: Arc<SummaryMemo>,
     margins: Arc<MarginMemo>,
     writes: Arc<WritesMemo>,
+    acceptances: Arc<keys::root::Acceptances>,
     feeds: feeds::ReportCache,
     denials: DenialSearch,
     /// Source of the policies that are searched for mistakes. Without it, none are.
@@ -102,6 +103,7 @@ impl Inspector {
             summary: Arc::default(),
             margins: Arc::default(),
             writes: Arc::default(),
+            acceptances: Arc::default(),
             feeds: feeds::ReportCache::default(),
             denials: DenialSearch::default(),
             identities: None,

@@ -47,10 +47,11 @@ impl Inspector {
         let list = responses.processes.as_ref();
         let inventory = Inventory::new(layout, responses.storage_nodes);
         let summary = inventory.summarize(&self.summary);
+        let now = self.meta.clock().now();
         let (counts, of_root_keys, (master_keys, of_other_keys)) = futures::join!(
             self.counter
                 .count(&topology.data_groups, &summary.affected, STATUS_TIMEOUT),
-            keys::root::check(&self.keys, report, self.meta.clock().now()),
+            keys::root::check(&self.keys, report, &self.acceptances, now),
             self.check_keys(list, report),
         );
         let full_backup = backup::views::combine(report);
