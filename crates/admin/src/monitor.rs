@@ -264,6 +264,11 @@ impl Monitor {
                 .gauge("cairn_cluster_disks", &[("state", state.name())])
                 .set(gauge_value(disks.count()));
         }
+        if let Some(server) = &status.server {
+            self.metrics
+                .gauge("cairn_cluster_disks_resting", &[])
+                .set(server.rest.is_some().into());
+        }
         self.unavailable_disks.update(status, &self.metrics);
         self.update_counts(status);
     }

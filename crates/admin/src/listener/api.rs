@@ -310,11 +310,12 @@ endpoints! {
 impl Endpoint {
     /// Whether the call ends a rest of the disks. Those that only show the state of the server do not.
     fn needs_disks(self) -> bool {
-        let shows_traffic = matches!(
+        // A change of repair ends the rest by its mutation.
+        let shows_state = matches!(
             self,
-            Self::Requests | Self::OwnRequests | Self::Top | Self::OwnTop
+            Self::Requests | Self::OwnRequests | Self::Top | Self::OwnTop | Self::Repair
         );
-        self.method() == Method::POST && !shows_traffic
+        self.method() == Method::POST && !shows_state
     }
 
     /// Checks the method and the signature of a request, and runs it.

@@ -107,6 +107,10 @@ pub const TABLE: &[MetricRow] = &[
         "1 for each disk that is missing or out of service, with its id, node name and path as labels",
     ),
     gauge(
+        "cairn_cluster_disks_resting",
+        "1 while the disks of a single server rest, so that their state is not checked",
+    ),
+    gauge(
         "cairn_tls_certificate_expiry_time_seconds",
         "Expiry time of the S3 endpoint's TLS certificate, in seconds since 1970",
     ),

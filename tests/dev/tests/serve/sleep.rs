@@ -49,6 +49,9 @@ fn idle_server_leaves_its_disks_alone_until_a_request_needs_them() {
     assert_eq!(rest["next_check_ms"], checked_ms + 3_600_000);
     let text = server.admin(&["status"]).stdout;
     assert!(text.contains("the disks rest: last checked"), "{text}");
+    assert!(server.admin(&["repair"]).stdout.contains("repair is on"));
+    assert_eq!(status_now(&server)["server"]["rest"], rest);
+    assert!(server.scrape().sum("cairn_cluster_disks_resting", &[]) > 0.0);
 
     assert!(has(&server, "first"));
     write(&server, "later");
