@@ -206,6 +206,9 @@ def processes(commands: dict[str, list[str | Path]], environment: dict[str, str]
                 running[address] = subprocess.Popen(command, env=variables, cwd=directory, stdout=output, stderr=output)
         for address, process in running.items():
             wait_until(partial(responds, address), f"{address} responds", process=process, details=log.read_text)
+        if len(running) > 1:
+            # The processes of MinIO respond before they have found all drives.
+            time.sleep(CLUSTER_RESUME_SECONDS)
         yield Server(list(running), [process.pid for process in running.values()])
     finally:
         for process in running.values():
