@@ -8,7 +8,7 @@ use std::time::Duration;
 use cairn_client::{Blobs, MetaClient, ShardClient, TopologyCache};
 use cairn_crypto::KeyRing;
 use cairn_meta::{BackupConfig, BackupStore};
-use cairn_runtime::Tasks;
+use cairn_runtime::{Tasks, disk_sleep};
 
 use crate::places::disks::DiskStore;
 
@@ -85,6 +85,7 @@ impl MetadataBackup {
 async fn discard_unused(disks: Arc<DiskStore>, blobs: Blobs) {
     loop {
         tokio::time::sleep(DISCARD_INTERVAL).await;
+        disk_sleep::until_awake().await;
         if let Ok(backup) = blobs.backup().await
             && backup.is_none_or(|backup| !backup.is_on_disks && backup.verified_ms > 0)
             && let Err(error) = disks.discard().await

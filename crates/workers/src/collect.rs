@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_client::{Blobs, MutateError, QueryError, ShardError};
-use cairn_runtime::Mutex;
+use cairn_runtime::{Mutex, disk_sleep};
 use cairn_types::id::{BlobId, DiskId, GroupId};
 use cairn_types::time::Timestamp;
 
@@ -176,6 +176,7 @@ impl<'a> Round<'a> {
 pub(crate) async fn run(workers: &Workers, interval: Duration, age: Duration) {
     loop {
         tokio::time::sleep(interval).await;
+        disk_sleep::until_awake().await;
         if let Err(error) = raise_horizons(workers, age).await {
             tracing::debug!(%error, "failed to raise the collection horizons");
         }

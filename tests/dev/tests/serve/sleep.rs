@@ -9,8 +9,8 @@ use cairn_dev_tests::wait;
 
 use super::{TIMEOUT, has, serve, start_with_objects, status_now, wait_for_status, write};
 
-/// Time in which a server that is awake writes to each of its directories.
-const WATCH_INTERVAL: Duration = Duration::from_secs(6);
+/// Time in which a server that is awake writes to each of its directories, and runs the collector.
+const WATCH_INTERVAL: Duration = Duration::from_secs(16);
 
 /// Returns the time of the last change of everything below a directory.
 fn changes(directory: &Path) -> BTreeMap<PathBuf, Option<SystemTime>> {
@@ -28,6 +28,7 @@ fn idle_server_leaves_its_disks_alone_until_a_request_needs_them() {
     let (_scratch, options) = serve(3);
     let options = options
         .env("CAIRN_SERVE_DISK_SLEEP", "1h")
+        .env("CAIRN_WORKERS_COLLECT_INTERVAL_MS", "15000")
         .env("CAIRN_TEST_POLLING_DIVISOR", "10");
     let server = start_with_objects(&options);
     let wait_for_rest = || {
