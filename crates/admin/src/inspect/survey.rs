@@ -47,11 +47,10 @@ impl Inspector {
         let list = responses.processes.as_ref();
         let inventory = Inventory::new(layout, responses.storage_nodes);
         let summary = inventory.summarize(&self.summary);
-        let now = self.meta.clock().now();
         let (counts, of_root_keys, (master_keys, of_other_keys)) = futures::join!(
             self.counter
                 .count(&topology.data_groups, &summary.affected, STATUS_TIMEOUT),
-            keys::root::check(&self.keys, report, &self.acceptances, now),
+            self.check_root_keys(report),
             self.check_keys(list, report),
         );
         let full_backup = backup::views::combine(report);
@@ -153,6 +152,11 @@ impl Inspector {
             write_failure: health.borrow().failure(),
             ..self.self_checks.add_to(self.own.clone())
         }
+    }
+
+    async fn check_root_keys(&self, report: &MetadataReport) -> Option<Finding> {
+        let now = self.meta.clock().now();
+        keys::root::check(&self.keys, report, &self.acceptances, now).await
     }
 
     /// Returns the state of the master keys, and the findings about them and about Vault's token. `list` is `None`
