@@ -262,7 +262,7 @@ manual-test: $(BUILD_UNLESS_GIVEN) ## run the shell examples of the manual's mai
 	@.ci/setup manual-test
 	$(TEST_AS_ROOT) tests/deploy/manual/run $(ARGS)
 
-upgrade-test: $(BUILD_UNLESS_GIVEN) ## restart a cluster under load, and upgrade one from the first release (ARGS=test name)
+upgrade-test: $(BUILD_UNLESS_GIVEN) ## restart a cluster under load, and upgrade one from the first and the latest release (ARGS=test name)
 	@.ci/setup upgrade-test
 	. .ci/environment; "$$CAIRN_TEST_PYTHON" tests/released/upgrade/run $(ARGS)
 

@@ -1,4 +1,4 @@
-"""Builds the oldest release from which a cluster can be upgraded, from the history of this repository."""
+"""Builds earlier releases from the history of this repository."""
 
 import os
 import shutil
@@ -9,9 +9,9 @@ from pathlib import Path
 
 from paths import CACHE, REPOSITORY
 
-COMMIT = "7e8c088"
-DIRECTORY = CACHE / f"release-{COMMIT}"
-BINARY = DIRECTORY / "cairn"
+# The oldest release from which a cluster can be upgraded, and the newest one.
+FIRST = "7e8c088"
+LATEST = "3ae1e2a"
 
 
 def rocksdb_version(checkout: Path) -> str:
@@ -19,20 +19,22 @@ def rocksdb_version(checkout: Path) -> str:
     return next(package["version"] for package in packages if package["name"] == "librocksdb-sys")
 
 
-def build() -> None:
-    """Builds `BINARY`, unless it exists. The sources and the other output of the build are removed afterwards."""
-    if BINARY.exists():
-        return
+def build(commit: str) -> Path:
+    """Returns the binary of a release, and builds it if necessary. Sources and other output are removed afterwards."""
+    directory = CACHE / f"release-{commit}"
+    binary = directory / "cairn"
+    if binary.exists():
+        return binary
     git = ["git", "-C", str(REPOSITORY)]
-    if subprocess.run([*git, "cat-file", "-e", f"{COMMIT}^{{commit}}"], capture_output=True, check=False).returncode:
+    if subprocess.run([*git, "cat-file", "-e", f"{commit}^{{commit}}"], capture_output=True, check=False).returncode:
         sys.exit(
-            f"upgrade test: commit {COMMIT} is not in this checkout: "
+            f"upgrade test: commit {commit} is not in this checkout: "
             "run `git fetch --unshallow`, or clone the repository with its whole history"
         )
-    print(f"building {COMMIT} in {DIRECTORY}; later runs reuse it", flush=True)
-    source, target = DIRECTORY / "source", DIRECTORY / "target"
+    print(f"building {commit} in {directory}; later runs reuse it", flush=True)
+    source, target = directory / "source", directory / "target"
     source.mkdir(parents=True, exist_ok=True)
-    archive = subprocess.run([*git, "archive", COMMIT], stdout=subprocess.PIPE, check=True).stdout
+    archive = subprocess.run([*git, "archive", commit], stdout=subprocess.PIPE, check=True).stdout
     subprocess.run(["tar", "-x", "-C", source], input=archive, check=True)
     # Only the dependencies and the erasure code are optimized, which shortens the build a lot.
     settings = ["profile.release.debug=false"]
@@ -48,6 +50,7 @@ def build() -> None:
     subprocess.run(
         ["sh", "-c", '. .ci/environment && exec "$@"', "sh", *cargo], cwd=source, env=environment, check=True
     )
-    (target / "release" / "cairn").rename(BINARY)
+    (target / "release" / "cairn").rename(binary)
     shutil.rmtree(source)
     shutil.rmtree(target)
+    return binary

@@ -1,4 +1,4 @@
-"""Rolling upgrades under load, from the oldest supported release to the present one."""
+"""Rolling upgrades under load, from the oldest and the newest release to the present build."""
 
 import time
 import unittest
@@ -11,16 +11,19 @@ from paths import BINARY
 from samples import Samples
 
 CLIENTS = 16
-OLD_FORMAT = 1
 # Twice the time in which a cluster without old processes activates the newest format.
 ACTIVATION_SECONDS = 20
 USER_KEYS = ("alice-key", "alice-secret-key")
 
 
-class Upgrade(unittest.TestCase):
+class FromLatestRelease(unittest.TestCase):
+    commit = old_release.LATEST
+    old_format = 9
+    old_encryption: str | None = "AES256"
+
     @classmethod
     def setUpClass(cls) -> None:
-        old_release.build()
+        cls.old_binary = old_release.build(cls.commit)
 
     def test_gateway_is_upgraded_last(self) -> None:
         self.check("meta-1 meta-2 meta-3 storage-1 storage-2 storage-3 storage-4 gateway-1 gateway-2")
@@ -33,7 +36,7 @@ class Upgrade(unittest.TestCase):
 
     def check(self, order: str) -> None:
         """Upgrades the processes in this order, and then turns TLS on."""
-        with Cluster(old_release.BINARY) as cluster:
+        with Cluster(self.old_binary) as cluster:
             self.cluster, self.samples = cluster, []
             cluster.start()
             cluster.wait_until_writable()
@@ -50,7 +53,7 @@ class Upgrade(unittest.TestCase):
                     if process is others[-1] or process.role == "gateway":
                         self.exchange_samples(f"after-{process.name}")
                 self.check_format_waits_for(last, seen_by=others[0])
-                self.assertIsNone(self.default_encryption(s3), "the old release cannot decrypt")
+                self.assertEqual(self.default_encryption(s3), self.old_encryption)
                 self.upgrade(last, traffic)
                 wait_until(self.is_format_newest, "the newest format is active")
                 wait_until(lambda: self.default_encryption(s3) == "AES256", "new objects are encrypted")
@@ -99,7 +102,7 @@ class Upgrade(unittest.TestCase):
         deadline = time.monotonic() + ACTIVATION_SECONDS
         while time.monotonic() < deadline:
             state = self.cluster.status(seen_by)["format"]
-            self.assertEqual(state["active"], OLD_FORMAT, f"{old.name} still runs the old release")
+            self.assertEqual(state["active"], self.old_format, f"{old.name} still runs the old release")
             time.sleep(1)
         self.assertTrue(state["waiting_for"], state)
 
@@ -110,3 +113,10 @@ class Upgrade(unittest.TestCase):
     def is_format_newest(self) -> bool:
         state = self.cluster.status(self.cluster.of_role("gateway")[0])["format"]
         return state["active"] == state["supported"]
+
+
+class FromFirstRelease(FromLatestRelease):
+    commit = old_release.FIRST
+    old_format = 1
+    # This release cannot decrypt.
+    old_encryption = None
