@@ -21,11 +21,14 @@ pub(super) fn of(inventory: &Inventory<'_>, disk: DiskId) -> DiskCondition {
             _ => (summary.health, summary.health_reason.as_str()),
         },
         Presence::NodeUnreachable => (DiskHealth::Gone, "its node is unreachable"),
-        Presence::Missing | Presence::Replaced => (DiskHealth::Gone, "its node does not report it"),
+        Presence::Missing => (DiskHealth::Gone, "its node does not report it"),
+        Presence::Replaced => (DiskHealth::Failed, DiskCondition::REPLACED),
     };
     let is_dead = |health| matches!(health, DiskHealth::Failed | DiskHealth::Gone);
     let is_news = health != recorded.health
-        && (recorded.health == DiskHealth::In || is_dead(health) != is_dead(recorded.health));
+        && (recorded.health == DiskHealth::In
+            || is_dead(health) != is_dead(recorded.health)
+            || reason == DiskCondition::REPLACED);
     if !is_news {
         return recorded;
     }
