@@ -10,9 +10,9 @@ use cairn_storage::{Intake, IntakeMode};
 
 use super::Reporter;
 
-/// Time for which a storage node still accepts shards after it has begun to report its stop. Gateways that use
-/// the disks query the storage nodes every two seconds.
-const NOTICE_GRACE: Duration = Duration::from_secs(3);
+/// Time for which a storage node still accepts shards after it has begun to report its stop. Gateways query the
+/// storage nodes every two seconds, and every five while they are idle.
+const NOTICE_GRACE: Duration = Duration::from_secs(6);
 
 /// Timeout for the writes in flight on a storage node. It is limited, because other nodes wait for their
 /// turns, and an upload usually succeeds without one of its shards.
