@@ -8,6 +8,7 @@
 //! Replicas are not registered in the root group, because the directories themselves show which replicas
 //! exist. Registrations could be wrong: directories may be moved, or used by another release for a while.
 
+mod open_directory;
 mod opener;
 mod start;
 mod unusable;
@@ -35,6 +36,7 @@ use futures::future::join_all;
 
 use crate::directories::Directories;
 
+use open_directory::OpenDirectory;
 use opener::Opener;
 pub use opener::move_aside;
 pub(crate) use voters::VoterChange;
@@ -61,6 +63,8 @@ pub(crate) struct Replicas {
 struct Replica {
     node: NodeId,
     dir: PathBuf,
+    /// `None` if a deletion of `dir` cannot be noticed.
+    open_dir: Option<Arc<OpenDirectory>>,
     meta: Arc<Meta>,
     connector: InProcess,
     /// Task that serves the replica to the others.

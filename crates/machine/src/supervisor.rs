@@ -110,6 +110,10 @@ impl Supervisor {
         if before.len() > 1 && self.progress.rounds.is_multiple_of(PROBE_ROUNDS) {
             self.directories.probe().await;
         }
+        // A store with one copy is often temporary, and deleted just before its server is stopped.
+        if before.len() > 1 {
+            self.replicas.ensure_not_deleted()?;
+        }
         self.close_lost_replicas();
         self.replicas.break_ties(&mut self.directories).await?;
         self.reopen_disks().await;

@@ -16,7 +16,7 @@ use cairn_rpc::in_process::{InProcess, Services, in_process};
 use cairn_runtime::{RwLock, Tasks, process};
 use cairn_types::id::NodeId;
 
-use super::{DATA_GROUPS, Replica, new_node};
+use super::{DATA_GROUPS, OpenDirectory, Replica, new_node};
 use crate::directories::{Directories, replica_count};
 
 /// Bytes of log that each replica keeps. Less than in a cluster: all replicas start and stop together, so
@@ -121,6 +121,7 @@ impl Opener {
         Ok(Replica {
             node,
             dir: dir.to_owned(),
+            open_dir: OpenDirectory::open(dir).await.map(Arc::new),
             meta,
             connector,
             service,

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Result, anyhow};
+use anyhow::{Result, anyhow, bail};
 use cairn_backup::restore::salvage;
 use cairn_meta::{DatabaseError, Failure, LabelError, OpenError};
 use futures::stream::FuturesUnordered;
@@ -68,6 +68,26 @@ impl Unusable {
 }
 
 impl Replicas {
+    /// Checks that enough replicas still have their files. A deleted replica goes on writing to the files that it
+    /// has open, so it would acknowledge changes that end with the process.
+    ///
+    /// # Errors
+    /// When some replicas are deleted, and fewer than half of the voters are left.
+    pub(crate) fn ensure_not_deleted(&self) -> Result<()> {
+        let is_deleted = |one: &&Replica| one.open_dir.as_ref().is_some_and(|dir| dir.is_deleted());
+        let (deleted, left): (Vec<_>, Vec<_>) = self.running.iter().partition(is_deleted);
+        let left = left.iter().map(|replica| replica.node).collect();
+        if deleted.is_empty() || self.has_half(&left) {
+            return Ok(());
+        }
+        let dirs = deleted.iter().map(|replica| replica.dir.to_string_lossy());
+        bail!(
+            "the metadata in {} was deleted, and too few copies are left to go on: see `cairn admin \
+             restore-metadata --help`, or restore a backup with `cairn restore`",
+            dirs.collect::<Vec<_>>().join(", ")
+        )
+    }
+
     /// Returns the running replicas that recorded damage in an earlier run, so that they can be replaced. If
     /// the other replicas are too few, returns none: the damaged replicas then stay in use, because
     /// their intact rows are needed.

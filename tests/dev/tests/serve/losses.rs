@@ -47,6 +47,23 @@ fn disks_go_and_come_back_two_hundred_times() {
 }
 
 #[test]
+fn running_server_stops_once_more_than_half_of_its_directories_are_deleted() {
+    let (_scratch, options) = serve(4);
+    let server = start_with_objects(&options);
+    wait_until_safe(&server, 2);
+    // One by one, each loss would leave half of the remaining copies.
+    let pid = Pid::from_raw(server.pid().try_into().unwrap()).unwrap();
+    kill_process(pid, Signal::STOP).unwrap();
+    for directory in &options.disks[1..] {
+        fs::remove_dir_all(directory).unwrap();
+    }
+    kill_process(pid, Signal::CONT).unwrap();
+    assert_eq!(server.wait(TIMEOUT).code(), Some(1));
+    let log = fs::read_to_string(options.home.join("stderr.log")).unwrap();
+    assert!(log.contains("too few copies are left to go on"), "{log}");
+}
+
+#[test]
 fn prediction_matches_the_loss_of_any_number_of_directories() {
     let mut rng = Rng::from_environment("what-if");
     for (count, apart) in [(1, 0), (2, 0), (4, 0), (4, 1), (3, 2)] {
