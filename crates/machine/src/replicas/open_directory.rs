@@ -1,4 +1,4 @@
-//! Tells a directory that was deleted from one that was only moved or unmounted.
+//! Distinguishes a directory that was deleted from one that was only moved or unmounted.
 
 use std::fs::File;
 use std::path::Path;
