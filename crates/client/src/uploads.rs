@@ -7,8 +7,8 @@ use cairn_types::checksum::Checksum;
 use cairn_types::id::{GroupId, UploadId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{
-    Committed, CompletedPart, ListUploads, ListedPart, ListedUpload, PartContent, SharedPart,
-    SharingMutation, UploadInfo, UploadKey, WriteCondition,
+    Committed, CompletedPart, Hold, ListUploads, ListedPart, ListedUpload, PartContent, SharedPart,
+    SharingMutation, Slice, UploadInfo, UploadKey, WriteCondition,
 };
 use cairn_types::namespace::feed::Origin;
 use cairn_types::namespace::root::BucketEntry;
@@ -165,13 +165,33 @@ impl Uploads {
         bucket: &BucketEntry,
         part: &SharedPart,
     ) -> Result<Indexed<Timestamp>, MutateError> {
-        // A leader of an earlier release cannot decode the mutation.
-        self.buckets.require_format(PART_SHARING_VERSION).await?;
-        if bucket.group_of(part.upload.key.as_str()) != bucket.group_of(part.from.as_str()) {
-            return Err(Refusal::NotShareable.into());
-        }
+        self.check_sharing(bucket, &part.upload, &part.from).await?;
         let mutation = DataMutation::Sharing(SharingMutation::CopyPart(Box::new(part.clone())));
         self.commit_part(bucket, &part.upload, mutation).await
+    }
+
+    /// Prepares an upload for slices: see [`SharingMutation::HoldSource`].
+    ///
+    /// # Errors
+    /// See `copy_part`.
+    pub async fn hold_source(&self, bucket: &BucketEntry, hold: &Hold) -> Result<(), MutateError> {
+        self.check_sharing(bucket, &hold.upload, &hold.from).await?;
+        let mutation = DataMutation::Sharing(SharingMutation::HoldSource(Box::new(hold.clone())));
+        self.mutate_upload(bucket, &hold.upload, mutation).await?;
+        Ok(())
+    }
+
+    /// Like `put_part` for a range of the held source: see [`SharingMutation::PutSlice`].
+    ///
+    /// # Errors
+    /// See `copy_part`.
+    pub async fn put_slice(
+        &self,
+        bucket: &BucketEntry,
+        slice: &Slice,
+    ) -> Result<Indexed<Timestamp>, MutateError> {
+        let mutation = DataMutation::Sharing(SharingMutation::PutSlice(Box::new(slice.clone())));
+        self.commit_part(bucket, &slice.upload, mutation).await
     }
 
     /// Combines the parts of an upload into one version of its key.
@@ -360,6 +380,21 @@ impl Uploads {
             }),
             _ => Err(QueryError::unexpected_view()),
         })
+    }
+
+    /// Checks that one command can make an upload a sharer of the blobs of the key `from`.
+    async fn check_sharing(
+        &self,
+        bucket: &BucketEntry,
+        upload: &UploadKey,
+        from: &ObjectKey,
+    ) -> Result<(), MutateError> {
+        // A leader of an earlier release cannot decode the mutation.
+        self.buckets.require_format(PART_SHARING_VERSION).await?;
+        if bucket.group_of(upload.key.as_str()) != bucket.group_of(from.as_str()) {
+            return Err(Refusal::NotShareable.into());
+        }
+        Ok(())
     }
 
     async fn commit_part(

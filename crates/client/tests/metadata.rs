@@ -540,6 +540,7 @@ async fn part_is_committed_to_a_bucket_whose_deletion_was_reverted() {
         content: Content::Inline(bytes::Bytes::from_static(b"x")),
         default_checksum: None,
         key_fingerprint: None,
+        replaces_slice: None,
     };
     let last_modified = Timestamp::from_millis(5);
     let committed = Answer::Reply(Reply::Data(DataReply::PartCommitted { last_modified }));

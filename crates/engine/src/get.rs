@@ -20,8 +20,9 @@ use bytes::Bytes;
 use cairn_crypto::DataKey;
 use cairn_erasure::FRAME_LEN;
 use cairn_runtime::phases;
+use cairn_types::namespace::data::UploadKey;
 use cairn_types::namespace::root::BucketEntry;
-use cairn_types::object::{Content, Extent, ObjectVersion};
+use cairn_types::object::{Content, Extent, ObjectVersion, PartSpan};
 use futures::future::BoxFuture;
 use tokio::sync::oneshot;
 
@@ -171,6 +172,23 @@ impl Engine {
         let shared = &self.shared;
         let rows = PartRows::ByEntry(self.uploads(), bucket);
         let plan = ReadPlan::for_version(shared, rows, version, range.clone(), form).await?;
+        let mut reader = RangeReader::new(shared, plan, range, Consumer::Copy);
+        reader.pin_blobs();
+        Ok(reader)
+    }
+
+    /// Like `get_for_copy`, for the source that an upload holds. `spans` are the parts of that source.
+    pub(crate) async fn get_slice(
+        &self,
+        bucket: &Arc<BucketEntry>,
+        upload: &UploadKey,
+        spans: &[PartSpan],
+        range: Range<u64>,
+        form: ReadForm,
+    ) -> Result<RangeReader, ReadError> {
+        let shared = &self.shared;
+        let rows = PartRows::Held(self.uploads(), bucket);
+        let plan = ReadPlan::for_slice(shared, rows, upload, spans, range.clone(), form).await?;
         let mut reader = RangeReader::new(shared, plan, range, Consumer::Copy);
         reader.pin_blobs();
         Ok(reader)

@@ -42,6 +42,7 @@ pub use get::{BlobReader, Download};
 pub use put::probe::WriteProbe;
 pub use put::recode::{RecodeError, Recoded};
 pub use put::refill::{DataCheck, LostBody, Refill, RefillError};
+pub use put::slices::HeldParts;
 pub use put::stragglers::StragglerLimits;
 pub use put::{CommittedPart, ObjectMetadata, StageOptions, StagedBody};
 pub use reduce::{ReduceCost, ReduceError, ReduceLimits, ReduceRequest, Reduced};

@@ -12,6 +12,7 @@ mod reencrypt;
 pub(crate) mod refill;
 mod shard_uploads;
 mod signed_chunks;
+pub(crate) mod slices;
 pub(crate) mod stragglers;
 mod stripe;
 
@@ -48,6 +49,20 @@ pub struct StageOptions {
     pub encryption: Option<(DataKey, Encryption)>,
     /// Part number; 0 for a whole object. Encrypted bytes are valid only under this number.
     pub part: u16,
+}
+
+impl StageOptions {
+    /// Returns the ETag of a body with this MD5. As on AWS, it reveals the MD5 except with SSE-KMS and SSE-C.
+    #[must_use]
+    pub fn etag(&self, md5: [u8; 16]) -> ETag {
+        let Some((key, encryption)) = &self.encryption else {
+            return ETag::from_md5(md5);
+        };
+        ETag::from_md5(match encryption.mode {
+            EncryptionMode::ClusterDefault | EncryptionMode::S3 => md5,
+            EncryptionMode::Kms(_) | EncryptionMode::Customer => key.mask_md5(md5),
+        })
+    }
 }
 
 /// Attributes of a committed part.
@@ -92,6 +107,8 @@ pub struct StagedBody {
     options: StageOptions,
     /// Encryption and ETag of a body that was copied in its encrypted form, without its key.
     sealed: Option<(Encryption, ETag)>,
+    /// See `NewPart::replaces_slice`.
+    replaces_slice: Option<u64>,
     /// Drop guard that removes the body's blobs; `None` after the commit.
     uncommitted: Option<UncommittedBlobs>,
 }
@@ -334,6 +351,7 @@ impl Engine {
             default_checksum: declared.default_checksum,
             options: options.clone(),
             sealed: None,
+            replaces_slice: None,
             uncommitted: Some(writer.uncommitted),
         })
     }
@@ -368,19 +386,13 @@ impl StagedBody {
         true
     }
 
-    /// Returns the ETag. As on AWS, it reveals the MD5 except with SSE-KMS and SSE-C.
+    /// Returns the ETag: see `StageOptions::etag`.
     #[must_use]
     pub fn etag(&self) -> ETag {
         if let Some((_, etag)) = &self.sealed {
             return etag.clone();
         }
-        let Some((key, encryption)) = &self.options.encryption else {
-            return ETag::from_md5(self.md5);
-        };
-        ETag::from_md5(match encryption.mode {
-            EncryptionMode::ClusterDefault | EncryptionMode::S3 => self.md5,
-            EncryptionMode::Kms(_) | EncryptionMode::Customer => key.mask_md5(self.md5),
-        })
+        self.options.etag(self.md5)
     }
 
     fn encryption(&self) -> Option<&Encryption> {
@@ -416,6 +428,7 @@ impl StagedBody {
             content: self.content.clone(),
             default_checksum: self.default_checksum.clone(),
             key_fingerprint: (self.options.encryption.as_ref()).map(|(key, _)| key.fingerprint()),
+            replaces_slice: self.replaces_slice,
         }
     }
 

@@ -614,6 +614,7 @@ impl From<Refusal> for ApiError {
             // the current state.
             Refusal::BlobCondemned { .. }
             | Refusal::DataKeyChanged
+            | Refusal::UnwrittenSlices
             | Refusal::RequestTooOld { .. }
             | Refusal::RequestTooNew { .. }
             | Refusal::GenesisConflict

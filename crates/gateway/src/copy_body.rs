@@ -49,7 +49,10 @@ impl Source for CopyBody {
             return Ok(bytes);
         };
         match &bytes {
-            Some(bytes) => self.hasher = Some(update_hash(&self.cpu, hasher, bytes.clone()).await),
+            Some(bytes) => {
+                let [hasher] = update_hashes(&self.cpu, [hasher], bytes.clone()).await;
+                self.hasher = Some(hasher);
+            }
             None => {
                 self.checksum = Some(ObjectChecksum {
                     checksum: hasher.finish(),
@@ -69,35 +72,42 @@ impl Source for CopyBody {
     }
 }
 
-/// Reads the bytes of a copy's source only to compute their checksum.
+/// Reads the bytes of a copy's source only to compute their checksums.
 ///
 /// # Errors
 /// See `Engine::get`.
-pub(crate) async fn read_checksum(
+pub(crate) async fn read_checksums<const N: usize>(
     engine: &Engine,
     from: &CopyFrom,
-    algorithm: ChecksumAlgorithm,
-) -> Result<Checksum, ReadError> {
+    algorithms: [ChecksumAlgorithm; N],
+) -> Result<[Checksum; N], ReadError> {
     let range = from.range.clone().unwrap_or(0..from.version.len);
     let starting = engine.get(&from.bucket, &from.version, range, from.key.as_ref());
     let mut download = starting.await?;
-    let mut hasher = Hasher::new(algorithm);
+    let mut hashers = algorithms.map(Hasher::new);
     while let Some(bytes) = download.next().await? {
-        hasher = update_hash(engine.cpu(), hasher, bytes).await;
+        hashers = update_hashes(engine.cpu(), hashers, bytes).await;
     }
-    Ok(hasher.finish())
+    Ok(hashers.map(Hasher::finish))
 }
 
-async fn update_hash(cpu: &CpuPool, mut hasher: Hasher, bytes: Bytes) -> Hasher {
-    if bytes.len() <= INLINE_HASH_LEN {
-        hasher.update(&bytes);
-        return hasher;
+async fn update_hashes<const N: usize>(
+    cpu: &CpuPool,
+    mut hashers: [Hasher; N],
+    bytes: Bytes,
+) -> [Hasher; N] {
+    let is_short = bytes.len() <= INLINE_HASH_LEN;
+    let update = move || {
+        for hasher in &mut hashers {
+            hasher.update(&bytes);
+        }
+        hashers
+    };
+    if is_short {
+        update()
+    } else {
+        cpu.run(update).await
     }
-    cpu.run(move || {
-        hasher.update(&bytes);
-        hasher
-    })
-    .await
 }
 
 #[cfg(test)]
@@ -113,7 +123,7 @@ mod tests {
             whole.update(&bytes);
             let mut chunked = Hasher::new(algorithm);
             for chunk in [bytes.slice(..7), bytes.slice(7..)] {
-                chunked = update_hash(&cpu, chunked, chunk).await;
+                [chunked] = update_hashes(&cpu, [chunked], chunk).await;
             }
             assert_eq!(whole.finish(), chunked.finish());
         }

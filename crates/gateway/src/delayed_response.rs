@@ -34,6 +34,18 @@ pub(crate) struct CompletedWork {
     pub(crate) headers: HeaderMap,
 }
 
+impl CompletedWork {
+    /// Returns the whole response, if it has not begun yet. `headers` are those that were known before.
+    pub(crate) fn into_response(self, headers: HeaderMap) -> Response<ResponseBody> {
+        let mut response = xml_response(&self.element).map(ResponseBody::full);
+        let response_headers = response.headers_mut();
+        response_headers.insert("x-cairn-index", HeaderValue::from(self.index));
+        response_headers.extend(headers);
+        response_headers.extend(self.headers);
+        response
+    }
+}
+
 /// Future that performs a slow operation. It is boxed because it is large and becomes part of the response
 /// body.
 pub(crate) type Work = Pin<Box<dyn Future<Output = Result<CompletedWork, ApiError>> + Send>>;
@@ -67,14 +79,7 @@ where
         response.headers_mut().extend(headers);
         return Ok(response);
     };
-    let completed = completed?;
-    let mut response = xml_response(&completed.element).map(ResponseBody::full);
-    let index = HeaderValue::from(completed.index);
-    let response_headers = response.headers_mut();
-    response_headers.insert("x-cairn-index", index);
-    response_headers.extend(headers);
-    response_headers.extend(completed.headers);
-    Ok(response)
+    Ok(completed?.into_response(headers))
 }
 
 async fn next_chunk<R>(

@@ -68,7 +68,7 @@ impl RefillRequest {
                     value.set_sensitive(true);
                     headers.insert(ETAG_KEY, value);
                 }
-                format!("replace={},{}", lost.part, lost.position)
+                format!("replace={}", lost_text(lost))
             }
         };
         headers.insert(REQUEST, value(request));
@@ -89,7 +89,7 @@ pub fn write_result(headers: &mut HeaderMap, result: DataCheck) {
     let text = match result {
         DataCheck::Readable => "readable".to_owned(),
         DataCheck::Unfinished(position) => format!("unfinished={position}"),
-        DataCheck::Lost(lost) => format!("lost={},{}", lost.part, lost.position),
+        DataCheck::Lost(lost) => format!("lost={}", lost_text(&lost)),
     };
     headers.insert(RESULT, value(text));
 }
@@ -104,11 +104,32 @@ pub(crate) fn parse_result(headers: &HeaderMap) -> Option<DataCheck> {
     }
 }
 
+fn lost_text(lost: &LostBody) -> String {
+    let LostBody {
+        part,
+        position,
+        span,
+    } = lost;
+    match span {
+        Some((start, len)) => format!("{part},{position},{start},{len}"),
+        None => format!("{part},{position}"),
+    }
+}
+
 fn parse_lost(text: &str) -> Option<LostBody> {
-    let (part, position) = text.split_once(',')?;
+    let (part, position, span) = match text.split(',').collect::<Vec<_>>()[..] {
+        [part, position] => (part, position, None),
+        [part, position, start, len] => (
+            part,
+            position,
+            Some((start.parse().ok()?, len.parse().ok()?)),
+        ),
+        _ => return None,
+    };
     Some(LostBody {
         part: part.parse().ok()?,
         position: position.parse().ok()?,
+        span,
     })
 }
 
@@ -126,6 +147,11 @@ mod tests {
         let lost = LostBody {
             part: 3,
             position: 1 << 40,
+            span: None,
+        };
+        let sliced = LostBody {
+            span: Some((5, 1 << 30)),
+            ..lost
         };
         let etag_key = Some(DataKey::from_bytes([7; 32]));
         let mut headers = HeaderMap::new();
@@ -140,6 +166,7 @@ mod tests {
             DataCheck::Readable,
             DataCheck::Unfinished(9),
             DataCheck::Lost(lost),
+            DataCheck::Lost(sliced),
         ] {
             write_result(&mut headers, result);
             assert_eq!(parse_result(&headers), Some(result));

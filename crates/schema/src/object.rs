@@ -131,6 +131,7 @@ impl From<&NewPart> for proto::NewPart {
             content: Some((&part.content).into()),
             default_checksum: part.default_checksum.as_ref().map(Into::into),
             key_fingerprint: part.key_fingerprint.map(KeyFingerprint::get),
+            replaces_slice: part.replaces_slice,
         }
     }
 }
@@ -150,6 +151,7 @@ impl TryFrom<proto::NewPart> for NewPart {
                 .map(TryInto::try_into)
                 .transpose()?,
             key_fingerprint: message.key_fingerprint.map(KeyFingerprint::new),
+            replaces_slice: message.replaces_slice,
         })
     }
 }

@@ -626,6 +626,7 @@ fn upload_fixtures() -> Vec<(&'static str, DataMutation)> {
             content: Content::Extents(vec![extent("4+2", 3)]),
             default_checksum: None,
             key_fingerprint: None,
+            replaces_slice: None,
         },
     };
     let part = |number, checksum| CompletedPart {

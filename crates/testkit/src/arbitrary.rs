@@ -171,6 +171,7 @@ pub fn refusal() -> impl Strategy<Value = Refusal> {
         Just(Refusal::ReplicaFromFuture),
         Just(Refusal::NotShareable),
         Just(Refusal::DataKeyChanged),
+        Just(Refusal::UnwrittenSlices),
         Just(Refusal::TokenMismatch),
         account_refusal().prop_map(Refusal::Account),
         text().prop_map(|reason| Refusal::Malformed { reason }),

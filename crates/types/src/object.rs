@@ -1,5 +1,7 @@
 //! Object versions and the location of their bytes.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 
 use crate::account::CanonicalId;
@@ -119,7 +121,7 @@ impl Extent {
 /// Part of a completed multipart object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PartSpan {
-    /// Part number, 1 to 10,000.
+    /// Part number, 1 to 10,000; 0 for the body of an object without parts that an upload has taken over.
     pub number: u16,
     /// Length in bytes.
     pub len: u64,
@@ -136,11 +138,41 @@ pub enum Content {
     Parts {
         /// Id of the upload under which the parts are stored.
         upload: UploadId,
-        /// Parts, ascending by number.
+        /// Stored parts, ascending by number.
         parts: Vec<PartSpan>,
+        /// Parts that clients see, if the upload consisted of slices and `parts` are those of its source.
+        /// Otherwise empty.
+        slices: Vec<PartSpan>,
     },
     /// Stored only in a cold tier. A multipart version keeps `Parts`, and each of its parts has this variant.
     Archived,
+}
+
+impl Content {
+    /// Returns the parts that clients see; `None` if the version was not uploaded in parts.
+    pub fn shown_parts(&self) -> Option<&[PartSpan]> {
+        match self {
+            Self::Parts { parts, slices, .. } if slices.is_empty() => Some(parts),
+            Self::Parts { slices, .. } => Some(slices),
+            Self::Inline(_) | Self::Extents(_) | Self::Archived => None,
+        }
+    }
+
+    /// Returns the bytes of the version that the stored part `number` has, if there is such a part.
+    pub fn stored_range(&self, number: u16) -> Option<Range<u64>> {
+        let Self::Parts { parts, .. } = self else {
+            return None;
+        };
+        let len = parts.iter().find(|span| span.number == number)?.len;
+        let earlier = parts.iter().take_while(|span| span.number < number);
+        let start: u64 = earlier.map(|span| span.len).sum();
+        Some(start..start + len)
+    }
+
+    /// Whether the parts that clients see are slices, which have no rows and no checksums.
+    pub fn is_sliced(&self) -> bool {
+        matches!(self, Self::Parts { slices, .. } if !slices.is_empty())
+    }
 }
 
 /// Version of an object with all its metadata and the location of its bytes.
@@ -220,4 +252,7 @@ pub struct NewPart {
     pub default_checksum: Option<Checksum>,
     /// Data key that has encrypted the bytes, if known. Must match `UploadInfo::shared_key` if that is set.
     pub key_fingerprint: Option<KeyFingerprint>,
+    /// Start of the slice whose bytes these are. The commit is refused with `NotShareable` unless the part still
+    /// is that slice.
+    pub replaces_slice: Option<u64>,
 }

@@ -1,6 +1,7 @@
 //! Copies within a bucket and renames write no shards, and their data lives as long as its last version.
 
 mod parts;
+mod slices;
 
 use std::time::Duration;
 
@@ -25,6 +26,23 @@ pub(crate) fn rename(bucket: &str, from: &str, to: &str) -> Request {
 
 pub(crate) fn copy(from: &str, to: &str) -> Request {
     Request::key("PUT", BUCKET, to).header("x-amz-copy-source", format!("{BUCKET}/{from}"))
+}
+
+/// Moves an object in parts of 6 MiB, as `aws s3 mv` does with its own part size.
+pub(crate) fn move_in_parts(server: &Server, from: &str, to: &str) {
+    copy_in_parts(server, from, to);
+    delete(server, from);
+}
+
+pub(crate) fn copy_in_parts(server: &Server, from: &str, to: &str) {
+    const PART_LEN: u64 = 6 * MIB;
+    let head = server.root().send(Request::key("HEAD", BUCKET, from));
+    let len: u64 = head.ok().header("content-length").unwrap().parse().unwrap();
+    let upload = parts::Upload::create(server, to, &[]);
+    for (number, start) in (1..).zip((0..len.div_ceil(PART_LEN)).map(|index| index * PART_LEN)) {
+        upload.copy_from(from, number, &(start..len.min(start + PART_LEN)));
+    }
+    upload.complete();
 }
 
 fn delete(server: &Server, key: &str) {

@@ -66,6 +66,12 @@ class Samples:
         etag = s3.upload_part_copy(**target, **source, PartNumber=2)["CopyPartResult"]["ETag"]
         completed = s3.complete_multipart_upload(**target, MultipartUpload={"Parts": [{"PartNumber": 2, "ETag": etag}]})
         self.bodies["last part", completed["VersionId"]] = body[5 * MIB :]
+        # The same holds for a slice.
+        target = {"Bucket": self.bucket, "Key": "slice"}
+        target["UploadId"] = s3.create_multipart_upload(**target)["UploadId"]
+        etag = s3.upload_part_copy(**target, CopySource=f"{self.bucket}/parts", PartNumber=1)["CopyPartResult"]["ETag"]
+        completed = s3.complete_multipart_upload(**target, MultipartUpload={"Parts": [{"PartNumber": 1, "ETag": etag}]})
+        self.bodies["slice", completed["VersionId"]] = body
         self.open_upload = self.upload(s3, "open", (30_000,))
 
     def upload(self, s3: Any, key: str, sizes: tuple[int, ...]) -> tuple[dict[str, str], list[Any], bytes]:

@@ -195,7 +195,7 @@ impl PointReader<'_> {
                     key,
                     upload,
                 },
-                from: 1,
+                from: 0,
                 limit: PAGE_LEN,
             };
             let DataView::PartContents(parts) = self.view(group, query).await? else {

@@ -158,7 +158,8 @@ impl<'a> Copier<'a> {
         // The ETag of an imported version need not derive from its bytes, and encrypted bytes do not show that.
         let state = original.version.settings.replication.as_deref();
         let was_kept = state.and_then(ReplicationState::kept_etag).is_some();
-        let metadata = original.stored_metadata(placement, was_kept || staged.etag() != body.etag);
+        let differs = staged.etag() != original.version.etag;
+        let metadata = original.stored_metadata(placement, was_kept || differs);
         let engine = &self.destination.engine;
         let committing = engine.commit(target, &mut staged, &metadata, &placement.condition);
         committing.await?;

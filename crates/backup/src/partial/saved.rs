@@ -274,7 +274,7 @@ impl SavedBucket<'_> {
         &self,
         version: &ObjectVersion,
     ) -> Result<Vec<PartContent>, Failure> {
-        let Content::Parts { upload, parts } = &version.content else {
+        let Content::Parts { upload, parts, .. } = &version.content else {
             return Ok(vec![whole_body(version)]);
         };
         let mut bodies = Vec::with_capacity(parts.len());

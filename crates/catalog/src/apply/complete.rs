@@ -3,7 +3,9 @@
 use cairn_types::checksum::{Checksum, ChecksumKind, ObjectChecksum};
 use cairn_types::etag::ETag;
 use cairn_types::id::Order;
-use cairn_types::namespace::data::{CompletedPart, UploadInfo, UploadKey, WriteCondition};
+use cairn_types::namespace::data::{
+    CompletedPart, HELD_PART_OFFSET, UploadInfo, UploadKey, WriteCondition,
+};
 use cairn_types::namespace::{DataReply, Refusal};
 use cairn_types::object::{Content, PartSpan};
 use cairn_types::settings::ObjectSettings;
@@ -15,6 +17,7 @@ use super::key_versions::KeyVersions;
 use super::lifecycle::schedule;
 use super::quota::QuotaCheck;
 use super::replication::replica;
+use super::sharing::slice;
 use super::upload::{self, StoredPart};
 use super::{import, key_versions, limits, object_checksum, object_settings};
 use crate::error::Error;
@@ -50,8 +53,8 @@ pub(super) fn complete<S: Store>(
     import::check_writer(context, upload.bucket, &bucket, &upload.key, recorder.cause)?;
     let versions = KeyVersions::read(context, recorder, bucket.versioning, &upload.key)?;
     check_conditions(&versions, &info, completion.condition)?;
-    let stored = upload::stored_parts(context, upload, usize::from(limits::MAX_PARTS))?;
-    let (listed, unused) = split_parts(completion.parts, stored)?;
+    let stored = upload::stored_parts(context, upload, upload::MAX_OPEN_ROWS)?;
+    let (listed, mut unused) = split_parts(completion.parts, stored)?;
     let max_len = limits::max_multipart_len(context.apply_version());
     let len = check_lengths(&listed, completion.declared_len, max_len)?;
     let spec = match info.checksum {
@@ -61,6 +64,7 @@ pub(super) fn complete<S: Store>(
     let computed = object_checksum::compute(spec, &listed)?;
     let checksum = computed.or_else(|| restored_checksum(&info, completion.checksum));
     check_checksum(completion.checksum, checksum.as_ref())?;
+    let held = slice::covered_source(&listed, &mut unused)?;
 
     let mut object = ObjectRow {
         random: key_versions::version_random(context, 0),
@@ -68,16 +72,13 @@ pub(super) fn complete<S: Store>(
         last_modified: context.date(),
         len,
         etag: multipart_etag(completion.parts),
-        checksum,
+        checksum: checksum.clone(),
         headers: info.headers.clone(),
         settings: ObjectSettings {
             lock: object_settings::initial_lock(bucket.lock, &info.settings, context.date()),
             ..info.settings.clone()
         },
-        content: Content::Parts {
-            upload: upload.upload,
-            parts: listed.iter().map(span).collect(),
-        },
+        content: content(upload, &listed, &held),
         archive: None,
         restore_attempt: 0,
     };
@@ -91,6 +92,7 @@ pub(super) fn complete<S: Store>(
     let change = versions.change_by_new_version();
     let committed = versions.add_object(context, object)?;
     close_upload(context, upload, &info, &listed, &unused)?;
+    slice::take_over(context, upload, &listed, &held, checksum.as_ref())?;
     let order = committed.version.order();
     context.put(key::data::upload(upload), &UploadRow::Completed { order });
     let class = info.headers.storage_class;
@@ -113,9 +115,8 @@ fn repeated_reply<S: Store>(
             reason: "the version of a completed upload is missing",
         })?;
     let completed = version.into_object();
-    let Some((completed, Content::Parts { parts, .. })) =
-        completed.as_ref().map(|row| (row, &row.content))
-    else {
+    let parts = completed.as_ref().and_then(|row| row.content.shown_parts());
+    let Some((completed, parts)) = completed.as_ref().zip(parts) else {
         return Err(StoreError::Inconsistent {
             reason: "the version of a completed upload does not consist of parts",
         }
@@ -267,10 +268,24 @@ fn multipart_etag(parts: &[CompletedPart]) -> ETag {
     ETag::from_parts(hash.finalize().into(), count)
 }
 
-fn span(part: &StoredPart) -> PartSpan {
-    PartSpan {
-        number: part.number,
-        len: part.row.len,
+/// Returns the content of the new version. `held` has the parts of the held source if `listed` are its slices.
+fn content(upload: &UploadKey, listed: &[StoredPart], held: &[StoredPart]) -> Content {
+    let spans = |parts: &[StoredPart], offset: u16| {
+        let span = |part: &StoredPart| PartSpan {
+            number: part.number - offset,
+            len: part.row.len,
+        };
+        parts.iter().map(span).collect()
+    };
+    let (parts, slices) = if held.is_empty() {
+        (spans(listed, 0), Vec::new())
+    } else {
+        (spans(held, HELD_PART_OFFSET), spans(listed, 0))
+    };
+    Content::Parts {
+        upload: upload.upload,
+        parts,
+        slices,
     }
 }
 
@@ -284,7 +299,7 @@ fn close_upload<S: Store>(
 ) -> Result<(), StoreError> {
     let mut range = context.range(upload.bucket)?;
     for part in listed.iter().chain(unused) {
-        upload::subtract_part(&mut range.counters, part.row.len)?;
+        upload::subtract_part(&mut range.counters, part.number, part.row.len)?;
     }
     context.put_range(upload.bucket, &range);
     for part in unused {

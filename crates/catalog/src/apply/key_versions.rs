@@ -544,7 +544,7 @@ fn delete_version<S: Store>(
                 extents,
             )?;
         }
-        Some(Content::Parts { upload, parts }) => {
+        Some(Content::Parts { upload, parts, .. }) => {
             let upload = UploadKey {
                 bucket,
                 key: key.clone(),

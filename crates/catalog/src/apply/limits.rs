@@ -5,6 +5,7 @@ use cairn_types::cluster::is_node_name;
 use cairn_types::encryption::{
     AES_256_GCM, Encryption, EncryptionMode, KmsParameters, PACKAGE_PLAIN_LEN, encrypted_len,
 };
+use cairn_types::etag::ETag;
 use cairn_types::namespace::feed::{ChangeKind, Origin};
 use cairn_types::namespace::{ENCRYPTION_VERSION, Refusal};
 use cairn_types::object::{Content, Extent, NewObject, NewPart, NewUpload, ObjectHeaders};
@@ -101,13 +102,16 @@ pub(super) fn check_object(object: &NewObject, apply_version: u32) -> Result<(),
 }
 
 pub(super) fn check_part(number: u16, part: &NewPart, form: BodyForm) -> Result<(), Refusal> {
+    check_part_attributes(number, part.len, &part.etag)?;
+    check_content(part.len, &part.content, form)
+}
+
+pub(super) fn check_part_attributes(number: u16, len: u64, etag: &ETag) -> Result<(), Refusal> {
     check_part_number(number)?;
-    if part.len > MAX_PART_LEN {
+    if len > MAX_PART_LEN {
         return Err(Refusal::ObjectTooLarge);
     }
-    let is_md5 = part.etag.part_count() == 0;
-    require(is_md5, "ETag of a part must be an MD5")?;
-    check_content(part.len, &part.content, form)
+    require(etag.part_count() == 0, "ETag of a part must be an MD5")
 }
 
 pub(super) fn check_part_number(number: u16) -> Result<(), Refusal> {

@@ -152,6 +152,7 @@ mod tests {
                 last_modified: Timestamp::default(),
                 content: Content::Inline(Bytes::new()),
                 default_checksum: None,
+                slice_start: None,
             },
         }
     }

@@ -4,6 +4,7 @@
 //! rows in the same command, so no deletion or replacement can come in between.
 
 mod part;
+pub(super) mod slice;
 
 use cairn_types::id::{BucketId, UploadId, VersionId};
 use cairn_types::name::ObjectKey;
@@ -37,6 +38,8 @@ pub(super) fn change<S: Store>(
             copy_object(context, *bucket, copy).map(DataReply::Committed)
         }
         SharingMutation::CopyPart(shared) => part::copy(context, shared),
+        SharingMutation::HoldSource(hold) => slice::hold(context, hold),
+        SharingMutation::PutSlice(slice) => slice::put(context, slice),
         SharingMutation::Rename(bucket, rename) => {
             if let Some(token) = rename.token
                 && let Some(reply) = request::find_token(context, token)?
@@ -122,7 +125,7 @@ fn rename_object<S: Store>(
     let link = Link::new(context, bucket, &row, &rename.from, &rename.to)?;
     let committed = link.add(context, source.clone(), MAX_SHARERS + 1)?;
     // Parts that were left to the cleanup would keep their blobs above the limit.
-    if let Content::Parts { upload, parts } = &source.content {
+    if let Content::Parts { upload, parts, .. } = &source.content {
         let old = upload_key(bucket, &rename.from, *upload);
         for part in upload::stored_parts(context, &old, parts.len())? {
             upload::remove_part(context, &old, &part)?;
@@ -180,7 +183,7 @@ impl<'a> Link<'a> {
         // References come before the version, which may replace the source and would then free the blobs.
         let mut range = context.range(bucket)?;
         let order = order::next(context, &mut range, self.versions.newest_order());
-        if let Content::Parts { upload, parts } = &mut object.content {
+        if let Content::Parts { upload, parts, .. } = &mut object.content {
             let old = upload_key(bucket, self.from, *upload);
             *upload = UploadId::new(context.random());
             let new = upload_key(bucket, self.to, *upload);

@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use cairn_types::id::{BucketId, UploadId};
 use cairn_types::name::ObjectKey;
-use cairn_types::namespace::data::{Counters, UploadInfo, UploadKey, extents};
+use cairn_types::namespace::data::{
+    Counters, HELD_PART_OFFSET, HeldSource, UploadInfo, UploadKey, extents,
+};
 use cairn_types::namespace::{DataReply, ENCRYPTION_VERSION, Refusal, UPLOAD_SEQUENCE_VERSION};
 use cairn_types::object::{Content, NewPart, NewUpload};
 
@@ -21,6 +23,9 @@ use crate::record;
 use crate::record::blob::BlobReferrer;
 use crate::record::upload::{PartRow, UploadEntryRow, UploadRow};
 use crate::store::{Cursor, Store, StoreError};
+
+/// Maximum number of part rows of an open upload: its own, and those of the source that it holds.
+pub(super) const MAX_OPEN_ROWS: usize = 2 * limits::MAX_PARTS as usize;
 
 /// Creates an upload, using the command's random bits as its id.
 pub(super) fn create<S: Store>(
@@ -64,6 +69,7 @@ pub(super) fn create<S: Store>(
         newest_at_creation: (context.apply_version() >= 2).then(|| versions.newest_order()),
         sequence,
         shared_key: None,
+        held_source: None,
     };
     let entry = UploadEntryRow {
         checksum: upload.checksum,
@@ -106,22 +112,27 @@ pub(super) fn put_part<S: Store>(
     if info.shared_key.is_some() && info.shared_key != part.key_fingerprint {
         return Err(Refusal::DataKeyChanged.into());
     }
+    let mut last_modified = context.date();
+    if let Some(start) = part.replaces_slice {
+        let present = context.get(&key::data::part(upload, number))?;
+        let slice = present.filter(|row| row.slice_start == Some(start) && row.len == part.len);
+        last_modified = slice.ok_or(Refusal::NotShareable)?.last_modified;
+    }
     blob::check_new(context, extents(&part.content))?;
     let quota = QuotaCheck::begin(context, upload.bucket, bucket.quota)?;
     let row = PartRow {
         len: part.len,
         etag: part.etag.clone(),
         checksum: part.checksum.clone(),
-        last_modified: context.date(),
+        last_modified,
         content: part.content.clone(),
         default_checksum: part.default_checksum.clone(),
+        slice_start: None,
     };
-    let referrer = insert_part(context, upload, number, &row)?;
+    let referrer = insert_part(context, upload, info, number, &row)?;
     blob::add_references(context, &referrer, extents(&part.content))?;
     quota.finish(context)?;
-    Ok(DataReply::PartCommitted {
-        last_modified: context.date(),
-    })
+    Ok(DataReply::PartCommitted { last_modified })
 }
 
 /// Stores and counts a part of an open upload, and frees an earlier part with the same number. Returns the
@@ -129,18 +140,32 @@ pub(super) fn put_part<S: Store>(
 pub(super) fn insert_part<S: Store>(
     context: &mut CommandContext<'_, S>,
     upload: &UploadKey,
+    mut info: UploadInfo,
     number: u16,
     row: &PartRow,
 ) -> Result<BlobReferrer, StoreError> {
     let mut range = context.range(upload.bucket)?;
     let row_key = key::data::part(upload, number);
     let referrer = BlobReferrer::part(upload, number);
-    if let Some(replaced) = context.get(&row_key)? {
+    let replaced = context.get(&row_key)?;
+    if let Some(replaced) = &replaced {
         blob::free(context, &referrer, extents(&replaced.content))?;
-        subtract_part(&mut range.counters, replaced.len)?;
+        subtract_part(&mut range.counters, number, replaced.len)?;
     }
     range.counters.parts += 1;
     range.counters.part_bytes += row.len;
+    if let Some(held) = &mut info.held_source {
+        subtract_reserved(&mut range.counters, held)?;
+        held.parts_len += row.len;
+        let replaced_len = replaced.map_or(0, |replaced| replaced.len);
+        subtract(
+            &mut held.parts_len,
+            replaced_len,
+            "the length of an upload's parts is too low",
+        )?;
+        range.counters.part_bytes += held.reserved_len();
+        context.put(key::data::upload(upload), &UploadRow::Open(info));
+    }
     context.put(row_key, row);
     context.put_range(upload.bucket, &range);
     Ok(referrer)
@@ -177,10 +202,10 @@ pub(super) fn remove_with_parts<S: Store>(
     upload: &UploadKey,
     info: &UploadInfo,
 ) -> Result<usize, StoreError> {
-    let parts = stored_parts(context, upload, usize::from(limits::MAX_PARTS))?;
+    let parts = stored_parts(context, upload, MAX_OPEN_ROWS)?;
     let mut range = context.range(upload.bucket)?;
     for part in &parts {
-        subtract_part(&mut range.counters, part.row.len)?;
+        subtract_part(&mut range.counters, part.number, part.row.len)?;
     }
     context.put_range(upload.bucket, &range);
     remove_open_upload(context, upload, info)?;
@@ -218,6 +243,9 @@ pub(super) fn remove_open_upload<S: Store>(
         1,
         "the upload count is too low",
     )?;
+    if let Some(held) = &info.held_source {
+        subtract_reserved(&mut range.counters, held)?;
+    }
     context.put_range(upload.bucket, &range);
     context.delete(key::data::upload(upload));
     context.delete(key::data::upload_entry(
@@ -238,7 +266,7 @@ pub(super) fn remove_open_parts<S: Store>(
     let parts = stored_parts(context, upload, limit)?;
     let mut range = context.range(upload.bucket)?;
     for part in &parts {
-        subtract_part(&mut range.counters, part.row.len)?;
+        subtract_part(&mut range.counters, part.number, part.row.len)?;
         remove_part(context, upload, part)?;
     }
     context.put_range(upload.bucket, &range);
@@ -352,12 +380,27 @@ pub(super) fn remove_part<S: Store>(
     blob::free(context, &referrer, extents(&part.row.content))
 }
 
-/// Subtracts a part of an open upload from the counters.
-pub(super) fn subtract_part(counters: &mut Counters, len: u64) -> Result<(), StoreError> {
+/// Subtracts a part of an open upload from the counters. The rows of a held source are not counted.
+pub(super) fn subtract_part(
+    counters: &mut Counters,
+    number: u16,
+    len: u64,
+) -> Result<(), StoreError> {
+    if number >= HELD_PART_OFFSET {
+        return Ok(());
+    }
     subtract(&mut counters.parts, 1, "the part count is too low")?;
     subtract(
         &mut counters.part_bytes,
         len,
+        "the part byte count is too low",
+    )
+}
+
+fn subtract_reserved(counters: &mut Counters, held: &HeldSource) -> Result<(), StoreError> {
+    subtract(
+        &mut counters.part_bytes,
+        held.reserved_len(),
         "the part byte count is too low",
     )
 }

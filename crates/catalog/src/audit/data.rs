@@ -7,7 +7,7 @@ use cairn_types::digest::Digest;
 use cairn_types::encryption::{AES_256_GCM, encrypted_len};
 use cairn_types::id::{BlobId, BucketId, Order, PlacementGroupId};
 use cairn_types::name::ObjectKey;
-use cairn_types::namespace::data::{Counters, UploadKey, extents};
+use cairn_types::namespace::data::{Counters, HELD_PART_OFFSET, UploadKey, extents};
 use cairn_types::object::{Content, Extent, ObjectHeaders};
 use cairn_types::time::Timestamp;
 use cairn_types::version::Versioning;
@@ -353,7 +353,11 @@ fn check_content<S: Store>(
             };
             check_extents(row, &referrer, extents, version.len)?;
         }
-        Content::Parts { upload, parts } => {
+        Content::Parts {
+            upload,
+            parts,
+            slices,
+        } => {
             let upload = UploadKey {
                 bucket,
                 key: key.clone(),
@@ -375,8 +379,9 @@ fn check_content<S: Store>(
                 );
                 len += span.len;
             }
+            let sliced_len: u64 = slices.iter().map(|span| span.len).sum();
             row.require(
-                len == version.len,
+                len == version.len && (slices.is_empty() || sliced_len == len),
                 "the length of a version is not the sum of its parts",
             );
         }
@@ -391,7 +396,12 @@ fn check_upload<S: Store>(
 ) -> Result<(), StoreError> {
     match row.decode()? {
         UploadRow::Open(info) => {
-            tally.of(upload.bucket).uploads += 1;
+            let counters = tally.of(upload.bucket);
+            counters.uploads += 1;
+            counters.part_bytes += info
+                .held_source
+                .as_ref()
+                .map_or(0, |held| held.reserved_len());
             let entry = key::data::upload_entry(upload, info.sequence, info.initiated);
             row.require_row(&entry, "an open upload has no listing entry")
         }
@@ -418,10 +428,14 @@ fn check_part<S: Store>(
     let is_wanted = match row.get(&key::data::upload(upload))? {
         Some(UploadRow::Open(info)) => {
             check_body(row, &part.content, part.len, &info.headers, None);
-            let counters = tally.of(upload.bucket);
-            counters.parts += 1;
-            counters.part_bytes += part.len;
-            true
+            if number >= HELD_PART_OFFSET {
+                info.held_source.is_some()
+            } else {
+                let counters = tally.of(upload.bucket);
+                counters.parts += 1;
+                counters.part_bytes += part.len;
+                part.slice_start.is_none() || info.held_source.is_some()
+            }
         }
         Some(UploadRow::Completed { order }) => {
             let version = key::data::version(upload.bucket, &upload.key, order);
@@ -431,7 +445,8 @@ fn check_part<S: Store>(
                 check_body(row, &part.content, part.len, &version.headers, restore);
             }
             let content = version.map(|version| version.content);
-            matches!(content, Some(Content::Parts { parts, .. })
+            part.slice_start.is_none()
+                && matches!(content, Some(Content::Parts { parts, .. })
                 if parts.iter().any(|span| span.number == number))
         }
         None => {
@@ -442,6 +457,7 @@ fn check_part<S: Store>(
     row.require(is_wanted, "a part belongs to no upload or version");
     match &part.content {
         Content::Inline(_) | Content::Archived => Ok(()),
+        _ if part.slice_start.is_some() => Ok(()),
         content => {
             let referrer = BlobReferrer::Part {
                 upload: upload.clone(),

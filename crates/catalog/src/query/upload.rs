@@ -1,6 +1,8 @@
 //! Queries for uploads and their parts.
 
-use cairn_types::namespace::data::{ListedPart, PartContent, UploadInfo, UploadKey};
+use cairn_types::namespace::data::{
+    HELD_PART_OFFSET, ListedPart, PartContent, UploadInfo, UploadKey,
+};
 use cairn_types::namespace::{DataView, Refusal};
 
 use super::{bucket, check_limit};
@@ -29,6 +31,7 @@ pub(super) fn parts<S: Store>(
         Some(from) => stored_parts(store, upload, from, limit + 1)?,
         None => Vec::new(),
     };
+    rows.retain(|(number, _)| *number < HELD_PART_OFFSET);
     let truncated = rows.len() > limit;
     rows.truncate(limit);
     let parts = rows
@@ -39,6 +42,7 @@ pub(super) fn parts<S: Store>(
             etag: row.etag,
             checksum: row.checksum,
             last_modified: row.last_modified,
+            slice_start: row.slice_start,
         })
         .collect();
     Ok(DataView::Parts {
@@ -48,7 +52,8 @@ pub(super) fn parts<S: Store>(
     })
 }
 
-/// Returns a page of a completed upload's parts, with the location of their bytes.
+/// Returns a page of a completed upload's parts or of an open upload's held source, with the location of their
+/// bytes.
 pub(super) fn part_contents<S: Store>(
     store: &S,
     upload: &UploadKey,
@@ -59,6 +64,7 @@ pub(super) fn part_contents<S: Store>(
     bucket::check_exists(store, upload.bucket)?;
     match record::get(store, &key::data::upload(upload))? {
         Some(UploadRow::Completed { .. }) => {}
+        Some(UploadRow::Open(_)) if from >= HELD_PART_OFFSET => {}
         Some(UploadRow::Open(_)) | None => return Err(Refusal::NoSuchUpload.into()),
     }
     let rows = stored_parts(store, upload, from, limit)?;

@@ -88,7 +88,7 @@ impl Record for UploadEntryRow {
     }
 }
 
-/// Part of an open upload or of a version.
+/// Part of an open upload, of the source that it holds, or of a version.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PartRow {
     /// Length in bytes.
@@ -100,6 +100,8 @@ pub(crate) struct PartRow {
     pub(crate) content: Content,
     /// See `NewPart::default_checksum`.
     pub(crate) default_checksum: Option<Checksum>,
+    /// Position in the held source, if the part is a slice. Its content then has no extents.
+    pub(crate) slice_start: Option<u64>,
 }
 
 impl Record for PartRow {
@@ -114,6 +116,7 @@ impl Record for PartRow {
             last_modified_ms: self.last_modified.as_millis(),
             content: Some((&self.content).into()),
             default_checksum: self.default_checksum.as_ref().map(Into::into),
+            slice_start: self.slice_start,
         }
     }
 
@@ -133,6 +136,7 @@ impl Record for PartRow {
                 .default_checksum
                 .map(TryInto::try_into)
                 .transpose()?,
+            slice_start: message.slice_start,
         })
     }
 }

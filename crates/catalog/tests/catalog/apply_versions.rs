@@ -75,6 +75,7 @@ fn put_part(algorithm: ChecksumAlgorithm, default_checksum: Option<Checksum>) ->
         content: Content::Inline(Bytes::from_static(b"x")),
         default_checksum,
         key_fingerprint: None,
+        replaces_slice: None,
     };
     Mutation::Data(DataMutation::PutPart {
         upload: upload(),

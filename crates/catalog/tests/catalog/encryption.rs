@@ -54,6 +54,7 @@ fn put_part(group: &mut Group, upload: &UploadKey, len: u64, content: Content) -
         content,
         default_checksum: None,
         key_fingerprint: None,
+        replaces_slice: None,
     };
     group.mutate(DataMutation::PutPart {
         upload: upload.clone(),

@@ -27,6 +27,7 @@ fn inconsistent_and_too_large_contents_are_refused() {
             Content::Parts {
                 upload: UploadId::new(1),
                 parts: Vec::new(),
+                slices: Vec::new(),
             },
         ),
     ] {

@@ -465,6 +465,7 @@ impl Script {
                 .is_none()
                 .then(|| bodies::checksum(ChecksumAlgorithm::DEFAULT, &[body])),
             key_fingerprint: None,
+            replaces_slice: None,
         }
     }
 

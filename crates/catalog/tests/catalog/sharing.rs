@@ -1,6 +1,7 @@
 //! Copies by reference, renames, and the replacement of shared blobs.
 
 mod parts;
+mod slices;
 
 use cairn_types::id::{BlobId, PlacementGroupId};
 use cairn_types::namespace::data::{

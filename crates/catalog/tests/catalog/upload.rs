@@ -67,6 +67,7 @@ pub(crate) fn put_part(
             content: Content::Extents(extents),
             default_checksum: None,
             key_fingerprint: None,
+            replaces_slice: None,
         },
     })
 }
@@ -254,6 +255,7 @@ fn part_with_etag_that_is_no_md5_is_refused() {
             content: Content::Extents(Vec::new()),
             default_checksum: None,
             key_fingerprint: None,
+            replaces_slice: None,
         },
     });
     assert_eq!(refused, Err(malformed()));

@@ -385,6 +385,7 @@ fn completion_can_be_repeated_while_version_exists() {
             content: Content::Extents(vec![extent(blob, 10)]),
             default_checksum: None,
             key_fingerprint: None,
+            replaces_slice: None,
         },
     };
     assert!(group.mutate(put_part).is_ok());

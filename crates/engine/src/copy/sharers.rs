@@ -50,7 +50,7 @@ impl Engine {
     /// Returns the blobs of the source, or of one of its parts.
     async fn blobs_of(&self, from: &CopyFrom, part: Option<u16>) -> Result<Vec<BlobId>, ReadError> {
         let source = &from.version;
-        let Content::Parts { upload, parts } = &source.content else {
+        let Content::Parts { upload, parts, .. } = &source.content else {
             return Ok(blob_ids(&source.content).collect());
         };
         let is_wanted = |span: &&PartSpan| part.is_none_or(|number| span.number == number);

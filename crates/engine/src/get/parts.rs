@@ -6,7 +6,7 @@ use cairn_client::{MetaClient, QueryError, Uploads};
 use cairn_types::id::{BucketId, GroupId, UploadId};
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::Refusal;
-use cairn_types::namespace::data::{DataQuery, DataView, PartContent, UploadKey};
+use cairn_types::namespace::data::{DataQuery, DataView, HELD_PART_OFFSET, PartContent, UploadKey};
 use cairn_types::namespace::root::BucketEntry;
 
 use super::plan::invalid_record;
@@ -19,6 +19,8 @@ pub(crate) enum PartRows<'a> {
     ByEntry(&'a Uploads, &'a Arc<BucketEntry>),
     /// Bucket that a worker has found in a data group.
     ById(&'a MetaClient, GroupId, BucketId),
+    /// Like `ByEntry`, for the source that an open upload holds. The rows have the source's numbers.
+    Held(&'a Uploads, &'a Arc<BucketEntry>),
 }
 
 impl PartRows<'_> {
@@ -39,6 +41,17 @@ impl PartRows<'_> {
                 Ok(uploads
                     .part_contents(bucket, key, upload, from, limit)
                     .await?)
+            }
+            Self::Held(uploads, bucket) => {
+                let uploads = uploads.unguarded();
+                let from = HELD_PART_OFFSET + from;
+                let mut rows = uploads
+                    .part_contents(bucket, key, upload, from, limit)
+                    .await?;
+                for row in &mut rows {
+                    row.number -= HELD_PART_OFFSET;
+                }
+                Ok(rows)
             }
             Self::ById(meta, group, bucket) => {
                 let upload = UploadKey {

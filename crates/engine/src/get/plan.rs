@@ -12,6 +12,7 @@ use cairn_erasure::{Geometry, codec};
 use cairn_types::encryption::{AES_256_GCM, decrypted_len, encrypted_len};
 use cairn_types::id::UploadId;
 use cairn_types::name::ObjectKey;
+use cairn_types::namespace::data::UploadKey;
 use cairn_types::object::{Content, Extent, ObjectVersion, PartSpan};
 
 use super::blob::{BlobLocation, BlobRead, ReadSize};
@@ -21,7 +22,7 @@ use crate::engine::SharedEngine;
 use crate::error::ReadError;
 
 /// Maximum number of parts that one metadata query returns.
-const PARTS_PER_PAGE: u32 = 1000;
+pub(crate) const PARTS_PER_PAGE: u32 = 1000;
 
 /// Form in which the bytes of a version are read. Ranges and lengths count the bytes of that form.
 #[derive(Debug)]
@@ -152,12 +153,28 @@ impl ReadPlan {
             Content::Inline(bytes) => builder.push_inline(bytes, 0)?,
             Content::Extents(extents) => builder.push_extents(extents, 0).await?,
             Content::Archived => return Err(ReadError::Archived),
-            Content::Parts { upload, parts } => {
+            Content::Parts { upload, parts, .. } => {
                 // Boxed because this future is large, and most objects have no parts.
                 Box::pin(builder.push_parts(rows, &version.key, *upload, parts)).await?;
             }
         }
         builder.finish(len)
+    }
+
+    /// Creates the plan for `range` of the source that an upload holds. `spans` are the parts of that source.
+    pub(super) async fn for_slice(
+        shared: &SharedEngine,
+        rows: PartRows<'_>,
+        upload: &UploadKey,
+        spans: &[PartSpan],
+        range: Range<u64>,
+        form: ReadForm,
+    ) -> Result<Self, ReadError> {
+        let mut builder = PlanBuilder::new(shared, range, form);
+        builder
+            .push_parts(rows, &upload.key, upload.upload, spans)
+            .await?;
+        builder.finish(spans.iter().map(|span| span.len).sum())
     }
 
     /// Creates the plan for all `len` stored bytes of some blobs of one body.
@@ -350,7 +367,7 @@ impl<'a> PlanBuilder<'a> {
         spans: &[PartSpan],
     ) -> Result<(), ReadError> {
         let mut page = VecDeque::new();
-        for span in spans {
+        for (index, span) in spans.iter().enumerate() {
             let len = self.form.len_of(span.len);
             let is_requested = self.pushed_len < self.range.end
                 && self.pushed_len.saturating_add(len) > self.range.start;
@@ -359,7 +376,8 @@ impl<'a> PlanBuilder<'a> {
                 continue;
             }
             if page.is_empty() {
-                page.extend(rows.page(key, upload, span.number, PARTS_PER_PAGE).await?);
+                let limit = self.page_len(spans.iter().skip(index));
+                page.extend(rows.page(key, upload, span.number, limit).await?);
             }
             // Completing an upload removes all parts that are not in the object, so there is one row for each
             // span. A missing row shows that the version was replaced or removed.
@@ -370,6 +388,20 @@ impl<'a> PlanBuilder<'a> {
             self.push_body(&part.content, part.number).await?;
         }
         Ok(())
+    }
+
+    /// Returns how many of the next parts reach into the requested range, up to `PARTS_PER_PAGE`.
+    fn page_len<'s>(&self, next: impl Iterator<Item = &'s PartSpan>) -> u32 {
+        let mut end = self.pushed_len;
+        let mut count = 0;
+        for span in next {
+            if end >= self.range.end || count == PARTS_PER_PAGE {
+                break;
+            }
+            end = end.saturating_add(self.form.len_of(span.len));
+            count += 1;
+        }
+        count
     }
 
     async fn push_body(&mut self, content: &Content, part: u16) -> Result<(), ReadError> {
@@ -416,7 +448,7 @@ async fn locate(
     })
 }
 
-pub(super) fn invalid_record(reason: &str) -> ReadError {
+pub(crate) fn invalid_record(reason: &str) -> ReadError {
     ReadError::Record {
         reason: reason.to_owned(),
     }

@@ -57,6 +57,8 @@ pub struct LostBody {
     pub part: u16,
     /// Start of the read that has failed.
     pub position: u64,
+    /// Start and length of the body's clear text in the version, if clients see other parts than the stored ones.
+    pub span: Option<(u64, u64)>,
 }
 
 /// Body to replace, with the keys that its proof needs.
@@ -130,8 +132,11 @@ impl Engine {
                     Err(ReadError::Stripe { may_recover, .. })
                         if !(may_recover && has_weak_proof) =>
                     {
-                        let part = body.part;
-                        return Ok(DataCheck::Lost(LostBody { part, position }));
+                        return Ok(DataCheck::Lost(LostBody {
+                            part: body.part,
+                            position,
+                            span: hidden_span(version, body.part),
+                        }));
                     }
                     Err(error) => return Err(error),
                 }
@@ -203,6 +208,15 @@ impl Engine {
         uncommitted.keep();
         Ok(())
     }
+}
+
+/// Returns the value for `LostBody::span`.
+fn hidden_span(version: &ObjectVersion, part: u16) -> Option<(u64, u64)> {
+    let range = version.content.stored_range(part)?;
+    version
+        .content
+        .is_sliced()
+        .then_some((range.start, range.end - range.start))
 }
 
 impl Refill<'_> {

@@ -1,15 +1,17 @@
 //! `CompleteMultipartUpload`.
 
+mod slices;
+
 use std::sync::Arc;
 
-use cairn_client::MutateError;
 use cairn_client::uploads::Completion;
+use cairn_client::{Indexed, MutateError};
 use cairn_engine::Engine;
 use cairn_s3::code::Code;
 use cairn_s3::encryption::CustomerKeyUse;
 use cairn_s3::error::S3Error;
 use cairn_s3::input::{CompleteUploadInput, IMPOSSIBLE_ETAG};
-use cairn_s3::output::CompleteUploadOutput;
+use cairn_s3::output::{CompleteUploadOutput, set_committed_version};
 use cairn_s3::xml::complete_upload::parse_complete;
 use cairn_types::checksum::ChecksumAlgorithm;
 use cairn_types::encryption::EncryptionMode;
@@ -17,24 +19,26 @@ use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::{Committed, UploadInfo, WriteCondition};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::version::NamedVersion;
+use futures::FutureExt;
 use http::HeaderMap;
 
-use super::{OperationContext, OperationResult, with_index};
+use super::{OperationContext, OperationResult};
 use crate::api_error::ApiError;
-use crate::authorize::{completed_version, upload_key};
+use crate::authorize::{BucketAccess, completed_version, upload_key};
+use crate::delayed_response::CompletedWork;
 use crate::request_body::RequestBody;
 use crate::request_log::note;
 use crate::request_url::request_url;
 
-/// Completes an upload: one commit turns its parts into an object. No data is copied.
+/// Completes an upload: one commit turns its parts into an object. No data is copied, except for slices that are
+/// not the whole of their source.
 pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
     let parts = context.read_document(body, parse_complete).await?;
-    let input = &CompleteUploadInput::parse(&context.request(), parts)?;
+    let input = CompleteUploadInput::parse(&context.request(), parts)?;
     let access = context.bucket_access()?;
-    let target = &input.target;
-    let info = &match context.upload_info(target).await {
+    let info = match context.upload_info(&input.target).await {
         Ok(info) => {
-            check(context, input, &info).await?;
+            check(context, &input, &info).await?;
             Some(info)
         }
         // The upload may be missing because an earlier attempt of this request completed it. Continue,
@@ -42,40 +46,109 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
         Err(error) if error.code() == Code::NoSuchUpload => None,
         Err(error) => return Err(error),
     };
+    let Some(committed) = commit(access, &input, info.as_ref()).await? else {
+        let info = info.ok_or(Refusal::UnwrittenSlices)?;
+        return complete_with_writes(context, input, info).boxed().await;
+    };
+    let headers = describe_version(context, &input, info.as_ref(), &committed.value).await?;
+    let completed = completed(&request_url(context.parts), &input, &committed);
+    Ok(completed.into_response(headers))
+}
+
+/// Writes the listed slices and then completes the upload, in a response that may begin early.
+async fn complete_with_writes(
+    context: OperationContext<'_>,
+    input: CompleteUploadInput,
+    info: UploadInfo,
+) -> OperationResult {
+    let access = Arc::clone(context.bucket_access()?);
+    let keys = context.gateway.keys.clone();
+    let mut recheck = context.recheck();
+    let location = request_url(context.parts);
+    let mut headers = HeaderMap::new();
+    let encryption = info.headers.encryption.as_deref();
+    context
+        .gateway
+        .report_encryption(&mut headers, encryption, None);
+    let work = async move {
+        let written = slices::write(&keys, &access, &mut recheck, &input).await;
+        if written.is_err() {
+            recheck.confirm().await?;
+        }
+        access.engine().restart_deadline();
+        // A failed write does not matter if a repetition of this request has done the work meanwhile.
+        let Some(committed) = commit(&access, &input, Some(&info)).await? else {
+            return Err(written
+                .err()
+                .unwrap_or_else(|| Refusal::UnwrittenSlices.into()));
+        };
+        let mut completed = completed(&location, &input, &committed);
+        let Committed {
+            len, last_modified, ..
+        } = committed.value;
+        let key = &input.target.key;
+        let tags = &info.settings.tags;
+        access
+            .rules()
+            .report_expiration(&mut completed.headers, key, len, tags, last_modified);
+        Ok(completed)
+    };
+    context.respond_delayed(work.boxed(), headers).await
+}
+
+/// Commits the completion. Returns `None` if listed slices have to be written first.
+async fn commit(
+    access: &BucketAccess,
+    input: &CompleteUploadInput,
+    info: Option<&UploadInfo>,
+) -> Result<Option<Indexed<Committed>>, ApiError> {
     let complete = |engine: Engine, bucket: Arc<BucketEntry>| async move {
-        let upload = upload_key(&bucket, target);
+        let upload = upload_key(&bucket, &input.target);
         let completion = Completion {
             parts: input.parts.clone(),
             condition: input.condition.clone(),
             checksum: input.checksum.clone(),
             declared_len: input.declared_len,
         };
-        match (
-            engine
-                .uploads()
-                .complete(&bucket, &upload, completion)
-                .await,
-            info,
-        ) {
+        let result = engine
+            .uploads()
+            .complete(&bucket, &upload, completion)
+            .await;
+        match (result, info) {
+            (Err(MutateError::Refused(Refusal::UnwrittenSlices)), _) => Ok(None),
             (Err(MutateError::Refused(refusal)), Some(info)) => Err(explain(&refusal, input, info)),
-            (result, _) => Ok(result?),
+            (result, _) => Ok(Some(result?)),
         }
     };
-    let mut committed = access.retry_on_settings_change(complete).await?;
-    if info.as_ref().is_some_and(omits_checksum) {
+    let Some(mut committed) = access.retry_on_settings_change(complete).await? else {
+        return Ok(None);
+    };
+    if info.is_some_and(omits_checksum) {
         committed.value.checksum = None;
     }
     note::object_len(committed.value.len);
+    Ok(Some(committed))
+}
+
+/// Returns the end of the response for a new version. `location` is the URL of the object.
+pub(super) fn completed(
+    location: &str,
+    input: &CompleteUploadInput,
+    committed: &Indexed<Committed>,
+) -> CompletedWork {
     let output = CompleteUploadOutput {
-        location: &request_url(context.parts),
+        location,
         bucket: &input.target.bucket,
         key: &input.target.key,
         committed: &committed.value,
     };
-    let mut response = output.to_response();
-    let headers = describe_version(context, input, info.as_ref(), &committed.value).await?;
-    response.headers_mut().extend(headers);
-    Ok(with_index(committed.index, response))
+    let mut headers = HeaderMap::new();
+    set_committed_version(&mut headers, &committed.value);
+    CompletedWork {
+        index: committed.index,
+        element: output.to_element(),
+        headers,
+    }
 }
 
 /// Whether the response omits the checksum: nobody has requested one, and it describes content that needs a key.

@@ -54,20 +54,28 @@ async fn parts(
     input: &ObjectAttributesInput,
     object: &ObjectVersion,
 ) -> Result<Option<Vec<PartAttributes>>, ApiError> {
-    let Content::Parts { upload, parts } = &object.content else {
+    let (Content::Parts { upload, .. }, Some(parts)) =
+        (&object.content, object.content.shown_parts())
+    else {
         return Ok(Some(Vec::new()));
     };
     let limit = usize::try_from(input.limit).unwrap_or(usize::MAX);
-    let mut page = parts
-        .iter()
-        .filter(|part| part.number > input.after)
-        .take(limit);
+    let following = parts.iter().filter(|part| part.number > input.after);
+    let page: Vec<_> = following.take(limit).collect();
     let includes =
         input.includes(ObjectAttribute::ObjectParts) && describes_parts(object, input.dialect);
-    let Some(first) = page.next().filter(|_| includes) else {
+    let Some(first) = page.first().filter(|_| includes) else {
         return Ok(Some(Vec::new()));
     };
-    let count = 1 + page.count();
+    if object.content.is_sliced() {
+        let slices = page.iter().map(|slice| PartAttributes {
+            number: slice.number,
+            len: slice.len,
+            checksum: None,
+        });
+        return Ok(Some(slices.collect()));
+    }
+    let count = page.len();
     let look_up = |engine: Engine, bucket: Arc<BucketEntry>| async move {
         let uploads = engine.uploads();
         let from = first.number;

@@ -1,6 +1,7 @@
 //! `UploadPartCopy`.
 
 mod reference;
+mod slice;
 
 use std::ops::Range;
 use std::pin::pin;
@@ -24,6 +25,7 @@ use crate::api_error::ApiError;
 use crate::copy_body::CopyBody;
 use crate::delayed_response::{CompletedWork, Work};
 use reference::PartReference;
+use slice::PartSlice;
 
 /// Maximum length of a part: 5 GiB.
 const PART_LEN_MAX: u64 = 5 << 30;
@@ -75,6 +77,14 @@ async fn begin(
         let work = std::future::ready(Ok(completed(&part, algorithm)));
         return Ok(Some((work.boxed(), response_headers)));
     }
+    let slice = match reference {
+        Some(_) => None,
+        None => {
+            PartSlice::prepare(context, input, info, &from)
+                .boxed()
+                .await?
+        }
+    };
     let Some(bytes) = open_source(context, &from).await? else {
         return Ok(None);
     };
@@ -85,12 +95,14 @@ async fn begin(
     let upload = input.target.clone();
     let options = options.clone();
     let work = async move {
-        if let Some(reference) = reference
-            && let Some(part) = reference
+        let sharing = match (reference, slice) {
+            (Some(part), _) => part
                 .commit_after_reading(&access, &mut recheck, &from)
-                .boxed()
-                .await?
-        {
+                .boxed(),
+            (None, Some(part)) => part.commit(&access, &mut recheck, &from).boxed(),
+            (None, None) => std::future::ready(Ok(None)).boxed(),
+        };
+        if let Some(part) = sharing.await? {
             return Ok(completed(&part, algorithm));
         }
         let staging = access.engine().stage(&target, len, body, &options);

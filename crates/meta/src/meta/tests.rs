@@ -228,6 +228,7 @@ async fn parts_of_a_large_aborted_upload_expire_at_once() {
             content: Content::Inline(Bytes::from_static(b"x")),
             default_checksum: None,
             key_fingerprint: None,
+            replaces_slice: None,
         };
         let upload = upload.clone();
         change(

@@ -11,7 +11,7 @@ use cairn_s3_client::Request;
 use cairn_types::checksum::{Checksum, ObjectChecksum};
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::etag::ETag;
-use cairn_types::object::{Content, ObjectVersion};
+use cairn_types::object::ObjectVersion;
 use cairn_types::storage_class::StorageClass;
 use futures::{FutureExt, StreamExt};
 use http::HeaderMap;
@@ -24,7 +24,8 @@ use crate::{headers, native};
 /// Bytes of a version that one request carries.
 struct Body {
     range: Range<u64>,
-    etag: ETag,
+    /// `None` if the bytes have no ETag that derives from their MD5.
+    etag: Option<ETag>,
     checksum: Option<ObjectChecksum>,
     /// See `SealedHeaders::default_checksum`.
     default_checksum: Option<Checksum>,
@@ -51,14 +52,11 @@ impl Pass {
             return Ok(response.headers);
         };
         let reader = link.source.open(object).await?;
-        if let Content::Parts { upload, parts } = &object.content {
+        if object.content.shown_parts().is_some() {
             let request = self.described(target.create_upload(), version, object, rule);
-            return self
-                .upload(request, version, &reader, (*upload, parts.len()))
-                .boxed()
-                .await;
+            return self.upload(request, version, &reader).boxed().await;
         }
-        let body = whole_body(version, &reader).await?;
+        let body = whole_body(version, object);
         let request = self.described(target.put(), version, object, rule);
         self.put(request, &reader, &body).await
     }
@@ -109,10 +107,9 @@ impl Pass {
             headers::encryption_mode(object),
             Some(EncryptionMode::Kms(_) | EncryptionMode::Customer)
         );
-        let md5 = if is_masked {
-            reader.md5(body.range.clone()).await?
-        } else {
-            body.etag.md5()
+        let md5 = match &body.etag {
+            Some(etag) if !is_masked => etag.md5(),
+            _ => reader.md5(body.range.clone()).await?,
         };
         let mut request = request.content_md5(md5);
         if let Some(mut sealed) = headers::sealed(object) {
@@ -141,21 +138,25 @@ impl Pass {
 }
 
 /// Describes the bytes of a version without parts.
-async fn whole_body(version: &Version, reader: &ObjectReader<'_>) -> Result<Body, CopyError> {
-    let object = reader.object;
-    let range = 0..travel_len(reader.object);
+fn whole_body(version: &Version, object: &ObjectVersion) -> Body {
     // The ETag from the source of an import or from a backup need not be an MD5.
     let is_kept = version.state.imported.is_some()
         || version.state.restored_etag.is_some()
         || version.id.foreign().is_some();
-    Ok(Body {
-        etag: if is_kept {
-            ETag::from_md5(reader.md5(range.clone()).await?)
-        } else {
-            object.etag.clone()
-        },
-        range,
+    Body {
+        range: 0..travel_len(object),
+        etag: (!is_kept).then(|| object.etag.clone()),
         checksum: object.checksum.clone(),
         default_checksum: None,
-    })
+    }
+}
+
+/// Describes a range that has no record of its own.
+const fn bare_body(start: u64, len: u64) -> Body {
+    Body {
+        range: start..start + len,
+        etag: None,
+        checksum: None,
+        default_checksum: None,
+    }
 }

@@ -2,7 +2,7 @@
 
 use cairn_types::etag::ETag;
 use cairn_types::name::{BucketName, ObjectKey};
-use cairn_types::object::{Content, ObjectVersion};
+use cairn_types::object::ObjectVersion;
 use cairn_types::time::Timestamp;
 use cairn_types::version::NamedVersion;
 use http::HeaderValue;
@@ -231,7 +231,7 @@ fn value(request: &Request<'_>, name: &'static str) -> Result<Option<HeaderValue
 fn plan_part(number: u16, object: &ObjectVersion, out_of_range: Code) -> Result<ReadPlan, S3Error> {
     let not_satisfiable =
         || S3Error::new(out_of_range).detail("PartNumberRequested", number.to_string());
-    let Content::Parts { parts, .. } = &object.content else {
+    let Some(parts) = object.content.shown_parts() else {
         if number != 1 {
             return Err(not_satisfiable().detail("ActualPartCount", "1"));
         }

@@ -216,6 +216,7 @@ fn read_plan_follows_the_part_number() {
     let content = Content::Parts {
         upload: UploadId::new(1),
         parts: spans.collect(),
+        slices: Vec::new(),
     };
     let parts = object(15, content);
     let part = |range| {

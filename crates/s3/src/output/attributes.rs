@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use cairn_types::checksum::{ChecksumKind, ObjectChecksum};
-use cairn_types::object::{Content, ObjectVersion};
+use cairn_types::object::ObjectVersion;
 use http::{Response, header};
 
 use super::multipart::write_checksum_value;
@@ -58,7 +58,7 @@ impl ObjectAttributesOutput<'_> {
             }
             xml.close("Checksum");
         }
-        if let Content::Parts { parts, .. } = &self.object.content
+        if let Some(parts) = self.object.content.shown_parts()
             && includes(ObjectAttribute::ObjectParts)
         {
             let last = parts.last().map_or(0, |part| part.number);

@@ -9,7 +9,6 @@ use cairn_types::time::Timestamp;
 use http::{HeaderName, Response, StatusCode};
 
 use super::object::{CHECKSUM_TYPE, set_checksum, set_etag, write_checksum, write_copy};
-use super::versions::set_committed_version;
 use super::{Owner, document, empty, set};
 use crate::checksum;
 use crate::date::format_iso8601_seconds;
@@ -103,9 +102,10 @@ pub fn upload_aborted() -> Response<Bytes> {
 }
 
 impl CompleteUploadOutput<'_> {
-    /// Returns the response.
-    pub fn to_response(&self) -> Response<Bytes> {
-        let mut xml = XmlWriter::with_root("CompleteMultipartUploadResult");
+    /// Returns the root element of the response, without the XML declaration.
+    pub fn to_element(&self) -> String {
+        let mut xml = XmlWriter::fragment();
+        xml.open_root("CompleteMultipartUploadResult");
         xml.text("Location", self.location);
         xml.text("Bucket", self.bucket.as_str());
         xml.text("Key", self.key.as_str());
@@ -113,9 +113,8 @@ impl CompleteUploadOutput<'_> {
         if let Some(checksum) = &self.committed.checksum {
             write_checksum(&mut xml, checksum, self.committed.etag.part_count());
         }
-        let mut response = document(xml);
-        set_committed_version(response.headers_mut(), self.committed);
-        response
+        xml.close("CompleteMultipartUploadResult");
+        xml.finish()
     }
 }
 

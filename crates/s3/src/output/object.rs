@@ -262,10 +262,8 @@ fn checksum_text(checksum: &ObjectChecksum, part_count: u16) -> String {
 }
 
 pub(super) fn part_count(content: &Content) -> u16 {
-    match content {
-        Content::Parts { parts, .. } => u16::try_from(parts.len()).unwrap_or(u16::MAX),
-        Content::Inline(_) | Content::Extents(_) | Content::Archived => 0,
-    }
+    let count = content.shown_parts().map_or(0, <[_]>::len);
+    u16::try_from(count).unwrap_or(u16::MAX)
 }
 
 /// Sets the headers stored with the object. Values in `input.overrides` replace the stored ones.

@@ -294,6 +294,7 @@ fn list_parts_response_matches_s3() {
             newest_at_creation: None,
             sequence: None,
             shared_key: None,
+            held_source: None,
         },
         initiator: owner(),
         owner: owner(),
@@ -303,6 +304,7 @@ fn list_parts_response_matches_s3() {
             etag: ETag::from_md5([1; 16]),
             checksum: Some(crc(ChecksumKind::FullObject)),
             last_modified: TIME,
+            slice_start: None,
         }],
         truncated: false,
     };
@@ -355,7 +357,7 @@ fn multipart_upload_responses_match_s3() {
                  <ETag>&quot;01010101010101010101010101010101-3&quot;</ETag>\
                  <ChecksumCRC32>AAAAAA==-3</ChecksumCRC32><ChecksumType>COMPOSITE</ChecksumType>";
     assert_document(
-        &output.to_response(),
+        &xml_response(&output.to_element()),
         "CompleteMultipartUploadResult",
         inner,
     );
@@ -546,6 +548,7 @@ fn read_response_has_the_headers_of_the_object() {
     object.content = Content::Parts {
         upload: UploadId::new(1),
         parts: parts.collect(),
+        slices: Vec::new(),
     };
     let second = read(&object, "?partNumber=2", &[]);
     assert_eq!(second.status(), StatusCode::PARTIAL_CONTENT);

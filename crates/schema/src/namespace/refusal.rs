@@ -73,6 +73,7 @@ impl From<&Refusal> for proto::Refusal {
             Refusal::ReplicaFromFuture => Kind::ReplicaFromFuture(Empty {}),
             Refusal::NotShareable => Kind::NotShareable(Empty {}),
             Refusal::DataKeyChanged => Kind::DataKeyChanged(Empty {}),
+            Refusal::UnwrittenSlices => Kind::UnwrittenSlices(Empty {}),
             Refusal::TokenMismatch => Kind::TokenMismatch(Empty {}),
             Refusal::Account(refusal) => Kind::Account(account_refusal_message(*refusal).into()),
             Refusal::Malformed { reason } => Kind::Malformed(Reason {
@@ -147,6 +148,7 @@ impl TryFrom<proto::Refusal> for Refusal {
                 Kind::ReplicaFromFuture(Empty {}) => Self::ReplicaFromFuture,
                 Kind::NotShareable(Empty {}) => Self::NotShareable,
                 Kind::DataKeyChanged(Empty {}) => Self::DataKeyChanged,
+                Kind::UnwrittenSlices(Empty {}) => Self::UnwrittenSlices,
                 Kind::TokenMismatch(Empty {}) => Self::TokenMismatch,
                 Kind::Account(number) => {
                     Self::Account(account_refusal(Field::new("Refusal", "account"), number)?)

@@ -20,9 +20,14 @@ impl From<&Content> for proto::Content {
             Content::Extents(extents) => Kind::Extents(Extents {
                 extents: encode_all(extents),
             }),
-            Content::Parts { upload, parts } => Kind::Parts(Parts {
+            Content::Parts {
+                upload,
+                parts,
+                slices,
+            } => Kind::Parts(Parts {
                 upload: bits_128(upload.get()),
                 parts: encode_all(parts),
+                slices: encode_all(slices),
             }),
             Content::Archived => Kind::Archived(Empty {}),
         };
@@ -37,9 +42,14 @@ impl TryFrom<proto::Content> for Content {
         match Field::new("Content", "kind").required(message.kind)? {
             Kind::Inline(bytes) => Ok(Self::Inline(bytes)),
             Kind::Extents(Extents { extents }) => Ok(Self::Extents(decode_all(extents)?)),
-            Kind::Parts(Parts { upload, parts }) => Ok(Self::Parts {
+            Kind::Parts(Parts {
+                upload,
+                parts,
+                slices,
+            }) => Ok(Self::Parts {
                 upload: UploadId::new(Field::new("Content.Parts", "upload").bits_128(&upload)?),
                 parts: decode_all(parts)?,
+                slices: decode_all(slices)?,
             }),
             Kind::Archived(Empty {}) => Ok(Self::Archived),
         }

@@ -2,12 +2,13 @@
 
 use bytes::Bytes;
 use cairn_types::encryption::KeyFingerprint;
-use cairn_types::id::Order;
+use cairn_types::id::{Order, VersionId};
+use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{
     ClockStep, Committed, CompletedPart, Counters, DeleteCondition, DeleteRefusal, DeleteTarget,
-    Deleted, ETagCondition, FreedBlob, GroupStatus, ListObjects, ListUploads, ListVersions,
-    ListedContent, ListedObject, ListedPart, ListedUpload, ListedVersion, PartContent, UploadInfo,
-    UploadKey, VersionTarget, WriteCondition,
+    Deleted, ETagCondition, FreedBlob, GroupStatus, HeldSource, ListObjects, ListUploads,
+    ListVersions, ListedContent, ListedObject, ListedPart, ListedUpload, ListedVersion,
+    PartContent, UploadInfo, UploadKey, VersionTarget, WriteCondition,
 };
 use cairn_types::namespace::{DataMutation, DataQuery, DataReply, DataView};
 use proptest::collection::vec;
@@ -404,6 +405,14 @@ pub fn upload_info() -> impl Strategy<Value = UploadInfo> {
                     newest_at_creation: newest,
                     sequence,
                     shared_key: sequence.map(|bits| KeyFingerprint::new(!bits)),
+                    held_source: newest.map(|order| {
+                        Box::new(HeldSource {
+                            key: ObjectKey::parse("source").expect("a valid key"),
+                            version: VersionId::new(order, 7),
+                            len: order.get(),
+                            parts_len: !order.get(),
+                        })
+                    }),
                 }
             },
         )
@@ -567,6 +576,7 @@ fn listed_part() -> impl Strategy<Value = ListedPart> {
             etag,
             checksum,
             last_modified,
+            slice_start: (number % 2 == 0).then_some(!len),
         },
     )
 }

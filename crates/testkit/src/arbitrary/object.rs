@@ -160,9 +160,15 @@ pub fn extent() -> impl Strategy<Value = Extent> {
 /// Generates inline bytes, extents, lists of parts and archived content.
 pub fn content() -> impl Strategy<Value = Content> {
     let span =
-        (1..=MAX_PART_NUMBER, any::<u64>()).prop_map(|(number, len)| PartSpan { number, len });
+        || (1..=MAX_PART_NUMBER, any::<u64>()).prop_map(|(number, len)| PartSpan { number, len });
     let parts =
-        (upload_id(), vec(span, 1..5)).prop_map(|(upload, parts)| Content::Parts { upload, parts });
+        (upload_id(), vec(span(), 1..5), vec(span(), 0..2)).prop_map(|(upload, parts, slices)| {
+            Content::Parts {
+                upload,
+                parts,
+                slices,
+            }
+        });
     prop_oneof![2 => new_content(), 1 => parts, 1 => Just(Content::Archived)]
 }
 
@@ -266,6 +272,7 @@ pub fn new_part() -> impl Strategy<Value = NewPart> {
             content,
             default_checksum,
             key_fingerprint: key,
+            replaces_slice: None,
         })
 }
 

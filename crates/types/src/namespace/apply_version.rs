@@ -60,7 +60,7 @@ use crate::version::NamedVersion;
 /// - the mark of objects that were uploaded without a signature
 /// - bucket policies that grant actions which only MinIO has there
 /// - the proofs of imported versions
-/// - parts that are copied by reference
+/// - parts that are copied by reference, and slices
 ///
 /// A command of an older version can follow one of a newer version, because leaders of data groups learn of
 /// the activation with a delay. Fields that a newer version has stored therefore keep their effect under all
@@ -241,7 +241,12 @@ fn version_above_9(mutation: &Mutation) -> Option<u32> {
         Mutation::Data(DataMutation::Import(_, ImportMutation::Prove { .. })) => {
             Some(IMPORT_PROOF_VERSION)
         }
-        Mutation::Data(DataMutation::Sharing(SharingMutation::CopyPart(_))) => {
+        Mutation::Data(DataMutation::Sharing(
+            SharingMutation::CopyPart(_)
+            | SharingMutation::HoldSource(_)
+            | SharingMutation::PutSlice(_),
+        )) => Some(PART_SHARING_VERSION),
+        Mutation::Data(DataMutation::PutPart { part, .. }) if part.replaces_slice.is_some() => {
             Some(PART_SHARING_VERSION)
         }
         _ if is_restored(mutation) => Some(RESTORED_VERSION),

@@ -20,8 +20,8 @@ pub use mutation::{
 };
 pub use query::{DataQuery, ListObjects, ListUploads, ListVersions};
 pub use sharing::{
-    MAX_SHARERS, Rename, RenameTarget, RenameToken, SharedCopy, SharedKey, SharedPart, Sharers,
-    SharingMutation,
+    HELD_PART_OFFSET, HeldSource, Hold, MAX_SHARERS, Rename, RenameTarget, RenameToken, SharedCopy,
+    SharedKey, SharedPart, Sharers, SharingMutation, Slice,
 };
 pub use view::{
     BlobEntry, BlobHolder, BlobSharer, ClockStep, Counters, DataView, FreedBlob, GroupStatus,

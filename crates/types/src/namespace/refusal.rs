@@ -158,6 +158,10 @@ pub enum Refusal {
     /// The upload has adopted another data key since the part was encrypted. The caller has to encrypt it again.
     #[error("the data key of the upload has changed")]
     DataKeyChanged,
+    /// The listed parts include slices, but are not the whole held source in order. The caller has to write the
+    /// bytes of the slices.
+    #[error("parts of the upload are not written yet")]
+    UnwrittenSlices,
     /// The client's token was used for a request with other parameters.
     #[error("the token was used with other parameters")]
     TokenMismatch,

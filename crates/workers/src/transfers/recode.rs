@@ -23,10 +23,10 @@ impl Transfers {
         version: &ObjectVersion,
         class: StorageClass,
     ) -> Result<(), TransferError> {
-        let Content::Parts { upload, parts } = &version.content else {
+        let Content::Parts { upload, parts, .. } = &version.content else {
             return self.recode_body(target, &version.content, class).await;
         };
-        let mut from = 1;
+        let mut from = 0;
         while parts.last().is_some_and(|last| from <= last.number) {
             let query = DataQuery::PartContents {
                 upload: UploadKey {

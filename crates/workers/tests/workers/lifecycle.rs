@@ -157,6 +157,7 @@ async fn uploads_and_objects_are_removed_only_while_the_collector_is_on() {
         content: body.content,
         default_checksum: None,
         key_fingerprint: None,
+        replaces_slice: None,
     };
     let stored = store.uploads.put_part(&store.bucket, &upload, 1, &part);
     stored.await.unwrap();

@@ -10,6 +10,7 @@ use super::versions::kms_rule;
 use super::{PEER, Site, configuration, object, version, with_body};
 use crate::damage::flip_bits;
 use crate::fixture::{BUCKET, KIB, MIB};
+use crate::shared_data::copy_in_parts;
 
 const LEN: u64 = 200 * KIB;
 
@@ -59,13 +60,27 @@ fn resync_replaces_lost_data_under_a_lock_in_both_directions_and_only_by_the_sam
         Pattern::of("parts", 1, 5 * MIB + LEN).parts(5 * MIB),
     );
     secrets::put_parts(&east, "sse-c-parts", LEN, Some(Algorithm::Sha256));
+    // Clients and the replica see other parts than those that are stored.
+    east.put_parts(
+        "sliced/old",
+        Pattern::of("moved", 1, 6 * MIB + LEN).parts(5 * MIB),
+    );
+    copy_in_parts(east.server(), "sliced/old", "sliced");
     east.assert_in_sync();
     let listing = west.listing();
     let refusal = |site: &Site| site.send(forgery("locked", &locked)).text();
     assert!(refusal(&west).contains("is readable"));
 
     west.lose_data();
-    let keys = ["kms", "locked", "parts", "sse-c", "sse-c-parts"];
+    let keys = [
+        "kms",
+        "locked",
+        "parts",
+        "sliced",
+        "sliced/old",
+        "sse-c",
+        "sse-c-parts",
+    ];
     assert_eq!(
         east.differences("--content"),
         keys.map(|key| format!("unreadable {key}"))

@@ -17,18 +17,18 @@ use crate::fixture::{BUCKET, KIB, MIB, one_disk_server};
 
 const FIRST: Range<u64> = 0..5 * MIB;
 const SECOND: Range<u64> = 5 * MIB..6 * MIB;
-const SSE: &str = "x-amz-server-side-encryption";
+pub(super) const SSE: &str = "x-amz-server-side-encryption";
 const KEY_ID: &str = "x-amz-server-side-encryption-aws-kms-key-id";
 
 /// Open multipart upload.
-struct Upload<'a> {
+pub(super) struct Upload<'a> {
     server: &'a Server,
     key: &'a str,
-    id: String,
+    pub(super) id: String,
 }
 
 impl<'a> Upload<'a> {
-    fn create(server: &'a Server, key: &'a str, headers: &[(&str, &str)]) -> Self {
+    pub(super) fn create(server: &'a Server, key: &'a str, headers: &[(&str, &str)]) -> Self {
         let mut request = Request::key("POST", BUCKET, key).query("uploads", "");
         for (name, value) in headers {
             request = request.header(name, *value);
@@ -37,25 +37,29 @@ impl<'a> Upload<'a> {
         Self { server, key, id }
     }
 
-    fn send(&self, request: Request) -> Response {
+    pub(super) fn send(&self, request: Request) -> Response {
         let response = self.server.root().send(request.query("uploadId", &self.id));
         response.ok();
         response
     }
 
-    fn put(&self, number: u32, body: Bytes) {
+    pub(super) fn put(&self, number: u32, body: Bytes) {
         let request = Request::key("PUT", BUCKET, self.key).body(body);
         self.send(request.query("partNumber", number.to_string()));
     }
 
-    fn copy(&self, number: u32, range: &Range<u64>) -> Response {
+    pub(super) fn copy(&self, number: u32, range: &Range<u64>) -> Response {
+        self.copy_from("source", number, range)
+    }
+
+    pub(super) fn copy_from(&self, from: &str, number: u32, range: &Range<u64>) -> Response {
         let range = format!("bytes={}-{}", range.start, range.end - 1);
-        let request = copy("source", self.key).header("x-amz-copy-source-range", range);
+        let request = copy(from, self.key).header("x-amz-copy-source-range", range);
         self.send(request.query("partNumber", number.to_string()))
     }
 
     /// Completes the upload with the parts that `ListParts` shows, and returns the response to a GET.
-    fn complete(&self) -> Response {
+    pub(super) fn complete(&self) -> Response {
         let listed = self.send(Request::key("GET", BUCKET, self.key));
         let mut checksums = xml::texts(&listed.body, "ChecksumSHA256").into_iter();
         let mut list = String::new();
@@ -77,7 +81,7 @@ fn content() -> Pattern {
     Pattern::of("source", 0, SECOND.end)
 }
 
-fn start(label: &str, environment: &[(&str, &str)]) -> (Scratch, Server) {
+pub(super) fn start(label: &str, environment: &[(&str, &str)]) -> (Scratch, Server) {
     let (scratch, server) = one_disk_server(label, environment);
     let create = Request::new("PUT", format!("/{BUCKET}"));
     server.root().send(create).ok();
@@ -92,7 +96,7 @@ fn put_source(server: &Server, headers: &[(&str, &str)]) -> String {
     upload.complete().header("etag").unwrap().to_owned()
 }
 
-fn written(server: &Server) -> u64 {
+pub(super) fn written(server: &Server) -> u64 {
     server.scrape().count("cairn_disk_written_bytes_total", &[])
 }
 

@@ -17,6 +17,7 @@ use super::{
     start_with_bucket, succeed, transition_all, with_short_days,
 };
 use crate::fixture::{BUCKET, KIB, MIB};
+use crate::shared_data::move_in_parts;
 
 /// Days of a restore that outlasts each test.
 const LONG: u32 = 10_000;
@@ -82,12 +83,15 @@ fn objects_of_all_kinds_are_archived_restored_and_deleted() {
         ("large", 9 * MIB + 1),
         ("sse-c", 100 * KIB),
         ("parts", 5 * MIB + 100),
+        ("sliced", 6 * MIB + 100),
     ];
     let objects = lens.map(|(key, len)| (key, Pattern::of(key, 0, len)));
     for (key, pattern) in &objects[..4] {
         succeed(server, keyed("PUT", key).body(pattern.bytes()));
     }
     put_parts(server, "parts", "STANDARD", objects[4].1.parts(5 * MIB));
+    succeed(server, object("PUT", "old").body(objects[5].1.bytes()));
+    move_in_parts(server, "old", "sliced");
     let heads = || {
         objects.map(|(key, _)| {
             let head = succeed(server, keyed("HEAD", key));

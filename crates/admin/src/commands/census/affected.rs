@@ -8,7 +8,7 @@ use cairn_client::topology::Layout;
 use cairn_client::{Buckets, Objects, QueryError};
 use cairn_types::id::{BucketId, UploadId};
 use cairn_types::name::ObjectKey;
-use cairn_types::namespace::data::{BlobHolder, ListVersions};
+use cairn_types::namespace::data::{BlobHolder, HELD_PART_OFFSET, ListVersions};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::Content;
 use cairn_types::version::NamedVersion;
@@ -116,7 +116,10 @@ impl Namer {
                     key: key.as_str().to_owned(),
                     version: version.map(|version| version.to_string()),
                     upload: part.map(|(upload, ..)| upload.to_string()),
-                    part: part.map(|(_, number, _)| number),
+                    // Part 0 and the parts of a held source are hidden from clients.
+                    part: part
+                        .map(|(_, number, _)| number)
+                        .filter(|number| (1..HELD_PART_OFFSET).contains(number)),
                     is_open_upload: part.is_some_and(|(.., is_completed)| !is_completed),
                     blob: entry.extent.blob.to_string(),
                     lost_shards: blob.lost(),

@@ -71,7 +71,7 @@ impl Copier<'_> {
     }
 
     async fn present_bodies(&self, version: &ObjectVersion) -> Result<Vec<PartContent>, Failure> {
-        let Content::Parts { upload, parts } = &version.content else {
+        let Content::Parts { upload, parts, .. } = &version.content else {
             return Ok(vec![whole_body(version)]);
         };
         let uploads = self.destination.engine.uploads();

@@ -5,7 +5,9 @@
 //! and from then on refuses parts under any other key.
 
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
-use cairn_types::namespace::data::{MAX_SHARERS, SharedPart, UploadInfo, extents};
+use cairn_types::namespace::data::{
+    MAX_SHARERS, SharedKey, SharedPart, UploadInfo, UploadKey, extents,
+};
 use cairn_types::namespace::{DataReply, Refusal};
 use cairn_types::object::Content;
 
@@ -15,6 +17,7 @@ use crate::apply::quota::QuotaCheck;
 use crate::apply::{blob, limits, upload};
 use crate::error::Error;
 use crate::key;
+use crate::record::object::ObjectRow;
 use crate::record::upload::{PartRow, UploadRow};
 use crate::store::Store;
 
@@ -26,7 +29,7 @@ pub(super) fn copy<S: Store>(
     let target = &shared.upload;
     let bucket = context.writable_bucket(target.bucket)?;
     limits::check_part_number(shared.number)?;
-    let info = upload::find_open(context, target)?.ok_or(Refusal::NoSuchUpload)?;
+    let mut info = upload::find_open(context, target)?.ok_or(Refusal::NoSuchUpload)?;
     let source = source_part(context, shared, &info)?;
     let checksum = checksum_for(&info, shared, &source).ok_or(Refusal::NotShareable)?;
     let row = PartRow {
@@ -38,9 +41,9 @@ pub(super) fn copy<S: Store>(
         default_checksum: None,
         ..source
     };
-    adopt_key(context, shared, info)?;
+    adopt_key(context, target, shared.key.as_ref(), &mut info)?;
     let quota = QuotaCheck::begin(context, target.bucket, bucket.quota)?;
-    let referrer = upload::insert_part(context, target, shared.number, &row)?;
+    let referrer = upload::insert_part(context, target, info, shared.number, &row)?;
     blob::share(context, &referrer, extents(&row.content), MAX_SHARERS)?;
     quota.finish(context)?;
     Ok(DataReply::PartCommitted {
@@ -55,17 +58,21 @@ fn source_part<S: Store>(
     info: &UploadInfo,
 ) -> Result<PartRow, Error> {
     let bucket = shared.upload.bucket;
-    let source = find(context, bucket, &shared.from, shared.source)?.filter(|source| {
-        source.archive.is_none()
-            && source.headers.storage_class == info.headers.storage_class
-            && source.headers.encryption.is_some() == info.headers.encryption.is_some()
-            && info.settings.replication.is_none()
-    });
+    let source = find(context, bucket, &shared.from, shared.source)?;
+    let source = source.filter(|source| can_share(info, source));
     let Some(Content::Parts { upload: id, .. }) = source.map(|source| source.content) else {
         return Err(Refusal::NotShareable.into());
     };
     let row_key = key::data::part(&upload_key(bucket, &shared.from, id), shared.number);
     Ok(context.get(&row_key)?.ok_or(Refusal::NotShareable)?)
+}
+
+/// Whether the upload stores its bytes in the same form as the source.
+pub(super) fn can_share(info: &UploadInfo, source: &ObjectRow) -> bool {
+    source.archive.is_none()
+        && source.headers.storage_class == info.headers.storage_class
+        && source.headers.encryption.is_some() == info.headers.encryption.is_some()
+        && info.settings.replication.is_none()
 }
 
 /// Returns the checksum of the bytes with the algorithm that the upload needs, if it is stored or given.
@@ -81,12 +88,13 @@ fn checksum_for(info: &UploadInfo, shared: &SharedPart, source: &PartRow) -> Opt
 }
 
 /// Gives an encrypted upload the data key of the source, unless it has that key already.
-fn adopt_key<S: Store>(
+pub(super) fn adopt_key<S: Store>(
     context: &mut CommandContext<'_, S>,
-    shared: &SharedPart,
-    mut info: UploadInfo,
+    target: &UploadKey,
+    key: Option<&SharedKey>,
+    info: &mut UploadInfo,
 ) -> Result<(), Error> {
-    let (encryption, new) = match (&mut info.headers.encryption, &shared.key) {
+    let (encryption, new) = match (&mut info.headers.encryption, key) {
         (None, None) => return Ok(()),
         (Some(encryption), Some(new)) => (encryption, new),
         _ => return Err(Refusal::NotShareable.into()),
@@ -95,12 +103,12 @@ fn adopt_key<S: Store>(
         return Ok(());
     }
     // Parts are replaced but never removed, so the key of an upload changes at most once.
-    if !upload::stored_parts(context, &shared.upload, 1)?.is_empty() {
+    if !upload::stored_parts(context, target, 1)?.is_empty() {
         return Err(Refusal::NotShareable.into());
     }
     limits::check_sealed_key(&new.sealed)?;
     encryption.sealed_key = new.sealed.clone();
     info.shared_key = Some(new.fingerprint);
-    context.put(key::data::upload(&shared.upload), &UploadRow::Open(info));
+    context.put(key::data::upload(target), &UploadRow::Open(info.clone()));
     Ok(())
 }

@@ -96,6 +96,7 @@ replication: None,
             last_modified: TIME,
             content: part.content,
             default_checksum: None,
+slice_start: None,
         });
     }
 

@@ -79,6 +79,7 @@ fn object_rows(golden: &mut Golden) {
                 len: 2,
             },
         ],
+        slices: Vec::new(),
     };
     golden.row("version-parts", &at, &version(parts));
     let marker = VersionRow::DeleteMarker(DeleteMarkerRow {
@@ -103,6 +104,7 @@ fn upload_rows(golden: &mut Golden) {
         newest_at_creation: None,
         sequence: None,
         shared_key: None,
+        held_source: None,
     };
     let open = UploadRow::Open(info.clone());
     golden.row("upload-open", &key::data::upload(&upload), &open);
@@ -131,6 +133,7 @@ fn upload_rows(golden: &mut Golden) {
         last_modified: TIME,
         content: Content::Extents(vec![extent()]),
         default_checksum: None,
+        slice_start: None,
     };
     golden.row("part", &key::data::part(&upload, 10_000), &part);
     let narrow = Extent {

@@ -102,6 +102,7 @@ impl Model {
             content: Content::Parts {
                 upload: upload.upload,
                 parts: spans.collect(),
+                slices: Vec::new(),
             },
         };
         self.bucket(upload.bucket)?.uploads.remove(&name);

@@ -55,6 +55,7 @@ fn encrypted_part(upload: &UploadKey, number: u16, key: Option<u64>) -> DataMuta
             content: Content::Inline(vec![0; 39].into()),
             default_checksum: None,
             key_fingerprint: key.map(KeyFingerprint::new),
+            replaces_slice: None,
         },
     }
 }

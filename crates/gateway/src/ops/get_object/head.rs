@@ -73,7 +73,11 @@ async fn part_checksum(
     let Some(number) = input.part_number.filter(|_| input.includes_checksum) else {
         return Ok(None);
     };
-    let Some(whole) = &object.checksum else {
+    let Some(whole) = object
+        .checksum
+        .as_ref()
+        .filter(|_| !object.content.is_sliced())
+    else {
         return Ok(None);
     };
     let look_up = |engine: Engine, bucket: Arc<BucketEntry>| async move {

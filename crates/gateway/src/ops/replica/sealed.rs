@@ -14,8 +14,7 @@ use cairn_s3::input::{
 };
 use cairn_s3::operations::Operation;
 use cairn_s3::output::{
-    CompleteUploadOutput, object_head, object_stored, part_stored, set_legal_hold, set_retention,
-    upload_created,
+    object_head, object_stored, part_stored, set_legal_hold, set_retention, upload_created,
 };
 use cairn_s3::replication::SealedHeaders;
 use cairn_s3::xml::complete_upload::parse_complete;
@@ -27,13 +26,14 @@ use cairn_types::settings::ObjectSettings;
 use cairn_types::storage_class::StorageClass;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use http::{Response, header};
+use http::{HeaderMap, Response, header};
 
 use super::{check_sender, invalid};
 use crate::api_error::ApiError;
 use crate::authorize::{SettingsRetries, upload_key};
 use crate::cold_tier::check_readable;
 use crate::ops::commit::commit_part;
+use crate::ops::complete_multipart_upload::completed;
 use crate::ops::{OperationContext, OperationResult, quota, with_index};
 use crate::request_body::RequestBody;
 use crate::request_log::note;
@@ -188,13 +188,8 @@ impl SealedRequest<'_> {
             .bucket_access()?
             .retry_on_settings_change(complete)
             .await?;
-        let output = CompleteUploadOutput {
-            location: &request_url(context.parts),
-            bucket: &input.target.bucket,
-            key: &input.target.key,
-            committed: &committed.value,
-        };
-        Ok(with_index(committed.index, output.to_response()))
+        let completed = completed(&request_url(context.parts), input, &committed);
+        Ok(completed.into_response(HeaderMap::new()))
     }
 
     async fn read(&self) -> OperationResult {

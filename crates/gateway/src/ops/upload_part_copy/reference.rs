@@ -1,10 +1,9 @@
 //! Copies of parts by reference.
 //!
-//! Encrypted bytes are bound to their part number and to their position in the part. So a copy can share only a
-//! whole part of the source, under the same number. A client that moves an object with the part size of its upload
-//! sends just such requests.
+//! Encrypted bytes are bound to their part number and to their position in the part. So a part can be a copy only
+//! of a whole part of the source, under the same number. A client that moves an object with the part size of its
+//! upload sends just such requests, which need no read. For other ranges, see `slice`.
 
-use std::ops::Range;
 use std::pin::pin;
 
 use cairn_client::{Indexed, MutateError};
@@ -14,12 +13,12 @@ use cairn_types::checksum::{ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use cairn_types::etag::ETag;
 use cairn_types::namespace::data::{PartContent, SharedKey, SharedPart, UploadInfo, UploadKey};
 use cairn_types::namespace::{PART_SHARING_VERSION, Refusal};
-use cairn_types::object::{Content, PartSpan};
+use cairn_types::object::Content;
 use futures::FutureExt;
 
 use crate::api_error::ApiError;
 use crate::authorize::{BucketAccess, SettingsRetries, upload_key};
-use crate::copy_body::read_checksum;
+use crate::copy_body::read_checksums;
 use crate::encryption::{can_share_key, key_failure};
 use crate::ops::OperationContext;
 use crate::ops::commit::make_room_for_sharers;
@@ -126,11 +125,11 @@ impl PartReference {
     ) -> Result<Option<Indexed<CommittedPart>>, ApiError> {
         if let Some(algorithm) = self.missing_checksum.take() {
             let engine = access.engine().get();
-            let reading = pin!(read_checksum(&engine, from, algorithm).map(Ok::<_, ApiError>));
+            let reading = pin!(read_checksums(&engine, from, [algorithm]).map(Ok::<_, ApiError>));
             let checksum = recheck.during(reading).await?;
             access.engine().restart_deadline();
             // The copy of the bytes reports a source that is unreadable.
-            let Ok(checksum) = checksum else {
+            let Ok([checksum]) = checksum else {
                 return Ok(None);
             };
             self.part.checksum = Some(checksum);
@@ -147,7 +146,7 @@ impl PartReference {
 
 /// Whether the upload stores its bytes in the same bucket and form as the source. As with `CopyObject`, a copy onto
 /// its own key is the way to get a new data key.
-fn is_compatible(upload: &UploadKey, info: &UploadInfo, from: &CopyFrom) -> bool {
+pub(super) fn is_compatible(upload: &UploadKey, info: &UploadInfo, from: &CopyFrom) -> bool {
     let source = &from.version;
     let encryption = info.headers.encryption.as_deref();
     upload.bucket == from.bucket.bucket
@@ -165,10 +164,10 @@ async fn source_part(
     number: u16,
 ) -> Result<Option<PartContent>, ApiError> {
     let source = &from.version;
-    let Content::Parts { upload, parts } = &source.content else {
+    let Content::Parts { upload, .. } = &source.content else {
         return Ok(None);
     };
-    if part_range(parts, number) != Some(from.range.clone().unwrap_or(0..source.len)) {
+    if source.content.stored_range(number) != Some(from.range.clone().unwrap_or(0..source.len)) {
         return Ok(None);
     }
     let engine = context.engine();
@@ -182,17 +181,9 @@ async fn source_part(
     Ok(rows.await?.into_iter().find(|row| row.number == number))
 }
 
-/// Returns the bytes that the part `number` has in an object with these parts.
-fn part_range(parts: &[PartSpan], number: u16) -> Option<Range<u64>> {
-    let len = parts.iter().find(|span| span.number == number)?.len;
-    let earlier = parts.iter().take_while(|span| span.number < number);
-    let start: u64 = earlier.map(|span| span.len).sum();
-    Some(start..start + len)
-}
-
 /// Whether the upload has the data key of the source, can still adopt it, or needs none. The commit decides that
 /// again, so this check only saves work.
-async fn accepts_source_key(
+pub(super) async fn accepts_source_key(
     context: OperationContext<'_>,
     upload: &UploadKey,
     info: &UploadInfo,
@@ -211,7 +202,7 @@ async fn accepts_source_key(
 
 /// Returns the data key of the source for the upload. Sealing it anew keeps an outdated version of the wrapping key
 /// from spreading behind a running rotation.
-async fn shared_key(
+pub(super) async fn shared_key(
     context: OperationContext<'_>,
     info: &UploadInfo,
     from: &CopyFrom,
@@ -232,16 +223,4 @@ async fn shared_key(
         fingerprint,
         sealed,
     }))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn range_of_a_part_follows_the_parts_with_lower_numbers() {
-        let parts = [(1, 5), (3, 7), (4, 2)].map(|(number, len)| PartSpan { number, len });
-        let ranges = [1, 2, 3, 4, 5].map(|number| part_range(&parts, number));
-        assert_eq!(ranges, [Some(0..5), None, Some(5..12), Some(12..14), None]);
-    }
 }

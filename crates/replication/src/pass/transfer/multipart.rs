@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use cairn_s3::checksum;
 use cairn_s3_client::{Part, Request, Upload};
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
-use cairn_types::id::{UploadId, VersionId};
+use cairn_types::id::VersionId;
 use cairn_types::name::ObjectKey;
-use cairn_types::object::ObjectVersion;
+use cairn_types::object::{Content, ObjectVersion, PartSpan};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use http::HeaderMap;
 
-use super::{Body, Pass};
+use super::{Body, Pass, bare_body};
 use crate::error::{CopyError, if_present};
 use crate::headers;
 use crate::source::{ObjectReader, Version};
@@ -29,15 +29,13 @@ type StoredParts = BTreeMap<u16, String>;
 
 impl Pass {
     /// Starts or continues the upload of a version. `creation` would create the upload, with the version's headers.
-    /// `source_upload` includes the number of parts, which an imported ETag may not show.
     pub(super) async fn upload(
         &self,
         creation: Request,
         version: &Version,
         reader: &ObjectReader<'_>,
-        source_upload: (UploadId, usize),
     ) -> Result<HeaderMap, CopyError> {
-        let parts = self.source_parts(reader, source_upload).await?;
+        let parts = self.source_parts(reader).await?;
         let (open, mut stored) = match self.resume(version).await? {
             Some(resumed) => resumed,
             None => (
@@ -135,20 +133,31 @@ impl Pass {
         }))
     }
 
+    /// Returns the parts that clients see, by number.
     pub(super) async fn source_parts(
         &self,
         reader: &ObjectReader<'_>,
-        (upload, count): (UploadId, usize),
     ) -> Result<BTreeMap<u16, Body>, CopyError> {
         let source = &self.link.source;
         let object = reader.object;
+        let Content::Parts {
+            upload,
+            parts: spans,
+            slices,
+        } = &object.content
+        else {
+            return Ok(BTreeMap::new());
+        };
+        if !slices.is_empty() {
+            return Ok(slice_bodies(slices));
+        }
         let uploads = source.services.engine.uploads();
         let mut parts = BTreeMap::new();
         let mut from = 1;
         let mut offset = 0;
-        while parts.len() < count {
+        while parts.len() < spans.len() {
             let page = uploads
-                .part_contents(&source.bucket, &object.key, upload, from, PART_PAGE_LEN)
+                .part_contents(&source.bucket, &object.key, *upload, from, PART_PAGE_LEN)
                 .await?;
             // Without parts, the version was just deleted, which the next step finds.
             from = page.last().ok_or(CopyError::Unfinished)?.number + 1;
@@ -159,7 +168,7 @@ impl Pass {
                     part.number,
                     Body {
                         range,
-                        etag: part.etag,
+                        etag: Some(part.etag),
                         checksum: part.checksum,
                         default_checksum: None,
                     },
@@ -241,6 +250,16 @@ impl Pass {
             id: &upload.id,
         }
     }
+}
+
+fn slice_bodies(slices: &[PartSpan]) -> BTreeMap<u16, Body> {
+    let mut start = 0;
+    let describe = |slice: &PartSpan| {
+        let body = bare_body(start, slice.len);
+        start = body.range.end;
+        (slice.number, body)
+    };
+    slices.iter().map(describe).collect()
 }
 
 /// Gives encrypted parts hidden checksums that combine to `whole`, unless all parts show their own. Queries do not

@@ -1,13 +1,13 @@
 //! Part of a resync that makes sure that an existing copy can be read.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_engine::{DataCheck, LostBody};
 use cairn_s3::replication::Rule;
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::object::{Content, ObjectVersion};
 
-use super::{Body, Pass, whole_body};
+use super::{Body, Pass, bare_body, whole_body};
 use crate::error::CopyError;
 use crate::headers;
 use crate::link::copy_reader::CopyReader;
@@ -34,9 +34,17 @@ impl Pass {
         };
         let reader = self.link.source.open(object).await?;
         let mut bodies = self.bodies(version, &reader).await?;
+        let mut sent = BTreeSet::new();
         let mut next = Some(first);
         while let Some(lost) = next {
-            let body = bodies.remove(&lost.part).ok_or_else(|| {
+            let body = match lost.span {
+                Some((start, len)) => start
+                    .checked_add(len)
+                    .filter(|end| *end <= object.len)
+                    .map(|_| bare_body(start, len)),
+                None => bodies.remove(&lost.part),
+            };
+            let body = body.filter(|_| sent.insert(lost.part)).ok_or_else(|| {
                 CopyError::Refused(
                     "the destination cannot read its copy, even after it was sent again".to_owned(),
                 )
@@ -93,10 +101,8 @@ impl Pass {
         reader: &ObjectReader<'_>,
     ) -> Result<BTreeMap<u16, Body>, CopyError> {
         match &reader.object.content {
-            Content::Parts { upload, parts } => {
-                self.source_parts(reader, (*upload, parts.len())).await
-            }
-            _ => Ok(BTreeMap::from([(0, whole_body(version, reader).await?)])),
+            Content::Parts { .. } => self.source_parts(reader).await,
+            _ => Ok(BTreeMap::from([(0, whole_body(version, reader.object))])),
         }
     }
 

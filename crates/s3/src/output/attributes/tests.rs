@@ -3,7 +3,7 @@ use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind};
 use cairn_types::etag::ETag;
 use cairn_types::id::{Order, UploadId, VersionId};
 use cairn_types::name::{BucketName, ObjectKey};
-use cairn_types::object::{ObjectHeaders, PartSpan};
+use cairn_types::object::{Content, ObjectHeaders, PartSpan};
 use cairn_types::time::Timestamp;
 
 const ALL: [ObjectAttribute; 5] = [
@@ -36,6 +36,7 @@ fn completed(checksum: Option<ObjectChecksum>) -> ObjectVersion {
         content: Content::Parts {
             upload: UploadId::new(1),
             parts: vec![part(1), part(2), part(4)],
+            slices: Vec::new(),
         },
         archive: None,
     }

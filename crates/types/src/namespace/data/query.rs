@@ -55,7 +55,8 @@ pub enum DataQuery {
     /// time.
     Uploads(ListUploads),
     /// Page of the parts of a completed multipart object, with the location of each part's bytes. Needed to
-    /// read an `ObjectVersion` whose content is `Content::Parts`.
+    /// read an `ObjectVersion` whose content is `Content::Parts`. From `HELD_PART_OFFSET` on, also the
+    /// parts of the source that an open upload holds.
     PartContents {
         /// Upload from `Content::Parts`.
         upload: UploadKey,

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::{UploadKey, WriteCondition};
 use crate::checksum::Checksum;
 use crate::encryption::KeyFingerprint;
+use crate::etag::ETag;
 use crate::id::{BlobId, BucketId, VersionId};
 use crate::name::ObjectKey;
 use crate::object::{Extent, ObjectHeaders};
@@ -13,6 +14,9 @@ use crate::storage_class::StorageClass;
 
 /// Maximum number of versions that share a blob. The blob's row lists them all, and one command rewrites them all.
 pub const MAX_SHARERS: usize = 16;
+
+/// Added to the part numbers of a held source, which puts its rows behind the parts of the upload.
+pub const HELD_PART_OFFSET: u16 = 20_000;
 
 /// Change of the versions that refer to committed blobs.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +28,13 @@ pub enum SharingMutation {
     /// with `NotShareable` in the same cases as `Copy`, if the checksum that the upload needs is neither stored nor
     /// given, or if the upload has parts under another data key.
     CopyPart(Box<SharedPart>),
+    /// Makes an upload a sharer of all blobs of a version, so that its parts can be slices of that version. Refused
+    /// with `NotShareable` in the same cases as `Copy`, or if the upload holds another source or has parts under
+    /// another data key. The source counts toward quotas: see [`HeldSource::reserved_len`].
+    HoldSource(Box<Hold>),
+    /// Commits a part like `PutPart`, as a range of the held source. Refused with `NotShareable` if the upload holds
+    /// no source, or needs another kind of checksum.
+    PutSlice(Box<Slice>),
     /// Moves an object to another key. Refused with `PreconditionFailed` if source or target are not as expected,
     /// with `InvalidBucketState` if the bucket ever had versioning, and with `InvalidObjectState` if the source is
     /// archived.
@@ -82,6 +93,57 @@ pub struct SharedPart {
     pub checksum: Option<Checksum>,
     /// Data key of the source; `None` if source and upload are not encrypted.
     pub key: Option<SharedKey>,
+}
+
+/// Source that an upload is to hold.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Hold {
+    /// Upload that holds the source until it is completed or aborted.
+    pub upload: UploadKey,
+    /// Key of the source, in the bucket of the upload.
+    pub from: ObjectKey,
+    /// Version of `from` that was authorized. The hold is refused if it is gone.
+    pub source: VersionId,
+    /// Data key of the source; `None` if source and upload are not encrypted.
+    pub key: Option<SharedKey>,
+}
+
+/// Version whose bytes an open upload keeps, also after the version is gone.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HeldSource {
+    /// Key of the version.
+    pub key: ObjectKey,
+    /// Version of `key`, which may be gone.
+    pub version: VersionId,
+    /// Length in bytes.
+    pub len: u64,
+    /// Total length in bytes of the upload's own parts, including its slices.
+    pub parts_len: u64,
+}
+
+impl HeldSource {
+    /// Returns the bytes that count for the upload in addition to its parts. So an upload counts at least as much as
+    /// its source, and cannot keep deleted bytes outside of all quotas.
+    pub const fn reserved_len(&self) -> u64 {
+        self.len.saturating_sub(self.parts_len)
+    }
+}
+
+/// New part that has no bytes of its own, but names a range of the source that its upload holds.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Slice {
+    /// Upload that the new part belongs to.
+    pub upload: UploadKey,
+    /// Number of the new part.
+    pub number: u16,
+    /// Position of the first byte in the source.
+    pub start: u64,
+    /// Length in bytes.
+    pub len: u64,
+    /// ETag that the bytes would have as a written part.
+    pub etag: ETag,
+    /// Checksum of the bytes with the default algorithm.
+    pub checksum: Checksum,
 }
 
 /// Data key of a source, which an upload without parts adopts.

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::HeldSource;
 use super::{LifecycleView, ListedDataKey, WriteCondition};
 use crate::account::CanonicalId;
 use crate::checksum::{ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
@@ -103,6 +104,8 @@ pub struct ListedPart {
     pub checksum: Option<ObjectChecksum>,
     /// Commit time by the group's clock.
     pub last_modified: Timestamp,
+    /// Position in the held source, if the part is a slice.
+    pub slice_start: Option<u64>,
 }
 
 /// Part of a completed object, with the location of its bytes.
@@ -291,6 +294,8 @@ pub struct UploadInfo {
     pub sequence: Option<u64>,
     /// Data key that the upload has adopted from the source of its first part, in place of its own.
     pub shared_key: Option<KeyFingerprint>,
+    /// Source of the parts that are slices.
+    pub held_source: Option<Box<HeldSource>>,
 }
 
 /// Result of a query of a data group.

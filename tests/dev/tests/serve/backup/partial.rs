@@ -17,7 +17,8 @@ use serde_json::Value;
 use super::{files, with_backup};
 use crate::census::run;
 use crate::damage::flip_in_records;
-use crate::fixture::{MIB, runtime};
+use crate::fixture::{BUCKET, MIB, TestObject, runtime, write_all};
+use crate::shared_data::move_in_parts;
 
 const CUSTOMER_KEY: &[u8] = b"Zq7#customer+key/of=32&bytes~Xw9";
 const ENCRYPTION: &str = "x-amz-server-side-encryption";
@@ -66,6 +67,40 @@ fn objects_come_back_whole_and_readable_under_another_name() {
         }
         let part = object("GET", bucket, "copy/customer/parts").query("partNumber", "1");
         assert_eq!(root.send(part).header("x-amz-mp-parts-count"), Some("1"));
+    }
+}
+
+#[test]
+fn objects_that_were_moved_in_parts_come_back_with_their_etag_and_checksum() {
+    let (_scratch, options) = with_backup(1);
+    let server = Server::start(&options);
+    let objects = [("whole", None), ("parts", Some(5 * MIB))].map(|(key, part_bytes)| TestObject {
+        key: key.to_owned(),
+        pattern: Pattern::of(key, 0, 7 * MIB),
+        part_bytes,
+    });
+    runtime().block_on(write_all(&server.client(), &objects));
+    for object in &objects {
+        move_in_parts(&server, &object.key, &format!("moved/{}", object.key));
+    }
+    run(&server, "backup now --wait", 0);
+
+    let command = format!("backup restore {BUCKET} --to new");
+    assert_eq!(counts(&run(&server, &command, 0)), [2, 0, 0, 0, 0, 0]);
+
+    assert_eq!(counts(&run(&server, &command, 0)), [0, 0, 0, 2, 0, 0]);
+    for object in &objects {
+        let key = format!("moved/{}", object.key);
+        let [original, copy] =
+            [BUCKET, "new"].map(|bucket| read_object(&server.root(), bucket, &key));
+        assert!(copy.body == object.pattern.bytes(), "{key}");
+        for name in ["etag", "x-amz-checksum-crc64nvme"] {
+            assert_eq!(
+                copy.header(name).unwrap(),
+                original.header(name).unwrap(),
+                "{key}"
+            );
+        }
     }
 }
 

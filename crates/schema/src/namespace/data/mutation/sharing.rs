@@ -4,7 +4,8 @@ use bytes::Bytes;
 use cairn_types::encryption::KeyFingerprint;
 use cairn_types::id::{BlobId, BucketId};
 use cairn_types::namespace::data::{
-    Rename, RenameTarget, RenameToken, SharedCopy, SharedKey, SharedPart, Sharers, SharingMutation,
+    HeldSource, Hold, Rename, RenameTarget, RenameToken, SharedCopy, SharedKey, SharedPart,
+    Sharers, SharingMutation, Slice,
 };
 
 use crate::field::{DecodeError, Field, bits_128, decode_all, encode_all};
@@ -25,6 +26,8 @@ impl From<&SharingMutation> for proto::SharingMutation {
                 condition: Some((&copy.condition).into()),
             }),
             SharingMutation::CopyPart(part) => Kind::SharedPart(part.as_ref().into()),
+            SharingMutation::HoldSource(hold) => Kind::Hold(hold.as_ref().into()),
+            SharingMutation::PutSlice(slice) => Kind::Slice(slice.as_ref().into()),
             SharingMutation::Rename(bucket, rename) => Kind::Rename(sharing_mutation::Rename {
                 bucket: bucket.get(),
                 from: rename.from.as_str().to_owned(),
@@ -77,6 +80,8 @@ impl TryFrom<proto::SharingMutation> for SharingMutation {
                 }),
             ),
             Kind::SharedPart(part) => Self::CopyPart(Box::new(part.try_into()?)),
+            Kind::Hold(hold) => Self::HoldSource(Box::new(hold.try_into()?)),
+            Kind::Slice(slice) => Self::PutSlice(Box::new(slice.try_into()?)),
             Kind::Rename(rename) => Self::Rename(
                 BucketId::new(rename.bucket),
                 Box::new(Rename {
@@ -126,10 +131,7 @@ impl From<&SharedPart> for sharing_mutation::SharedPart {
             from: part.from.as_str().to_owned(),
             source: version_id_bytes(part.source),
             checksum: part.checksum.as_ref().map(Into::into),
-            key: part.key.as_ref().map(|key| sharing_mutation::SharedKey {
-                fingerprint: key.fingerprint.get(),
-                sealed: key.sealed.clone(),
-            }),
+            key: part.key.as_ref().map(Into::into),
         }
     }
 }
@@ -145,10 +147,104 @@ impl TryFrom<sharing_mutation::SharedPart> for SharedPart {
             from: at("from").object_key(&message.from)?,
             source: version_id(at("source"), &message.source)?,
             checksum: message.checksum.map(TryInto::try_into).transpose()?,
-            key: message.key.map(|key| SharedKey {
-                fingerprint: KeyFingerprint::new(key.fingerprint),
-                sealed: key.sealed,
-            }),
+            key: message.key.map(Into::into),
+        })
+    }
+}
+
+impl From<&SharedKey> for sharing_mutation::SharedKey {
+    fn from(key: &SharedKey) -> Self {
+        Self {
+            fingerprint: key.fingerprint.get(),
+            sealed: key.sealed.clone(),
+        }
+    }
+}
+
+impl From<sharing_mutation::SharedKey> for SharedKey {
+    fn from(message: sharing_mutation::SharedKey) -> Self {
+        Self {
+            fingerprint: KeyFingerprint::new(message.fingerprint),
+            sealed: message.sealed,
+        }
+    }
+}
+
+impl From<&Hold> for sharing_mutation::Hold {
+    fn from(hold: &Hold) -> Self {
+        Self {
+            upload: Some((&hold.upload).into()),
+            from: hold.from.as_str().to_owned(),
+            source: version_id_bytes(hold.source),
+            key: hold.key.as_ref().map(Into::into),
+        }
+    }
+}
+
+impl TryFrom<sharing_mutation::Hold> for Hold {
+    type Error = DecodeError;
+
+    fn try_from(message: sharing_mutation::Hold) -> Result<Self, DecodeError> {
+        let at = |name| Field::new("SharingMutation.Hold", name);
+        Ok(Self {
+            upload: at("upload").decode(message.upload)?,
+            from: at("from").object_key(&message.from)?,
+            source: version_id(at("source"), &message.source)?,
+            key: message.key.map(Into::into),
+        })
+    }
+}
+
+impl From<&HeldSource> for proto::HeldSource {
+    fn from(source: &HeldSource) -> Self {
+        Self {
+            key: source.key.as_str().to_owned(),
+            version: version_id_bytes(source.version),
+            len: source.len,
+            parts_len: source.parts_len,
+        }
+    }
+}
+
+impl TryFrom<proto::HeldSource> for HeldSource {
+    type Error = DecodeError;
+
+    fn try_from(message: proto::HeldSource) -> Result<Self, DecodeError> {
+        let at = |name| Field::new("HeldSource", name);
+        Ok(Self {
+            key: at("key").object_key(&message.key)?,
+            version: version_id(at("version"), &message.version)?,
+            len: message.len,
+            parts_len: message.parts_len,
+        })
+    }
+}
+
+impl From<&Slice> for sharing_mutation::Slice {
+    fn from(slice: &Slice) -> Self {
+        Self {
+            upload: Some((&slice.upload).into()),
+            number: slice.number.into(),
+            start: slice.start,
+            len: slice.len,
+            etag: Some((&slice.etag).into()),
+            checksum: Some((&slice.checksum).into()),
+        }
+    }
+}
+
+impl TryFrom<sharing_mutation::Slice> for Slice {
+    type Error = DecodeError;
+
+    fn try_from(message: sharing_mutation::Slice) -> Result<Self, DecodeError> {
+        let at = |name| Field::new("SharingMutation.Slice", name);
+        Ok(Self {
+            upload: at("upload").decode(message.upload)?,
+            number: at("number").narrow(message.number)?,
+            start: message.start,
+            len: message.len,
+            etag: at("etag").decode(message.etag)?,
+            checksum: at("checksum").decode(message.checksum)?,
         })
     }
 }

@@ -146,6 +146,7 @@ impl From<&ListedPart> for proto::ListedPart {
             etag: Some((&row.etag).into()),
             checksum: row.checksum.as_ref().map(Into::into),
             last_modified_ms: row.last_modified.as_millis(),
+            slice_start: row.slice_start,
         }
     }
 }
@@ -161,6 +162,7 @@ impl TryFrom<proto::ListedPart> for ListedPart {
             etag: at("etag").decode(message.etag)?,
             checksum: message.checksum.map(TryInto::try_into).transpose()?,
             last_modified: Timestamp::from_millis(message.last_modified_ms),
+            slice_start: message.slice_start,
         })
     }
 }
@@ -293,6 +295,7 @@ impl From<&UploadInfo> for proto::UploadInfo {
             newest_at_creation: info.newest_at_creation.map(Order::get),
             sequence: info.sequence,
             shared_key: info.shared_key.map(KeyFingerprint::get),
+            held_source: info.held_source.as_deref().map(Into::into),
         }
     }
 }
@@ -312,6 +315,11 @@ impl TryFrom<proto::UploadInfo> for UploadInfo {
             newest_at_creation: message.newest_at_creation.map(Order::new),
             sequence: message.sequence,
             shared_key: message.shared_key.map(KeyFingerprint::new),
+            held_source: message
+                .held_source
+                .map(TryInto::try_into)
+                .transpose()?
+                .map(Box::new),
         })
     }
 }

@@ -1,0 +1,117 @@
+//! Writes the slices of an upload that is completed as anything but its whole source.
+
+use std::sync::Arc;
+
+use cairn_client::MutateError;
+use cairn_engine::{Engine, StageOptions, StagedBody};
+use cairn_keys::Keys;
+use cairn_s3::input::CompleteUploadInput;
+use cairn_types::namespace::Refusal;
+use cairn_types::namespace::data::{ListedPart, UploadInfo, UploadKey};
+use cairn_types::namespace::root::BucketEntry;
+use futures::{StreamExt, TryStreamExt, stream};
+
+use crate::api_error::ApiError;
+use crate::authorize::{BucketAccess, SettingsRetries, upload_key};
+use crate::encryption::key_failure;
+use crate::recheck::Recheck;
+
+/// Maximum number of parts per query.
+const PAGE_LEN: u32 = 1000;
+
+/// Number of slices that are written at the same time.
+const PARALLEL_SLICES: usize = 4;
+
+/// Gives the listed slices bytes of their own. Each is committed alone, so a repeated request continues the work.
+///
+/// # Errors
+/// Those of a part whose bytes are copied.
+pub(super) async fn write(
+    keys: &Keys,
+    access: &BucketAccess,
+    recheck: &mut Recheck,
+    input: &CompleteUploadInput,
+) -> Result<(), ApiError> {
+    let engine = &access.engine().get();
+    let bucket = access.entry();
+    let upload = upload_key(&bucket, &input.target);
+    let held = &engine.held_parts(&bucket, &upload).await?;
+    let (info, slices) = listed_slices(access, &upload, input).await?;
+    let mut options = StageOptions {
+        storage_class: info.headers.storage_class,
+        ..StageOptions::default()
+    };
+    if let Some(encryption) = info.headers.encryption {
+        let key = keys.open(&encryption, None).await;
+        let key = key.map_err(|error| key_failure(access.caller().region(), error))?;
+        options.encryption = Some((key, *encryption));
+    }
+    let stage = |slice: ListedPart| {
+        let options = StageOptions {
+            part: slice.number,
+            ..options.clone()
+        };
+        async move {
+            let staged = engine.stage_slice(held, &slice, &options).await?;
+            Ok::<_, ApiError>((slice.number, staged))
+        }
+    };
+    let mut staging = stream::iter(slices)
+        .map(stage)
+        .buffer_unordered(PARALLEL_SLICES);
+    while let Some((number, staged)) = recheck.during(staging.try_next()).await? {
+        access.engine().restart_deadline();
+        commit(access, &upload, number, staged).await?;
+    }
+    Ok(())
+}
+
+/// Returns the present state of the upload, and its slices that the request lists.
+async fn listed_slices(
+    access: &BucketAccess,
+    upload: &UploadKey,
+    input: &CompleteUploadInput,
+) -> Result<(UploadInfo, Vec<ListedPart>), ApiError> {
+    let is_wanted = |part: &ListedPart| {
+        let listed = input
+            .parts
+            .binary_search_by_key(&part.number, |listed| listed.number);
+        part.slice_start.is_some() && listed.is_ok()
+    };
+    let mut slices = Vec::new();
+    let mut after = 0;
+    loop {
+        let list = |engine: Engine, bucket: Arc<BucketEntry>| async move {
+            Ok(engine
+                .uploads()
+                .parts(&bucket, upload, after, PAGE_LEN)
+                .await?)
+        };
+        let page = access.retry_on_settings_change(list).await?.value;
+        after = page.parts.last().map_or(after, |part| part.number);
+        slices.extend(page.parts.into_iter().filter(is_wanted));
+        if !page.truncated {
+            return Ok((page.info, slices));
+        }
+    }
+}
+
+/// Replaces a slice by its bytes. Nothing changes if another request has replaced the slice meanwhile.
+async fn commit(
+    access: &BucketAccess,
+    upload: &UploadKey,
+    number: u16,
+    mut staged: StagedBody,
+) -> Result<(), ApiError> {
+    let mut retries = SettingsRetries::default();
+    loop {
+        let (engine, bucket) = access.guarded_engine();
+        match engine
+            .commit_part(&bucket, upload, number, &mut staged)
+            .await
+        {
+            Ok(_) | Err(MutateError::Refused(Refusal::NotShareable)) => return Ok(()),
+            Err(error) => retries.reauthorize(access, error.into()).await?,
+        }
+    }
+}
