@@ -58,6 +58,14 @@ fn stalled_download_outlasts_the_conversion_and_the_old_space_comes_back() {
     assert!(download.read_rest("GET", head).unwrap().body == object.bytes());
     let get = runtime().block_on(client.get(BUCKET, "key")).unwrap();
     assert!(get.body == object.bytes());
+    let status = server.admin(&["status"]).stdout;
+    let profiles = status
+        .lines()
+        .filter(|line| line.contains("(data + parity)"));
+    assert_eq!(
+        profiles.collect::<Vec<_>>(),
+        ["new objects are stored as 4+2 (data + parity)"]
+    );
     assert_eq!(server.error_lines(), Vec::<String>::new());
 }
 

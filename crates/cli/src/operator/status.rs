@@ -197,6 +197,8 @@ fn write_summary(status: &ClusterStatus, f: &mut fmt::Formatter<'_>) -> fmt::Res
     write_space(status, f)?;
     for pool in status.pools.iter().filter(|pool| pool.placement_groups > 0) {
         match status.server {
+            // A hint names the earlier profile for as long as objects have it.
+            Some(_) if pool.is_superseded => {}
             Some(_) => writeln!(f, "{}", profile_line(pool))?,
             None => writeln!(f, "{}", pool.text())?,
         }
@@ -240,7 +242,10 @@ fn profile_line(pool: &PoolStatus) -> String {
         [] => "objects".to_owned(),
         classes => format!("objects of {}", classes.join(", ")),
     };
-    let line = format!("{objects} are stored as {} (data + parity)", pool.profile);
+    let line = format!(
+        "new {objects} are stored as {} (data + parity)",
+        pool.profile
+    );
     match pool.disk_class.as_str() {
         "" => line,
         class => format!("{line} on {class}"),

@@ -120,13 +120,13 @@ impl HealthPage<'_> {
         Some(text::health::disks_rest(age))
     }
 
-    /// Returns the erasure profiles that are in use.
+    /// Returns the erasure profiles of new objects.
     fn profiles(&self) -> String {
         let used = self
             .status
             .pools
             .iter()
-            .filter(|pool| pool.placement_groups > 0);
+            .filter(|pool| pool.placement_groups > 0 && !pool.is_superseded);
         let profiles: BTreeSet<_> = used.map(|pool| pool.profile.to_string()).collect();
         Vec::from_iter(profiles).join(", ")
     }

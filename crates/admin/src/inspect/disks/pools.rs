@@ -8,6 +8,7 @@ use crate::model::status::{Finding, FindingKind, PoolStatus};
 /// Returns the state of all pools, in the order of the topology.
 pub(super) fn statuses(layout: &Layout, groups: &GroupSummary) -> Vec<PoolStatus> {
     let topology = layout.topology();
+    let written = layout.written_pools();
     let statuses = topology.pools.iter().map(|pool| {
         let (all, whole) = groups.pools.get(&pool.id).copied().unwrap_or_default();
         let classes = topology.storage_classes.keys().copied();
@@ -20,6 +21,7 @@ pub(super) fn statuses(layout: &Layout, groups: &GroupSummary) -> Vec<PoolStatus
             whole_placement_groups: whole,
             disk_class: layout.disk_class_of(pool.id).to_owned(),
             storage_classes: classes.map(Into::into).collect(),
+            is_superseded: !written.contains(&pool.id),
         }
     });
     statuses.collect()
@@ -28,9 +30,7 @@ pub(super) fn statuses(layout: &Layout, groups: &GroupSummary) -> Vec<PoolStatus
 /// Reports the pools that receive new blobs, but have no whole placement group. Problems of existing blobs are
 /// reported per disk.
 pub(super) fn check(layout: &Layout, pools: &[PoolStatus]) -> Vec<Finding> {
-    let written = layout.written_pools();
-    let is_degraded =
-        |pool: &&PoolStatus| pool.whole_placement_groups == 0 && written.contains(&pool.pool);
+    let is_degraded = |pool: &&PoolStatus| pool.whole_placement_groups == 0 && !pool.is_superseded;
     let findings = pools.iter().filter(is_degraded).map(|pool| {
         let cause = if layout.is_one_server() {
             "too few disks are in service to give new objects their full redundancy".to_owned()

@@ -229,4 +229,7 @@ pub struct PoolStatus {
     /// Storage classes that are mapped to the pool.
     #[serde(default, with = "json")]
     pub storage_classes: Vec<Extensible<StorageClass>>,
+    /// Whether new objects belong in other pools. This one may still have older objects.
+    #[serde(default)]
+    pub is_superseded: bool,
 }
