@@ -59,6 +59,13 @@ pub struct PointSummary {
     pub locked_until_ms: Option<u64>,
 }
 
+impl PointSummary {
+    /// Whether the description of the point could be read. Otherwise its sizes are unknown.
+    pub const fn is_readable(&self) -> bool {
+        self.len_bytes > 0 || self.defects.is_empty()
+    }
+}
+
 /// Returns a page of points, and compares their files with the place.
 pub(crate) async fn points(
     admin: &Admin,

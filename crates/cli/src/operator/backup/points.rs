@@ -38,9 +38,13 @@ fn text(list: &PointList) -> String {
     let table = Table::of(&points)
         .column("POINT", |point| point.number)
         .column("TIME", |point| Time(point.time_ms))
-        .column("SIZE", |point| Size(point.len_bytes))
+        .optional("SIZE", |point| {
+            point.is_readable().then_some(Size(point.len_bytes))
+        })
         .optional("OBJECTS", |point| point.objects)
-        .column("SENT", |point| Size(point.sent_bytes))
+        .optional("SENT", |point| {
+            point.is_readable().then_some(Size(point.sent_bytes))
+        })
         .optional("LOCKED UNTIL", |point| point.locked_until_ms.map(Time))
         .optional("NOTES", |point| notes(point))
         .finish();
@@ -56,4 +60,26 @@ fn notes(point: &PointSummary) -> Option<String> {
         notes.push("of another history of the store".to_owned());
     }
     (!notes.is_empty()).then(|| notes.join("; "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unreadable_point_has_no_size() {
+        let point = PointSummary {
+            defects: vec!["its key is gone".to_owned()],
+            ..PointSummary::default()
+        };
+        let list = PointList {
+            points: vec![point],
+            ..PointList::default()
+        };
+        let text = text(&list);
+        assert!(
+            text.contains("its key is gone") && !text.contains("0 B"),
+            "{text}"
+        );
+    }
 }
