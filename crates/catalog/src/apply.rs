@@ -394,6 +394,7 @@ fn mutate_data<S: Store>(
             condition,
             checksum,
             declared_len,
+            slices,
         } => {
             let completion = complete::Completion {
                 upload,
@@ -401,6 +402,7 @@ fn mutate_data<S: Store>(
                 condition,
                 checksum: checksum.as_ref(),
                 declared_len: *declared_len,
+                slices,
             };
             complete::complete(context, &completion)
         }

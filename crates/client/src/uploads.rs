@@ -15,7 +15,7 @@ use cairn_types::namespace::root::BucketEntry;
 use cairn_types::namespace::{
     DataMutation, DataQuery, DataReply, DataView, PART_SHARING_VERSION, Refusal, SettingsGuard,
 };
-use cairn_types::object::{NewPart, NewUpload};
+use cairn_types::object::{NewPart, NewUpload, PartSpan};
 use cairn_types::time::Timestamp;
 
 use crate::buckets::Buckets;
@@ -50,6 +50,8 @@ pub struct Completion {
     pub checksum: Option<Checksum>,
     /// Length of the whole object, if the client sent it.
     pub declared_len: Option<u64>,
+    /// Slices of a version that comes from a backup; otherwise empty.
+    pub slices: Vec<PartSpan>,
 }
 
 /// Page of the parts of an open upload.
@@ -210,6 +212,7 @@ impl Uploads {
             condition: completion.condition,
             checksum: completion.checksum,
             declared_len: completion.declared_len,
+            slices: completion.slices,
         };
         let reply = self.mutate_upload(bucket, upload, mutation).await?;
         reply.try_map(|reply| match reply {

@@ -641,6 +641,7 @@ fn upload_fixtures() -> Vec<(&'static str, DataMutation)> {
         condition: WriteCondition::Always,
         checksum: Checksum::new(ChecksumAlgorithm::Crc32, &[4, 3, 2, 1]),
         declared_len: Some(0),
+        slices: Vec::new(),
     };
     vec![
         ("create_upload", create(Some(spec))),

@@ -126,8 +126,8 @@ impl<'a> Copier<'a> {
             bucket: Arc::clone(self.bucket()?),
             key: placement.key.clone(),
         };
-        match original.bodies.as_slice() {
-            [whole] if whole.number == 0 => {
+        match (&original.version.content, original.bodies.as_slice()) {
+            (Content::Inline(_) | Content::Extents(_) | Content::Archived, [whole]) => {
                 self.write_whole(&original, whole, &target, placement).await
             }
             _ => self.write_parts(original, &target, placement).await,
@@ -158,8 +158,7 @@ impl<'a> Copier<'a> {
         // The ETag of an imported version need not derive from its bytes, and encrypted bytes do not show that.
         let state = original.version.settings.replication.as_deref();
         let was_kept = state.and_then(ReplicationState::kept_etag).is_some();
-        let differs = staged.etag() != original.version.etag;
-        let metadata = original.stored_metadata(placement, was_kept || differs);
+        let metadata = original.stored_metadata(placement, was_kept || staged.etag() != body.etag);
         let engine = &self.destination.engine;
         let committing = engine.commit(target, &mut staged, &metadata, &placement.condition);
         committing.await?;

@@ -33,6 +33,7 @@ pub(super) struct Completion<'a> {
     pub(super) condition: &'a WriteCondition,
     pub(super) checksum: Option<&'a Checksum>,
     pub(super) declared_len: Option<u64>,
+    pub(super) slices: &'a [PartSpan],
 }
 
 /// Creates a version from the listed parts of an upload and removes the other parts. The rows of the listed
@@ -48,7 +49,7 @@ pub(super) fn complete<S: Store>(
         Some(UploadRow::Completed { order }) => return repeated_reply(context, completion, order),
         None => return Err(Refusal::NoSuchUpload.into()),
     };
-    check_part_list(completion.parts)?;
+    check_part_list(completion, &info)?;
     let recorder = Recorder::new(upload.bucket, &bucket, replica::cause_of(&info.settings));
     import::check_writer(context, upload.bucket, &bucket, &upload.key, recorder.cause)?;
     let versions = KeyVersions::read(context, recorder, bucket.versioning, &upload.key)?;
@@ -57,6 +58,7 @@ pub(super) fn complete<S: Store>(
     let (listed, mut unused) = split_parts(completion.parts, stored)?;
     let max_len = limits::max_multipart_len(context.apply_version());
     let len = check_lengths(&listed, completion.declared_len, max_len)?;
+    check_slice_lengths(completion.slices, len)?;
     let spec = match info.checksum {
         None if context.apply_version() >= 2 => object_checksum::default_spec(&listed),
         requested => requested,
@@ -78,7 +80,7 @@ pub(super) fn complete<S: Store>(
             lock: object_settings::initial_lock(bucket.lock, &info.settings, context.date()),
             ..info.settings.clone()
         },
-        content: content(upload, &listed, &held),
+        content: content(completion, &listed, &held),
         archive: None,
         restore_attempt: 0,
     };
@@ -126,7 +128,8 @@ fn repeated_reply<S: Store>(
     let state = completed.settings.replication.as_ref();
     let source_etag = state.and_then(|state| state.kept_etag());
     let is_same = !completion.parts.is_empty()
-        && numbers.eq(completion.parts.iter().map(|part| part.number))
+        && (numbers.eq(completion.parts.iter().map(|part| part.number))
+            || parts == completion.slices)
         && (source_etag.is_some() || completed.etag == multipart_etag(completion.parts));
     if !is_same {
         return Err(Refusal::NoSuchUpload.into());
@@ -155,17 +158,34 @@ fn check_conditions(
     }
 }
 
-fn check_part_list(parts: &[CompletedPart]) -> Result<(), Refusal> {
-    if !(1..=usize::from(limits::MAX_PARTS)).contains(&parts.len()) {
+fn check_part_list(completion: &Completion<'_>, info: &UploadInfo) -> Result<(), Refusal> {
+    if !completion.slices.is_empty() {
+        limits::require(upload::is_restore(info), "only a restore can name slices")?;
+        check_numbers(completion.slices.iter().map(|slice| slice.number))?;
+        if matches!(completion.parts, [whole] if whole.number == 0) {
+            return Ok(());
+        }
+    }
+    check_numbers(completion.parts.iter().map(|part| part.number))
+}
+
+fn check_numbers(numbers: impl ExactSizeIterator<Item = u16> + Clone) -> Result<(), Refusal> {
+    if !(1..=usize::from(limits::MAX_PARTS)).contains(&numbers.len()) {
         return Err(limits::malformed("an object must have 1 to 10000 parts"));
     }
-    for part in parts {
-        limits::check_part_number(part.number)?;
-    }
-    if !parts.is_sorted_by(|left, right| left.number < right.number) {
+    numbers.clone().try_for_each(limits::check_part_number)?;
+    if !numbers.is_sorted_by(|left, right| left < right) {
         return Err(Refusal::InvalidPartOrder);
     }
     Ok(())
+}
+
+fn check_slice_lengths(slices: &[PartSpan], len: u64) -> Result<(), Refusal> {
+    let sum = (slices.iter()).try_fold(0_u64, |sum, slice| sum.checked_add(slice.len));
+    limits::require(
+        slices.is_empty() || sum == Some(len),
+        "the slices must cover the object",
+    )
 }
 
 /// Splits the stored parts into those that the client listed and the rest. Every listed part must be stored
@@ -235,9 +255,8 @@ fn check_lengths(
 
 /// Returns the declared checksum if the upload comes from a backup, whose parts lack their default checksums.
 fn restored_checksum(info: &UploadInfo, declared: Option<&Checksum>) -> Option<ObjectChecksum> {
-    info.settings.replication.as_ref()?.restored_etag.as_ref()?;
     Some(ObjectChecksum {
-        checksum: declared?.clone(),
+        checksum: declared.filter(|_| upload::is_restore(info))?.clone(),
         kind: ChecksumKind::FullObject,
     })
 }
@@ -269,7 +288,7 @@ fn multipart_etag(parts: &[CompletedPart]) -> ETag {
 }
 
 /// Returns the content of the new version. `held` has the parts of the held source if `listed` are its slices.
-fn content(upload: &UploadKey, listed: &[StoredPart], held: &[StoredPart]) -> Content {
+fn content(completion: &Completion<'_>, listed: &[StoredPart], held: &[StoredPart]) -> Content {
     let spans = |parts: &[StoredPart], offset: u16| {
         let span = |part: &StoredPart| PartSpan {
             number: part.number - offset,
@@ -278,12 +297,12 @@ fn content(upload: &UploadKey, listed: &[StoredPart], held: &[StoredPart]) -> Co
         parts.iter().map(span).collect()
     };
     let (parts, slices) = if held.is_empty() {
-        (spans(listed, 0), Vec::new())
+        (spans(listed, 0), completion.slices.to_vec())
     } else {
         (spans(held, HELD_PART_OFFSET), spans(listed, 0))
     };
     Content::Parts {
-        upload: upload.upload,
+        upload: completion.upload.upload,
         parts,
         slices,
     }

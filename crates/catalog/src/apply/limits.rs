@@ -101,13 +101,12 @@ pub(super) fn check_object(object: &NewObject, apply_version: u32) -> Result<(),
     check_content(object.len, &object.content, form)
 }
 
-pub(super) fn check_part(number: u16, part: &NewPart, form: BodyForm) -> Result<(), Refusal> {
-    check_part_attributes(number, part.len, &part.etag)?;
+pub(super) fn check_part(part: &NewPart, form: BodyForm) -> Result<(), Refusal> {
+    check_part_attributes(part.len, &part.etag)?;
     check_content(part.len, &part.content, form)
 }
 
-pub(super) fn check_part_attributes(number: u16, len: u64, etag: &ETag) -> Result<(), Refusal> {
-    check_part_number(number)?;
+pub(super) fn check_part_attributes(len: u64, etag: &ETag) -> Result<(), Refusal> {
     if len > MAX_PART_LEN {
         return Err(Refusal::ObjectTooLarge);
     }

@@ -103,7 +103,11 @@ pub(super) fn put_part<S: Store>(
     let Some(info) = find_open(context, upload)? else {
         return Err(refusal_without_upload(number, part, apply_version).into());
     };
-    limits::check_part(number, part, BodyForm::of(&info.headers, apply_version))?;
+    // Part 0 is the body of a source without parts, which a version with slices has taken over.
+    if number != 0 || !is_restore(&info) {
+        limits::check_part_number(number)?;
+    }
+    limits::check_part(part, BodyForm::of(&info.headers, apply_version))?;
     if let Some((algorithm, _)) = info.checksum
         && part.checksum.as_ref().map(|sum| sum.checksum.algorithm()) != Some(algorithm)
     {
@@ -133,6 +137,12 @@ pub(super) fn put_part<S: Store>(
     blob::add_references(context, &referrer, extents(&part.content))?;
     quota.finish(context)?;
     Ok(DataReply::PartCommitted { last_modified })
+}
+
+/// Whether an upload brings back a version from a backup.
+pub(super) fn is_restore(info: &UploadInfo) -> bool {
+    let state = info.settings.replication.as_deref();
+    state.is_some_and(|state| state.restored_etag.is_some())
 }
 
 /// Stores and counts a part of an open upload, and frees an earlier part with the same number. Returns the
@@ -174,8 +184,10 @@ pub(super) fn insert_part<S: Store>(
 /// Returns the refusal of a part whose upload is not open. A part that no upload would accept is reported as
 /// invalid.
 fn refusal_without_upload(number: u16, part: &NewPart, apply_version: u32) -> Refusal {
-    let check =
-        |is_encrypted| limits::check_part(number, part, BodyForm::new(is_encrypted, apply_version));
+    let check = |is_encrypted| {
+        limits::check_part_number(number)?;
+        limits::check_part(part, BodyForm::new(is_encrypted, apply_version))
+    };
     match check(false) {
         Err(refusal) if apply_version < ENCRYPTION_VERSION || check(true).is_err() => refusal,
         _ => Refusal::NoSuchUpload,

@@ -96,6 +96,7 @@ fn complete(of_part: Option<Checksum>, of_object: Option<Checksum>) -> Mutation 
         condition: WriteCondition::Always,
         checksum: of_object,
         declared_len: None,
+        slices: Vec::new(),
     })
 }
 

@@ -312,6 +312,7 @@ impl Model {
                 condition,
                 checksum,
                 declared_len,
+                ..
             } => {
                 let declared = (checksum.as_ref(), *declared_len);
                 self.complete(random, upload, parts, condition, declared)

@@ -757,5 +757,6 @@ fn complete(upload: &UploadKey, completion: &Completion, model: &Model) -> DataM
         condition: write_condition(&completion.condition, model, &target),
         checksum,
         declared_len,
+        slices: Vec::new(),
     }
 }

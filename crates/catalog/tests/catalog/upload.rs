@@ -19,16 +19,18 @@ pub(crate) fn create(group: &mut Group, key: &str) -> UploadKey {
 }
 
 pub(crate) fn create_with(group: &mut Group, key: &str, headers: ObjectHeaders) -> UploadKey {
+    let upload = NewUpload {
+        headers,
+        ..NewUpload::default()
+    };
+    create_from(group, key, upload)
+}
+
+pub(crate) fn create_from(group: &mut Group, key: &str, upload: NewUpload) -> UploadKey {
     let created = group.mutate(DataMutation::CreateUpload {
         bucket: BUCKET,
         key: object_key(key),
-        upload: NewUpload {
-            settings: cairn_types::settings::ObjectSettings::default(),
-            initiator: None,
-            headers,
-            checksum: None,
-            ..NewUpload::default()
-        },
+        upload,
     });
     let Ok(DataReply::UploadCreated { upload, .. }) = created else {
         panic!("{created:?}");
@@ -88,6 +90,7 @@ pub(crate) fn complete(
         condition: WriteCondition::Always,
         checksum: None,
         declared_len: None,
+        slices: Vec::new(),
     })
 }
 

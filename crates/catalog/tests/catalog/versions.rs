@@ -399,6 +399,7 @@ fn completion_can_be_repeated_while_version_exists() {
         condition: WriteCondition::Always,
         checksum: None,
         declared_len: None,
+        slices: Vec::new(),
     };
     let first = group.mutate(complete.clone());
     let Ok(DataReply::Committed(committed)) = &first else {

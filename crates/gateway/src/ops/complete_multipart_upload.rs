@@ -109,6 +109,7 @@ async fn commit(
             condition: input.condition.clone(),
             checksum: input.checksum.clone(),
             declared_len: input.declared_len,
+            slices: Vec::new(),
         };
         let result = engine
             .uploads()

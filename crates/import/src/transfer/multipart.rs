@@ -259,6 +259,7 @@ impl Link {
             condition: WriteCondition::Always,
             checksum: checksum.map(|sent| sent.checksum),
             declared_len: parts.last().map(|last| last.range.end),
+            slices: Vec::new(),
         };
         match engine
             .uploads()

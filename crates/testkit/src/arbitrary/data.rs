@@ -16,7 +16,7 @@ use proptest::option;
 use proptest::prelude::{BoxedStrategy, Just, Strategy, any, prop_oneof};
 
 use super::encryption::{listed_data_key, resealed_data_key};
-use super::object::{new_content, part_number};
+use super::object::{new_content, part_number, part_span};
 use super::quota::{allowance_change, share};
 use super::replication::replication_state;
 use super::{
@@ -223,6 +223,7 @@ fn upload_mutation() -> BoxedStrategy<DataMutation> {
         write_condition(),
         option::of(checksum()),
         option::of(any::<u64>()),
+        vec(part_span(), 0..2),
     );
     prop_oneof![
         (bucket_id(), object_key(), new_upload()).prop_map(|(bucket, key, upload)| {
@@ -239,15 +240,18 @@ fn upload_mutation() -> BoxedStrategy<DataMutation> {
                 part,
             }
         }),
-        complete.prop_map(|(upload, parts, condition, checksum, declared_len)| {
-            DataMutation::CompleteUpload {
-                upload,
-                parts,
-                condition,
-                checksum,
-                declared_len,
+        complete.prop_map(
+            |(upload, parts, condition, checksum, declared_len, slices)| {
+                DataMutation::CompleteUpload {
+                    upload,
+                    parts,
+                    condition,
+                    checksum,
+                    declared_len,
+                    slices,
+                }
             }
-        }),
+        ),
         upload_key().prop_map(|upload| DataMutation::AbortUpload { upload }),
     ]
     .boxed()

@@ -157,18 +157,19 @@ pub fn extent() -> impl Strategy<Value = Extent> {
     )
 }
 
+pub(super) fn part_span() -> impl Strategy<Value = PartSpan> {
+    (1..=MAX_PART_NUMBER, any::<u64>()).prop_map(|(number, len)| PartSpan { number, len })
+}
+
 /// Generates inline bytes, extents, lists of parts and archived content.
 pub fn content() -> impl Strategy<Value = Content> {
-    let span =
-        || (1..=MAX_PART_NUMBER, any::<u64>()).prop_map(|(number, len)| PartSpan { number, len });
-    let parts =
-        (upload_id(), vec(span(), 1..5), vec(span(), 0..2)).prop_map(|(upload, parts, slices)| {
-            Content::Parts {
-                upload,
-                parts,
-                slices,
-            }
-        });
+    let parts = (upload_id(), vec(part_span(), 1..5), vec(part_span(), 0..2)).prop_map(
+        |(upload, parts, slices)| Content::Parts {
+            upload,
+            parts,
+            slices,
+        },
+    );
     prop_oneof![2 => new_content(), 1 => parts, 1 => Just(Content::Archived)]
 }
 

@@ -249,6 +249,9 @@ fn version_above_9(mutation: &Mutation) -> Option<u32> {
         Mutation::Data(DataMutation::PutPart { part, .. }) if part.replaces_slice.is_some() => {
             Some(PART_SHARING_VERSION)
         }
+        Mutation::Data(DataMutation::CompleteUpload { slices, .. }) if !slices.is_empty() => {
+            Some(PART_SHARING_VERSION)
+        }
         _ if is_restored(mutation) => Some(RESTORED_VERSION),
         _ => has_disk_sites(mutation).then_some(DISK_SITE_VERSION),
     }

@@ -13,7 +13,7 @@ use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::{
     CompletedPart, ListUploads, PartContent, UploadInfo, UploadKey, WriteCondition,
 };
-use cairn_types::object::NewUpload;
+use cairn_types::object::{Content, NewUpload};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 
 use super::{Copier, LONG_BODIES_MAX, Original, Placement};
@@ -62,6 +62,10 @@ impl Copier<'_> {
             condition: placement.condition.clone(),
             checksum: version.checksum.as_ref().map(|sum| sum.checksum.clone()),
             declared_len: Some(version.len),
+            slices: match &version.content {
+                Content::Parts { slices, .. } => slices.clone(),
+                _ => Vec::new(),
+            },
         };
         let uploads = self.destination.engine.uploads();
         let completing = uploads.complete(&target.bucket, &upload.key, completion);

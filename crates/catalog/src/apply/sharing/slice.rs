@@ -92,7 +92,8 @@ pub(super) fn put<S: Store>(
 ) -> Result<DataReply, Error> {
     let target = &slice.upload;
     let bucket = context.writable_bucket(target.bucket)?;
-    limits::check_part_attributes(slice.number, slice.len, &slice.etag)?;
+    limits::check_part_number(slice.number)?;
+    limits::check_part_attributes(slice.len, &slice.etag)?;
     let info = upload::find_open(context, target)?.ok_or(Refusal::NoSuchUpload)?;
     let held = info.held_source.as_ref().ok_or(Refusal::NotShareable)?;
     let is_within = (slice.start.checked_add(slice.len)).is_some_and(|end| end <= held.len);

@@ -1,15 +1,18 @@
 //! Held sources, their slices, and the completions that use them.
 
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm};
-use cairn_types::namespace::data::{Hold, MAX_SHARERS, Sharers, SharingMutation, Slice, UploadKey};
+use cairn_types::namespace::data::{
+    CompletedPart, Hold, MAX_SHARERS, Sharers, SharingMutation, Slice, UploadKey, WriteCondition,
+};
 use cairn_types::namespace::{DataMutation, DataQuery, DataView, Mutation, Refusal};
-use cairn_types::object::{Content, NewPart, ObjectVersion, PartSpan};
+use cairn_types::object::{Content, NewPart, NewUpload, ObjectVersion, PartSpan};
+use cairn_types::replication::ReplicationState;
 use cairn_types::settings::{Quota, SettingChange};
 
 use super::{change, copy, entries, holders, replace};
 use crate::apply_versions::adapted;
 use crate::group::{Dice, Group, MutationResult, extent, malformed, object};
-use crate::upload::{complete, complete_object, create, etag, put_part};
+use crate::upload::{complete, complete_object, create, create_from, etag, put_part};
 
 const MIB: u64 = 1 << 20;
 
@@ -90,6 +93,89 @@ fn spans(spans: &[(u16, u64)]) -> Vec<PartSpan> {
         .iter()
         .map(|&(number, len)| PartSpan { number, len })
         .collect()
+}
+
+fn restoring(upload: &UploadKey, numbers: &[u16], slices: &[(u16, u64)]) -> DataMutation {
+    let parts = numbers.iter().map(|&number| CompletedPart {
+        number,
+        etag: etag(),
+        checksum: None,
+    });
+    DataMutation::CompleteUpload {
+        upload: upload.clone(),
+        parts: parts.collect(),
+        condition: WriteCondition::Always,
+        checksum: None,
+        declared_len: None,
+        slices: spans(slices),
+    }
+}
+
+fn create_restore(group: &mut Group) -> UploadKey {
+    let mut new = NewUpload::default();
+    new.settings.replication = Some(Box::new(ReplicationState {
+        restored_etag: Some(etag()),
+        ..ReplicationState::default()
+    }));
+    create_from(group, "b", new)
+}
+
+#[test]
+fn restore_brings_back_the_stored_parts_and_the_slices() {
+    let slices = [(1, 6 * MIB), (2, 4 * MIB)];
+    for stored in [&[(0, LEN)][..], &[(1, 5 * MIB), (2, 5 * MIB)]] {
+        let mut group = Group::with_bucket();
+        let upload = create_restore(&mut group);
+        for &(number, len) in stored {
+            put_part(&mut group, &upload, number, len).unwrap();
+        }
+        group.audit();
+        let numbers: Vec<_> = stored.iter().map(|&(number, _)| number).collect();
+        let completion = restoring(&upload, &numbers, &slices);
+
+        let committed = group.mutate(completion.clone()).unwrap();
+
+        group.audit();
+        let expected = Content::Parts {
+            upload: upload.upload,
+            parts: spans(stored),
+            slices: spans(&slices),
+        };
+        assert_eq!(group.newest("b").content, expected);
+        assert_eq!(group.mutate(completion), Ok(committed));
+        group.delete(&["b"]).unwrap();
+        assert_eq!(entries(&group), []);
+    }
+}
+
+#[test]
+fn part_0_and_named_slices_need_a_restore_that_they_cover() {
+    let mut group = Group::with_bucket();
+    let plain = create(&mut group, "a");
+    assert!(put_part(&mut group, &plain, 0, LEN).is_err());
+    put_part(&mut group, &plain, 1, LEN).unwrap();
+    let restore = create_restore(&mut group);
+    for number in [0, 1] {
+        put_part(&mut group, &restore, number, LEN).unwrap();
+    }
+
+    for wrong in [
+        restoring(&plain, &[1], &[(1, LEN)]),
+        restoring(&restore, &[0], &[]),
+        restoring(&restore, &[0, 1], &[(1, LEN), (2, LEN)]),
+        restoring(&restore, &[0], &[(0, LEN)]),
+        restoring(&restore, &[0], &[(1, LEN - 1)]),
+        restoring(&restore, &[0], &[(1, u64::MAX), (2, LEN + 1)]),
+        restoring(&restore, &[0], &[(2, 5 * MIB), (1, 5 * MIB)]),
+    ] {
+        assert!(group.mutate(wrong.clone()).is_err(), "{wrong:?}");
+    }
+
+    group
+        .mutate(DataMutation::AbortUpload { upload: restore })
+        .unwrap();
+    group.audit();
+    assert_eq!(group.counters().part_bytes, LEN);
 }
 
 #[test]
@@ -311,6 +397,7 @@ fn slices_stay_out_of_the_log_before_version_10() {
         DataMutation::Sharing(holding(&group.newest("a"), &upload)),
         DataMutation::Sharing(slicing(&upload, 1, 0, 1)),
         writing(&mut group, &upload, 1, 0, 1),
+        restoring(&upload, &[1], &[(1, LEN)]),
     ] {
         let mutation = Mutation::Data(mutation);
         assert_eq!(adapted(&mutation, 9), Err(Refusal::UpgradeIncomplete));

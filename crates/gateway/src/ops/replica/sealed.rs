@@ -177,6 +177,7 @@ impl SealedRequest<'_> {
                 condition: input.condition.clone(),
                 checksum: input.checksum.clone(),
                 declared_len: input.declared_len,
+                slices: Vec::new(),
             };
             let upload = upload_key(&bucket, &input.target);
             Ok(engine

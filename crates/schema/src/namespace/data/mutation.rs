@@ -4,13 +4,10 @@ mod lifecycle;
 mod sharing;
 mod version;
 
-use cairn_types::checksum::Checksum;
 use cairn_types::id::{BucketId, Epoch};
 use cairn_types::name::{BucketName, ObjectKey};
 use cairn_types::namespace::DataMutation;
-use cairn_types::namespace::data::{
-    CompletedPart, DeleteCondition, DeleteTarget, UploadKey, WriteCondition,
-};
+use cairn_types::namespace::data::{DeleteCondition, DeleteTarget, UploadKey, WriteCondition};
 use cairn_types::object::{NewObject, NewPart, NewUpload};
 use cairn_types::settings::InitialSettings;
 use cairn_types::time::Timestamp;
@@ -95,9 +92,15 @@ impl From<&DataMutation> for proto::DataMutation {
                 condition,
                 checksum,
                 declared_len,
-            } => {
-                complete_upload_message(upload, parts, condition, checksum.as_ref(), *declared_len)
-            }
+                slices,
+            } => Kind::CompleteUpload(CompleteUpload {
+                upload: Some(upload.into()),
+                parts: encode_all(parts),
+                condition: Some(condition.into()),
+                checksum: checksum.as_ref().map(Into::into),
+                declared_len: *declared_len,
+                slices: encode_all(slices),
+            }),
             DataMutation::AbortUpload { upload } => Kind::AbortUpload(upload.into()),
             DataMutation::CondemnBlobs { blobs } => Kind::CondemnBlobs(blobs.as_slice().into()),
             DataMutation::RaiseHorizon { horizon } => Kind::RaiseHorizon(RaiseHorizon {
@@ -243,22 +246,6 @@ fn put_part_message(upload: &UploadKey, number: u16, part: &NewPart) -> Kind {
     })
 }
 
-fn complete_upload_message(
-    upload: &UploadKey,
-    parts: &[CompletedPart],
-    condition: &WriteCondition,
-    checksum: Option<&Checksum>,
-    declared_len: Option<u64>,
-) -> Kind {
-    Kind::CompleteUpload(CompleteUpload {
-        upload: Some(upload.into()),
-        parts: encode_all(parts),
-        condition: Some(condition.into()),
-        checksum: checksum.map(Into::into),
-        declared_len,
-    })
-}
-
 impl TryFrom<proto::DataMutation> for DataMutation {
     type Error = DecodeError;
 
@@ -398,5 +385,6 @@ fn complete_upload(message: CompleteUpload) -> Result<DataMutation, DecodeError>
         condition: at("condition").decode(message.condition)?,
         checksum: message.checksum.map(TryInto::try_into).transpose()?,
         declared_len: message.declared_len,
+        slices: decode_all(message.slices)?,
     })
 }

@@ -12,7 +12,7 @@ use crate::lock::{LegalHold, Retention};
 use crate::name::{BucketName, ObjectKey};
 use crate::namespace::feed::FeedMutation;
 use crate::namespace::quota::AllowanceChange;
-use crate::object::{Extent, NewObject, NewPart, NewUpload};
+use crate::object::{Extent, NewObject, NewPart, NewUpload, PartSpan};
 use crate::replication::ReplicationMutation;
 use crate::settings::{InitialSettings, SettingChange};
 use crate::tag::Tags;
@@ -304,6 +304,8 @@ pub enum DataMutation {
         checksum: Option<Checksum>,
         /// Object length in bytes, if the client sent `x-amz-mp-object-size`.
         declared_len: Option<u64>,
+        /// Slices of a version that comes from a backup; otherwise empty. `parts` may then be part 0 alone.
+        slices: Vec<PartSpan>,
     },
     /// Removes an upload and frees the blobs of its parts.
     AbortUpload {

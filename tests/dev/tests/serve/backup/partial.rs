@@ -71,7 +71,7 @@ fn objects_come_back_whole_and_readable_under_another_name() {
 }
 
 #[test]
-fn objects_that_were_moved_in_parts_come_back_with_their_etag_and_checksum() {
+fn objects_that_were_moved_in_parts_come_back_with_their_etag_checksum_and_parts() {
     let (_scratch, options) = with_backup(1);
     let server = Server::start(&options);
     let objects = [("whole", None), ("parts", Some(5 * MIB))].map(|(key, part_bytes)| TestObject {
@@ -101,6 +101,11 @@ fn objects_that_were_moved_in_parts_come_back_with_their_etag_and_checksum() {
                 "{key}"
             );
         }
+        let last = Request::key("GET", "new", &key).query("partNumber", "2");
+        let last = server.root().send(last);
+        assert_eq!(last.header("x-amz-mp-parts-count"), Some("2"), "{key}");
+        assert_eq!(last.body.len() as u64, MIB, "{key}");
+        assert!(copy.body.ends_with(&last.body), "{key}");
     }
 }
 
