@@ -197,7 +197,7 @@ fn write_summary(status: &ClusterStatus, f: &mut fmt::Formatter<'_>) -> fmt::Res
     write_space(status, f)?;
     for pool in status.pools.iter().filter(|pool| pool.placement_groups > 0) {
         match status.server {
-            // A hint names the earlier profile for as long as objects have it.
+            // Such a pool outlives its objects. A hint names it while a conversion would re-encode some.
             Some(_) if pool.is_superseded => {}
             Some(_) => writeln!(f, "{}", profile_line(pool))?,
             None => writeln!(f, "{}", pool.text())?,

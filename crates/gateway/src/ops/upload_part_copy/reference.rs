@@ -5,19 +5,21 @@
 //! upload sends just such requests, which need no read. For other ranges, see `slice`.
 
 use std::pin::pin;
+use std::sync::Arc;
 
 use cairn_client::{Indexed, MutateError};
-use cairn_engine::{CommittedPart, CopyFrom};
+use cairn_engine::{CommittedPart, CopyFrom, Engine};
 use cairn_s3::input::UploadPartCopyInput;
 use cairn_types::checksum::{ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use cairn_types::etag::ETag;
 use cairn_types::namespace::data::{PartContent, SharedKey, SharedPart, UploadInfo, UploadKey};
+use cairn_types::namespace::root::BucketEntry;
 use cairn_types::namespace::{PART_SHARING_VERSION, Refusal};
 use cairn_types::object::Content;
 use futures::FutureExt;
 
 use crate::api_error::ApiError;
-use crate::authorize::{BucketAccess, SettingsRetries, upload_key};
+use crate::authorize::{BucketAccess, upload_key};
 use crate::copy_body::read_checksums;
 use crate::encryption::{can_share_key, key_failure};
 use crate::ops::OperationContext;
@@ -87,16 +89,11 @@ impl PartReference {
         if self.missing_checksum.is_some() {
             return Ok(None);
         }
-        let mut retries = SettingsRetries::default();
-        let committed = loop {
-            let (engine, bucket) = access.guarded_engine();
-            match engine.uploads().copy_part(&bucket, &self.part).await {
-                Ok(committed) => break committed,
-                Err(MutateError::Refused(Refusal::NotShareable | Refusal::UpgradeIncomplete)) => {
-                    return Ok(None);
-                }
-                Err(error) => retries.reauthorize(access, error.into()).await?,
-            }
+        let copy = |engine: Engine, bucket: Arc<BucketEntry>| async move {
+            unless_unshareable(engine.uploads().copy_part(&bucket, &self.part).await)
+        };
+        let Some(committed) = access.retry_on_settings_change(copy).await? else {
+            return Ok(None);
         };
         let checksum = self.part.checksum.clone().map(|checksum| ObjectChecksum {
             checksum,
@@ -141,6 +138,14 @@ impl PartReference {
             return Ok(None);
         }
         self.commit(access).await
+    }
+}
+
+/// Turns a refusal to share into `None`, after which the bytes are copied.
+pub(super) fn unless_unshareable<T>(result: Result<T, MutateError>) -> Result<Option<T>, ApiError> {
+    match result {
+        Err(MutateError::Refused(Refusal::NotShareable | Refusal::UpgradeIncomplete)) => Ok(None),
+        result => Ok(Some(result?)),
     }
 }
 

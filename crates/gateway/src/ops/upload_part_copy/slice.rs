@@ -15,7 +15,7 @@ use cairn_types::namespace::data::{Hold, Slice, UploadInfo};
 use cairn_types::namespace::root::BucketEntry;
 use futures::FutureExt;
 
-use super::reference::{accepts_source_key, is_compatible, shared_key};
+use super::reference::{accepts_source_key, is_compatible, shared_key, unless_unshareable};
 use crate::api_error::ApiError;
 use crate::authorize::{BucketAccess, upload_key};
 use crate::copy_body::read_checksums;
@@ -157,12 +157,5 @@ impl PartSlice {
             etag: self.options.etag(md5),
             checksum,
         }))
-    }
-}
-
-fn unless_unshareable<T>(result: Result<T, MutateError>) -> Result<Option<T>, ApiError> {
-    match result {
-        Err(MutateError::Refused(Refusal::NotShareable | Refusal::UpgradeIncomplete)) => Ok(None),
-        result => Ok(Some(result?)),
     }
 }
