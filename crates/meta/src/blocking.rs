@@ -12,3 +12,9 @@ pub(crate) fn blocking<T>(work: impl FnOnce() -> T) -> T {
         _ => work(),
     }
 }
+
+/// Lets the scheduler resume the task. One of Raft's tasks must call this between `blocking` and its next timer:
+/// `blocking` takes the task off its worker, the runtime can end meanwhile, and the timer would then panic.
+pub(crate) async fn return_to_worker() {
+    tokio::task::yield_now().await;
+}

@@ -21,7 +21,7 @@ use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
 use rocksdb::ReadOptions;
 
-use crate::blocking::blocking;
+use crate::blocking::{blocking, return_to_worker};
 use crate::consensus::{Entry, LogId, TypeConfig, Vote};
 use crate::database::{AccessError, Database, GroupRow};
 use crate::service::messages::{Stored, entry_len};
@@ -100,8 +100,7 @@ impl GroupLog {
         })
     }
 
-    /// Like `read`, for Raft's tasks. A read from disk takes the task off its worker, and the runtime can end
-    /// meanwhile. The task's next timer would then panic, so it first returns to the scheduler.
+    /// Like `read`, for Raft's tasks, which may use a timer next.
     async fn read_in_task(
         &self,
         start: u64,
@@ -115,7 +114,7 @@ impl GroupLog {
             self.complete_from_disk(range, recent, limit)
         });
         if has_blocked.into_inner() {
-            tokio::task::yield_now().await;
+            return_to_worker().await;
         }
         entries
     }

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use cairn_catalog::{Txn, Writes};
 use cairn_runtime::Mutex;
 
+use crate::blocking::return_to_worker;
 use crate::consensus::LogId;
 
 /// Approximate limit on the memory of the kept effects, in bytes.
@@ -94,13 +95,69 @@ impl SharedEffects {
     /// Waits briefly while another follower executes commands. If the entry at `index` still needs to be executed
     /// then, returns a guard that makes the other followers wait.
     pub(super) async fn take_turn(&self, index: u64) -> Option<tokio::sync::MutexGuard<'_, ()>> {
-        let turn = tokio::time::timeout(TURN_TIMEOUT, self.turn.lock()).await;
-        turn.ok().filter(|_| self.confirmed(index).is_none())
+        let mut turn = self.turn.try_lock().ok();
+        if turn.is_none() {
+            // The task may just have applied other entries.
+            return_to_worker().await;
+            let waiting = tokio::time::timeout(TURN_TIMEOUT, self.turn.lock());
+            turn = waiting.await.ok();
+        }
+        turn.filter(|_| self.confirmed(index).is_none())
     }
 
     fn confirmed(&self, index: u64) -> Option<Arc<Effects>> {
         let kept = self.kept.lock();
         let (effects, is_confirmed) = kept.by_index.get(&index)?;
         is_confirmed.then(|| Arc::clone(effects))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+    use std::task::{Context, Wake, Waker};
+
+    use futures::FutureExt;
+
+    use super::*;
+    use crate::blocking::blocking;
+
+    struct Notice(mpsc::Sender<()>);
+
+    impl Wake for Notice {
+        fn wake(self: Arc<Self>) {
+            self.0.send(()).unwrap();
+        }
+    }
+
+    #[test]
+    fn follower_that_outlives_its_runtime_is_cancelled_without_a_panic() {
+        let mut builder = tokio::runtime::Builder::new_multi_thread();
+        let runtime = builder.worker_threads(1).enable_time().build().unwrap();
+        // The end of a runtime wakes all its timers.
+        let (notice, has_ended) = mpsc::channel();
+        let waker = Waker::from(Arc::new(Notice(notice)));
+        let entered = runtime.enter();
+        let mut timer = Box::pin(tokio::time::sleep(Duration::from_hours(1)));
+        let polled = timer.poll_unpin(&mut Context::from_waker(&waker));
+        assert!(polled.is_pending());
+        drop(entered);
+        let shared = Arc::new(SharedEffects::default());
+        let _other_follower = shared.turn.try_lock().unwrap();
+        let (start, has_started) = mpsc::channel();
+        let effects = Arc::clone(&shared);
+        let follower = runtime.spawn(async move {
+            blocking(move || {
+                start.send(()).unwrap();
+                has_ended.recv().unwrap();
+            });
+            drop(effects.take_turn(1).await);
+        });
+        has_started.recv().unwrap();
+
+        runtime.shutdown_timeout(Duration::from_secs(10));
+
+        let ended = follower.now_or_never().unwrap().unwrap_err();
+        assert!(ended.is_cancelled(), "{ended}");
     }
 }
