@@ -5,12 +5,14 @@ use std::ops::Range;
 
 use cairn_client::{Blobs, MutateError, RestoreAttempt, Schedule};
 use cairn_types::encryption::encrypted_len;
-use cairn_types::id::{BucketId, GroupId};
+use cairn_types::id::{BlobId, BucketId, GroupId};
+use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::Sharers;
 use cairn_types::object::{Content, Extent, ObjectVersion};
 use cairn_types::storage_class::StorageClass;
 use futures::future::BoxFuture;
 
+use crate::abandoned::UncommittedBlobs;
 use crate::engine::Engine;
 use crate::error::{ReadError, StageError, malformed};
 use crate::get::Download;
@@ -60,7 +62,8 @@ pub fn stored_bodies(version: &ObjectVersion) -> Vec<StoredBody> {
 }
 
 impl Engine {
-    /// Replaces a blob whose shards are gone. `source` has the bytes that `read_blob` returned.
+    /// Replaces a blob whose shards are gone, unless no version refers to it any more. `source` has the bytes that
+    /// `read_blob` returned.
     ///
     /// # Errors
     /// See `RestoreError`.
@@ -75,10 +78,30 @@ impl Engine {
         let mut writer = BodyWriter::new(&self.shared, old.blob.group(), body, format, class);
         let new = Box::pin(writer.write_blobs(old.stored_len)).await?;
         let uncommitted = writer.finish().await?;
-        Blobs::new(self.shared.meta.clone())
-            .replace(old.blob, new, Sharers::All)
-            .await?;
-        uncommitted.keep();
+        Ok(self
+            .replace_lost(vec![(old.blob, new)], uncommitted)
+            .await?)
+    }
+
+    /// Replaces lost blobs in all versions that share them. Passes over a blob that no version refers to any more,
+    /// because the repair of another sharer, or a deletion, came first.
+    pub(crate) async fn replace_lost(
+        &self,
+        replacements: Vec<(BlobId, Vec<Extent>)>,
+        uncommitted: UncommittedBlobs,
+    ) -> Result<(), MutateError> {
+        let blobs = Blobs::new(self.shared.meta.clone());
+        let mut are_all_used = true;
+        for (old, new) in replacements {
+            match blobs.replace(old, new, Sharers::All).await {
+                Err(MutateError::Refused(Refusal::NoSuchVersion)) => are_all_used = false,
+                replaced => replaced?,
+            }
+        }
+        // Otherwise, the guard removes the new blobs that no version refers to.
+        if are_all_used {
+            uncommitted.keep();
+        }
         Ok(())
     }
 

@@ -16,13 +16,13 @@ mod roots;
 use std::error::Error;
 use std::time::Duration;
 
-use cairn_client::{Blobs, MutateError};
+use cairn_client::MutateError;
 use cairn_crypto::DataKey;
 use cairn_crypto::body::BodyKey;
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind};
 use cairn_types::encryption::EncryptionMode;
 use cairn_types::etag::ETag;
-use cairn_types::namespace::data::{PartContent, Sharers, extents};
+use cairn_types::namespace::data::{PartContent, extents};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::ObjectVersion;
 use cairn_types::storage_class::StorageClass;
@@ -201,12 +201,8 @@ impl Engine {
         {
             return Err(RefillError::Degraded);
         }
-        let blobs = Blobs::new(self.shared.meta.clone());
-        for (old, new) in old.iter().zip(new) {
-            blobs.replace(old.blob, new, Sharers::All).await?;
-        }
-        uncommitted.keep();
-        Ok(())
+        let replacements = old.iter().map(|old| old.blob).zip(new).collect();
+        Ok(self.replace_lost(replacements, uncommitted).await?)
     }
 }
 

@@ -136,9 +136,6 @@ impl Copier<'_> {
         {
             Ok(()) => Ok(()),
             Err(RestoreError::Stage(error)) => Err(error.into()),
-            Err(RestoreError::Commit(MutateError::Refused(Refusal::NoSuchVersion))) => {
-                Err(Failure::Overtaken)
-            }
             Err(RestoreError::Commit(MutateError::Refused(Refusal::Malformed { .. }))) => Err(
                 Failure::skip("its data is lost, and a disk did not accept the repair: try again"),
             ),

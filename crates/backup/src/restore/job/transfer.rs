@@ -263,8 +263,7 @@ impl Transfer<'_> {
 impl Pass {
     fn add(&mut self, len: u64, written: Result<(), RestoreError<Error>>, meter: &Meter) {
         let (error, advice) = match written {
-            // After the refusal, another volume or an earlier leader has supplied the blob.
-            Ok(()) | Err(RestoreError::Commit(MutateError::Refused(Refusal::NoSuchVersion))) => {
+            Ok(()) => {
                 self.written_bytes += len;
                 return meter.add_written(len);
             }

@@ -363,6 +363,36 @@ fn objects_whose_data_is_lost_are_repaired_in_place() {
     }
 }
 
+#[test]
+fn copies_that_share_lost_data_are_repaired_together() {
+    let (_scratch, options) = with_backup(1);
+    let server = Server::start(&options);
+    run(&server, "bucket create old", 0);
+    write_object(&server.root(), "plain/blob");
+    let copies = ["a", "b", "c", "d"];
+    for key in copies {
+        let copy = object("PUT", "old", key).header("x-amz-copy-source", "old/plain/blob");
+        server.root().send(copy).ok();
+    }
+    run(&server, "backup now --wait", 0);
+    server.kill();
+    flip_in_records(&options.disks[0], None, 1_000);
+    let server = Server::start(&options);
+    run(&server, "scrub start --wait", 2);
+
+    let report = run(&server, "backup restore old", 0);
+
+    assert_eq!(report["left_out"], Value::Array(Vec::new()), "{report}");
+    run(&server, "fsck", 0);
+    for key in copies {
+        let body = read_object(&server.root(), "old", key).body;
+        assert!(
+            body == Pattern::of("plain/blob", 0, 100_000).bytes(),
+            "{key}"
+        );
+    }
+}
+
 /// Returns a request for an object, with the customer's key if its name calls for one.
 fn object(method: &'static str, bucket: &str, key: &str) -> Request {
     let request = Request::key(method, bucket, key);
