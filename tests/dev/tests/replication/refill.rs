@@ -4,6 +4,7 @@ use cairn_dev_tests::body::Pattern;
 use cairn_dev_tests::checksum::Algorithm;
 use cairn_dev_tests::request::Request;
 use cairn_dev_tests::rng::Rng;
+use serde_json::json;
 
 use super::secrets::{self, with_customer_key};
 use super::versions::kms_rule;
@@ -90,6 +91,10 @@ fn resync_replaces_lost_data_under_a_lock_in_both_directions_and_only_by_the_sam
     east.assert_in_sync();
 
     east.lose_data();
+    // Here, the two versions share their data. Each part comes back through one while the other is sending it.
+    east.set_faults(&[("sliced/old", "600ms"), ("sliced", "800ms")].map(|(key, duration)| {
+        json!({"action": "delay", "duration": duration, "operation": "PutObject", "key": key})
+    }));
     west.admin("replication resync bucket --replicas");
     west.assert_in_sync();
     for site in [&east, &west] {

@@ -62,8 +62,17 @@ impl Pass {
                 .edit_headers(|headers| {
                     RefillRequest::Replace { lost, etag_key }.write(headers);
                 });
-            self.put(request, &reader, &body).await?;
+            let refusal = match self.put(request, &reader, &body).await {
+                Ok(_) => None,
+                Err(error @ CopyError::Refused(_)) => Some(error),
+                Err(error) => return Err(error),
+            };
             next = self.find_loss(object, id, lost.position).await?;
+            // The destination also refuses a body that has just come back through a version that shares it.
+            let is_still_lost = next.is_some_and(|next| next.part == lost.part);
+            if let Some(refusal) = refusal.filter(|_| is_still_lost) {
+                return Err(refusal);
+            }
         }
         Ok(())
     }
