@@ -50,9 +50,11 @@ mod tests {
         let directory = std::env::temp_dir().join(format!("janitor-{}", std::process::id()));
         let neighbour = directory.with_extension("other");
         let start = |path: &Path| {
+            // The shell waits without a child, which would outlive the test.
             let mut sleeper = Command::new("sh");
             let sleeper = sleeper
-                .args(["-c", "sleep 60; true"])
+                .args(["-c", "read line; true"])
+                .stdin(Stdio::piped())
                 .arg(path.join("config"));
             sleeper.process_group(0).spawn().unwrap()
         };
