@@ -20,6 +20,7 @@ static const char *seed;
 static __thread int is_simulation_thread;
 static uint64_t random_state;
 static struct timespec start;
+static const struct timespec date = {.tv_sec = 1700000000};
 static int (*system_clock_gettime)(clockid_t, struct timespec *);
 
 __attribute__((constructor)) static void read_seed(void) {
@@ -43,10 +44,15 @@ ssize_t getrandom(void *buffer, size_t len, unsigned flags) {
     return len;
 }
 
-// Stops `std::time::Instant`, by which the HTTP/2 library forgets cancelled streams.
+// Stops `std::time::Instant`, by which the HTTP/2 library forgets cancelled streams. Also stops `SystemTime`, because
+// each new value of the header `Date` makes a response longer, and can add a packet.
 int clock_gettime(clockid_t clock, struct timespec *time) {
     if (is_simulation_thread && clock == CLOCK_MONOTONIC) {
         *time = start;
+        return 0;
+    }
+    if (is_simulation_thread && clock == CLOCK_REALTIME) {
+        *time = date;
         return 0;
     }
     return system_clock_gettime ? system_clock_gettime(clock, time) : syscall(SYS_clock_gettime, clock, time);
