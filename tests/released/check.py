@@ -5,6 +5,7 @@ import contextlib
 import hashlib
 import json
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -23,9 +24,11 @@ from store import (
     HISTORY_BUCKET,
     LARGE_BUCKET,
     RULES_BUCKET,
+    Cluster,
     Json,
     ProductionServer,
     Server,
+    Store,
     answer,
     callers,
     describe_access_keys,
@@ -41,6 +44,7 @@ UPLOADS_WITHOUT_ALGORITHM = ("unfinished", "open-plain")
 # Release whose manifest has the versions in the order of their writes, not in that of a listing.
 UNORDERED_RELEASE = "7e8c088"
 BACKGROUND_TIMEOUT_SECONDS = 60
+RESTORED_LAYOUT = ["--meta=1", "--storage=2", "--gateways=1", "--profile=1+1", "--no-tls"]
 
 
 def corrected(value: Any, field: str = "") -> Any:
@@ -97,7 +101,7 @@ def lasting_differences(expected: Any, read: Callable[[], Any], path: str) -> It
     yield from differences(expected, read(), path)
 
 
-def check_permissions(server: Server, manifest: Json) -> Iterator[str]:
+def check_permissions(server: Store, manifest: Json) -> Iterator[str]:
     clients = callers(server, manifest)
     for user, call, recorded, expected in manifest["may"]:
         arguments = dict(recorded)
@@ -125,14 +129,17 @@ def check_new_object(s3: BaseClient) -> Iterator[str]:
     s3.delete_bucket(Bucket="new")
 
 
-def check_completion_of_uploads(s3: BaseClient, buckets: Json) -> Iterator[str]:
+def check_completion_of_uploads(s3: BaseClient, buckets: Json, md5_by_upload: dict[str, str]) -> Iterator[str]:
     for name, bucket in buckets.items():
         for upload in bucket["uploads"]:
             target = {"Bucket": name, "Key": upload["key"]}
             parts = [without(part, "LastModified", "Size") for part in upload["parts"]]
             s3.complete_multipart_upload(**target, UploadId=upload["upload"], MultipartUpload={"Parts": parts})
             size = sum(part["Size"] for part in upload["parts"])
-            yield from differences(size, len(s3.get_object(**target)["Body"].read()), f"completed {target}")
+            content = s3.get_object(**target)["Body"].read()
+            yield from differences(size, len(content), f"completed {target}")
+            if md5 := md5_by_upload.get(upload["upload"]):
+                yield from differences(md5, hashlib.md5(content).hexdigest(), f"MD5 of the completed {target}")
 
 
 def check_encrypted_copies(s3: BaseClient, buckets: Json) -> Iterator[str]:
@@ -216,7 +223,7 @@ def check_interface(server: Server, s3: BaseClient, recorded: Json) -> Iterator[
     yield from lasting_differences([], lambda: interface.missing_output(server, recorded), "missing output")
 
 
-def check_user_policies(server: Server, manifest: Json) -> Iterator[str]:
+def check_user_policies(server: Store, manifest: Json) -> Iterator[str]:
     """Gives a policy to each user that was stored before identity policies existed."""
     iam = server.client(manifest["root"], "iam")
     denial = json.dumps({"Version": "2012-10-17", "Statement": {"Effect": "Deny", "Action": "s3:*", "Resource": "*"}})
@@ -226,7 +233,7 @@ def check_user_policies(server: Server, manifest: Json) -> Iterator[str]:
         yield from differences("AccessDenied", found, f"policy of {user['id']}")
 
 
-def check_contents(server: Server, manifest: Json, release: Path, stage: str) -> Iterator[str]:
+def check_contents(server: Store, manifest: Json, release: Path, stage: str) -> Iterator[str]:
     """Compares everything that is stored with the manifest, and leaves it unchanged."""
     expected = by_version(corrected(manifest["buckets"]), release)
     yield from (f"{stage}: {difference}" for difference in check_permissions(server, manifest))
@@ -238,11 +245,11 @@ def check_contents(server: Server, manifest: Json, release: Path, stage: str) ->
     yield from check_new_object(server.client(manifest["root"]))
 
 
-def check_changes(server: Server, manifest: Json, release: Path) -> Iterator[str]:
+def check_changes(server: Store, manifest: Json, release: Path) -> Iterator[str]:
     """Changes what is stored. Afterwards, the server no longer matches the manifest."""
     s3 = server.client(manifest["root"])
     buckets = by_version(corrected(manifest["buckets"]), release)
-    yield from check_completion_of_uploads(s3, without(buckets, EXPIRING_BUCKET))
+    yield from check_completion_of_uploads(s3, without(buckets, EXPIRING_BUCKET), manifest.get("completed", {}))
     yield from check_encrypted_copies(s3, buckets)
     if EXPIRING_BUCKET in buckets:
         yield from check_expiration(s3)
@@ -257,8 +264,9 @@ def check_changes(server: Server, manifest: Json, release: Path) -> Iterator[str
 
 
 def check_restore(binary: Path, manifest: Json, release: Path, scratch: Path, name: str) -> Iterator[str]:
-    """Restores the newest backup onto one empty directory, with only the master key of the original server."""
-    backup, key_file = scratch / manifest["backup"], scratch / manifest["serve"]["master_key_file"]
+    """Restores the newest backup onto one empty directory, with only the master key of the original store."""
+    backup = scratch / manifest["backup"]
+    key_file = scratch / (manifest.get("serve") or manifest["cluster"])["master_key_file"]
     disk = scratch / f"{name}-disk"
     disk.mkdir()
     server = ProductionServer(binary, scratch / f"{name}-home", [disk], manifest["root"], key_file)
@@ -271,7 +279,25 @@ def check_restore(binary: Path, manifest: Json, release: Path, scratch: Path, na
         yield from differences(0, server.stop(), f"exit code on the {name} backup")
 
 
-def check_continued_backup(server: Server, backup: Path) -> Iterator[str]:
+def check_restore_onto_cluster(binary: Path, manifest: Json, release: Path, scratch: Path) -> Iterator[str]:
+    """Restores the newest backup onto a new cluster with another layout, and completes the open uploads there."""
+    home = scratch / "restored-cluster"
+    home.mkdir()
+    shutil.copy(scratch / manifest["cluster"]["master_key_file"], home)
+    layout = [*RESTORED_LAYOUT, f"--set=backup.destination={scratch / manifest['backup']}"]
+    cluster = Cluster(binary, home, layout, manifest["root"])
+    restore = cluster.run("restore", "--config", home / "config/meta-1.toml")
+    if restore.returncode != 0:
+        yield f"`cairn restore` onto a cluster exited with {restore.returncode}: {restore.stderr.strip()}"
+        return
+    with cluster:
+        yield from differences(0, cluster.run("admin", "restore", "--wait").returncode, "exit code of the restore")
+        yield from check_contents(cluster, manifest, release, "restored cluster")
+        s3 = cluster.client(manifest["root"])
+        yield from check_completion_of_uploads(s3, manifest["buckets"], manifest["completed"])
+
+
+def check_continued_backup(server: Store, backup: Path) -> Iterator[str]:
     """Adds a point to the release's backup, which must build on the volumes that are there."""
     released = {path.name for path in backup.glob("*/volumes/*")}
     released_bytes = sum(path.stat().st_size for path in backup.glob("*/packs/*"))
@@ -283,10 +309,21 @@ def check_continued_backup(server: Server, backup: Path) -> Iterator[str]:
         yield f"a new backup has sent {sent_bytes} bytes to one of {released_bytes} bytes"
 
 
+def record_inodes(disks: list[Path]) -> None:
+    """Makes unpacked directories look like the recorded disks. With other inodes they would be copies, and quiet."""
+    for roster_file in (disk / "cairn-directories.json" for disk in disks):
+        roster = json.loads(roster_file.read_text())
+        for disk, listed in zip(disks, roster["directories"], strict=True):
+            if "inode" in listed:
+                listed["inode"] |= {"number": (disk / "disk/label").stat().st_ino, "birth": None}
+                roster_file.write_text(json.dumps(roster))
+
+
 def recorded_server(binary: Path, manifest: Json, release: Path, scratch: Path) -> Server:
     """Returns the kind of server that wrote the data in `scratch`, not yet started."""
     if paths := manifest.get("serve"):
         disks = [scratch / directory for directory in paths["directories"]]
+        record_inodes(disks)
         key_file = scratch / paths["master_key_file"]
         return ProductionServer(binary, scratch / paths["home"], disks, manifest["root"], key_file)
     key_file = release / "master.key"
@@ -294,18 +331,17 @@ def recorded_server(binary: Path, manifest: Json, release: Path, scratch: Path) 
     return Server(binary, scratch, sorted(scratch.iterdir()), manifest["root"], master_key)
 
 
-def check(binary: Path, release: Path, scratch: Path) -> Iterator[str]:
+def check_server(binary: Path, manifest: Json, release: Path, scratch: Path) -> Iterator[str]:
     """Starts the server twice: the second start reads what the first one has migrated."""
-    manifest = json.loads((release / "manifest.json").read_text())
-    subprocess.run(["tar", "-xJf", release / "data.tar.xz", "-C", scratch], check=True)
     server = recorded_server(binary, manifest, release, scratch)
     # Only for the checks of expiration: in short days, even a rule of 30,000 days would expire its objects.
     if EXPIRING_BUCKET in manifest["buckets"] or RULES_BUCKET in manifest["buckets"]:
         server.variables["CAIRN_LIFECYCLE_DAY"] = "200ms"
     backup = scratch / manifest["backup"] if "backup" in manifest else None
+    backup_variable = manifest.get("backup_variable", "CAIRN_BACKUP_URL")
     if backup:
         yield from check_restore(binary, manifest, release, scratch, "released")
-        server.variables["CAIRN_BACKUP_URL"] = backup
+        server.variables[backup_variable] = backup
     for start in ("first start", "second start"):
         with server:
             yield from check_contents(server, manifest, release, start)
@@ -314,9 +350,28 @@ def check(binary: Path, release: Path, scratch: Path) -> Iterator[str]:
             elif backup:
                 yield from check_continued_backup(server, backup)
             yield from differences(0, server.stop(), f"exit code after the {start}")
-        server.variables.pop("CAIRN_BACKUP_URL", None)
+        server.variables.pop(backup_variable, None)
     if backup:
         yield from check_restore(binary, manifest, release, scratch, "continued")
+
+
+def check_cluster(binary: Path, manifest: Json, release: Path, scratch: Path) -> Iterator[str]:
+    """Restores the backup onto a cluster, opens the recorded nodes, and restores their next backup onto a server."""
+    yield from check_restore_onto_cluster(binary, manifest, release, scratch)
+    backup = scratch / manifest["backup"]
+    layout = [*manifest["cluster"]["layout"], f"--set=backup.destination={backup}"]
+    with Cluster(binary, scratch, layout, manifest["root"]) as cluster:
+        yield from check_contents(cluster, manifest, release, "cluster")
+        yield from check_continued_backup(cluster, backup)
+        yield from check_changes(cluster, manifest, release)
+    yield from check_restore(binary, manifest, release, scratch, "continued")
+
+
+def check(binary: Path, release: Path, scratch: Path) -> Iterator[str]:
+    manifest = json.loads((release / "manifest.json").read_text())
+    subprocess.run(["tar", "-xJf", release / "data.tar.xz", "-C", scratch], check=True)
+    check_store = check_cluster if "cluster" in manifest else check_server
+    yield from check_store(binary, manifest, release, scratch)
 
 
 def main() -> int:

@@ -1,8 +1,8 @@
-"""Creates the folder of a release: fills a server with three disks, kills it, and packs its directories."""
+"""Creates the folder of a release: fills a cluster, backs it up, kills it, and packs its directories."""
 
 import argparse
+import hashlib
 import json
-import secrets
 import subprocess
 import sys
 import tempfile
@@ -11,13 +11,31 @@ from pathlib import Path
 sys.path.append(str(Path(__file__).resolve().parents[1] / "harness"))
 
 from botocore.client import BaseClient
-from store import HISTORY_BUCKET, Json, Server, answer, callers, describe_buckets, describe_identities
+from store import Cluster, Json, describe_buckets
 
 ROOT = {"access_key": "fixtureroot", "secret_key": "fixture-root-secret"}
-ACCOUNT = {"id": "111122223333", "access_key": "FIXTUREACCOUNT", "secret_key": "fixture-account-secret"}
-ACCOUNT_BUCKET = "reports"
-# Keys in the account's bucket. Each is named after the policy that decides about it.
-KEYS = ["inline", "group", "managed", "old-version", "outside-boundary", "role"]
+LAYOUT = ["--meta=1", "--storage=3", "--gateways=1", "--profile=2+1", "--no-tls"]
+ARCHIVED = ["meta-1", "storage-1", "storage-2", "storage-3", "master.key", "backup"]
+BUCKET = "shared"
+
+# The source has a part of the smallest size, and a short last one.
+PART_END = 5 * 2**20
+SOURCE_END = PART_END + 100_000
+OTHER_END = PART_END + 40_000
+# Ranges of the source by part number, for each upload that copies it.
+SAME_PARTS = {1: slice(0, PART_END), 2: slice(PART_END, SOURCE_END)}
+OTHER_PARTS = {1: slice(0, OTHER_END), 2: slice(OTHER_END, SOURCE_END)}
+COMPLETED_COPIES = {
+    "same-parts": SAME_PARTS,
+    "other-parts": OTHER_PARTS,
+    "skipped-number": {1: OTHER_PARTS[1], 3: OTHER_PARTS[2]},
+}
+OPEN_COPIES = {
+    "open-same-parts": SAME_PARTS,
+    "open-other-parts": OTHER_PARTS,
+    "open-beginning": {1: OTHER_PARTS[1]},
+    "open-mixed": {1: SAME_PARTS[1], 2: OTHER_PARTS[2]},
+}
 
 
 def body(size: int) -> bytes:
@@ -25,81 +43,51 @@ def body(size: int) -> bytes:
     return (bytes(range(251)) * (size // 251 + 1))[:size]
 
 
-def put_history(s3: BaseClient) -> None:
-    """Stores a key with a null version, an inline one, a delete marker, a blob, parts and an open upload."""
-    target = {"Bucket": HISTORY_BUCKET, "Key": "key"}
-    s3.create_bucket(Bucket=HISTORY_BUCKET)
-    s3.put_object(**target, Body=body(10))
-    s3.put_bucket_versioning(Bucket=HISTORY_BUCKET, VersioningConfiguration={"Status": "Enabled"})
-    s3.put_object(**target, Body=body(1_000), Tagging="kind=inline")
-    s3.delete_object(**target)
-    s3.put_object(**target, Body=body(70_000), Metadata={"kind": "blob"})
-    for is_open in (False, True):
-        upload = target | {"UploadId": s3.create_multipart_upload(**target)["UploadId"]}
-        etag = s3.upload_part(**upload, PartNumber=1, Body=body(17_000 + is_open))["ETag"]
-        if not is_open:
-            s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": [{"PartNumber": 1, "ETag": etag}]})
+def begin(s3: BaseClient, key: str) -> Json:
+    return {"Bucket": BUCKET, "Key": key, "UploadId": s3.create_multipart_upload(Bucket=BUCKET, Key=key)["UploadId"]}
 
 
-def policy(**statement: object) -> str:
-    return json.dumps({"Version": "2012-10-17", "Statement": [{"Effect": "Allow"} | statement]})
+def complete(s3: BaseClient, upload: Json) -> Json:
+    parts = [{"PartNumber": part["PartNumber"], "ETag": part["ETag"]} for part in s3.list_parts(**upload)["Parts"]]
+    return s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts})
 
 
-def reading(*keys: str) -> str:
-    return policy(Action="s3:GetObject", Resource=[f"arn:aws:s3:::{ACCOUNT_BUCKET}/{key}" for key in keys])
+def copy_parts(s3: BaseClient, key: str, parts: dict[int, slice]) -> Json:
+    upload = begin(s3, key)
+    for number, part in parts.items():
+        source = {"CopySource": f"{BUCKET}/source", "CopySourceRange": f"bytes={part.start}-{part.stop - 1}"}
+        s3.upload_part_copy(**upload, **source, PartNumber=number)
+    return upload
 
 
-def put_identities(iam: BaseClient) -> list[Json]:
-    """Stores users, a group, policies and a role. Returns the callers that they define."""
-    keys = {}
-    for name in ("alice", "bounded", "inactive"):
-        iam.create_user(UserName=name, Path="/staff/", Tags=[{"Key": "team", "Value": "web"}])
-        iam.put_user_policy(UserName=name, PolicyName="own", PolicyDocument=reading("inline", "outside-boundary"))
-        key = iam.create_access_key(UserName=name)["AccessKey"]
-        keys[name] = {"id": name, "access_key": key["AccessKeyId"], "secret_key": key["SecretAccessKey"]}
-    iam.update_access_key(UserName="inactive", AccessKeyId=keys["inactive"]["access_key"], Status="Inactive")
-    iam.create_group(GroupName="readers")
-    iam.put_group_policy(GroupName="readers", PolicyName="shared", PolicyDocument=reading("group"))
-    iam.add_user_to_group(GroupName="readers", UserName="alice")
-    managed = iam.create_policy(PolicyName="managed", PolicyDocument=reading("old-version"))["Policy"]["Arn"]
-    iam.create_policy_version(PolicyArn=managed, PolicyDocument=reading("managed"), SetAsDefault=True)
-    iam.attach_user_policy(UserName="alice", PolicyArn=managed)
-    boundary = iam.create_policy(PolicyName="boundary", PolicyDocument=reading("inline"))["Policy"]["Arn"]
-    iam.put_user_permissions_boundary(UserName="bounded", PermissionsBoundary=boundary)
-    trust = policy(Action="sts:AssumeRole", Principal={"AWS": iam.get_user(UserName="alice")["User"]["Arn"]})
-    role = iam.create_role(RoleName="auditor", AssumeRolePolicyDocument=trust)["Role"]["Arn"]
-    iam.put_role_policy(RoleName="auditor", PolicyName="audit", PolicyDocument=reading("role"))
-    return [*keys.values(), keys["alice"] | {"id": "auditor", "role": role}]
+def put_shared_parts(s3: BaseClient) -> dict[str, str]:
+    """Stores objects and open uploads that share a deleted source. Returns the MD5 of each upload's parts."""
+    content = body(SOURCE_END)
+    s3.create_bucket(Bucket=BUCKET)
+    s3.put_bucket_versioning(Bucket=BUCKET, VersioningConfiguration={"Status": "Enabled"})
+    source = begin(s3, "source")
+    for number, part in SAME_PARTS.items():
+        s3.upload_part(**source, PartNumber=number, Body=content[part])
+    source_version = complete(s3, source)["VersionId"]
+    for key, parts in COMPLETED_COPIES.items():
+        complete(s3, copy_parts(s3, key, parts))
+    md5_by_upload = {}
+    for key, parts in OPEN_COPIES.items():
+        copied = b"".join(content[part] for part in parts.values())
+        md5_by_upload[copy_parts(s3, key, parts)["UploadId"]] = hashlib.md5(copied).hexdigest()
+    s3.delete_object(Bucket=BUCKET, Key="source", VersionId=source_version)
+    return md5_by_upload
 
 
-def decisions(server: Server, manifest: Json) -> list[list[object]]:
-    """Returns the results of each caller's reads, and of a write above the account's quota."""
-    calls = [("get_object", {"Bucket": ACCOUNT_BUCKET, "Key": key}) for key in KEYS]
-    calls += [("put_object", {"Bucket": ACCOUNT_BUCKET, "Key": "more"})]
-    return [
-        [name, call, arguments, answer(getattr(s3, call), **arguments).get("error", "ok")]
-        for name, s3 in callers(server, manifest).items()
-        for call, arguments in calls
-    ]
-
-
-def fill(binary: Path, directories: list[Path], master_key: str) -> Json:
+def fill(cluster: Cluster) -> Json:
     """Stores data with the commands whose rules the next format changes, and returns the manifest."""
-    provisioning = directories[0].with_name("provisioning.json")
-    provisioning.write_text(json.dumps({"accounts": [ACCOUNT | {"quota": {"objects": len(KEYS)}}]}))
-    manifest: Json = {"root": ROOT, "users": [], "accounts": [ACCOUNT]}
-    server = Server(binary, provisioning.parent, directories, ROOT, master_key)
-    server.arguments += ["--provision", provisioning]
-    with server:
-        put_history(server.client(ROOT))
-        s3 = server.client(ACCOUNT)
-        s3.create_bucket(Bucket=ACCOUNT_BUCKET)
-        for key in KEYS:
-            s3.put_object(Bucket=ACCOUNT_BUCKET, Key=key, Body=body(10))
-        manifest["iam_callers"] = put_identities(server.client(ACCOUNT, "iam"))
-        manifest["may"] = decisions(server, manifest)
-        manifest["identities"] = describe_identities(server, manifest)
-        manifest["buckets"] = describe_buckets(server, manifest)
+    manifest: Json = {"root": ROOT, "users": [], "may": [], "backup": "backup"}
+    manifest["cluster"] = {"layout": LAYOUT, "master_key_file": "master.key"}
+    s3 = cluster.client(ROOT)
+    manifest["completed"] = put_shared_parts(s3)
+    for size in (100, 70_000):
+        s3.put_object(Bucket=BUCKET, Key="small", Body=body(size))
+    manifest["buckets"] = describe_buckets(cluster, manifest)
     return manifest
 
 
@@ -109,13 +97,15 @@ def main() -> None:
     parser.add_argument("release", type=Path, help="new folder, named after the commit of the release")
     arguments = parser.parse_args()
     arguments.release.mkdir()
-    master_key, disks = secrets.token_hex(32), [f"disk-{number}" for number in range(1, 4)]
     with tempfile.TemporaryDirectory(prefix="released-") as scratch:
-        manifest = fill(arguments.binary, [Path(scratch, disk) for disk in disks], master_key)
+        backup = Path(scratch, "backup")
+        backup.mkdir()
+        with Cluster(arguments.binary, Path(scratch), [*LAYOUT, f"--set=backup.destination={backup}"], ROOT) as cluster:
+            manifest = fill(cluster)
+            cluster.run("admin", "backup", "now", "--wait").check_returncode()
         archive = arguments.release / "data.tar.xz"
-        subprocess.run(["tar", "--sparse", "-cJf", archive, "-C", scratch, *disks], check=True)
+        subprocess.run(["tar", "--sparse", "-cJf", archive, "-C", scratch, *ARCHIVED], check=True)
     (arguments.release / "manifest.json").write_text(json.dumps(manifest, indent=1, sort_keys=True) + "\n")
-    (arguments.release / "master.key").write_text(master_key + "\n")
 
 
 if __name__ == "__main__":

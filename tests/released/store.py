@@ -1,14 +1,16 @@
-"""Runs a server on stored data, and describes its contents in the form of a manifest."""
+"""Runs a server or a cluster on stored data, and describes its contents in the form of a manifest."""
 
 import base64
 import hashlib
 import http.client
 import json
+import os
 import subprocess
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 import boto3
 from botocore.client import BaseClient
@@ -16,6 +18,7 @@ from botocore.config import Config
 from botocore.exceptions import ClientError
 from dev_server import DevServer
 from loopback import free_address
+from paths import CLUSTER_SCRIPT
 
 Json = dict[str, Any]
 
@@ -55,12 +58,15 @@ CUSTOMER_KEY = {
 }
 
 
-class Server(DevServer):
-    """`cairn dev` on the given data directories. Without `master_key`, it uses the key that they contain."""
+class Store(ABC):
+    """A server or a cluster, which runs within a `with` block."""
 
-    def __init__(self, binary: Path, home: Path, disks: list[Path], root: Json, master_key: str | None) -> None:
-        keys = {"ROOT_ACCESS_KEY": root["access_key"], "ROOT_SECRET_KEY": root["secret_key"], "MASTER_KEY": master_key}
-        super().__init__(home, disks=disks, variables={f"CAIRN_{name}": keys[name] for name in keys}, binary=binary)
+    binary: Path
+    endpoint: str
+
+    @abstractmethod
+    def environment(self) -> dict[str, str]:
+        """Returns the variables with which `cairn admin` reaches the store."""
 
     def client(self, user: Json, service: str = "s3") -> BaseClient:
         return boto3.client(
@@ -74,13 +80,21 @@ class Server(DevServer):
         )
 
     def run(self, *arguments: str | Path) -> subprocess.CompletedProcess[str]:
-        """Runs `cairn` with the server's variables. The exit code is not checked: a report with findings has 2."""
+        """Runs `cairn` with the store's variables. The exit code is not checked: a report with findings has 2."""
         options = {"env": self.environment(), "timeout": TIMEOUT_SECONDS}
         return subprocess.run([self.binary, *arguments], capture_output=True, text=True, check=False, **options)
 
     def report(self, command: str) -> Any:
         """Returns the JSON output of a command of `cairn admin`, or None if it has no output."""
         return json.loads(self.run("admin", *command.split(), "--json").stdout or "null")
+
+
+class Server(DevServer, Store):
+    """`cairn dev` on the given data directories. Without `master_key`, it uses the key that they contain."""
+
+    def __init__(self, binary: Path, home: Path, disks: list[Path], root: Json, master_key: str | None) -> None:
+        keys = {"ROOT_ACCESS_KEY": root["access_key"], "ROOT_SECRET_KEY": root["secret_key"], "MASTER_KEY": master_key}
+        super().__init__(home, disks=disks, variables={f"CAIRN_{name}": keys[name] for name in keys}, binary=binary)
 
 
 class ProductionServer(Server):
@@ -92,6 +106,45 @@ class ProductionServer(Server):
         self.website = free_address()
         self.arguments += ["--master-key-file", key_file, "--website-address", self.website]
         self.variables["HOME"] = self.home
+
+
+class Cluster(Store):
+    """Cluster of `deploy/local/cluster` in `home`. `layout` has the options of that script's `up`.
+
+    Directories of nodes and a master key that are in `home` already are used. All addresses are new.
+    """
+
+    def __init__(self, binary: Path, home: Path, layout: list[str], root: Json) -> None:
+        self.binary = binary.resolve()
+        self.home = home
+        self.root = root
+        self.script("up", *layout, "--no-start")
+        state_file = home / "cluster.json"
+        self.state = json.loads(state_file.read_text()) | root
+        state_file.write_text(json.dumps(self.state))
+        self.endpoint = self.state["endpoints"][0]
+
+    def __enter__(self) -> Self:
+        self.script("up")
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.script("kill", *(process["name"] for process in self.state["processes"]))
+        for log in self.home.glob("logs/*"):
+            assert "panicked" not in log.read_text(), log.read_text()
+
+    def environment(self) -> dict[str, str]:
+        gateway = next(process for process in self.state["processes"] if process["role"] == "gateway")
+        return {
+            "CAIRN_CONSOLE_ADDRESS": gateway["admin"],
+            "CAIRN_ROOT_ACCESS_KEY": self.root["access_key"],
+            "CAIRN_ROOT_SECRET_KEY": self.root["secret_key"],
+        }
+
+    def script(self, *arguments: str) -> None:
+        variables = os.environ | {"CAIRN_BIN": str(self.binary)}
+        command = [CLUSTER_SCRIPT, "--dir", self.home, *arguments]
+        subprocess.run(command, env=variables, stdout=subprocess.DEVNULL, check=True)
 
 
 def answer(call: Callable[..., Json], *ignored: str, **arguments: Any) -> Json:
@@ -148,7 +201,7 @@ def describe_uploads(s3: BaseClient, bucket: str) -> Iterator[Json]:
         yield {"key": upload["Key"], "upload": upload["UploadId"], "parts": parts}
 
 
-def describe_buckets(server: Server, manifest: Json) -> Json:
+def describe_buckets(server: Store, manifest: Json) -> Json:
     """Returns the buckets of all users, as the field `buckets` of a manifest has them.
 
     Of a bucket that the manifest already has, only the recorded settings are read.
@@ -170,7 +223,7 @@ def describe_buckets(server: Server, manifest: Json) -> Json:
     return as_json(buckets)
 
 
-def describe_identities(server: Server, manifest: Json) -> Json:
+def describe_identities(server: Store, manifest: Json) -> Json:
     """Returns the IAM users, groups, roles and policies of each account, as the field `identities` has them."""
     clients = {account["id"]: server.client(account, "iam") for account in manifest.get("accounts", [])}
     return as_json(
@@ -186,7 +239,7 @@ def describe_identities(server: Server, manifest: Json) -> Json:
     )
 
 
-def describe_access_keys(server: Server, manifest: Json) -> Json:
+def describe_access_keys(server: Store, manifest: Json) -> Json:
     """Returns the access keys of the IAM users that the field `access_keys` names, with their names and expiries."""
 
     def describe(user: str) -> Json:
@@ -209,7 +262,7 @@ def describe_page(server: ProductionServer, url: str) -> Json:
         return {"status": response.status, "body": response.read().decode()}
 
 
-def callers(server: Server, manifest: Json) -> dict[str, BaseClient]:
+def callers(server: Store, manifest: Json) -> dict[str, BaseClient]:
     """Returns an S3 client for each caller that the field `may` can name. A caller with a `role` assumes it."""
 
     def credentials(user: Json) -> Json:

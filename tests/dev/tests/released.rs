@@ -29,6 +29,8 @@ test_each! {
     data_of_11f11c7_opens_whole_and_accepts_writes: "11f11c7",
     data_of_23985c1_opens_whole_and_accepts_writes: "23985c1",
     data_of_3ae1e2a_opens_whole_and_accepts_writes: "3ae1e2a",
+    data_of_402f1a90_opens_whole_and_accepts_writes: "402f1a90",
+    cluster_of_402f1a90_opens_whole_and_accepts_writes: "402f1a90-cluster",
     data_of_52c9f28_opens_whole_and_accepts_writes: "52c9f28",
     data_of_67a0456_opens_whole_and_accepts_writes: "67a0456",
     data_of_7e8c088_opens_whole_and_accepts_writes: "7e8c088",
