@@ -62,10 +62,14 @@ use crate::version::NamedVersion;
 /// - the proofs of imported versions
 /// - parts that are copied by reference, and slices
 ///
+/// Version 11 adds:
+/// - version ids that a response has announced before the commit
+/// - completions that take over a held source although some of their parts are no slices
+///
 /// A command of an older version can follow one of a newer version, because leaders of data groups learn of
 /// the activation with a delay. Fields that a newer version has stored therefore keep their effect under all
 /// versions. For example, a stored quota also limits a command of version 2.
-pub const APPLY_VERSION: u32 = 10;
+pub const APPLY_VERSION: u32 = 11;
 
 /// Apply version that introduced the maintenance state. Once it is active, every process supports repair.
 pub const MAINTENANCE_VERSION: u32 = 5;
