@@ -270,7 +270,6 @@ mod tests {
                 &[("CAIRN_ALERTS_SMTP_URL", "smtp://me:hush@mail.invalid")],
                 "smtp_user",
             ),
-            ("", &[("CAIRN_ALERTS_WEBHOOK_URL", "hush")], "<NAME>"),
             ("", &[("CAIRN_ALERTS_MAIL_TO", "")], "alerts.mail_to"),
         ] {
             let error = load(&[MAIL, addition].concat(), variables).unwrap_err();

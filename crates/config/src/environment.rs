@@ -2,6 +2,7 @@
 
 use cairn_runtime::text;
 
+use crate::alerts::WEBHOOKS;
 use crate::federation::OIDC;
 use crate::load::{Assignment, Origin};
 use crate::named::{FAMILIES, NamedAssignment, NamedSetting};
@@ -50,6 +51,9 @@ enum Meaning {
     Known,
     /// An unknown variable that is evidently meant as a setting. The string is advice for the user.
     Mistyped(String),
+    /// An unknown variable of `[alerts]`. It may be a mistake, but also belong to a script of the operator's, with
+    /// which releases without that section started. The string is advice for the user.
+    Doubtful(String),
     /// A variable that resembles no setting, or whose prefix is not exactly `CAIRN_`.
     Foreign,
 }
@@ -116,7 +120,7 @@ impl Environment {
             let setting = match Meaning::of(name, typed) {
                 Meaning::Setting(setting) => Some(setting),
                 Meaning::Named(_) => None,
-                Meaning::Known | Meaning::Foreign => continue,
+                Meaning::Known | Meaning::Doubtful(_) | Meaning::Foreign => continue,
                 Meaning::Mistyped(advice) => {
                     return Err(ConfigError::named(
                         name,
@@ -164,11 +168,17 @@ impl Environment {
     /// Warns about ignored variables.
     pub(super) fn log_warnings(&self) {
         for (name, value) in &self.0 {
-            if matches!(Meaning::of(name, value), Meaning::Foreign) {
-                tracing::warn!(
+            match Meaning::of(name, value) {
+                Meaning::Foreign => tracing::warn!(
                     name,
                     "ignored an environment variable: settings are named CAIRN_<SECTION>_<KEY>, in capitals"
-                );
+                ),
+                Meaning::Doubtful(advice) => tracing::warn!(
+                    name,
+                    advice,
+                    "ignored an environment variable: there is no such setting"
+                ),
+                _ => {}
             }
         }
     }
@@ -197,8 +207,11 @@ impl Meaning {
                 Err(_) if family.section == OIDC.section && advice(short).is_none() => {
                     Self::Foreign
                 }
+                Err(advice) if family.section == WEBHOOKS.section => Self::Doubtful(advice),
                 Err(advice) => Self::Mistyped(advice),
             }
+        } else if let Some(advice) = advice_on_alerts(&short.to_ascii_uppercase()) {
+            Self::Doubtful(advice)
         } else {
             advice(&short.to_ascii_uppercase()).map_or(Self::Foreign, Self::Mistyped)
         }
@@ -212,13 +225,8 @@ fn advice(short: &str) -> Option<String> {
     let synonym = SYNONYMS
         .iter()
         .find(|(synonyms, _)| synonyms.iter().any(|word| words.contains(word)));
-    if short.starts_with("ALERTS_WEBHOOK") {
-        return Some(
-            "write CAIRN_ALERTS_WEBHOOKS_<NAME>_URL, with a name of your choice".to_owned(),
-        );
-    }
     // The users and passwords of these sections have nothing to do with the root keys.
-    if let (Some(_), [section @ ("ALERTS" | "IAM" | "LDAP"), ..]) = (synonym, words.as_slice()) {
+    if let (Some(_), [section @ ("IAM" | "LDAP"), ..]) = (synonym, words.as_slice()) {
         return related_variables(section);
     }
     if short.starts_with("ACCESS_LOG") {
@@ -250,6 +258,22 @@ fn advice(short: &str) -> Option<String> {
     }
 }
 
+/// Returns advice for an unknown variable of `[alerts]`; `None` for any other. `short` is its name without `CAIRN_`.
+fn advice_on_alerts(short: &str) -> Option<String> {
+    if short.split('_').next() != Some("ALERTS") {
+        return None;
+    }
+    if short.starts_with("ALERTS_WEBHOOK") {
+        return Some(
+            "write CAIRN_ALERTS_WEBHOOKS_<NAME>_URL, with a name of your choice".to_owned(),
+        );
+    }
+    match Setting::closest(short) {
+        Some(meant) => Some(format!("did you mean {}?", meant.variable())),
+        None => related_variables("alerts"),
+    }
+}
+
 /// Lists the variables of a section; `None` if there is no such section.
 fn related_variables(section: &str) -> Option<String> {
     let settings = SETTINGS
@@ -266,14 +290,16 @@ fn was_accepted(short: &str, setting: &Setting) -> bool {
     let is_newer = match setting.section.as_str() {
         "dev" => !matches!(setting.key.as_str(), "directories" | "profile"),
         "console" => setting.key != "address",
-        "active_storage" | "alerts" | "tls" => true,
-        "access_log" | "audit" | "backup" | "encryption" | "iam" | "ldap" | "lifecycle"
-        | "outbound" | "vault" | "website" => {
+        "active_storage" | "tls" => true,
+        "access_log" | "alerts" | "audit" | "backup" | "encryption" | "iam" | "ldap"
+        | "lifecycle" | "outbound" | "vault" | "website" => {
             return true;
         }
         _ => matches!(
             setting.name.as_str(),
             "log.output"
+                | "log.slow_request"
+                | "serve.disk_sleep"
                 | "meta.scrub_period"
                 | "storage.scrub_period"
                 | "storage.index_directory"
@@ -371,11 +397,39 @@ mod tests {
             "CAIRN_AUDIT_ENABLED",
             "CAIRN_TARGET",
             "CAIRN_SMTP_URL",
+            "CAIRN_ALERT_MAIL_TO",
+            "CAIRN_SLOW_REQUEST",
+            "CAIRN_REQUEST",
+            "CAIRN_DISK_SLEEP",
+            "CAIRN_SLEEP",
+            "CAIRN_METRICS",
+            "CAIRN_DESTINATION",
+            "CAIRN_BACKUP_RESTORE",
+            "CAIRN_VERIFY_PERIOD",
             "CAIRN_EVENTS_QUEUE",
             "CAIRN_REPLICATION_FACTOR",
         ] {
             let environment = Environment::from_pairs(&[(name, "x")]);
             assert!(environment.assignments().unwrap().is_empty());
+        }
+    }
+
+    #[test]
+    fn unknown_variables_of_alerts_get_advice_and_do_not_stop_the_start() {
+        for (name, expected) in [
+            ("CAIRN_ALERTS", "CAIRN_ALERTS_"),
+            ("CAIRN_ALERTS_EMAIL", "CAIRN_ALERTS_MAIL_TO"),
+            ("CAIRN_ALERTS_USER", "CAIRN_ALERTS_SMTP_USER"),
+            ("CAIRN_ALERTS_MAILTO", "did you mean CAIRN_ALERTS_MAIL_TO?"),
+            ("CAIRN_ALERTS_WEBHOOK_URL", "WEBHOOKS_<NAME>_URL"),
+            ("CAIRN_ALERTS_WEBHOOKS_CHAT", "WEBHOOKS_<NAME>_<KEY>"),
+        ] {
+            let environment = Environment::from_pairs(&[(name, "x")]);
+            assert!(environment.assignments().unwrap().is_empty(), "{name}");
+            let Meaning::Doubtful(advice) = Meaning::of(name, "x") else {
+                panic!("{name} gets no advice");
+            };
+            assert!(advice.contains(expected), "{name}: {advice}");
         }
     }
 }
