@@ -65,9 +65,14 @@ impl Medium {
 
     /// Describes as many of the whole disks as a [`DiskSite`] can have. Blocks.
     pub fn devices(&self) -> Vec<Device> {
+        let attached = LocalFiles.entries(Path::new("/sys/block"));
+        let attached = attached
+            .iter()
+            .filter_map(|path| path.file_name()?.to_str());
+        let attached: Vec<&str> = attached.collect();
         let names = self.disks.iter().take(DiskSite::MAX_DEVICES);
         names
-            .map(|name| devices::describe(name, |path| fs::read(path).ok()))
+            .map(|name| devices::describe(name, &attached, &|path| fs::read(path).ok()))
             .collect()
     }
 
