@@ -4,16 +4,14 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use cairn_config::alerts::WebhookFormat;
 use cairn_runtime::Mutex;
 use futures::future::BoxFuture;
-use http::Request;
 
 use crate::endpoint::Endpoint;
 use crate::mail::Mailer;
 use crate::webhook::{Webhook, alertmanager};
-use crate::{Notice, SendError};
+use crate::{Notice, SendError, heartbeat};
 
 /// Timeout of one attempt to deliver a message or a heartbeat.
 pub const SEND_TIMEOUT: Duration = Duration::from_secs(30);
@@ -23,6 +21,8 @@ pub const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 pub struct Channel {
     name: String,
     transport: Replaceable<Transport>,
+    /// State of a webhook to Alertmanager, which outlasts a replacement of the transport.
+    history: Arc<Mutex<alertmanager::History>>,
 }
 
 /// Value that clones share, and that is replaced when its secret files were read again.
@@ -42,6 +42,7 @@ impl Channel {
         Self {
             name: "mail".to_owned(),
             transport: replaceable(Transport::Mail(mailer)),
+            history: Arc::default(),
         }
     }
 
@@ -49,6 +50,7 @@ impl Channel {
         Self {
             name: format!("webhook {name}"),
             transport: replaceable(Transport::Webhook(webhook)),
+            history: Arc::default(),
         }
     }
 
@@ -99,7 +101,10 @@ impl Channel {
             let transport = self.transport();
             match &*transport {
                 Transport::Mail(mailer) => mailer.send(notice).await,
-                Transport::Webhook(webhook) => webhook.send(notice).await,
+                Transport::Webhook(webhook) => {
+                    let endpoint = &webhook.endpoint;
+                    endpoint.in_time(webhook.send(notice, &self.history)).await
+                }
             }
         })
     }
@@ -127,10 +132,11 @@ impl Heartbeat {
     /// Sends one `GET`, within [`SEND_TIMEOUT`]. Cancel safe.
     ///
     /// # Errors
-    /// When the server cannot be reached, or does not respond with a status from 200 to 299.
+    /// When the server cannot be reached, does not respond with a status from 200 to 299, or reports that it has
+    /// ignored the request.
     pub fn send(&self) -> BoxFuture<'_, Result<(), SendError>> {
         let endpoint = self.endpoint();
-        Box::pin(async move { endpoint.call(Request::builder(), Bytes::new()).await })
+        Box::pin(async move { endpoint.in_time(heartbeat::send(&endpoint)).await })
     }
 }
 

@@ -1,10 +1,10 @@
 //! Requests to the URL of a webhook or heartbeat.
 
 use bytes::Bytes;
-use cairn_remote::HttpClient;
+use cairn_remote::{ByteStream, HttpClient};
 use cairn_runtime::{Secret, error_chain};
 use http::request::Builder;
-use http::{StatusCode, header};
+use http::{Response, StatusCode, header};
 
 use crate::{SEND_TIMEOUT, SendError};
 
@@ -24,9 +24,13 @@ pub(crate) struct Endpoint {
 }
 
 impl Endpoint {
-    /// Adds the URL and the credentials to a request, and sends it. The body of the response is never read or quoted:
-    /// error pages often repeat the path.
-    pub(crate) async fn call(&self, request: Builder, body: Bytes) -> Result<(), SendError> {
+    /// Adds the URL and the credentials to a request, and sends it. Has no timeout. The body of the response must never
+    /// be quoted: error pages often repeat the path.
+    pub(crate) async fn call(
+        &self,
+        request: Builder,
+        body: Bytes,
+    ) -> Result<Response<ByteStream>, SendError> {
         let Self {
             server, setting, ..
         } = self;
@@ -43,20 +47,28 @@ impl Endpoint {
                 "check the URL and the token for line breaks",
             )
         })?;
-        let unreachable = |cause: String| {
-            let advice = format!("check {setting}, the firewall and alerts.proxy");
-            SendError::new(&format!("cannot reach {server} ({cause})"), &advice)
-        };
-        let response = tokio::time::timeout(SEND_TIMEOUT, self.client.open(request))
-            .await
-            .map_err(|_| unreachable(format!("no response in {SEND_TIMEOUT:?}")))?
-            .map_err(|error| unreachable(error_chain(&error)))?;
+        let response = self.client.open(request).await;
+        let response = response.map_err(|error| self.unreachable(&error_chain(&error)))?;
         let status = response.status();
         if status.is_success() {
-            return Ok(());
+            return Ok(response);
         }
         let cause = format!("{server} responded with {status}");
         Err(SendError::new(&cause, &advice(status, setting)))
+    }
+
+    /// Limits the calls of one attempt to [`SEND_TIMEOUT`].
+    pub(crate) async fn in_time(
+        &self,
+        attempt: impl Future<Output = Result<(), SendError>>,
+    ) -> Result<(), SendError> {
+        let outcome = tokio::time::timeout(SEND_TIMEOUT, attempt).await;
+        outcome.map_err(|_| self.unreachable(&format!("no response in {SEND_TIMEOUT:?}")))?
+    }
+
+    fn unreachable(&self, cause: &str) -> SendError {
+        let advice = format!("check {}, the firewall and alerts.proxy", self.setting);
+        SendError::new(&format!("cannot reach {} ({cause})", self.server), &advice)
     }
 }
 

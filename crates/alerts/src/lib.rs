@@ -7,6 +7,7 @@ mod channel;
 mod encoded_words;
 mod endpoint;
 mod error;
+mod heartbeat;
 mod mail;
 mod notice;
 mod setup;

@@ -1,6 +1,7 @@
 //! Delivery of one mail over SMTP.
 
 mod message;
+mod providers;
 #[cfg(test)]
 mod tests;
 mod wire;
@@ -99,7 +100,12 @@ impl Mailer {
     ) -> Result<AsyncSmtpConnection, SendError> {
         let greeting = AsyncSmtpConnection::connect_with_transport(Box::new(wire), &self.own_name);
         let greeted = greeting.await;
-        greeted.map_err(|error| self.failure("the connection", &error, CHECK_SERVER))
+        greeted.map_err(|error| {
+            let step = format!("the connection from {}", self.own_name);
+            let advice = "check that the server accepts this machine's address and that name, which is the host's name \
+                          if it has a domain, and otherwise the domain of alerts.mail_from";
+            self.failure(&step, &error, advice)
+        })
     }
 
     /// Sends `STARTTLS`. Dropping the session discards all that it has read without TLS, as RFC 3207 requires.
@@ -122,7 +128,8 @@ impl Mailer {
         let offered = connection.server_info().get_auth_mechanism(&MECHANISMS);
         if offered.is_none() {
             let cause = format!("{} offers no login with a password", self.authority());
-            let advice = "use its port for submission (587 or 465), or remove alerts.smtp_user";
+            let advice = "use its port for submission (587 or 465); for a relay, or for a connector of Microsoft 365, \
+                          remove alerts.smtp_user";
             return Err(SendError::new(&cause, advice));
         }
         let credentials = Credentials::new(user.clone(), password.expose().clone());
@@ -179,7 +186,7 @@ impl Mailer {
         })
     }
 
-    /// Describes a failed step. `advice` applies if the server has rejected the step.
+    /// Describes a failed step. `advice` applies if the server has rejected the step with no known refusal.
     fn failure(&self, step: &str, error: &SmtpError, advice: &str) -> SendError {
         let server = self.authority();
         let reply = std::error::Error::source(error).map(ToString::to_string);
@@ -187,7 +194,7 @@ impl Mailer {
         match error.status() {
             Some(code) => SendError::new(
                 &format!("{server} rejected {step} ({code} {reply})"),
-                advice,
+                providers::advice(&reply).unwrap_or(advice),
             ),
             None => SendError::new(
                 &format!("the session with {server} broke off ({reply})"),

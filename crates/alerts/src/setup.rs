@@ -124,15 +124,15 @@ impl Setup {
             &section.smtp_password,
             &section.smtp_password_file,
         )?;
-        // Servers reject a name without a domain, but accept the default, which is an address.
-        let full_name = host_name().filter(|name| name.contains('.'));
+        let recipients = recipients.collect::<Result<_, _>>()?;
+        let sender = address("alerts.mail_from", section.sender())?;
         Ok(Some(Mailer {
             tls: self.tls_if(server.security != MailSecurity::Plain)?,
             server,
             login: password.map(|password| (section.smtp_user.clone(), Secret::new(password))),
-            own_name: full_name.map(ClientId::Domain).unwrap_or_default(),
-            recipients: recipients.collect::<Result<_, _>>()?,
-            sender: address("alerts.mail_from", section.sender())?,
+            own_name: name_for_ehlo(host_name().as_deref(), &sender),
+            recipients,
+            sender,
         }))
     }
 
@@ -273,6 +273,14 @@ fn store_name(config: &Config) -> String {
     }
 }
 
+/// Returns the first name with a domain: that of the host, or else that of the sender. Many servers reject a name
+/// without one. The last resort is the address `[127.0.0.1]`, which Google's relay rejects, as it does `localhost`.
+fn name_for_ehlo(host: Option<&str>, sender: &Address) -> ClientId {
+    let mut names = host.into_iter().chain([sender.domain()]);
+    let full_name = names.find(|name| name.contains('.') && !name.starts_with("localhost."));
+    full_name.map_or_else(ClientId::default, |name| ClientId::Domain(name.to_owned()))
+}
+
 fn host_name() -> Option<String> {
     let name = std::fs::read_to_string("/proc/sys/kernel/hostname").ok()?;
     let name = name.trim();
@@ -288,6 +296,20 @@ mod tests {
 
     use super::*;
     use crate::Notice;
+
+    #[test]
+    fn host_without_a_domain_greets_with_that_of_the_sender() {
+        for (host, sender, expected) in [
+            (Some("nas.a.invalid"), "me@b.invalid", "nas.a.invalid"),
+            (Some("cairn-meta-0"), "me@b.invalid", "b.invalid"),
+            (Some("localhost.localdomain"), "me@b.invalid", "b.invalid"),
+            (None, "me@b.invalid", "b.invalid"),
+            (Some("nas"), "root@localhost", "[127.0.0.1]"),
+        ] {
+            let name = name_for_ehlo(host, &sender.parse().unwrap());
+            assert_eq!(name.to_string(), expected);
+        }
+    }
 
     #[tokio::test]
     async fn last_readable_secrets_from_files_reach_the_receiver_and_no_message() {

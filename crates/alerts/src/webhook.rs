@@ -3,6 +3,7 @@
 pub(crate) mod alertmanager;
 
 use cairn_config::alerts::WebhookFormat;
+use cairn_runtime::Mutex;
 use http::request::Builder;
 use http::{Method, Request, header};
 use serde::Serialize;
@@ -11,6 +12,7 @@ use serde_json::{Value, json};
 use crate::endpoint::Endpoint;
 use crate::text::{self, Escape};
 use crate::{Alert, Change, Notice, SendError, Severity, encoded_words};
+use alertmanager::History;
 
 /// Length from which Slack splits a message into several, which would break its code block.
 const SLACK_LEN_MAX: usize = 3_900;
@@ -43,41 +45,58 @@ impl Webhook {
         format!("{} at {}", self.format.name(), self.endpoint.server)
     }
 
-    pub(crate) async fn send(&self, notice: &Notice) -> Result<(), SendError> {
-        let (request, body) = request(self.format, notice);
-        self.endpoint.call(request, body.into()).await
+    /// Sends a notice. Only the format `alertmanager` uses `history`.
+    pub(crate) async fn send(
+        &self,
+        notice: &Notice,
+        history: &Mutex<History>,
+    ) -> Result<(), SendError> {
+        let endpoint = &self.endpoint;
+        let (request, body) = match self.format {
+            WebhookFormat::Ntfy => ntfy(notice),
+            WebhookFormat::Slack => post_json(&slack(notice)),
+            WebhookFormat::Discord => post_json(&discord(notice)),
+            WebhookFormat::Json => post_json(&plain_json(notice)),
+            WebhookFormat::Alertmanager => {
+                return alertmanager::send(endpoint, history, notice).await;
+            }
+        };
+        endpoint.call(request, body.into()).await.map(drop)
     }
 }
 
-/// Returns the request without its URL, and its body.
-fn request(format: WebhookFormat, notice: &Notice) -> (Builder, String) {
-    let request = Request::builder().method(Method::POST);
-    let document = match format {
-        WebhookFormat::Ntfy => return ntfy(request, notice),
-        WebhookFormat::Slack => json!({
-            "text": code_block(notice, SLACK_LEN_MAX, escape_for_slack),
-            "unfurl_links": false,
-            "unfurl_media": false,
-        }),
-        WebhookFormat::Discord => json!({
-            "content": code_block(notice, DISCORD_LEN_MAX, break_fences),
-            "allowed_mentions": { "parse": [] },
-            "flags": DISCORD_NO_PREVIEWS,
-        }),
-        WebhookFormat::Alertmanager => alertmanager::alerts(notice),
-        WebhookFormat::Json => plain_json(notice),
-    };
-    let request = request.header(header::CONTENT_TYPE, "application/json");
+/// Returns a request without its URL, and its body.
+fn post_json(document: &Value) -> (Builder, String) {
+    let request = Request::builder()
+        .method(Method::POST)
+        .header(header::CONTENT_TYPE, "application/json");
     (request, document.to_string())
 }
 
-fn ntfy(request: Builder, notice: &Notice) -> (Builder, String) {
+fn slack(notice: &Notice) -> Value {
+    json!({
+        "text": code_block(notice, SLACK_LEN_MAX, escape_for_slack),
+        "unfurl_links": false,
+        "unfurl_media": false,
+    })
+}
+
+fn discord(notice: &Notice) -> Value {
+    json!({
+        "content": code_block(notice, DISCORD_LEN_MAX, break_fences),
+        "allowed_mentions": { "parse": [] },
+        "flags": DISCORD_NO_PREVIEWS,
+    })
+}
+
+fn ntfy(notice: &Notice) -> (Builder, String) {
     let (priority, tag) = match notice.severity() {
         Some(Severity::Problem) => ("high", "rotating_light"),
         Some(Severity::Warning) => ("default", "warning"),
         None => ("default", "white_check_mark"),
     };
-    let request = request
+    let request = Request::builder()
+        .method(Method::POST)
         .header(header::CONTENT_TYPE, "text/plain; charset=utf-8")
         .header("x-title", encoded_words::encode(&notice.subject(), " "))
         .header("x-priority", priority)
@@ -129,17 +148,13 @@ mod tests {
 
     const HOSTILE: &str = "/mnt/```<!channel> @everyone\r\nx-tags: é";
 
-    fn document(format: WebhookFormat, notice: &Notice) -> Value {
-        serde_json::from_str(&request(format, notice).1).unwrap()
-    }
-
     #[test]
     fn chats_get_one_code_block_within_their_limit_and_no_mention() {
         let mut notice = Notice::example(Change::Begun, HOSTILE);
         notice.changes = vec![notice.changes[0].clone(); 50];
-        let discord = document(WebhookFormat::Discord, &notice);
+        let discord = discord(&notice);
         assert_eq!(discord["allowed_mentions"]["parse"], json!([]));
-        let slack = document(WebhookFormat::Slack, &notice);
+        let slack = slack(&notice);
         assert!(!slack.to_string().contains('<'));
         for (text, len_max) in [(&discord["content"], 2_000), (&slack["text"], 4_000)] {
             let text = text.as_str().unwrap();
@@ -153,7 +168,7 @@ mod tests {
     #[test]
     fn title_for_ntfy_is_one_ascii_header() {
         let notice = Notice::example(Change::Begun, HOSTILE);
-        let request = request(WebhookFormat::Ntfy, &notice).0.body(()).unwrap();
+        let request = ntfy(&notice).0.body(()).unwrap();
         let title = request.headers()["x-title"].to_str().unwrap();
         assert!(title.starts_with("=?UTF-8?B?"));
         assert_eq!(request.headers()["x-priority"], "high");
@@ -161,7 +176,7 @@ mod tests {
 
     #[test]
     fn json_has_the_fields_of_each_change() {
-        let document = document(WebhookFormat::Json, &Notice::example(Change::Ended, "/d"));
+        let document = plain_json(&Notice::example(Change::Ended, "/d"));
         let change = &document["changes"][0];
         assert_eq!(change["change"], "ended");
         assert_eq!(change["severity"], "problem");

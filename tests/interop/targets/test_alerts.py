@@ -13,6 +13,7 @@ from alert_receivers import Alertmanager, Exim, Ntfy
 from dev_server import DevServer
 from harness import HOST, PASSWORD, USER, WRONG_PASSWORD
 from waiting import wait_until
+from wrong_clock import WrongClock
 
 NO_LOGIN = {"SMTP_USER": None, "SMTP_PASSWORD_FILE": None}
 
@@ -31,7 +32,7 @@ class Alerts(unittest.TestCase):
         cls.ntfy = cls.enterClassContext(Ntfy(cls.scratch))
 
     @contextlib.contextmanager
-    def serve(self, name: str, disks: int = 1, **changes: object) -> Iterator[DevServer]:
+    def serve(self, name: str, disks: int = 1, ahead_seconds: int = 0, **changes: object) -> Iterator[DevServer]:
         """Runs the store `name`, which sends mail with STARTTLS and a password, unless `changes` replace that."""
         settings = {
             "NAME": name,
@@ -44,6 +45,10 @@ class Alerts(unittest.TestCase):
         }
         home = self.scratch / "stores" / name
         variables = {f"CAIRN_ALERTS_{key}": value for key, value in (settings | changes).items()} | {"HOME": home}
+        if ahead_seconds:
+            clock = WrongClock(self.scratch / f"{name}.clock")
+            clock.set(ahead_seconds)
+            variables |= clock.variables()
         with DevServer(home, disks=disks, variables=variables, subcommand="serve") as cairn:
             yield cairn
             shown = cairn.log() + admin(cairn, "status", "--json").stdout
@@ -68,6 +73,7 @@ class Alerts(unittest.TestCase):
                 self.assertEqual(result.returncode, 0, result)
                 mail = self.wait_for_mail(cairn)
                 self.assertRegex(mail["Received"], rf"with {protocol}\s")
+                self.assertRegex(mail["Received"], r"helo=[-\w]+\.\w")
                 self.assertIn(f"Sent by Cairn ({name})", mail.get_content())
 
     def test_mistakes_are_explained(self) -> None:
@@ -92,9 +98,12 @@ class Alerts(unittest.TestCase):
             self.assertRegex(result.stdout, r"only 1 of 2 recipients.*gone@mail.test \(550 no such user\)")
             self.assertEqual(self.wait_for_mail(cairn)["Envelope-To"], "ops@mail.test")
 
-    def test_alertmanager_takes_the_test_at_its_base_url(self) -> None:
+    def test_alertmanager_takes_the_test_at_its_base_url_from_a_clock_that_is_behind(self) -> None:
         url = self.alertmanager.url.removesuffix("/api/v2/alerts")
-        with self.serve("base", WEBHOOKS_MAIN_URL=url, WEBHOOKS_MAIN_FORMAT="alertmanager") as cairn:
+        # At that time, the certificate of the mail server is not valid yet.
+        settings = NO_LOGIN | {"SMTP_URL": None, "MAIL_TO": None}
+        settings |= {"WEBHOOKS_MAIN_URL": url, "WEBHOOKS_MAIN_FORMAT": "alertmanager"}
+        with self.serve("base", ahead_seconds=-3600, **settings) as cairn:
             self.assertEqual(admin(cairn, "alerts", "test").returncode, 0)
             self.assertEqual([one["labels"]["alertname"] for one in self.alertmanager.firing("base")], ["CairnTest"])
 
@@ -113,8 +122,8 @@ class Alerts(unittest.TestCase):
                 message["message"].splitlines()[0], self.wait_for_mail(cairn).get_content().splitlines()[0]
             )
 
-    def test_pulled_disk_is_reported_and_so_is_its_return(self) -> None:
-        with self.serve("pulled", disks=4, WEBHOOKS_MAIN_URL=self.alertmanager.url) as cairn:
+    def test_pulled_disk_is_reported_and_so_is_its_return_by_a_clock_that_is_ahead(self) -> None:
+        with self.serve("pulled", disks=4, ahead_seconds=600, WEBHOOKS_MAIN_URL=self.alertmanager.url) as cairn:
             disk = cairn.home / "disk-4"
             away = disk.rename(cairn.home / "away")
             mail = self.wait_for_mail(cairn, "Problem")

@@ -124,6 +124,26 @@ async fn rejected_login_is_quoted_without_the_password() {
 }
 
 #[tokio::test]
+async fn refusals_of_the_greeting_and_of_large_providers_get_their_own_advice() {
+    let google = "421 4.7.0 Try again later, closing connection. (EHLO) - gsmtp\r\n";
+    let disabled =
+        "535 5.7.139 Authentication unsuccessful, SmtpClientAuthentication is disabled\r\n";
+    let ended = "550 5.7.30 Basic authentication is not supported for Client Submission.\r\n";
+    for (hello, login, advice) in [
+        ("550 bad name\r\n", ACCEPTED, "domain of alerts.mail_from"),
+        (google, ACCEPTED, "relay service of Google Workspace"),
+        (WITHOUT_TLS, disabled, "send through a connector"),
+        (WITHOUT_TLS, ended, "send through a connector"),
+        ("250-server\r\n250 AUTH XOAUTH2\r\n", ACCEPTED, "connector"),
+    ] {
+        let mut server = Script::new(hello, login);
+        let error = server.run("smtp+plain", "a@b.invalid").await.unwrap_err();
+        assert!(error.to_string().contains(advice), "{error}");
+        assert!(!server.received.contains("[127.0.0.1]"));
+    }
+}
+
+#[tokio::test]
 async fn rejected_recipient_does_not_stop_the_mail_to_the_others() {
     for (recipients, is_sent) in [
         ("gone@b.invalid, a@b.invalid", true),
