@@ -24,13 +24,14 @@ image:
   pullSecrets: []
 
 global:
-  # Class of all volumes whose role names none; "" is the default class. It is fixed after the installation.
+  # Class of all volumes whose role names none; "" is the default class. It is fixed after the installation. A role
+  # with the class "-" ignores this value.
   storageClass: ""
 
 # Storage nodes. Also accepts all keys of `common`, for all groups.
 storage:
-  # Size of each volume. "" is 40Gi for new volumes, and leaves existing ones as they are. To enlarge these, set a
-  # larger size: their storage class must allow that.
+  # Size of each volume. "" is 40Gi for a new group, and leaves an existing one as it is. To enlarge its volumes, set
+  # a larger size: their storage class must allow that.
   size: ""
   # Number of pods: at least 3, and at least data+parity. An upgrade that lowers it first moves the data to the
   # remaining pods.
@@ -145,6 +146,11 @@ controller:
   resources:
     requests: {cpu: 10m, memory: 32Mi}
     limits: {memory: 256Mi}
+
+# Only to enlarge volumes with Argo CD or `helm template`, which cannot see what is installed: the size with which a
+# StatefulSet was created, by its name. Kubernetes cannot change that size. The Job NAME-setup names the entry to add.
+templateSizes: {}
+#  cairn-storage-main: 40Gi
 
 # Prefix of the names of all objects, at most 27 characters. By default RELEASE-cairn, or RELEASE if that
 # contains "cairn". It cannot be changed later.

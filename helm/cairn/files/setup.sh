@@ -3,7 +3,8 @@
 # Secrets that are missing, enlarges volumes, and drains the storage pods that are about to go. It never replaces
 # the root keys, the master key or the CA.
 #
-# WORKLOADS                            one line per StatefulSet: NAME ROLE REPLICAS VOLUME_DEFAULTS VOLUMES
+# WORKLOADS                            one line per StatefulSet: NAME ROLE REPLICAS VOLUME_DEFAULTS SIZE VOLUMES
+# NEWER_VALUES                         sections of the values that images before format 10 cannot apply
 # SERVES_BY_DEFAULT                    set if the single pod is to run `cairn serve`, and no value has chosen that
 # ROOT_SECRET, MASTER_KEY_SECRET       Secrets to generate, if set
 # MASTER_KEY_ENTRY                     entry of the master key
@@ -23,6 +24,7 @@ shopt -s inherit_errexit
 # shellcheck source=volumes.sh
 . "$(dirname "$0")/volumes.sh"
 
+statefulsets=/apis/apps/v1/namespaces/$NAMESPACE/statefulsets
 is_running=false
 leaving_pods=()
 
@@ -30,7 +32,7 @@ leaving_pods=()
 # Compares the StatefulSet in `response` with its line in WORKLOADS. Sets is_running if a pod is ready, and adds
 # to installed_replicas and leaving_pods.
 check_statefulset() {
-    local name role replicas defaults volumes component ordinal pattern='"spec":\{"replicas":([0-9]+)'
+    local name role replicas defaults size volumes component ordinal pattern='"spec":\{"replicas":([0-9]+)'
     [ -n "$(field annotations cairn/volumes)" ] || return 0
     [[ $response != *'"readyReplicas":'[1-9]* ]] || is_running=true
     [[ $response =~ $pattern ]] || fail "cannot read the replicas of the StatefulSet $1"
@@ -41,10 +43,10 @@ check_statefulset() {
         fail "$1 runs 'cairn dev', and would change to 'cairn serve', which refuses well-known keys and settings" \
             "for tests. Set dev.command to dev to keep the command, or to serve to change it."
     fi
-    while read -r name role replicas defaults volumes; do
+    while read -r name role replicas defaults size volumes; do
         [ "$name" = "$1" ] || continue
         new_replicas=$replicas
-        check_volumes "$name" "$role" "$replicas" "$defaults" "$volumes"
+        check_volumes "$name" "$role" "$old_replicas" "$replicas" "$defaults" "$size" "$volumes"
     done <<<"$WORKLOADS"
     if [ "$component" = storage ]; then
         for ((ordinal = new_replicas; ordinal < old_replicas; ordinal++)); do
@@ -81,6 +83,13 @@ check_statefulsets() {
             check_statefulset "$name"
         fi
     done
+}
+
+# An image before format 10 would ignore the backup and the alerts, or fail to start. It is recognized by a setting
+# that it lacks. The invalid value keeps any other image from starting a server.
+check_image() {
+    [[ $(CAIRN_STORAGE_REPLACE_LOST_IF_NEW=invalid cairn storage 2>&1) != *'no such setting'* ]] ||
+        fail "the image is too old for these values: $NEWER_VALUES. Set image.tag to a newer one, or remove them."
 }
 
 check_root_keys() {
@@ -162,6 +171,7 @@ ensure_secret() {
     fi
 }
 
+[ -z "$NEWER_VALUES" ] || check_image
 check_statefulsets
 check_new_pods
 [ -z "${EXISTING_ROOT_SECRET:-}" ] || check_root_keys
@@ -173,4 +183,4 @@ check_new_pods
 # Last, because a later refusal could not undo these.
 enlarge_claims
 remove_pods "${leaving_pods[@]}"
-delete_outdated_statefulsets
+create_claims

@@ -1,19 +1,19 @@
-# Applies another size to the volumes of a StatefulSet. setup.sh sources this file.
+# Applies the size in the values to the volume claims of a StatefulSet. setup.sh sources this file.
 #
-# Kubernetes cannot change the claim templates of a StatefulSet. So this file deletes the StatefulSet without its
-# pods and claims. The upgrade then creates it again, and the new one adopts them.
+# Kubernetes cannot change the claim templates of a StatefulSet, and without the StatefulSet nothing would replace a
+# lost pod. So the templates keep their first size. This file enlarges the claims, and creates those of new pods.
 #
+# RESIZABLE       names of the StatefulSets whose claims this Job may change
 # CANNOT_CHANGE   reason for refusing other drives or another class
 # shellcheck shell=bash
 # shellcheck source=api.sh
 . "$(dirname "${BASH_SOURCE[0]}")/api.sh"
 
-statefulsets=/apis/apps/v1/namespaces/$NAMESPACE/statefulsets
 volume_claims=/api/v1/namespaces/$NAMESPACE/persistentvolumeclaims
 # New sizes by claim.
 declare -A growing_claims=()
-# Names of the claims by StatefulSet.
-declare -A outdated_statefulsets=()
+# Claims to create, as JSON, by their names.
+declare -A new_claims=()
 
 # Prints the number of bytes in a quantity of Kubernetes, such as 1.5Gi.
 bytes() {
@@ -25,90 +25,134 @@ bytes() {
     echo $((10#$digits * ${units[$unit]:-1} / 10 ** places))
 }
 
-# Usage: patch_claim CLAIM JSON [QUERY]
-patch_claim() {
-    request PATCH "$volume_claims/$1${3:-}" --header 'Content-Type: application/merge-patch+json' --data-binary "$2"
-    [ "$status" = 200 ]
+# Usage: is_smaller_than SIZE
+# Succeeds if the claim in `response` is too small. A local volume may be larger than its claim.
+is_smaller_than() {
+    local capacity
+    capacity=$(field capacity storage)
+    (($(bytes "$(field requests storage)") < $(bytes "$1") && $(bytes "${capacity:-0}") < $(bytes "$1")))
 }
 
 # Usage: enlarge_claim CLAIM SIZE [QUERY]
+# Sets `refusal` and returns 1 if Kubernetes refuses.
 enlarge_claim() {
     local pattern='"message":"(([^"\\]|\\.)*)"'
-    patch_claim "$1" "{\"spec\":{\"resources\":{\"requests\":{\"storage\":\"$2\"}}}}" "${3:-}" && return
+    request PATCH "$volume_claims/$1${3:-}" --header 'Content-Type: application/merge-patch+json' \
+        --data-binary "{\"spec\":{\"resources\":{\"requests\":{\"storage\":\"$2\"}}}}"
+    [ "$status" != 200 ] || return 0
     [[ ! $response =~ $pattern ]] || response=${BASH_REMATCH[1]//\\/}
-    fail "cannot enlarge the volume claim $1 to $2: $response. Keep the size, or set allowVolumeExpansion in the" \
-        'storage class if its driver supports that. For other ways, see "Scaling" in docs/operate/kubernetes.md.'
+    refusal="cannot enlarge the volume claim $1 to $2: $response"
+    return 1
 }
 
-# Usage: check_claim CLAIM OLD_SIZE NEW_SIZE DEFAULTS
+# Usage: check_claim CLAIM OLD_SIZE NEW_SIZE IS_NEW_SIZE
 # Compares the claim in `response` with the new size, and adds it to growing_claims if that is possible and due.
 check_claim() {
-    local request capacity wanted
+    local request
     request=$(field requests storage)
-    capacity=$(field capacity storage)
-    wanted=$(bytes "$3")
-    if ((wanted < $(bytes "$2") && wanted < $(bytes "$request"))); then
+    if (($(bytes "$3") < $(bytes "$2") && $(bytes "$3") < $(bytes "$request"))); then
         fail "the volume claim $1 has $request, and Kubernetes cannot shrink it to $3. Set the size to $2 again," \
             'or see "Scaling" in docs/operate/kubernetes.md.'
     fi
-    # The chart's default is only for new volumes. A local volume may be larger than its claim.
-    if [[ $4 != *size* ]] && ((wanted > $(bytes "$request") && wanted > $(bytes "${capacity:-0}"))); then
-        enlarge_claim "$1" "$3" '?dryRun=All'
+    is_smaller_than "$3" || return 0
+    if enlarge_claim "$1" "$3" '?dryRun=All'; then
         growing_claims[$1]=$3
+    elif "$4"; then
+        fail "$refusal. Keep the size, or set allowVolumeExpansion in the storage class if its driver supports" \
+            'that. For other ways, see "Scaling" in docs/operate/kubernetes.md.'
+    else
+        # The replacement of a lost volume must not block an upgrade that changes no size.
+        echo "warning: $refusal"
     fi
 }
 
-# Usage: check_volumes NAME ROLE REPLICAS DEFAULTS VOLUMES
-# Compares the StatefulSet in `response` with its line in WORKLOADS. Changes nothing.
-check_volumes() {
-    local name=$1 role=$2 replicas=$3 defaults=$4 volumes=$5 old_volumes old_defaults
-    local drives size class old_drives old_size old_class drive ordinal claim claims=()
+# Usage: claim_json CLAIM SIZE CLASS LABELS
+# CLASS has the form "(class NAME)".
+claim_json() {
+    local class=${3#(class } class_field=
+    [ "$class" = 'not set)' ] || class_field="\"storageClassName\":\"${class%)}\","
+    # Argo CD may prune a claim that has the label of the release, but is not among its objects.
+    printf '{"metadata":{"name":"%s","labels":%s,"annotations":{"%s":"%s"}},' \
+        "$1" "$4" argocd.argoproj.io/sync-options Prune=false,Delete=false
+    printf '"spec":{%s"accessModes":["ReadWriteOnce"],"resources":{"requests":{"storage":"%s"}}}}' "$class_field" "$2"
+}
+
+# Usage: check_templates NAME DEFAULTS VOLUMES
+# Fails if the claim templates of the StatefulSet in `response` would change, and names the value that keeps them.
+check_templates() {
+    local name=$1 defaults=$2 volumes=$3 old_volumes drives size class old_drives old_size old_class
     old_volumes=$(field annotations cairn/volumes)
-    old_defaults=$(field annotations cairn/volume-defaults)
-    # Claims may be smaller than their template if that has the chart's default size.
-    [[ $volumes != "$old_volumes" || ($old_defaults == *size* && $defaults != *size*) ]] || return 0
+    [ "$volumes" != "$old_volumes" ] || return 0
     read -r drives _ size class <<<"$volumes"
     read -r old_drives _ old_size old_class <<<"$old_volumes"
-    # Charts without that annotation ignored global.storageClass, which now applies to new claims.
-    [[ -n $old_defaults || $defaults != *class* || $old_class != '(class not set)' ]] || old_class=$class
-    [ "$drives $class" = "$old_drives $old_class" ] ||
-        fail "the volumes of $name would change from $old_volumes to $volumes. $CANNOT_CHANGE"
+    local change="the volumes of $name would change from $old_volumes to $volumes"
+    if [[ $defaults == *class* && $old_class == '(class not set)' && $class != "$old_class" ]]; then
+        fail "$change, because they were created without global.storageClass. Remove that value, or set" \
+            'meta.storageClass and storage.storageClass to "-" (for a single pod, dev.storageClass).'
+    fi
+    [ "$drives $class" = "$old_drives $old_class" ] || fail "$change. $CANNOT_CHANGE"
+    (($(bytes "$size") != $(bytes "$old_size"))) || return 0
+    [[ $defaults != *size* ]] ||
+        fail "$change, the chart's default. Set storage.size to $old_size, or the size of this group if others differ."
+    refuse_without_template_size "$name" "$old_size"
+}
+
+# Usage: refuse_without_template_size NAME TEMPLATE_SIZE
+refuse_without_template_size() {
+    fail "the size of the volumes of $1 would change, but its claim templates have to keep $2, and the chart was" \
+        "rendered without access to them. Set templateSizes.$1 to $2. The upgrade then enlarges the claims."
+}
+
+# Usage: check_volumes NAME ROLE OLD_REPLICAS REPLICAS DEFAULTS SIZE VOLUMES
+# Compares the StatefulSet in `response` with its line in WORKLOADS. Changes nothing.
+check_volumes() {
+    local name=$1 role=$2 old_replicas=$3 replicas=$4 defaults=$5 size=$6 volumes=$7 is_new_size=false
+    local drives template_size class old_size labels drive ordinal claim pattern='"selector":\{"matchLabels":(\{[^}]*\})'
+    check_templates "$name" "$defaults" "$volumes"
+    [ "$volumes" != none ] || return 0
+    read -r drives _ template_size class <<<"$volumes"
+    old_size=$(field annotations cairn/volume-size)
+    old_size=${old_size:-$template_size}
+    [[ $response =~ $pattern ]] || fail "cannot read the selector of the StatefulSet $name"
+    labels=${BASH_REMATCH[1]}
+    # Claims may be smaller than their template if that has the chart's default size.
+    if [[ $defaults != *size* && ($size != "$old_size" || $(field annotations cairn/volume-defaults) == *size*) ]]; then
+        is_new_size=true
+    fi
+    if [[ " $RESIZABLE " != *" $name "* ]]; then
+        "$is_new_size" || return 0
+        if (($(bytes "$size") != $(bytes "$old_size"))) ||
+            { [ "$role" = storage ] && get "$volume_claims/drive-0-$name-0" && is_smaller_than "$size"; }; then
+            refuse_without_template_size "$name" "$template_size"
+        fi
+        return
+    fi
     for ((ordinal = 0; ordinal < replicas; ordinal++)); do
         for ((drive = 0; drive < drives; drive++)); do
             claim=data-$name-$ordinal
             [ "$role" != storage ] || claim=drive-$drive-$name-$ordinal
-            get "$volume_claims/$claim" || continue
-            claims+=("$claim")
-            check_claim "$claim" "$old_size" "$size" "$defaults"
+            if get "$volume_claims/$claim"; then
+                check_claim "$claim" "$old_size" "$size" "$is_new_size"
+            elif ((ordinal >= old_replicas && $(bytes "$size") != $(bytes "$template_size"))); then
+                new_claims[$claim]=$(claim_json "$claim" "$size" "$class" "$labels")
+            fi
         done
     done
-    [ "$volumes" = "$old_volumes" ] || outdated_statefulsets[$name]=${claims[*]}
 }
 
 enlarge_claims() {
     local claim
     for claim in "${!growing_claims[@]}"; do
-        enlarge_claim "$claim" "${growing_claims[$claim]}"
+        enlarge_claim "$claim" "${growing_claims[$claim]}" || fail "$refusal"
         echo "enlarged the volume claim $claim to ${growing_claims[$claim]}"
     done
 }
 
-delete_outdated_statefulsets() {
-    local name claim deadline
-    # Argo CD may prune a claim that has the label of the release, but no StatefulSet.
-    local protection='{"metadata":{"annotations":{"argocd.argoproj.io/sync-options":"Prune=false,Delete=false"}}}'
-    for name in "${!outdated_statefulsets[@]}"; do
-        for claim in ${outdated_statefulsets[$name]}; do
-            patch_claim "$claim" "$protection" || fail "cannot annotate the volume claim $claim: $response"
-        done
-        request DELETE "$statefulsets/$name" --header 'Content-Type: application/json' \
-            --data-binary '{"propagationPolicy":"Orphan"}'
-        [[ $status =~ ^(20.|404)$ ]] || fail "cannot replace the StatefulSet $name: status $status: $response"
-        deadline=$((SECONDS + 120))
-        while get "$statefulsets/$name"; do
-            ((SECONDS < deadline)) || fail "the StatefulSet $name is still being deleted, without its pods. Upgrade again."
-            sleep 1
-        done
-        echo "deleted the StatefulSet $name without its pods, so that the upgrade can create it for the new volumes"
+create_claims() {
+    local claim
+    for claim in "${!new_claims[@]}"; do
+        request POST "$volume_claims" --header 'Content-Type: application/json' --data-binary "${new_claims[$claim]}"
+        [[ $status =~ ^(20.|409)$ ]] || fail "cannot create the volume claim $claim: status $status: $response"
+        echo "created the volume claim $claim"
     done
 }

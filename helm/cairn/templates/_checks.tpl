@@ -278,13 +278,8 @@ cairnadmin minioadmin rustfsadmin test minio123 password changeme
       {{- if not $isStorage }}{{ fail (printf "%s would be removed. %s" $name $refusals.CANNOT_REMOVE) }}{{ end -}}
     {{- else if and (not $isStorage) (lt (int $new.replicas) (int .spec.replicas)) -}}
       {{- fail (printf "%s would shrink from %d to %d replicas. %s" $name (int .spec.replicas) (int $new.replicas) $refusals.CANNOT_SHRINK) -}}
-    {{- else -}}
-      {{- /* The setup hook applies another size, and global.storageClass to the StatefulSets of charts that ignored it. */ -}}
-      {{- $ignoredClass := and (contains "class" $new.volumeDefaults) (not (hasKey .metadata.annotations "cairn/volume-defaults")) -}}
-      {{- $free := ternary " x .*" " x [^ ]+" (and $ignoredClass (hasSuffix "(class not set)" $volumes)) -}}
-      {{- if ne (regexReplaceAll $free $new.volumes "") (regexReplaceAll $free $volumes "") -}}
-        {{- fail (printf "The volumes of %s would change from %s to %s. %s" $name $volumes $new.volumes $refusals.CANNOT_CHANGE) -}}
-      {{- end -}}
+    {{- else if ne $new.volumes $volumes -}}
+      {{- fail (printf "The volumes of %s would change from %s to %s. %s" $name $volumes $new.volumes $refusals.CANNOT_CHANGE) -}}
     {{- end -}}
   {{- end -}}
 {{- end -}}

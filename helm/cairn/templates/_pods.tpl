@@ -186,7 +186,10 @@ spec:
   containers:
     - name: cairn
       {{- include "cairn.containerFields" (list $root $workload.resources) | nindent 6 }}
-      command: [cairn, {{ include "cairn.command" . }}{{ if $workload.readsZone }}, --config, /etc/cairn/zone/zone.toml{{ end }}]
+      {{- $command := list "cairn" (include "cairn.command" .) }}
+      {{- if $workload.readsZone }}{{ $command = concat $command (list "--config" "/etc/cairn/zone/zone.toml") }}{{ end }}
+      {{- if eq $role "storage" }}{{ $command = concat (list "bash" "-c" (include "cairn.storageStart" .) "start") $command }}{{ end }}
+      command: {{ toRawJson $command }}
       env:
         {{- include "cairn.env" . | nindent 8 }}
       {{- with $workload.extraEnvFrom }}

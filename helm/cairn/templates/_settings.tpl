@@ -132,9 +132,6 @@ tls:
   key_file: /etc/cairn/tls/{{ $file }}.key
 node:
   name: $(POD_NAME)
-  {{- if eq $role "gateway" }}
-  state_directory: /var/spool/cairn
-  {{- end }}
   {{- with get (dict "meta" "9101" "storage" "9201") $role }}
   address: "{{ $any }}:{{ . }}"
   advertise: $(POD_NAME).{{ $name }}-{{ $role }}.{{ $domain }}:{{ . }}
@@ -191,10 +188,15 @@ arguments in them. Arguments: the root context and the workload.
 - name: CAIRN_STORAGE_REPLACE_LOST
   valueFrom:
     configMapKeyRef: {name: {{ include "cairn.name" $root }}-cluster, key: replace-lost}
-- name: CAIRN_STORAGE_REPLACE_LOST_IF_NEW
+{{- /* For cairn.storageStart. */}}
+- name: REPLACE_LOST_IF_NEW
   valueFrom:
     {{- /* Optional, because a rollback to an earlier chart removes the key before it replaces the pods. */}}
     configMapKeyRef: {name: {{ include "cairn.name" $root }}-cluster, key: replace-lost-if-new, optional: true}
+{{- else if eq $workload.role "gateway" }}
+{{- /* The default of node.state_directory. An image before format 10 would not start with that setting. */}}
+- name: STATE_DIRECTORY
+  value: /var/spool/cairn
 {{- end }}
 {{- range $settings := list (include "cairn.settings" . | fromYaml) $workload.settings }}
 {{- range $section, $keys := $settings }}
@@ -207,4 +209,14 @@ arguments in them. Arguments: the root context and the workload.
 {{- with $workload.extraEnv }}
 {{ toYaml . }}
 {{- end }}
+{{- end }}
+
+{{/*
+Script that sets storage.replace_lost_if_new if the image has that setting, and then runs its arguments. An image
+before format 10 would not start with the variable, and takes an empty volume only with `replaceLost: true`.
+*/}}
+{{- define "cairn.storageStart" -}}
+CAIRN_STORAGE_REPLACE_LOST_IF_NEW=invalid cairn storage 2>&1 | grep -q 'no such setting' ||
+  export CAIRN_STORAGE_REPLACE_LOST_IF_NEW=${CAIRN_STORAGE_REPLACE_LOST_IF_NEW:-$REPLACE_LOST_IF_NEW}
+exec "$@"
 {{- end }}

@@ -16,20 +16,37 @@ lacks the values that the installed chart does not have, so their defaults are r
 {{- end }}
 
 {{/*
-Size of the volumes of a storage group for which the values have none. A group that exists keeps its size. Argo CD
-has no `lookup`, and then files/volumes.sh leaves the claims as they are. Arguments: the root context and the name of
-the StatefulSet.
+Sizes of a workload's volumes, as the fields size, templateSize, isResizable and needsClaims. The claim templates of
+a StatefulSet that exists keep their size. Argo CD has no `lookup`, and then files/volumes.sh names the value that
+has to state it. Arguments: the root context, the workload, and its StatefulSet or an empty map.
 */}}
-{{- define "cairn.defaultSize" -}}
-{{- $namespace := (first .).Release.Namespace -}}
-{{- $size := "" -}}
-{{- with lookup "apps/v1" "StatefulSet" $namespace (last .) -}}
-  {{- $size = dig "metadata" "annotations" "cairn/volumes" "" . -}}
-{{- else -}}
-  {{- $claim := lookup "v1" "PersistentVolumeClaim" $namespace (printf "drive-0-%s-0" (last .)) -}}
-  {{- $size = dig "spec" "resources" "requests" "storage" "" $claim -}}
+{{- define "cairn.sizes" -}}
+{{- $root := first . -}}
+{{- $workload := index . 1 -}}
+{{- $installed := last . -}}
+{{- $annotations := dig "metadata" "annotations" dict $installed -}}
+{{- $pattern := "[0-9.]+[MGT]i?" -}}
+{{- $stated := get ($root.Values.templateSizes | default dict) $workload.name -}}
+{{- $template := get $annotations "cairn/volumes" | regexFind $pattern | default $stated -}}
+{{- $previous := get $annotations "cairn/volume-size" | default $template -}}
+{{- $claim := "" -}}
+{{- if and (eq $workload.role "storage") (or (not $workload.size) (contains "size" (get $annotations "cairn/volume-defaults"))) -}}
+  {{- $claim = lookup "v1" "PersistentVolumeClaim" $root.Release.Namespace (printf "drive-0-%s-0" $workload.name) -}}
+  {{- $claim = dig "spec" "resources" "requests" "storage" "" $claim | regexFind $pattern -}}
 {{- end -}}
-{{- regexFind "[0-9.]+[MGT]i?" $size | default "40Gi" -}}
+{{- $size := $workload.size | default $previous | default $claim | default "40Gi" -}}
+{{- $template = $template | default $size -}}
+{{- $bytes := include "cairn.bytes" $size -}}
+{{- $differs := ne $bytes (include "cairn.bytes" $template) -}}
+{{- $isResizable := or $differs (ne $bytes (include "cairn.bytes" ($previous | default $size))) -}}
+{{- /* An earlier chart could give the default size to the templates of smaller claims. */ -}}
+{{- if and $workload.size (or $stated (ne $bytes (include "cairn.bytes" ($claim | default $size)))) -}}
+  {{- $isResizable = true -}}
+{{- end -}}
+size: {{ quote $size }}
+templateSize: {{ quote $template }}
+isResizable: {{ $isResizable }}
+needsClaims: {{ and $differs (gt (int $workload.replicas) (dig "spec" "replicas" 0 $installed | int)) }}
 {{- end }}
 
 {{/*
@@ -43,22 +60,23 @@ Volumes of a workload, as the fields that cairn.workloads describes. Arguments: 
   {{- $claims = list -}}
   {{- range until (int $workload.drives) }}{{ $claims = append $claims (printf "drive-%d" .) }}{{ end -}}
 {{- end -}}
-{{- $defaults := list -}}
-{{- $size := $workload.size -}}
-{{- if not $size -}}
-  {{- $size = include "cairn.defaultSize" (list $root $workload.name) -}}
-  {{- $defaults = append $defaults "size" -}}
-{{- end -}}
-{{- $class := $workload.storageClass -}}
-{{- if not $class -}}
-  {{- /* Other charts share this value, and some take "-" for no class. */ -}}
-  {{- $class = ($root.Values.global).storageClass | default "" | trimPrefix "-" -}}
+{{- $installed := lookup "apps/v1" "StatefulSet" $root.Release.Namespace $workload.name -}}
+{{- $annotations := dig "metadata" "annotations" dict $installed -}}
+{{- $sizes := include "cairn.sizes" (list $root $workload $installed) | fromYaml -}}
+{{- $defaults := empty $workload.size | ternary (list "size") list -}}
+{{- /* Other charts share global.storageClass, and some take "-" for no class. */ -}}
+{{- $global := ($root.Values.global).storageClass | default "" | trimPrefix "-" -}}
+{{- /* The first charts ignored that value, and their StatefulSets have to stay without a class. */ -}}
+{{- $ignoresGlobal := and $global (hasSuffix "(class not set)" (get $annotations "cairn/volumes")) (not (contains "class" (get $annotations "cairn/volume-defaults"))) -}}
+{{- $class := $workload.storageClass | default "" | trimPrefix "-" -}}
+{{- if not (or $workload.storageClass $ignoresGlobal) -}}
+  {{- $class = $global -}}
   {{- $defaults = append $defaults "class" -}}
 {{- end -}}
+{{ toYaml $sizes }}
 claims: {{ toJson $claims }}
-size: {{ quote $size }}
 storageClass: {{ quote $class }}
-volumes: {{ printf "%d x %s (class %s)" (len $claims) $size ($class | default "not set") | quote }}
+volumes: {{ printf "%d x %s (class %s)" (len $claims) $sizes.templateSize ($class | default "not set") | quote }}
 volumeDefaults: {{ join "," $defaults | default "none" }}
 {{- end }}
 

@@ -6,7 +6,10 @@ name            name of the object
 role            meta, storage, gateway or dev
 group           name of the storage group, if any
 claims          names of the volume claims of a pod, each with `size` and `storageClass`
-volumes         description of these claims, by which upgrades detect a change; empty for the Deployment
+templateSize    size in the templates of these claims, which is `size` unless that has changed since their creation
+volumes         description of these templates, by which upgrades detect a change; empty for the Deployment
+isResizable     whether the setup hook may have to enlarge the claims
+needsClaims     whether the setup hook may have to create claims, because the templates have another size
 volumeDefaults  properties of these claims that the values of the role leave open: size, class, both, or none
 readsZone       whether its pods read the zone of their Kubernetes node
 tlsSecret       Secret with its certificates, unless the CSI driver provides them
@@ -33,7 +36,7 @@ tlsSecret       Secret with its certificates, unless the CSI driver provides the
   {{- if $workload.inMemory -}}
     {{- $_ = merge $workload (dict "volumes" "none" "volumeDefaults" "none") -}}
   {{- else if ne .role "gateway" -}}
-    {{- $_ = mergeOverwrite $workload (include "cairn.volumes" (list $ $workload) | fromYaml) -}}
+    {{- range $key, $value := include "cairn.volumes" (list $ $workload) | fromYaml }}{{ $_ = set $workload $key $value }}{{ end -}}
   {{- end -}}
 
   {{- if eq $.Values.tls.mode "existing" -}}

@@ -5,21 +5,33 @@
 
 {{- $variables := merge (include "cairn.secretsVariables" . | fromYaml) (include "cairn.refusals" . | fromYaml) }}
 {{- $lines := list }}
-{{- $statefulSets := list }}
 {{- $claims := list }}
+{{- $resizable := list }}
+{{- $resizableClaims := list }}
+{{- $needsClaims := false }}
 {{- range $workload := include "cairn.workloads" . | fromJsonArray }}
   {{- if .volumes }}
-    {{- $lines = append $lines (printf "%s %s %d %s %s" .name .role (int .replicas) .volumeDefaults .volumes) }}
-    {{- $statefulSets = append $statefulSets .name }}
+    {{- $lines = append $lines (printf "%s %s %d %s %s %s" .name .role (int .replicas) .volumeDefaults .size .volumes) }}
   {{- end }}
-  {{- range $claim := .claims }}
-    {{- range until (int $workload.replicas) }}{{ $claims = append $claims (printf "%s-%s-%d" $claim $workload.name .) }}{{ end }}
+  {{- if .isResizable }}{{ $resizable = append $resizable .name }}{{ end }}
+  {{- $needsClaims = or $needsClaims .needsClaims }}
+  {{- range $template := .claims }}
+    {{- range until (int $workload.replicas) }}
+      {{- $claim := printf "%s-%s-%d" $template $workload.name . }}
+      {{- if eq $template "drive-0" }}{{ $claims = append $claims $claim }}{{ end }}
+      {{- if $workload.isResizable }}{{ $resizableClaims = append $resizableClaims $claim }}{{ end }}
+    {{- end }}
   {{- end }}
   {{- if and (not .command) (eq (include "cairn.command" (list $ .)) "serve") }}
     {{- $_ := set $variables "SERVES_BY_DEFAULT" true }}
   {{- end }}
 {{- end }}
-{{- $_ := set $variables "WORKLOADS" (join "\n" $lines) }}
+{{- $_ := merge $variables (dict "WORKLOADS" (join "\n" $lines) "RESIZABLE" (join " " $resizable)) }}
+{{- $newerValues := list }}
+{{- range $section, $isUsed := dict "alerts" .Values.alerts "backup" .Values.backup "controller" (.Values.controller).enabled }}
+  {{- if $isUsed }}{{ $newerValues = append $newerValues $section }}{{ end }}
+{{- end }}
+{{- $_ = set $variables "NEWER_VALUES" (join ", " $newerValues) }}
 {{- /* `helm upgrade --reuse-values` lacks values that the installed chart does not have. */}}
 {{- $drainTimeout := .Values.storage.drainTimeoutSeconds | default 240 | int }}
 {{- $_ = merge $variables (dict "CONSOLE" (include "cairn.consoleAddress" .) "CAIRN_S3_REGION" .Values.s3.region "DRAIN_TIMEOUT_SECONDS" $drainTimeout) }}
@@ -34,6 +46,7 @@
 {{- if not (or .Values.masterKey.existingSecret .Values.dev.enabled) }}
   {{- $metaClaims := list }}
   {{- range until (int .Values.meta.replicas) }}{{ $metaClaims = append $metaClaims (printf "data-%s-meta-%d" $name .) }}{{ end }}
+  {{- $claims = concat $claims $metaClaims }}
   {{- $_ = merge $variables (dict "META_WORKLOAD" (printf "%s-meta" $name) "META_CLAIMS" (join " " $metaClaims)) }}
   {{- $_ = merge $variables (dict "MASTER_KEY_SECRET" (include "cairn.masterKeySecret" .) "MASTER_KEY_ENTRY" .Values.masterKey.entry) }}
 {{- end }}
@@ -61,15 +74,22 @@ rules:
     resources: [statefulsets]
     verbs: [get, list]
   {{- with $claims }}
-  {{- /* For a change of the volumes' size: see files/volumes.sh. */}}
-  - apiGroups: [apps]
-    resources: [statefulsets]
-    resourceNames: {{ toJson $statefulSets }}
-    verbs: [delete]
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims]
+    resourceNames: {{ toJson . }}
+    verbs: [get]
+  {{- end }}
+  {{- /* Nobody can grant a right that they lack, so only a change of the size adds these: see files/volumes.sh. */}}
+  {{- with $resizableClaims }}
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     resourceNames: {{ toJson . }}
     verbs: [get, patch]
+  {{- end }}
+  {{- if $needsClaims }}
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims]
+    verbs: [create]
   {{- end }}
   {{- with list $variables.ROOT_SECRET $variables.EXISTING_ROOT_SECRET $variables.MASTER_KEY_SECRET | compact }}
   - apiGroups: [""]

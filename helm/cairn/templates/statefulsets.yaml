@@ -8,6 +8,9 @@ metadata:
   annotations:
     cairn/volumes: {{ quote .volumes }}
     cairn/volume-defaults: {{ quote .volumeDefaults }}
+    {{- if .claims }}
+    cairn/volume-size: {{ quote .size }}
+    {{- end }}
 spec:
   replicas: {{ int .replicas }}
   serviceName: {{ include "cairn.name" $ }}-{{ .role }}
@@ -36,7 +39,7 @@ spec:
         storageClassName: {{ quote . }}
         {{- end }}
         resources:
-          requests: {storage: {{ $workload.size }}}
+          requests: {storage: {{ $workload.templateSize }}}
     {{- end }}
   {{- end }}
 {{- end }}

@@ -96,10 +96,5 @@ class Handler(BaseHTTPRequestHandler):
             collection[name] = merged(collection[name], patch)
         self.respond(200, collection[name])
 
-    def do_DELETE(self) -> None:
-        collection, name = self.target()
-        assert self.body() == {"propagationPolicy": "Orphan"}, "the pods would be deleted too"
-        self.respond(200, collection.pop(name))
-
     def log_message(self, *_: object) -> None:
         """Keeps requests out of the output of the tests."""

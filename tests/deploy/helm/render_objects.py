@@ -76,8 +76,7 @@ class Objects(Case):
         self.assertEqual(release.of_kind("Secret", "CronJob", "ClusterRole", "ClusterRoleBinding"), [])
         rules = [rule for role in release.of_kind("Role") for rule in role["rules"]]
         writing = [rule for rule in rules if set(rule["verbs"]) - {"get", "list"}]
-        self.assertEqual([rule["resources"] for rule in writing], [["statefulsets"], ["persistentvolumeclaims"]])
-        self.assertTrue(all(rule["resourceNames"] for rule in writing))
+        self.assertEqual(writing, [])
 
     def test_openshift_assigns_the_user(self) -> None:
         for _, pod in render({}, "--api-versions", "security.openshift.io/v1").pods():
@@ -163,7 +162,7 @@ class Objects(Case):
         newer |= dict.fromkeys(("events", "replication", "audit", "website", "backup", "alerts"))
         newer |= {"ingress": {"website": None}, "httpRoute": {"website": None}, "networkPolicy": {"websiteFrom": None}}
         newer |= {"console": dict.fromkeys(("pages", "publicUrl", "s3Url"))}
-        newer |= {"global": None, "dev": {"command": None}}
+        newer |= {"global": None, "templateSizes": None, "dev": {"command": None}}
         newer |= {"storage": dict.fromkeys(("size", "replicas", "drives", "storageClass", "groups"))}
         reused = render(newer | {"provisioning": {"accounts": None}})
         self.assertCountEqual(reused.objects, matrix()["defaults"].objects)

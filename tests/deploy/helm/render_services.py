@@ -76,7 +76,8 @@ class Services(Case):
 
     def test_backup_to_a_claim_changes_only_the_metadata_pods(self) -> None:
         release = render({"backup": {"existingClaim": "shared"}})
-        [changed] = [item for item in release.objects if item not in matrix()["defaults"].objects]
+        objects = [item for item in release.objects if item["kind"] != "Job"]
+        [changed] = [item for item in objects if item not in matrix()["defaults"].objects]
         self.assertEqual(changed["metadata"]["name"], "cairn-meta")
         spec = pod_of(changed)["spec"]
         self.assertIn({"name": "backup-claim", "persistentVolumeClaim": {"claimName": "shared"}}, spec["volumes"])

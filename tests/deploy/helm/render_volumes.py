@@ -1,5 +1,6 @@
 """The sizes and classes of volumes: in new releases, and at upgrades without `lookup`."""
 
+import itertools
 import json
 import re
 import subprocess
@@ -8,7 +9,7 @@ import released_chart
 import tools
 import yaml
 from cases import Case, storage
-from releases import CHART, Object, Release, matrix, render
+from releases import CHART, Object, Release, render
 
 META = "cairn-meta"
 MAIN = "cairn-storage-main"
@@ -30,6 +31,13 @@ def volumes(release: Release) -> dict[str, tuple[int, int, str, str | None]]:
     return found
 
 
+def rights(release: Release) -> set[tuple[str, str, str]]:
+    """Returns the verb, resource and name of all that the roles grant, and that a deployer must therefore have."""
+    rules = [rule for role in release.of_kind("Role", "ClusterRole") for rule in role["rules"]]
+    fields = ([rule["verbs"], rule["resources"], rule.get("resourceNames", ["*"])] for rule in rules)
+    return {right for lists in fields for right in itertools.product(*lists)}
+
+
 def usable_space(values: Object) -> str:
     command = [tools.helm(), "install", "cairn", CHART, "--dry-run=client", "--values=-"]
     output = subprocess.run(command, input=json.dumps(values), capture_output=True, text=True, check=True).stdout
@@ -48,6 +56,7 @@ class Sizes(Case):
             "storage.storageClass=hdd": {MAIN: (4, 1, "40Gi", "hdd")},
             "global.storageClass=ssd": {META: (3, 1, "10Gi", "ssd"), MAIN: (4, 1, "40Gi", "ssd")},
             "global.storageClass=-": {},
+            "global.storageClass=ssd,storage.storageClass=-": {META: (3, 1, "10Gi", "ssd")},
         }.items():
             self.assertEqual(volumes(render({}, "--set", option)), usual | changed, option)
 
@@ -111,21 +120,23 @@ class Upgrades(Case):
                     name = f"{template['metadata']['name']}-{item['metadata']['name']}-{ordinal}"
                     self.objects["persistentvolumeclaims"].setdefault(name, template | {"metadata": {"name": name}})
 
-    def install_released(self, values: Object) -> None:
-        self.install(render(values, chart=released_chart.extract(self.directory())))
+    def install_released(self, values: Object, commit: str = released_chart.WITH_SMALL_VOLUMES) -> Release:
+        release = render(values, chart=released_chart.extract(self.directory(), commit))
+        self.install(release)
+        return release
 
     def sizes(self) -> set[str]:
         claims = [claim for name, claim in self.objects["persistentvolumeclaims"].items() if MAIN in name]
         return {claim["spec"]["resources"]["requests"]["storage"] for claim in claims}
 
-    def replaced_by(self, release: Release) -> set[str]:
-        """Upgrades, and returns the StatefulSets that the hook has deleted."""
-        before = set(self.objects["statefulsets"])
-        setup = self.store.run_job(release, "Job", "setup")
-        self.assertEqual(setup.returncode, 0, setup.stderr)
-        deleted = before - set(self.objects["statefulsets"])
+    def upgrade(self, values: Object) -> Release:
+        """Upgrades, and checks that no claim template changes, which Kubernetes would refuse."""
+        release = render(values)
+        for name, item in self.objects["statefulsets"].items():
+            templates = release.get("StatefulSet", name)["spec"]["volumeClaimTemplates"]
+            self.assertEqual(templates, item["spec"]["volumeClaimTemplates"])
         self.install(release)
-        return deleted
+        return release
 
     def assert_refused(self, values: Object, reason: str) -> None:
         before = json.dumps(self.objects)
@@ -134,40 +145,62 @@ class Upgrades(Case):
         self.assertIn(reason, setup.stderr)
         self.assertEqual(json.dumps(self.objects), before)
 
-    def test_the_default_size_leaves_the_claims_of_the_released_chart_alone(self) -> None:
-        self.install_released({})
-        self.assertEqual(self.replaced_by(matrix()["defaults"]), {MAIN})
-        self.assertEqual(self.replaced_by(matrix()["defaults"]), set())
+    def test_unchanged_values_change_no_claim_and_need_no_further_right(self) -> None:
+        group = {"name": "main", "replicas": 4, "drives": 2, "size": "1Ti", "storageClass": "local"}
+        cases = [("402f1a90", {"global": {"storageClass": "ssd"}})]
+        cases += itertools.product(
+            released_chart.COMMITS, [{"storage": {"groups": [group]}}, {"dev": {"enabled": True}}]
+        )
+        for commit, values in cases:
+            with self.subTest(commit=commit, values=values):
+                self.setUp()
+                released = self.install_released(values, commit)
+                claims = json.dumps(self.objects["persistentvolumeclaims"])
+                self.assertLessEqual(rights(self.upgrade(values)), rights(released))
+                self.assertEqual(json.dumps(self.objects["persistentvolumeclaims"]), claims)
+
+    def test_defaults_that_have_changed_stop_the_upgrade_until_the_named_values_are_set(self) -> None:
+        values: Object = {"global": {"storageClass": "ssd"}}
+        released = self.install_released(values)
+        self.assert_refused(values, 'set meta.storageClass and storage.storageClass to "-"')
+        values |= {"meta": {"storageClass": "-"}, "storage": {"storageClass": "-"}}
+        self.assert_refused(values, "Set storage.size to 10Gi")
+        values["storage"]["size"] = "10Gi"
+        self.assertLessEqual(rights(self.upgrade(values)), rights(released))
         self.assertEqual(self.sizes(), {"10Gi"})
-        self.assertIn("Prune=false", json.dumps(self.objects["persistentvolumeclaims"][f"drive-0-{MAIN}-3"]))
 
-        self.assertEqual(self.replaced_by(render({"storage": {"size": "40Gi"}})), set())
-        self.assertEqual(self.sizes(), {"40Gi"})
-
-    def test_all_values_of_the_released_chart_keep_its_statefulsets(self) -> None:
-        self.install_released({})
-        values = released_chart.extract(self.directory()) / "values.yaml"
-        self.assertEqual(self.replaced_by(render(values)), set())
-
-    def test_a_global_class_that_the_released_chart_ignored_applies_to_new_claims(self) -> None:
-        self.install_released({"global": {"storageClass": "ssd"}})
-        self.assertEqual(self.replaced_by(render({"global": {"storageClass": "ssd"}})), {META, MAIN})
-        self.assertNotIn("ssd", json.dumps(self.objects["persistentvolumeclaims"]))
-        self.assert_refused({"global": {"storageClass": "hdd"}}, "would change from")
-
-    def test_a_larger_size_enlarges_all_claims_or_none(self) -> None:
-        self.install(render({"storage": {"drives": 2}}))
-        larger = {"storage": {"drives": 2, "size": "1.5Ti"}}
+    def test_a_larger_size_enlarges_all_claims_or_none_and_reaches_new_pods(self) -> None:
+        self.install(render({"storage": {"drives": 2, "storageClass": "ssd"}}))
+        values: Object = {"storage": {"drives": 2, "storageClass": "ssd", "size": "1.5Ti", "replicas": 5}}
+        self.assert_refused(values, f"Set templateSizes.{MAIN} to 40Gi")
+        values["templateSizes"] = {MAIN: "40Gi"}
         self.store.api.fixed_claims = {f"drive-1-{MAIN}-3"}
-        self.assert_refused(larger, "it cannot be resized. Keep the size, or set allowVolumeExpansion")
+        self.assert_refused(values, "it cannot be resized. Keep the size, or set allowVolumeExpansion")
 
         self.store.api.fixed_claims = set()
-        self.assertEqual(self.replaced_by(render(larger)), {MAIN})
+        release = self.upgrade(values)
         self.assertEqual(self.sizes(), {"1.5Ti"})
+        new = self.objects["persistentvolumeclaims"][f"drive-1-{MAIN}-4"]
+        self.assertEqual(new["spec"]["storageClassName"], "ssd")
+        self.assertEqual(new["metadata"]["labels"], release.get("StatefulSet", MAIN)["spec"]["selector"]["matchLabels"])
+        self.assertNotIn("delete", {verb for verb, _, _ in rights(release)})
+        self.assert_refused(values | {"storage": values["storage"] | {"size": "1Ti"}}, "cannot shrink it to 1Ti")
 
-    def test_a_smaller_size_is_refused_unless_no_claim_is_larger(self) -> None:
+        # The replacement of a lost volume has the size of the template.
+        new["spec"]["resources"]["requests"]["storage"] = "40Gi"
+        for fixed_claims, sizes in (({f"drive-1-{MAIN}-4"}, {"1.5Ti", "40Gi"}), (set(), {"1.5Ti"})):
+            self.store.api.fixed_claims = fixed_claims
+            self.upgrade(values)
+            self.assertEqual(self.sizes(), sizes)
+
+    def test_claims_below_the_default_size_of_their_template_grow_only_on_request(self) -> None:
+        # An upgrade to that chart has replaced the StatefulSet, and kept the claims.
         self.install_released({})
-        self.replaced_by(matrix()["defaults"])
-        self.assert_refused({"storage": {"size": "5Gi"}}, "has 10Gi, and Kubernetes cannot shrink it to 5Gi")
-        self.assertEqual(self.replaced_by(render({"storage": {"size": "10240Mi"}})), {MAIN})
-        self.assertEqual(self.sizes(), {"10Gi"})
+        del self.objects["statefulsets"][MAIN]
+        self.install_released({}, "402f1a90")
+        for values in ({}, {"templateSizes": {MAIN: "40Gi"}}):
+            self.upgrade(values)
+            self.assertEqual(self.sizes(), {"10Gi"})
+        self.assert_refused({"storage": {"size": "40Gi"}}, f"Set templateSizes.{MAIN} to 40Gi")
+        self.upgrade({"storage": {"size": "40Gi"}, "templateSizes": {MAIN: "40Gi"}})
+        self.assertEqual(self.sizes(), {"40Gi"})

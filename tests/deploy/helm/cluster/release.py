@@ -106,8 +106,10 @@ class Release:
             return {item["metadata"]["name"]: item for item in self.get(*arguments)["items"]}
 
         pods = {name: item["spec"]["template"]["spec"] for name, item in by_name("statefulsets,deployments").items()}
+        commands = {name: pod["containers"][0]["command"] for name, pod in pods.items()}
         return {
-            "commands": {name: pod["containers"][0]["command"] for name, pod in pods.items()},
+            # A script may precede the server.
+            "commands": {name: command[command.index("cairn") :] for name, command in commands.items()},
             "secrets": {name: item["data"] for name, item in by_name("secrets", "--selector=owner!=helm").items()},
             "claims": {name: (item["metadata"]["uid"], item["spec"]) for name, item in by_name("pvc").items()},
         }
@@ -183,9 +185,9 @@ class Release:
         return "\n".join(line for line in output.splitlines() if '"level":"INFO"' not in line)
 
 
-def documented(heading: str, language: str = "sh") -> list[str]:
+def documented(heading: str, language: str = "sh", page: Path = MANUAL) -> list[str]:
     """Returns the lines of the first example in this language under a heading of the manual."""
-    return re.search(rf"# {heading}\n.*?```{language}\n(.*?)```", MANUAL.read_text(), re.DOTALL)[1].splitlines()
+    return re.search(rf"# {heading}\n.*?```{language}\n(.*?)```", page.read_text(), re.DOTALL)[1].splitlines()
 
 
 def is_ready(pod: Object) -> bool:
@@ -253,7 +255,7 @@ class ReleaseTest(unittest.TestCase):
 
 
 class ReleasedChartTest(ReleaseTest):
-    """Tests of a release that was installed from the chart of the last release, but with the current image."""
+    """Tests of a release that was installed from an earlier chart with smaller volumes, but with the current image."""
 
     @classmethod
     def first_chart(cls) -> Path:

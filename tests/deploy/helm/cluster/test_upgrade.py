@@ -1,32 +1,55 @@
-"""Upgrades by Helm from the chart of the last release, whose volumes were smaller."""
+"""Upgrades by Helm from an earlier chart, whose volumes were smaller."""
 
 import json
 
-from commands import run
+from commands import create, run
 from nodes import STORAGE_CLASS
-from release import CHART, NAME, ReleasedChartTest, assert_stored, store
+from release import CHART, NAME, Object, ReleasedChartTest, assert_stored, store
 
 STORAGE = "cairn-storage-main"
+DEPLOYER = "deployer"
 
 
 def allow_expansion(is_allowed: bool) -> None:
     run("kubectl", "patch", "storageclass", STORAGE_CLASS, "--patch", json.dumps({"allowVolumeExpansion": is_allowed}))
 
 
-class Upgrade(ReleasedChartTest):
-    def sizes(self) -> set[str]:
-        """Returns the sizes of the storage's claims and of their template."""
-        claims = self.release.get("pvc", "--selector=app.kubernetes.io/component=storage")["items"]
-        templates = self.release.get("statefulset", STORAGE)["spec"]["volumeClaimTemplates"]
-        return {claim["spec"]["resources"]["requests"]["storage"] for claim in claims + templates}
+def create_deployer() -> None:
+    """Creates a user who can neither delete a StatefulSet, nor change a claim, nor grant a right that it lacks."""
+    read = ["get", "list", "watch"]
+    write = [*read, "create", "update", "patch"]
+    rules = [
+        ([""], ["configmaps", "secrets", "serviceaccounts", "services"], [*write, "delete"]),
+        ([""], ["nodes", "persistentvolumeclaims", "pods", "pods/log"], read),
+        (["apps"], ["deployments", "replicasets", "statefulsets"], write),
+        (["batch", "networking.k8s.io", "policy", "rbac.authorization.k8s.io"], ["*"], [*write, "delete"]),
+    ]
+    role = {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole", "metadata": {"name": DEPLOYER}}
+    create(role | {"rules": [dict(zip(("apiGroups", "resources", "verbs"), rule, strict=True)) for rule in rules]})
+    run("kubectl", "create", "clusterrolebinding", DEPLOYER, f"--clusterrole={DEPLOYER}", f"--user={DEPLOYER}")
 
-    def test_volumes_stay_until_a_value_enlarges_them(self) -> None:
+
+class Upgrade(ReleasedChartTest):
+    @classmethod
+    def prepare(cls) -> Object:
+        # The earlier chart ignores this class.
+        return {"global": {"storageClass": "ignored"}}
+
+    def sizes(self) -> set[str]:
+        """Returns the sizes of the storage's claims."""
+        claims = self.release.get("pvc", "--selector=app.kubernetes.io/component=storage")["items"]
+        return {claim["spec"]["resources"]["requests"]["storage"] for claim in claims}
+
+    def test_volumes_stay_until_a_value_enlarges_them_and_the_statefulset_always(self) -> None:
         store(self.release.s3(), "upgraded")
         state = self.release.lasting_state()
+        uid = self.release.get("statefulset", STORAGE)["metadata"]["uid"]
 
-        self.release.helm("upgrade", NAME, CHART, "--wait", "--reuse-values")
+        create_deployer()
+        self.release.helm("upgrade", NAME, CHART, "--wait", "--reuse-values", f"--kube-as-user={DEPLOYER}")
         self.assertEqual(self.release.lasting_state(), state)
-        self.release.helm("upgrade", NAME, CHART, "--reuse-values", "--set=storage.groups=null,storage.size=10Gi")
+        for option in ("--set=storage.groups=null,storage.size=10Gi", "--set=storage.size=null"):
+            self.release.helm("upgrade", NAME, CHART, "--reuse-values", option, f"--kube-as-user={DEPLOYER}")
         self.release.upgrade()
         self.assertEqual(self.release.lasting_state(), state)
         self.assertEqual(self.sizes(), {"10Gi"})
@@ -40,8 +63,15 @@ class Upgrade(ReleasedChartTest):
         allow_expansion(True)
         self.addCleanup(allow_expansion, False)
         self.release.upgrade(storage={"size": "2Ti"})
-
         self.assertEqual(self.sizes(), {"2Ti"})
+
+        # The local volumes have 1 TiB, so the claim of a further pod stays pending.
+        self.release.helm("upgrade", NAME, CHART, "--reuse-values", "--set=storage.replicas=5")
+        claim = self.release.get("pvc", f"drive-0-{STORAGE}-4")["spec"]
+        self.assertEqual((claim["resources"]["requests"]["storage"], claim["storageClassName"]), ("2Ti", STORAGE_CLASS))
+        self.release.upgrade()
+
+        self.assertEqual(self.release.get("statefulset", STORAGE)["metadata"]["uid"], uid)
         self.assertEqual(self.release.processes(), processes)
         self.release.healthy_status()
         assert_stored(self.release.s3(), "upgraded")
