@@ -20,6 +20,7 @@ import commands
 import identities
 import sdk_examples
 import set_up_tools
+import traces
 from paths import BINARY
 from servers import PROGRAMS, Answers
 
@@ -32,6 +33,7 @@ GROUPS = {
     "ansible": set_up_tools.ansible,
     "terraform": set_up_tools.terraform,
     "watch": admin_calls.watch,
+    "trace": traces.answers,
     "identities": identities.answers,
     "node": commands.node,
     "python": calls.python,

@@ -1,5 +1,7 @@
 //! Events of a trace as MinIO's `TraceInfo`, which `mc admin trace` prints.
 
+mod function_names;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -12,6 +14,7 @@ use cairn_runtime::SharedClock;
 use cairn_s3::date::format_iso8601;
 use cairn_types::time::Timestamp;
 use futures::StreamExt;
+use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 
 /// `TraceType` of S3 requests.
@@ -79,7 +82,8 @@ fn request_info(traced: &GatewayRequest) -> Value {
         Some(host) if traced.gateway.is_empty() => host,
         _ => &traced.gateway,
     };
-    let path = printable::line(&request.path);
+    // `mc` compares its filters with the decoded path.
+    let path = printable::line(&percent_decode_str(&request.path).decode_utf8_lossy());
     let mut response_headers = headers(&request.response_headers);
     let phases = traced.phases().into_iter();
     let phases = phases.map(|(phase, time_us)| format!("{} {}", phase.name(), Micros(time_us)));
@@ -92,7 +96,7 @@ fn request_info(traced: &GatewayRequest) -> Value {
     json!({
         "type": S3_TYPE,
         "nodename": printable::line(node),
-        "funcname": printable::line(&format!("{}.{}", request.api, request.operation)),
+        "funcname": printable::line(&function_names::of(request)),
         "time": time(0),
         "path": path,
         "dur": nanoseconds(request.duration_us),
