@@ -13,6 +13,7 @@ mod canonical;
 mod chunk_chain;
 mod claim;
 mod form;
+mod proxied;
 pub(crate) mod redact;
 mod signer;
 mod signing_key;
@@ -350,21 +351,30 @@ impl Authenticator {
         query: &Query,
     ) -> Result<SigningKey, S3Error> {
         let canonical = canonical::request(parts, query, &claim.signed_headers, &claim.payload)?;
-        let text = canonical::string_to_sign(&claim.amz_date(), &claim.scope.text(), &canonical);
+        let string_to_sign = |canonical: &[u8]| {
+            canonical::string_to_sign(&claim.amz_date(), &claim.scope.text(), canonical)
+        };
         let key = self
             .keys
             .get(&claim.access_key, &credential.secret, &claim.scope);
-        let is_signed = |text: &str| bool::from(key.sign(text.as_bytes()).ct_eq(&claim.signature));
-        let is_valid = is_signed(&text)
-            || canonical::of_minio(&canonical, parts, query).is_some_and(|other| {
-                is_signed(&canonical::string_to_sign(
-                    &claim.amz_date(),
-                    &claim.scope.text(),
-                    &other,
-                ))
-            });
-        if !is_valid {
-            return Err(mismatch(claim, &canonical, &text));
+        let is_signed = |canonical: &[u8]| {
+            let signature = key.sign(string_to_sign(canonical).as_bytes());
+            bool::from(signature.ct_eq(&claim.signature))
+        };
+        let is_valid = |canonical: &[u8]| {
+            is_signed(canonical)
+                || canonical::of_minio(canonical, parts, query)
+                    .is_some_and(|other| is_signed(&other))
+        };
+        let is_valid_before_proxy = || {
+            proxied::restore_headers(parts, &claim.signed_headers).is_some_and(|sent| {
+                canonical::request(&sent, query, &claim.signed_headers, &claim.payload)
+                    .is_ok_and(|restored| is_valid(&restored))
+            })
+        };
+        // The request as received comes first, because a client can also sign a header that it sends empty.
+        if !is_valid(&canonical) && !is_valid_before_proxy() {
+            return Err(mismatch(claim, &canonical, &string_to_sign(&canonical)));
         }
         self.keys
             .insert(&claim.access_key, &credential.secret, &claim.scope, &key);

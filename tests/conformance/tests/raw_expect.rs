@@ -1,8 +1,9 @@
-//! `Expect: 100-continue`: clients that wait for the server's consent before they send a large body.
+//! `Expect: 100-continue`: clients that wait for the server's consent before they send a large body. Also the
+//! other headers that a client may sign and a proxy remove.
 
 use cairn_conformance::{Bucket, endpoint, unique_name};
 use cairn_dev_tests::request::Request;
-use cairn_dev_tests::sign::SigningTime;
+use cairn_dev_tests::sign::{CanonicalRequest, SigningTime};
 
 use crate::samples::{assert_bytes, content};
 
@@ -25,6 +26,53 @@ fn waiting_client_gets_100_continue_and_stores_object() {
     assert_eq!(connection.read_response("PUT").unwrap().status, 200);
     let get = endpoint.exchange(Request::key("GET", bucket.name(), "key"));
     assert_bytes(&get.body, &put.body);
+}
+
+/// Signs a request together with a header that it lacks.
+fn signed_with_removed(request: Request, name: &str, value: &str) -> Request {
+    let endpoint = endpoint();
+    let time = SigningTime::now();
+    let request = request.unsigned();
+    let (request, _) = request.signed_at(&endpoint.signer, &endpoint.host, time);
+    let mut headers = vec![(name.to_owned(), value.to_owned())];
+    for signed in ["host", "x-amz-content-sha256", "x-amz-date"] {
+        headers.push((signed.to_owned(), request.value(signed).unwrap().to_owned()));
+    }
+    let canonical = CanonicalRequest {
+        service: "s3",
+        method: request.method,
+        path: &request.path,
+        query: &request.query,
+        headers: &headers,
+        payload: "UNSIGNED-PAYLOAD",
+    };
+    let (authorization, _) = endpoint.signer.authorization(time, canonical);
+    request.with("authorization", authorization)
+}
+
+#[test]
+fn signature_survives_a_proxy_that_removes_headers_of_the_transport() {
+    let bucket = Bucket::create_blocking();
+    let object = |method| Request::key(method, bucket.name(), "key");
+    let put = || object("PUT").body("data");
+    let chunked = object("PUT")
+        .header("transfer-encoding", "chunked")
+        .body("4\r\ndata\r\n0\r\n\r\n");
+    for (request, name, value, status) in [
+        (put(), "expect", "100-continue", 200),
+        (put(), "expect", "", 200),
+        (put(), "transfer-encoding", "chunked", 200),
+        (object("DELETE"), "content-length", "0", 204),
+        // A signed length or condition still binds the request.
+        (put(), "content-length", "0", 403),
+        (chunked.clone(), "content-length", "0", 403),
+        (chunked, "content-length", "4", 403),
+        (put(), "if-none-match", "*", 403),
+    ] {
+        let request = signed_with_removed(request, name, value);
+        let response = endpoint().connect().exchange(&request);
+        assert_eq!(response.status, status, "{name}: {value}");
+    }
 }
 
 #[test]
