@@ -67,6 +67,13 @@ impl S3Error {
             .detail("CalculatedDigest", STANDARD.encode(computed))
     }
 
+    /// Like `bad_md5`, for the body of `PutObject`. Only there does AWS show the declared digest in hexadecimal.
+    pub fn bad_object_md5(declared: [u8; 16], computed: [u8; 16]) -> Self {
+        Self::new(Code::BadDigest)
+            .detail("ExpectedDigest", hex::encode(declared))
+            .detail("CalculatedDigest", STANDARD.encode(computed))
+    }
+
     /// Creates an error with the default message of its code.
     pub const fn new(code: Code) -> Self {
         Self {

@@ -73,9 +73,12 @@ async fn errors_have_the_recorded_codes_and_texts() {
         .body("b");
     let digests =
         format!("<ExpectedDigest>{declared}</ExpectedDigest><CalculatedDigest>{computed}<");
+    let object_digests = digests.replace(&declared, "0cc175b9c0f1b6a831c399e269772661");
+    let damaged_part = part.clone().with("content-md5", &declared).body("b");
     for (request, code, text) in [
         (long_key("PUT"), "InvalidArgument", "secret key was invalid"),
-        (damaged.clone(), "BadDigest", digests.as_str()),
+        (damaged.clone(), "BadDigest", object_digests.as_str()),
+        (damaged_part, "BadDigest", digests.as_str()),
         (damaged.query("tagging", ""), "BadDigest", digests.as_str()),
         (
             copying(bucket, part.clone()).header("x-amz-copy-source-range", "bytes=100-200"),

@@ -4,6 +4,8 @@ use std::pin::pin;
 
 use bytes::Bytes;
 use cairn_client::Indexed;
+use cairn_engine::StageError;
+use cairn_s3::error::S3Error;
 use cairn_s3::input::PutObjectInput;
 use cairn_s3::output::object_stored;
 use cairn_types::checksum::ChecksumAlgorithm;
@@ -50,7 +52,12 @@ where
         context
             .request_engine
             .stage(&target, len, source, &options)
-            .err_into::<ApiError>()
+            .map_err(|error| match error {
+                StageError::DigestMismatch { declared, computed } => {
+                    S3Error::bad_object_md5(declared, computed).into()
+                }
+                other => ApiError::from(other),
+            })
     );
     let staged = context.recheck().during(staging).await?;
     let mut object = NewObject {
