@@ -21,7 +21,7 @@ from waiting import wait_until
 BLOCKING_LEN = 24 << 20
 # Keys and their names in an archive.
 NAMES = {
-    "../../up": "__/__/up",
+    "in/side/../../up": "in/side/__/__/up",
     "/etc/passwd": "_/etc/passwd",
     "..\\..\\up": ".._.._up",
     "C:/x:stream": "C_/x_stream",

@@ -19,10 +19,10 @@ HOSTILE = {
 
 
 def test_hostile_names_stay_text_and_can_be_opened_and_deleted(page: Page, s3: Any, bucket: str) -> None:
-    folder = "..//<img src=x>\n/"
+    folder = "a/..//<img src=x>\n/"
     put_all(s3, bucket, ["kept", *(folder + key for key in HOSTILE)])
     page.goto(f"objects?bucket={bucket}")
-    for name in ("../", "/", "<img src=x>⟨U+000A⟩/"):
+    for name in ("a/", "../", "/", "<img src=x>⟨U+000A⟩/"):
         page.get_by_role("table").get_by_role("link", name=name, exact=True).click()
     for key, name in HOSTILE.items():
         expect(listed_names(page)).to_have_text(list(HOSTILE.values()))

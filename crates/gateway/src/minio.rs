@@ -4,6 +4,7 @@ mod admin;
 mod trace;
 
 use cairn_s3::code::Code;
+use cairn_s3::empty_values;
 use cairn_s3::error::S3Error;
 use cairn_s3::operations::Operation;
 use cairn_s3::query::Query;
@@ -99,10 +100,17 @@ pub(crate) fn refuse_headers(
     Ok(())
 }
 
-/// Removes the empty parameters of a read that MinIO ignores and AWS rejects. In a change, an empty version id stays
+/// Removes the empty headers and parameters that MinIO ignores. In a change, an empty version id stays
 /// an error, because the current version would be changed instead.
-pub(crate) fn remove_empty_parameters(gateway: &Gateway, parts: &Parts, query: &mut Query) {
-    if parts.method.is_safe() && expects_minio(gateway, &parts.headers) {
+pub(crate) fn remove_empty_values(gateway: &Gateway, parts: &mut Parts, query: &mut Query) {
+    if !expects_minio(gateway, &parts.headers) {
+        return;
+    }
+    empty_values::remove_checksums_and_ownership(&mut parts.headers);
+    empty_values::remove_headers(&mut parts.headers, |name| {
+        name == "x-amz-object-lock-legal-hold"
+    });
+    if parts.method.is_safe() {
         query.remove_if_empty("encoding-type");
         query.remove_if_empty("versionId");
     }

@@ -267,7 +267,10 @@ impl Gateway {
             query_headers::hoist(&mut parts.headers, &route.query, signature)?;
         }
         empty_values::remove(&mut parts.headers, &mut route.query);
-        minio::remove_empty_parameters(self, parts, &mut route.query);
+        if self.config.dialect.accepts_empty_checksum_and_ownership() {
+            empty_values::remove_checksums_and_ownership(&mut parts.headers);
+        }
+        minio::remove_empty_values(self, parts, &mut route.query);
         Ok(())
     }
 
@@ -286,6 +289,7 @@ impl Gateway {
         self.check_key_transport(&parts.headers, origin)?;
         if let Some(access) = &authorized.bucket {
             access.prepare_for_import(route, &parts.headers).await?;
+            access.check_key_of_write(route, &parts.headers).await?;
         }
         Ok(())
     }

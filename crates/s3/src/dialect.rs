@@ -97,6 +97,12 @@ impl Dialect {
         matches!(self, Self::Ceph)
     }
 
+    /// Whether an empty checksum or ownership counts as absent (Ceph). On AWS it is an error. Ceph's own response
+    /// has not been recorded.
+    pub const fn accepts_empty_checksum_and_ownership(self) -> bool {
+        matches!(self, Self::Ceph)
+    }
+
     /// Whether `GetBucketPolicyStatus` derives `IsPublic` from the ACL if the bucket has no policy (Ceph).
     /// AWS returns `NoSuchBucketPolicy`.
     pub const fn derives_policy_status_from_acl(self) -> bool {

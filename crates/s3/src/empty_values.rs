@@ -2,10 +2,10 @@
 //! for options that are not set.
 //!
 //! All other names keep an empty value, and their operation stores or rejects it:
-//! - Conditions, expected owners, sizes and ranges of copies, the lock of a new bucket, and encryption. A value that
-//!   got lost on its way must not turn a guarded request into an unguarded one.
+//! - Conditions, expected owners, sizes and ranges of copies, checksums, locks and encryption. A value that got lost
+//!   on its way must not turn a guarded request into an unguarded one.
 //! - Metadata, prefixes and delimiters, for which the empty text is a value.
-//! - Those that AWS rejects, such as `Content-MD5` and `versionId`.
+//! - Those that AWS rejects, such as `Content-MD5`, `versionId` and the ownership of a new bucket.
 //!
 //! Source: answers of MinIO, where those of AWS are not known.
 
@@ -15,8 +15,8 @@ use http::{HeaderMap, HeaderName};
 use crate::checksum;
 use crate::query::Query;
 
-/// Optional headers, besides the values of checksums.
-const HEADERS: [&str; 30] = [
+/// Optional headers.
+const HEADERS: [&str; 26] = [
     "range",
     "x-amz-acl",
     "x-amz-bucket-namespace",
@@ -33,11 +33,6 @@ const HEADERS: [&str; 30] = [
     "x-amz-metadata-directive",
     "x-amz-mfa",
     "x-amz-object-annotation-directive",
-    // Without these three, the bucket's default retention applies, and a policy that requires them denies.
-    "x-amz-object-lock-legal-hold",
-    "x-amz-object-lock-mode",
-    "x-amz-object-lock-retain-until-date",
-    "x-amz-object-ownership",
     "x-amz-optional-object-attributes",
     "x-amz-part-number-marker",
     "x-amz-request-payer",
@@ -68,6 +63,22 @@ const PARAMETERS: [&str; 9] = [
 /// Call this after the signature is verified, because it covers the request as it was sent. Call it before
 /// authorization, so that an empty value neither needs a permission nor satisfies a condition of a policy.
 pub fn remove(headers: &mut HeaderMap, query: &mut Query) {
+    remove_headers(headers, |name| HEADERS.contains(&name));
+    for name in PARAMETERS {
+        query.remove_if_empty(name);
+    }
+}
+
+/// Removes empty checksums and an empty ownership, for the clients of other servers. AWS rejects both.
+pub fn remove_checksums_and_ownership(headers: &mut HeaderMap) {
+    remove_headers(headers, |name| {
+        let is_checksum = |algorithm| checksum::header_name(algorithm) == name;
+        name == "x-amz-object-ownership" || ChecksumAlgorithm::ALL.into_iter().any(is_checksum)
+    });
+}
+
+/// Removes the headers for whose lower-case names `is_optional` holds, if they have only empty values.
+pub fn remove_headers(headers: &mut HeaderMap, is_optional: impl Fn(&str) -> bool) {
     let is_empty = |name: &HeaderName| {
         let mut values = headers.get_all(name).iter();
         values.all(|value| value.as_bytes().trim_ascii().is_empty())
@@ -80,12 +91,4 @@ pub fn remove(headers: &mut HeaderMap, query: &mut Query) {
     for name in unset {
         headers.remove(name);
     }
-    for name in PARAMETERS {
-        query.remove_if_empty(name);
-    }
-}
-
-fn is_optional(name: &str) -> bool {
-    let is_checksum = |algorithm| checksum::header_name(algorithm) == name;
-    HEADERS.contains(&name) || ChecksumAlgorithm::ALL.into_iter().any(is_checksum)
 }

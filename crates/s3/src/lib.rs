@@ -27,6 +27,7 @@ pub mod error;
 pub mod form;
 pub mod input;
 pub mod list_token;
+pub mod new_key;
 pub mod notification;
 pub mod operations;
 pub mod output;

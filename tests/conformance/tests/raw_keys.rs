@@ -115,12 +115,13 @@ fn dots_and_slashes_in_keys_do_not_traverse_paths() {
     let other = Bucket::create_blocking();
     let secret = Request::key("PUT", other.name(), "secret").body("secret");
     assert_eq!(endpoint.exchange(secret).status, 200);
-    for key in [
-        format!("../{}/secret", other.name()),
-        format!("x/../../{}/secret", other.name()),
-        format!("/{}/secret", other.name()),
-        format!("..%2f{}%2fsecret", other.name()),
-        "../../../../etc/passwd".to_owned(),
+    for (key, is_accepted) in [
+        (format!("../{}/secret", other.name()), false),
+        (format!("x/../../{}/secret", other.name()), false),
+        (format!("x/../{}/secret", other.name()), true),
+        (format!("/{}/secret", other.name()), true),
+        (format!("..%2f{}%2fsecret", other.name()), true),
+        ("../../../../etc/passwd".to_owned(), false),
     ] {
         let get = Request::key("GET", bucket.name(), &key);
         let response = endpoint.exchange(get);
@@ -130,9 +131,10 @@ fn dots_and_slashes_in_keys_do_not_traverse_paths() {
             "{key}"
         );
         let put = Request::key("PUT", bucket.name(), &key).body(key.clone());
-        assert_eq!(endpoint.exchange(put).status, 200, "{key}");
+        let status = if is_accepted { 200 } else { 400 };
+        assert_eq!(endpoint.exchange(put).status, status, "{key}");
         let get = endpoint.exchange(Request::key("GET", bucket.name(), &key));
-        assert_eq!(get.body, key.as_bytes());
+        assert_eq!(get.body == key.as_bytes(), is_accepted, "{key}");
     }
     let get = endpoint.exchange(Request::key("GET", other.name(), "secret"));
     assert_eq!(get.body, b"secret");

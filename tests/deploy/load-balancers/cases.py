@@ -17,6 +17,7 @@ import unittest
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import ClassVar
+from unittest import mock
 
 import load
 from boto3.s3.transfer import TransferConfig
@@ -324,6 +325,16 @@ class HttpCases(CommonCases):
         self.assertIn(b"AccessDenied", refused.body)
         self.assertEqual(refused.uploaded_bytes == 0, self.forwards_expect)
 
+    def test_upload_may_sign_its_expect_header(self) -> None:
+        with mock.patch("botocore.auth.SIGNED_HEADERS_BLACKLIST", []):
+            s3, signatures = self.site.client(), []
+            s3.meta.events.register(
+                "before-send", lambda request, **_: signatures.append(request.headers["Authorization"])
+            )
+            s3.put_object(**at("signed"), Body=b"signed")
+        self.assertIn(b"expect;", signatures[0])
+        self.assertEqual(self.read("signed"), b"signed")
+
     def test_upload_reaches_the_gateway_while_it_is_sent(self) -> None:
         def received() -> float:
             return sum(self.counts(RECEIVED).values())
@@ -401,9 +412,9 @@ class Haproxy(HttpCases):
     file = "haproxy.cfg"
     forwards_expect = True
 
-    def test_key_may_climb_above_the_bucket(self) -> None:
-        self.s3.put_object(**at("../../above"), Body=b"above")
-        self.assertEqual(self.read("../../above"), b"above")
+    def test_key_that_climbs_above_the_bucket_reaches_the_gateway(self) -> None:
+        with self.assertRaisesRegex(ClientError, "NoSuchKey"):
+            self.read("../../above")
 
     def test_gateway_that_is_not_ready_gets_no_requests(self) -> None:
         self.addCleanup(self.restore_gateways)
@@ -426,7 +437,7 @@ class Nginx(HttpCases):
 
     def test_key_that_climbs_above_the_bucket_is_refused(self) -> None:
         with self.assertRaisesRegex(ClientError, "400"):
-            self.s3.put_object(**at("../../above"), Body=b"above")
+            self.read("../../above")
 
 
 class HaproxyWithHttp2Backends(CommonCases):

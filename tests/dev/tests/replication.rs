@@ -1,6 +1,7 @@
 //! Replication between two servers, to a server of another make, and within one server.
 
 mod bucket_deletion;
+mod climbing_keys;
 mod commands;
 mod expiration;
 mod foreign;

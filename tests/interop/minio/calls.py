@@ -46,6 +46,10 @@ def python(binary: Path) -> Answers:
     def with_acl(method: str, name: str, bucket: str, key: str | None = None, **query: str) -> int:
         return s3._url_open(method, "us-east-1", bucket, key, headers={"x-amz-acl": name}, query_params=query).status
 
+    def is_accepted_empty(header: str) -> bool:
+        upload = functools.partial(s3._url_open, "PUT", "us-east-1", "locked", "key", b"data", {header: ""})
+        return attempt(lambda: upload().status) == 200
+
     def put_under_policy(effect: str, principal: object) -> str:
         statement = {"Effect": effect, "Principal": principal, "Action": "s3:PutObject"}
         statement["Resource"] = f"arn:aws:s3:::{BUCKET}/*"
@@ -65,6 +69,10 @@ def python(binary: Path) -> Answers:
         "include_user_meta": lambda: [one.metadata for one in s3.list_objects(BUCKET, "key", include_user_meta=True)],
         "remove_objects": lambda: list(s3.remove_objects(BUCKET, [DeleteObject("big"), DeleteObject("missing")])),
         "leading slash": lambda: put(s3, "/slash") and s3.stat_object(BUCKET, "slash").size,
+        "bucket with Object Lock": lambda: s3.make_bucket("locked", object_lock=True),
+        "empty checksum": lambda: is_accepted_empty("x-amz-checksum-crc32"),
+        "empty legal hold": lambda: is_accepted_empty("x-amz-object-lock-legal-hold"),
+        "empty lock mode": lambda: is_accepted_empty("x-amz-object-lock-mode"),
         "public bucket": lambda: with_acl("PUT", "public-read", "public"),
         "public upload": lambda: with_acl("POST", "public-read", BUCKET, "key", uploads=""),
         "private bucket ACL": lambda: with_acl("PUT", "private", BUCKET, acl=""),

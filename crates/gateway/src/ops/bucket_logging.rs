@@ -6,6 +6,7 @@ use cairn_s3::code::Code;
 use cairn_s3::date::format_http_date;
 use cairn_s3::dialect::Dialect;
 use cairn_s3::error::S3Error;
+use cairn_s3::new_key;
 use cairn_s3::output::{bucket_configured, setting};
 use cairn_s3::xml::bucket_logging::{Logging, parse_logging, write_flushed, write_logging};
 use cairn_types::settings::DocumentKind;
@@ -101,6 +102,14 @@ pub(super) async fn post(context: OperationContext<'_>) -> OperationResult {
     Ok(setting(write_flushed("PostBucketLoggingOutput", key.as_deref())).map(ResponseBody::full))
 }
 
+/// Rejects a new prefix whose log objects would lead out of the target bucket.
+fn check_prefix(source: &BucketRules, prefix: &str) -> Result<(), S3Error> {
+    match &source.log {
+        Some(log) if log.rules.logging.prefix == prefix => Ok(()),
+        _ => new_key::check(&format!("{prefix}LOG")),
+    }
+}
+
 /// Checks that logs can be delivered with a configuration.
 async fn checked_rules(
     context: OperationContext<'_>,
@@ -108,6 +117,7 @@ async fn checked_rules(
     mut logging: Logging,
 ) -> Result<LogRules, ApiError> {
     context.require_feeds().await?;
+    check_prefix(source, &logging.prefix)?;
     let gateway = context.gateway;
     let dialect = gateway.config.dialect;
     let now = gateway.clock.now();

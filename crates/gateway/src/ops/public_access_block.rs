@@ -1,7 +1,7 @@
 //! `GetPublicAccessBlock`, `PutPublicAccessBlock` and `DeletePublicAccessBlock`.
 
 use cairn_s3::code::Code;
-use cairn_s3::xml::public_access_block::{parse_public_access_block, write_public_access_block};
+use cairn_s3::xml::public_access_block::{parse_requested_block, write_public_access_block};
 use cairn_types::settings::DocumentKind;
 
 use super::bucket_settings;
@@ -18,7 +18,7 @@ pub(super) async fn get(context: OperationContext<'_>) -> OperationResult {
 /// Sets the public access block. Existing public ACLs and policies stay, but `IgnorePublicAcls` and
 /// `RestrictPublicBuckets` limit their effect.
 pub(super) async fn put(context: OperationContext<'_>, body: RequestBody) -> OperationResult {
-    let block = context.read_document(body, parse_public_access_block);
+    let block = context.read_document(body, parse_requested_block);
     let text = write_public_access_block(block.await?);
     bucket_settings::put_document(context, KIND, text).await
 }

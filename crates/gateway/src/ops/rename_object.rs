@@ -99,6 +99,7 @@ async fn checked_versions(
     context.gateway.authorize_renamed_key(access, &source)?;
     access.check_unambiguous(&input.other_readings).await?;
     access.adopt(&[from, to]).await?;
+    access.check_new_key(to).await?;
     let (replaced, target) = if input.has_target_conditions() {
         let look_up = |engine: Engine, bucket: Arc<BucketEntry>| async move {
             Ok(engine.objects().head(&bucket, to, None).await?.value)

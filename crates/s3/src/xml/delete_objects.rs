@@ -61,6 +61,7 @@ fn parse_object(object: &Element) -> Result<DeleteLine, S3Error> {
     let version = object.optional("VersionId")?;
     Ok(DeleteLine {
         key: key.to_owned(),
+        // AWS rejects an empty id, but clients such as WAL-G send one for objects without versions.
         version: version
             .filter(|version| !version.is_empty())
             .map(str::to_owned),
@@ -68,11 +69,9 @@ fn parse_object(object: &Element) -> Result<DeleteLine, S3Error> {
     })
 }
 
+/// Parses the conditions of an object. An empty condition never counts as absent.
 fn parse_condition(object: &Element) -> Result<DeleteCondition, Malformed> {
-    let text = |name| -> Result<Option<&str>, Malformed> {
-        let text = object.optional(name)?.map(str::trim);
-        Ok(text.filter(|text| !text.is_empty()))
-    };
+    let text = |name| object.optional(name).map(|text| text.map(str::trim));
     let last_modified = text("LastModifiedTime")?;
     let last_modified = last_modified.map(|text| condition_time(text).ok_or(Malformed));
     let len = text("Size")?.map(|text| text.parse().map_err(|_| Malformed));
@@ -154,6 +153,14 @@ mod tests {
             ("<Object><Key/></Object>".to_owned(), Code::MalformedXML),
             ("<Key>k</Key>".to_owned(), Code::MalformedXML),
             (format!("{object}<Quiet>yes</Quiet>"), Code::MalformedXML),
+            (
+                "<Object><Key>k</Key><Size/></Object>".to_owned(),
+                Code::MalformedXML,
+            ),
+            (
+                "<Object><Key>k</Key><LastModifiedTime/></Object>".to_owned(),
+                Code::MalformedXML,
+            ),
             (
                 "<Object><Key>k</Key><Size>x</Size></Object>".to_owned(),
                 Code::MalformedXML,

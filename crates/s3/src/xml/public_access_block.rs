@@ -9,6 +9,7 @@ use crate::xml::writer::XmlWriter;
 /// Maximum number of elements. A valid document has at most five: the root and its four settings.
 const ELEMENT_LIMIT: usize = 6;
 
+const ROOT: &str = "PublicAccessBlockConfiguration";
 const ACLS: &str = "BlockPublicAcls";
 const IGNORE: &str = "IgnorePublicAcls";
 const POLICY: &str = "BlockPublicPolicy";
@@ -19,7 +20,24 @@ const RESTRICT: &str = "RestrictPublicBuckets";
 /// # Errors
 /// `MissingRequestBodyError`, `MalformedXML`.
 pub fn parse_public_access_block(document: &[u8]) -> Result<PublicAccessBlock, S3Error> {
-    let root = Element::parse_body(document, "PublicAccessBlockConfiguration", ELEMENT_LIMIT)?;
+    read_block(&Element::parse_body(document, ROOT, ELEMENT_LIMIT)?)
+}
+
+/// Like `parse_public_access_block`, for the body of `PutPublicAccessBlock`.
+///
+/// # Errors
+/// Also `InvalidRequest` for a document without any setting, which would turn all four off.
+pub fn parse_requested_block(document: &[u8]) -> Result<PublicAccessBlock, S3Error> {
+    let root = Element::parse_body(document, ROOT, ELEMENT_LIMIT)?;
+    if root.elements().is_empty() {
+        return Err(S3Error::invalid_request(
+            "Must specify at least one configuration.",
+        ));
+    }
+    read_block(&root)
+}
+
+fn read_block(root: &Element) -> Result<PublicAccessBlock, S3Error> {
     root.children(&[ACLS, IGNORE, POLICY, RESTRICT])?;
     let switch = |name| match root.optional(name)?.map(str::trim) {
         None => Ok(false),
@@ -37,7 +55,7 @@ pub fn parse_public_access_block(document: &[u8]) -> Result<PublicAccessBlock, S
 
 /// Returns the `PublicAccessBlockConfiguration` document.
 pub fn write_public_access_block(block: PublicAccessBlock) -> String {
-    let mut xml = XmlWriter::with_root("PublicAccessBlockConfiguration");
+    let mut xml = XmlWriter::with_root(ROOT);
     xml.value(ACLS, &block.block_public_acls);
     xml.value(IGNORE, &block.ignore_public_acls);
     xml.value(POLICY, &block.block_public_policy);

@@ -84,11 +84,11 @@ impl Draw<'_> {
         let known_key = known.and_then(|bucket| self.one_of(bucket.keys.keys()));
         let is_crowded = known.is_some_and(|bucket| bucket.version_count() > MANY_VERSIONS);
         let fresh = if is_crowded { 3 } else { 25 };
-        match known_key {
+        text::within_bucket(match known_key {
             Some(key) if !self.chance(fresh) => key.clone(),
             Some(key) if self.chance(40) => text::similar_key(self.rng, key),
             _ => text::random_key(self.rng),
-        }
+        })
     }
 
     /// Key that almost always exists, for calls that need an object.

@@ -120,6 +120,20 @@ pub(crate) fn similar_key(rng: &mut Rng, key: &str) -> String {
     near
 }
 
+/// Returns the key, without its double dots if they lead out of the bucket. S3 rejects such a new key.
+pub(crate) fn within_bucket(key: String) -> String {
+    let mut depth = 0;
+    for segment in key.split('/') {
+        match segment {
+            ".." if depth == 0 => return key.replace("..", "._"),
+            ".." => depth -= 1,
+            "" | "." => {}
+            _ => depth += 1,
+        }
+    }
+    key
+}
+
 pub(crate) fn random_delimiter(rng: &mut Rng) -> String {
     match rng.below(10) {
         0..4 => "/".to_owned(),

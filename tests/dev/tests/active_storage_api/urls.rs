@@ -95,7 +95,7 @@ fn keys_are_taken_literally() {
         ("温度", "%E6%B8%A9%E5%BA%A6"),
         ("b/../a", "b/../a"),
         ("./a", "%2e/a"),
-        ("../bucket/a", "../bucket/a"),
+        ("b/../bucket/a", "b/../bucket/a"),
         ("b/a", "b/a"),
         ("b//a", "b//a"),
         ("b\\a", "b\\a"),

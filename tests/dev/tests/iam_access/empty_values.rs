@@ -2,17 +2,14 @@
 
 use cairn_dev_tests::request::Request;
 
-use super::{Account, allowing, copy, get, put};
+use super::{Account, allowing, copy, get, put, with_document};
 
 /// Headers of an upload that count as absent.
-const UNSET: [&str; 13] = [
+const UNSET: [&str; 10] = [
     "x-amz-acl",
-    "x-amz-checksum-crc32",
     "x-amz-grant-read",
     "x-amz-metadata-directive",
     "x-amz-mfa",
-    "x-amz-object-lock-legal-hold",
-    "x-amz-object-lock-mode",
     "x-amz-sdk-checksum-algorithm",
     "x-amz-security-token",
     "x-amz-server-side-encryption-bucket-key-enabled",
@@ -22,10 +19,11 @@ const UNSET: [&str; 13] = [
 ];
 
 /// Headers that guard an upload, with the status for an empty value.
-const GUARDS: [(&str, u16); 7] = [
+const GUARDS: [(&str, u16); 8] = [
     ("content-md5", 400),
     ("if-match", 412),
     ("if-none-match", 501),
+    ("x-amz-checksum-crc32", 400),
     ("x-amz-expected-bucket-owner", 403),
     ("x-amz-server-side-encryption", 400),
     ("x-amz-server-side-encryption-aws-kms-key-id", 400),
@@ -78,7 +76,7 @@ fn empty_options_count_as_absent_and_weaken_nothing() {
     }
 
     // They do not satisfy a policy that requires the header.
-    let required = "'Condition':{'Null':{'s3:object-lock-mode':'false'}}";
+    let required = "'Condition':{'Null':{'s3:x-amz-storage-class':'false'}}";
     account.permit(&[format!("{},{required}", allowing("s3:*"))]);
     assert_eq!(ann.send(with_unset(upload())).status, 403);
 
@@ -90,4 +88,51 @@ fn empty_options_count_as_absent_and_weaken_nothing() {
     assert_eq!(by_version("GET", "other"), 400);
     assert_eq!(by_version("GET", "MinIO (linux)"), 200);
     assert_eq!(by_version("DELETE", "MinIO (linux)"), 400);
+
+    check_empty_protections(&account);
+}
+
+fn check_empty_protections(Account { root, .. }: &Account) {
+    let from_minio = |request: Request| request.header("user-agent", "MinIO (linux)");
+    root.send(put("/locked").header("x-amz-bucket-object-lock-enabled", "true"))
+        .ok();
+    for (name, minio_status) in [
+        ("legal-hold", 200),
+        ("mode", 400),
+        ("retain-until-date", 400),
+    ] {
+        let upload = put("/locked/key").header(&format!("x-amz-object-lock-{name}"), "");
+        root.send(upload.clone())
+            .assert_error(400, "InvalidArgument");
+        assert_eq!(root.send(from_minio(upload)).status, minio_status, "{name}");
+    }
+    for (request, code) in lenient_requests() {
+        root.send(request.clone()).assert_error(400, code);
+        root.send(from_minio(request)).ok();
+    }
+
+    let block = put("/bucket").query("publicAccessBlock", "");
+    root.send(block.body("<PublicAccessBlockConfiguration/>"))
+        .assert_error(400, "InvalidRequest");
+
+    let deletion = Request::new("POST", "/bucket").query("delete", "");
+    let entry = "<Delete><Object><Key>key</Key><ETag/></Object></Delete>";
+    let deleted = root.send(with_document(deletion, entry));
+    assert_eq!(deleted.ok().field("Code"), "PreconditionFailed");
+    root.send(get("/bucket/key")).ok();
+}
+
+/// Returns the requests that only the clients of other servers may send, with the errors of AWS.
+fn lenient_requests() -> [(Request, &'static str); 2] {
+    let upload = put("/bucket/key").header("x-amz-checksum-sha256", "");
+    let creation = put("/owned").header("x-amz-object-ownership", "");
+    [(upload, "InvalidRequest"), (creation, "InvalidArgument")]
+}
+
+#[test]
+fn dialect_ceph_ignores_an_empty_checksum_and_ownership() {
+    let account = Account::start(&[("CAIRN_S3_DIALECT", "ceph")]);
+    for (request, _) in lenient_requests() {
+        account.root.send(request).ok();
+    }
 }
