@@ -326,7 +326,7 @@ class HttpCases(CommonCases):
         self.assertEqual(refused.uploaded_bytes == 0, self.forwards_expect)
 
     def test_upload_may_sign_its_expect_header(self) -> None:
-        with mock.patch("botocore.auth.SIGNED_HEADERS_BLACKLIST", []):
+        with mock.patch("botocore.auth.SIGNED_HEADERS_BLACKLIST", ["user-agent"]):
             s3, signatures = self.site.client(), []
             s3.meta.events.register(
                 "before-send", lambda request, **_: signatures.append(request.headers["Authorization"])
