@@ -66,6 +66,8 @@ pub(crate) struct Directories {
     pub(crate) hand_over: Option<PathBuf>,
     /// All directories, the configured ones first.
     pub(crate) roster: Roster,
+    /// New, empty directories of the start that are not used, because known ones are missing.
+    left_alone: Vec<Directory>,
     copies: Copies,
     turns: presence::Turns,
 }
@@ -86,6 +88,9 @@ impl Directories {
     /// # Errors
     /// When the directories cannot be used, or do not form one store.
     pub(crate) fn prepare(mut self) -> Result<Self> {
+        for directory in &self.left_alone {
+            tracing::warn!(path = %directory.path.display(), "a new, empty directory is not used, because a known one is missing: see `cairn admin status`");
+        }
         for directory in self.roster.directories.clone() {
             let path = directory.path.display();
             if directory.is_removed {
@@ -160,9 +165,11 @@ impl Directories {
         let mut roster = Histories::among(&found, state.as_deref()).choose(kept)?;
         discovery::keep_out_other_histories(&mut found, &roster);
         let copies = Copies::new(config, &mut roster, &found);
-        roster.directories = merging::merge(&roster, &found, replaces_lost)?;
+        let merged = merging::merge(&roster, &found, replaces_lost)?;
+        roster.directories = merged.directories;
         let mut directories = Self {
             roster,
+            left_alone: merged.left_alone,
             copies,
             ..Self::default()
         };
@@ -215,6 +222,20 @@ impl Directories {
         let is_apart = self.expected().any(|one| one.is_for_metadata);
         self.expected()
             .filter(move |one| one.is_for_metadata == is_apart)
+    }
+
+    /// Returns the new path that the server was started with instead of an omitted directory, if there is one. Several
+    /// are assigned in their order.
+    pub(crate) fn new_path_for(&self, omitted: &Directory) -> Option<&Path> {
+        let is_like = |other: &&Directory| other.is_for_metadata == omitted.is_for_metadata;
+        let is_unused = |new: &&Directory| self.expected().all(|used| used.path != new.path);
+        let index = self
+            .expected()
+            .filter(|listed| listed.presence == Presence::Omitted)
+            .filter(is_like)
+            .position(|listed| listed.path == omitted.path)?;
+        let mut unused = self.left_alone.iter().filter(is_like).filter(is_unused);
+        unused.nth(index).map(|new| new.path.as_path())
     }
 
     /// Returns the directories that are away, or whose replicas are not among `running`, separated by commas.

@@ -56,6 +56,26 @@ def mistype_a_directory(owner: Owner) -> None:
     start_as_usual(owner)
 
 
+@action(1, ["disks"], when=lambda owner: len(owner.machine.configuration.directories) > 1 and not owner.mistakes)
+def give_a_dead_disk_a_new_path(owner: Owner) -> None:
+    """A playbook edits the list of directories and restarts the server. The operator then follows the status."""
+    directories = owner.machine.configuration.directories
+    dead = owner.random.choice(directories)
+    if str(dead) not in map(str, owner.machine.server.arguments):
+        return
+    new = owner.new_disk()
+    owner.halt()
+    owner.shell.run(f"mv {dead} {owner.new_place('scrap')}; mkdir -p {new}")
+    directories[directories.index(dead)] = owner.disks[owner.disks.index(dead)] = new
+    owner.start()
+    command = f"replace-disk {dead} --path {new}"
+    owner.expect(lambda status: command in str(status), "unnoticed", "the status does not name the new path")
+    if any(new.iterdir()):
+        raise Violation("guess", f"the server has written to {new}, while {dead} is missing")
+    owner.write()
+    owner.must(*command.split())
+
+
 @action(1, ["disks"], when=lambda owner: not owner.mistakes)
 def mistype_all_directories(owner: Owner) -> None:
     typos = [disk.with_name("ciarn") for disk in owner.machine.configuration.directories]

@@ -15,16 +15,20 @@ pub(super) const SEARCHED_ENTRIES_MAX: usize = 1000;
 /// Rule by which a directory stands for an entry of the roster.
 type Match<'a> = &'a dyn Fn(&Directory, &Directory) -> bool;
 
+/// Directories of a start, after their comparison with the roster.
+pub(super) struct Merged {
+    /// Entries of the new roster, with their states.
+    pub(super) directories: Vec<Directory>,
+    /// New, empty directories that may be mistyped paths of known ones, which the start does not name.
+    pub(super) left_alone: Vec<Directory>,
+}
+
 /// Returns all directories with their states. An empty directory is `Present`, and so becomes a new disk, only if it
 /// cannot stand for a known disk, or if `replaces_lost` is set.
 ///
 /// # Errors
-/// When a directory has no place in the store, or looks like a mistyped path.
-pub(super) fn merge(
-    roster: &Roster,
-    found: &[Contents],
-    replaces_lost: bool,
-) -> Result<Vec<Directory>> {
+/// When a directory has no place in the store.
+pub(super) fn merge(roster: &Roster, found: &[Contents], replaces_lost: bool) -> Result<Merged> {
     let has_moved = origin::has_moved(roster, found);
     let mut merged: Vec<_> = found.iter().map(|one| one.directory.clone()).collect();
     recognize_unlabelled(roster, &mut merged);
@@ -49,21 +53,33 @@ pub(super) fn merge(
                 .is_none()
         });
     }
+    let mut left_alone = Vec::new();
     for directory in unmatched {
         if directory.is_added {
             // The disk of this mount point was found elsewhere.
             directory.presence = Presence::GivenUp;
+            continue;
+        }
+        check_new(directory)?;
+        if !replaces_lost && lost.iter().any(|listed| may_stand_for(directory, listed)) {
+            directory.presence = Presence::GivenUp;
+            left_alone.push(directory.clone());
         } else {
-            check_new(directory, if replaces_lost { &[] } else { &lost })?;
             directory.presence = Presence::Present;
         }
     }
     merged.retain(|one| one.presence != Presence::GivenUp);
     for listed in lost.into_iter().filter(|listed| !listed.is_removed) {
-        let omitted = omitted(listed, roster, &merged, replaces_lost);
+        // The metadata has other copies, and leaves a directory that is only taken out of the settings.
+        let has_new_path = left_alone.iter().any(|new| may_stand_for(new, &listed));
+        let is_needed = !replaces_lost && (!listed.is_for_metadata || has_new_path);
+        let omitted = omitted(listed, roster, &merged, is_needed);
         merged.push(omitted);
     }
-    Ok(merged)
+    Ok(Merged {
+        directories: merged,
+        left_alone,
+    })
 }
 
 /// Refuses a new store above or inside another one. Blocks.
@@ -142,8 +158,8 @@ fn stand_for(directory: &mut Directory, listed: &Directory, replaces_lost: bool)
     };
 }
 
-/// Checks that a directory which stands for no known one can be added, while the `lost` ones are not even named.
-fn check_new(directory: &Directory, lost: &[Directory]) -> Result<()> {
+/// Checks that a directory which stands for no known one can be added.
+fn check_new(directory: &Directory) -> Result<()> {
     let path = directory.path.display();
     ensure!(
         !matches!(directory.presence, Presence::Diverged(_)),
@@ -154,29 +170,16 @@ fn check_new(directory: &Directory, lost: &[Directory]) -> Result<()> {
         directory.responds(),
         "{path} does not respond: check its disk, or start without this directory"
     );
-    if let Some(listed) = lost.iter().find(|one| may_stand_for(directory, one)) {
-        let listed = listed.path.display();
-        bail!(
-            "{path} is new and empty, but {listed} is missing, and nothing was changed: correct the path or mount the \
-             disk; if {listed} is lost and {path} is to replace it, start once with --replace-lost"
-        );
-    }
     Ok(())
 }
 
-/// Returns the entry for a medium that no directory of the start stands for.
-fn omitted(
-    listed: Directory,
-    roster: &Roster,
-    merged: &[Directory],
-    replaces_lost: bool,
-) -> Directory {
+/// Returns the entry for a medium that no directory of the start stands for. Unless it `is_needed`, it is given up.
+fn omitted(listed: Directory, roster: &Roster, merged: &[Directory], is_needed: bool) -> Directory {
     // If another disk has taken its path, it gets the path that such a disk has left.
     let paths = std::iter::once(&listed).chain(&roster.directories);
     let mut paths = paths.map(|one| &one.path);
     let free = paths.find(|path| merged.iter().all(|one| one.path != **path));
-    // The metadata has other copies, and leaves a directory that is taken out of the settings.
-    let is_awaited = free.is_some() && !replaces_lost && !listed.is_for_metadata;
+    let is_awaited = free.is_some() && is_needed;
     Directory {
         path: free.unwrap_or(&listed.path).clone(),
         // At this path, a copy of a store would find a disk of its original.

@@ -37,6 +37,10 @@ impl Supervisor {
             is_for_metadata: one.is_for_metadata,
             is_present: one.is_present(),
             is_omitted: one.presence == Presence::Omitted,
+            new_path: self
+                .directories
+                .new_path_for(one)
+                .map(|path| path.to_string_lossy().into_owned()),
             other_history: match one.presence {
                 Presence::Diverged(fork) => {
                     Some(fork.describe(&one.path, &self.directories.roster))

@@ -19,12 +19,8 @@ pub(crate) fn check(server: Option<&ServerStatus>, disks: &[DiskStatus]) -> Vec<
         )
     }));
     let missing = directories().filter(|one| !one.is_present && one.other_history.is_none());
-    for DirectoryStatus { path, .. } in missing.filter(|one| one.is_for_metadata) {
-        let cause = format!("{path} is missing, with a copy of the metadata");
-        findings.push(FindingKind::MetaNodeUnreachable.about(Subject::Place(path.clone()), cause).cure(
-            "mount it again; if it is lost, mount an empty disk there and start the server once with --replace-lost",
-        ));
-    }
+    let of_metadata = missing.filter(|directory| directory.is_for_metadata);
+    findings.extend(of_metadata.map(missing_metadata));
     let copies = server.metadata_copies();
     let required = server.metadata_copies_wanted;
     let has_failed = |one: &DirectoryStatus| {
@@ -48,6 +44,26 @@ pub(crate) fn check(server: Option<&ServerStatus>, disks: &[DiskStatus]) -> Vec<
         )
     }));
     findings
+}
+
+fn missing_metadata(directory: &DirectoryStatus) -> Finding {
+    let path = &directory.path;
+    let cause = format!("{path} is missing, with a copy of the metadata");
+    let first = match &directory.new_path {
+        Some(new) => format!("{}; if {new} is to replace a lost disk,", left_alone(new)),
+        None => "mount it again; if it is lost, mount an empty disk there and".to_owned(),
+    };
+    FindingKind::MetaNodeUnreachable
+        .about(Subject::Place(path.clone()), cause)
+        .cure(format!("{first} start the server once with --replace-lost"))
+}
+
+/// Returns the first part of the cure for a directory in whose place the server was started with the path `new`.
+fn left_alone(new: &str) -> String {
+    format!(
+        "the server was started with {new} instead, and leaves that alone, because it is new and empty: if that is a \
+         mistake, correct the path or mount the disk, and restart the server"
+    )
 }
 
 fn check_shared_disks(server: &ServerStatus) -> Option<Finding> {
@@ -75,6 +91,16 @@ pub(super) fn cure(finding: Finding, directory: &DirectoryStatus) -> Finding {
     if directory.other_history.is_some() {
         return finding.cure(
             "it holds another history; choose one, as the problem `histories-differ` describes",
+        );
+    }
+    if let Some(new) = &directory.new_path {
+        let first = left_alone(new);
+        let new = quote(new);
+        return finding.cure_with(
+            format!(
+                "{first}; otherwise run `mkdir -p {new}` as the server's user, and replace the disk"
+            ),
+            format!("cairn admin replace-disk {path} --path {new}"),
         );
     }
     let first = if directory.is_omitted {

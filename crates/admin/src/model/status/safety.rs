@@ -93,6 +93,8 @@ pub struct DirectoryStatus {
     pub is_present: bool,
     /// Whether the server was started without the directory, so that `path` is only the last known one.
     pub is_omitted: bool,
+    /// New, empty path that the server was started with instead of this directory, and that it leaves alone.
+    pub new_path: Option<String>,
     /// Description of the other history of the store that the directory holds, with the way out. The server leaves
     /// such a directory untouched, and it is not present.
     pub other_history: Option<String>,
