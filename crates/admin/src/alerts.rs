@@ -6,6 +6,10 @@
 //! can take over even without a majority. A message is sent at least once: it is repeated only if its sender ends
 //! before it has recorded the delivery, or if each side of a split network has a sender.
 //!
+//! A restored or copied store that is quiet sends nothing, because it has the channels of its original. A store that
+//! has become quiet by itself goes on with its messages. No quiet store sends the heartbeat, which could hide the end
+//! of the real one.
+//!
 //! | module | subject |
 //! |---|---|
 //! | `observation`, `visibility` | the findings of one check, and those that it could not have seen |
@@ -29,17 +33,20 @@ mod watch;
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_alerts::{Alert, Channels, Notice};
+use cairn_census::history::History;
+use cairn_client::{MetaClient, WorkRecords};
 use cairn_runtime::{Mutex, SharedClock, Tasks};
 use futures::future::{BoxFuture, join_all};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
 use crate::model::error::ChangeError;
-use crate::model::status::{AlertsStatus, AlertsView};
+use crate::model::status::{AlertsStatus, AlertsView, STATUS_TIMEOUT};
 use crate::monitor::Monitor;
 
 use heartbeat::Pulse;
@@ -81,6 +88,8 @@ pub struct Alerter {
     /// Encoded view, and its time on the monotonic clock.
     published: Mutex<(Bytes, Duration)>,
     test_results: mpsc::Sender<TestResult>,
+    /// Last result of `is_muted`, which lasts while the metadata does not reply.
+    was_muted: AtomicBool,
 }
 
 impl Alerter {
@@ -103,6 +112,7 @@ impl Alerter {
             channels,
             published: Mutex::default(),
             test_results,
+            was_muted: AtomicBool::new(true),
         });
         let sender = Sender::new(Arc::clone(&alerter), directory);
         sender.publish();
@@ -147,6 +157,19 @@ impl Alerter {
         layout.controls().is_quiet
     }
 
+    /// Whether the store sends no messages, because it is quiet and may be a trial.
+    async fn is_muted(&self) -> bool {
+        let is_muted = if self.is_quiet() {
+            may_be_trial(&self.monitor.inspector.meta).await
+        } else {
+            Some(false)
+        };
+        if let Some(is_muted) = is_muted {
+            self.was_muted.store(is_muted, Ordering::Relaxed);
+        }
+        self.was_muted.load(Ordering::Relaxed)
+    }
+
     fn publish(&self, view: &AlertsView) {
         let view = serde_json::to_vec(view).unwrap_or_default();
         *self.published.lock() = (view.into(), self.clock.monotonic());
@@ -157,9 +180,9 @@ impl Alerter {
         if !self.can_send() {
             return Err(ChangeError::refused(self.lack_of_channels()));
         }
-        if self.is_quiet() {
+        if self.is_muted().await {
             return Err(ChangeError::refused(
-                "a quiet store sends no alerts: if this is the real one, run `cairn admin promote`",
+                "a restored or copied store sends no alerts while it is quiet: if this is the real one, run `cairn admin promote`",
             ));
         }
         self.secret_files
@@ -197,6 +220,13 @@ impl Alerter {
             }
         }
     }
+}
+
+/// Returns whether the store is a restored or copied one that nobody has promoted; `None` if the metadata does not reply.
+pub(crate) async fn may_be_trial(meta: &MetaClient) -> Option<bool> {
+    let records = WorkRecords::new(meta.clone());
+    let history = tokio::time::timeout(STATUS_TIMEOUT, History::load(&records)).await;
+    Some(history.ok()?.ok()?.may_be_trial())
 }
 
 /// Returns the alerts that were announced and have not ended, causes first.

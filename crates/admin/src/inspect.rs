@@ -182,7 +182,11 @@ impl Inspector {
         }
         let of_backup = backup::everything::check(&status, now.as_millis());
         status.findings.extend(of_backup);
-        backup::history::add(&mut status.findings, &history, layout.controls().is_quiet);
+        let is_quiet = layout.controls().is_quiet;
+        backup::history::add(&mut status.findings, &history, is_quiet);
+        if is_quiet && history.has_quiet_writes {
+            status.findings.extend(backup::history::check_use(&status));
+        }
         status.findings.extend(unchecked::check_feeds(&status));
         status
             .findings

@@ -3,7 +3,7 @@
 //! A restore, a salvage, a copy and `--accept-outdated` each begin a new history, and make the store quiet until an
 //! operator promotes it. A clone of a whole machine shows only in the places that both use: that of the backup and the
 //! cold tiers (`shared_places`). Each is a `place` with a `mark`. A `promotion` makes the other copies quiet, through these
-//! places and through the state directory.
+//! places and through the state directory. `quiet_writes` records that clients use a quiet store.
 //!
 //! `choice` selects among the histories in a backup of the metadata, and `crate::points` among those in a backup of
 //! everything. The records in the metadata are defined in `cairn_census::history`.
@@ -12,6 +12,7 @@ pub(crate) mod choice;
 mod mark;
 mod place;
 mod promotion;
+mod quiet_writes;
 mod shared_places;
 
 use std::path::Path;
@@ -23,6 +24,7 @@ use cairn_client::{MetaClient, TopologyCache, WorkRecords};
 use cairn_types::namespace::{Control, MaintenanceMutation, QUIET_VERSION};
 use futures::future::BoxFuture;
 
+pub use quiet_writes::QuietWrites;
 pub use shared_places::{BackupContents, PlaceSettings, SharedPlaces};
 
 /// Longest wait for the metadata format with quiet stores, which a single server activates at its start.
@@ -54,6 +56,11 @@ pub fn begin<'a>(
         meta.maintain(quiet).await.context("make the store quiet")?;
         let records = WorkRecords::new(meta.clone());
         let former = History::load(&records).await?;
+        // A trial that is put back is still a trial.
+        let cause = match cause {
+            Cause::PutBack if former.may_be_trial() => Cause::Copied,
+            cause => cause,
+        };
         let history = former.successor(cause, meta.clock().now());
         history.store(&records).await?;
         topology.refresh().await?;

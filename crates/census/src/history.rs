@@ -3,6 +3,7 @@
 //! ```text
 //! history                 <began> <parent> <cause>; a restore writes it in `cairn_meta`
 //! history/promotion       time of the last promotion
+//! history/write           latest beginning or promotion after which the quiet store has taken a client's write
 //! history/place/<name>    PlaceRecord, in JSON
 //! restore                 time of the last restore, which names the history in earlier releases
 //! ```
@@ -15,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 const HISTORY_RECORD: &str = "history";
 const PROMOTION_RECORD: &str = "history/promotion";
+const WRITE_RECORD: &str = "history/write";
 const PLACE_PREFIX: &str = "history/place/";
 const RESTORE_RECORD: &str = "restore";
 
@@ -29,6 +31,10 @@ pub struct History {
     pub cause: Option<Cause>,
     /// Time of the last promotion, possibly of an earlier history; 0 if there was none.
     pub promoted_ms: u64,
+    /// Whether the history began with a restore by a release without quiet stores, and so has needed no promotion.
+    pub is_from_earlier_release: bool,
+    /// Whether a client has changed an object since the store last became quiet.
+    pub has_quiet_writes: bool,
     /// Shared places, by their settings: `backup`, `tiers.NAME` or `serve.state_directory`.
     pub places: BTreeMap<String, PlaceRecord>,
 }
@@ -46,6 +52,8 @@ pub enum Cause {
     AcceptedOutdated,
     /// A start in directories that are copies.
     Copied,
+    /// A start in the store's usual place, whose directories were rolled back or replaced by earlier copies.
+    PutBack,
     /// The mark of another copy of the same history in a shared place.
     Forked,
 }
@@ -62,6 +70,8 @@ pub struct PlaceRecord {
     pub promoted_ms: u64,
     /// History for which the store has left a note to its twin in the place.
     pub noted_ms: u64,
+    /// Time of the newest mark of its original that the store has seen while it was quiet; 0 if there was none.
+    pub original_ms: u64,
     /// Description of the copy whose later promotion the store has found in the place.
     pub successor: Option<String>,
     /// Reason why the store does not use the place freely.
@@ -91,6 +101,7 @@ impl History {
         let (own, restore) =
             futures::try_join!(records.list(HISTORY_RECORD), records.get(RESTORE_RECORD))?;
         let mut history = Self::default();
+        let mut written_after_ms = None;
         for record in own {
             let text = String::from_utf8_lossy(&record.value);
             if record.name == HISTORY_RECORD {
@@ -100,6 +111,8 @@ impl History {
                 history.cause = words.next().and_then(Cause::named);
             } else if record.name == PROMOTION_RECORD {
                 history.promoted_ms = number(Some(&text));
+            } else if record.name == WRITE_RECORD {
+                written_after_ms = Some(number(Some(&text)));
             } else if let Some(name) = record.name.strip_prefix(PLACE_PREFIX) {
                 let place = serde_json::from_str(&text).unwrap_or_default();
                 history.places.insert(name.to_owned(), place);
@@ -114,7 +127,9 @@ impl History {
             history.parent_ms = history.began_ms;
             history.began_ms = restored_ms;
             history.cause = Some(Cause::Restored);
+            history.is_from_earlier_release = true;
         }
+        history.has_quiet_writes = written_after_ms == Some(history.latest_event_ms());
         Ok(history)
     }
 
@@ -125,6 +140,8 @@ impl History {
             began_ms: self.next_time(now),
             parent_ms: self.began_ms,
             cause: Some(cause),
+            is_from_earlier_release: false,
+            has_quiet_writes: false,
             ..self
         }
     }
@@ -148,13 +165,38 @@ impl History {
         records.put(PROMOTION_RECORD, value.into()).await
     }
 
+    /// Stores that a client has changed an object of the quiet store. A promotion or a new history ends that.
+    ///
+    /// # Errors
+    /// See `MutateError`.
+    pub async fn record_quiet_write(&self, records: &WorkRecords) -> Result<(), MutateError> {
+        let value = self.latest_event_ms().to_string();
+        records.put(WRITE_RECORD, value.into()).await
+    }
+
     /// Whether an operator has promoted the store since this history began.
     pub fn is_promoted(&self) -> bool {
         self.promoted_ms > self.began_ms
     }
 
+    /// Whether the store has been quiet ever since this history began.
+    pub fn awaits_promotion(&self) -> bool {
+        self.began_ms > 0 && !self.is_from_earlier_release && !self.is_promoted()
+    }
+
+    /// Whether an operator has restored or copied the store, and has not promoted it. Any other store that is quiet
+    /// has become so by itself, while it was in use.
+    pub fn may_be_trial(&self) -> bool {
+        self.awaits_promotion() && !matches!(self.cause, Some(Cause::PutBack | Cause::Forked))
+    }
+
+    /// Returns the time of the beginning or of the last promotion, whichever is later.
+    fn latest_event_ms(&self) -> u64 {
+        self.began_ms.max(self.promoted_ms)
+    }
+
     fn next_time(&self, now: Timestamp) -> u64 {
-        now.as_millis().max(self.began_ms.max(self.promoted_ms) + 1)
+        now.as_millis().max(self.latest_event_ms() + 1)
     }
 }
 
@@ -167,6 +209,7 @@ impl Cause {
             Self::Salvaged => "salvaged",
             Self::AcceptedOutdated => "accepted-outdated",
             Self::Copied => "copied",
+            Self::PutBack => "put-back",
             Self::Forked => "forked",
         }
     }
@@ -179,6 +222,7 @@ impl Cause {
             Self::Salvaged,
             Self::AcceptedOutdated,
             Self::Copied,
+            Self::PutBack,
             Self::Forked,
         ];
         all.into_iter().find(|cause| cause.name() == name)
@@ -246,6 +290,34 @@ mod tests {
             let next = former.clone().successor(Cause::Copied, now);
             assert_eq!((next.began_ms, next.parent_ms), (began_ms, 500));
             assert!(former.is_promoted() && !next.is_promoted());
+        }
+    }
+
+    #[test]
+    fn only_an_unpromoted_restore_or_copy_may_be_a_trial() {
+        let now = Timestamp::from_millis(500);
+        let first = History::default();
+        let begun_by = |cause| first.clone().successor(cause, now);
+        let promoted = History {
+            promoted_ms: 700,
+            ..begun_by(Cause::Restored)
+        };
+        let never_quiet = History {
+            is_from_earlier_release: true,
+            ..begun_by(Cause::Restored)
+        };
+        for (history, may_be_trial) in [
+            (first.clone(), false),
+            (begun_by(Cause::Restored), true),
+            (begun_by(Cause::Copied), true),
+            (begun_by(Cause::Forked), false),
+            (begun_by(Cause::PutBack), false),
+            (promoted.clone(), false),
+            (promoted.successor(Cause::Copied, now), true),
+            (never_quiet.clone(), false),
+            (never_quiet.successor(Cause::Copied, now), true),
+        ] {
+            assert_eq!(history.may_be_trial(), may_be_trial, "{history:?}");
         }
     }
 }

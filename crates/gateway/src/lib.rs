@@ -62,6 +62,7 @@ mod test_gateway;
 mod tls;
 mod upload_body;
 mod website;
+mod write_observer;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
@@ -107,6 +108,7 @@ use request_metrics::RequestSeries;
 pub use response_body::{ResponseBody, StreamError};
 pub use tls::{Certificate, Tls, TlsError};
 pub use website::Websites;
+pub use write_observer::WriteObserver;
 
 /// Memory budget that all requests share for buffering and parsing documents, such as XML bodies. When it is
 /// used up, further requests wait for a limited time and then get `SlowDown`.
@@ -192,6 +194,7 @@ pub struct Gateway {
     identity_calls: Slots,
     /// `None` if a setting turns MinIO's APIs off.
     minio: Option<Arc<cairn_minio::admin::AdminApi>>,
+    write_observer: Option<WriteObserver>,
     /// Highest metadata format that was found to be active.
     known_format: AtomicU32,
     logs: Arc<RequestLogs>,
@@ -255,6 +258,7 @@ impl Gateway {
             event_streams: ops::event_stream::slots(),
             identity_calls: query_api::slots(),
             minio: None,
+            write_observer: None,
             known_format: AtomicU32::new(0),
             authenticator: authenticator(&config, &addressing),
             query_authenticators: QueryAuthenticators::new(&config.region),

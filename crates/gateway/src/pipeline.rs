@@ -85,6 +85,19 @@ enum RequestPayload {
     Form(Box<post_object::Form>),
 }
 
+impl RequestPayload {
+    /// Runs the request's operation.
+    async fn dispatch(
+        self,
+        context: OperationContext<'_>,
+    ) -> Result<Response<ResponseBody>, ApiError> {
+        match self {
+            Self::Body(body) => ops::dispatch(context, body).await,
+            Self::Form(form) => Box::pin(post_object::serve(context, *form)).await,
+        }
+    }
+}
+
 /// Facts that are collected while a request is processed, and that are needed even if the request fails.
 struct RequestRecord {
     /// Name of the operation, for metrics; `UNKNOWN_OPERATION` until the request is routed.
@@ -242,11 +255,9 @@ impl Gateway {
             request_id,
             fault: dev.fault(),
         };
-        let response = match payload {
-            RequestPayload::Body(body) => ops::dispatch(context, body).await,
-            RequestPayload::Form(form) => Box::pin(post_object::serve(context, *form)).await,
-        };
+        let response = payload.dispatch(context).await;
         let mut response = response.map_err(|error| error.with_resource(&route))?;
+        self.observe_write(row.operation).await;
         bucket_headers::add_charge(&mut response, &authorized);
         minio::adjust_status(self, row.operation, &parts.headers, response.status_mut());
         Ok(response.map(|body| body.guarded(|| context.recheck())))

@@ -183,6 +183,7 @@ impl Roles {
             let cause = match due {
                 NewHistory::AcceptedOutdated => Cause::AcceptedOutdated,
                 NewHistory::Copied => Cause::Copied,
+                NewHistory::PutBack => Cause::PutBack,
             };
             histories::begin(&clients.meta, &clients.topology, cause).await?;
             self.supervisor.directories.roster.due_history = None;

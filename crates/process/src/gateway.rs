@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use cairn_admin::listener::AdminListener;
 use cairn_admin::{Admin, Outbound, WebsiteUrl};
+use cairn_backup::histories::QuietWrites;
 use cairn_config::{BaseUrl, Config, S3Section, Switch};
 use cairn_console::Pages;
 use cairn_engine::Engine;
@@ -21,7 +22,7 @@ use cairn_federation::Federation;
 use cairn_feed::{Handler, Runner};
 use cairn_gateway::{
     ActiveStorageConfig, Caller, ConsoleOrigins, Gateway, GatewayConfig, Identities,
-    OneServerOptions, Signatures, TrustedProxies,
+    OneServerOptions, Signatures, TrustedProxies, WriteObserver,
 };
 use cairn_identity_api::IdentityApi;
 use cairn_identity_api::sts::Sts;
@@ -102,7 +103,8 @@ impl GatewayParts<'_> {
         let clock = Arc::clone(&self.context.clock);
         let importer = Importer::new(engine.clone(), self.services.keys.clone(), tasks.clone());
         let gateway = Gateway::new(engine, services, gateway_config, clock, metrics.clone())
-            .with_imports(importer.clone());
+            .with_imports(importer.clone())
+            .with_write_observer(self.record_quiet_writes(tasks));
         let access_logs = settings::access_logs(config);
         let slow_threshold = config.log.slow_request.get();
         let gateway = gateway.with_logs(self.audit.clone(), access_logs, slow_threshold);
@@ -141,6 +143,15 @@ impl GatewayParts<'_> {
             pages.open(self.create_pages(&gateway, admin, s3_port, federation));
         }
         gateway
+    }
+
+    fn record_quiet_writes(&self, tasks: &Tasks) -> WriteObserver {
+        let clients = &self.services.clients;
+        let writes = QuietWrites::start(&clients.meta, &clients.topology, tasks);
+        Arc::new(move || {
+            let writes = Arc::clone(&writes);
+            Box::pin(async move { writes.observe().await })
+        })
     }
 
     fn create_pages(

@@ -80,6 +80,8 @@ fn lost_majority_is_restored_from_a_directory_and_then_from_one_replica() {
 
     restore_from_the_only_replica(&cluster);
     kept.extend(write(&runtime, &cluster, "at-last"));
+    let status = json(&cluster, &["status"], 2)["problems"].to_string();
+    assert!(status.contains("holds back the backup to"), "{status}");
     let statuses: Vec<_> = kept_callers.iter().map(identities::status).collect();
     assert_eq!(statuses, [200; 6]);
     assert_readable(&runtime, &cluster, &kept);

@@ -56,7 +56,7 @@ impl Pulse {
         }
     }
 
-    /// Forgets the beats, because another process sends the next ones.
+    /// Forgets the beats, because this process does not send the next ones.
     pub(super) fn reset(&self) {
         *self.beats.lock() = Beats::default();
     }

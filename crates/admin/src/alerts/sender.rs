@@ -145,7 +145,7 @@ impl Sender {
             .is_some_and(|root| root.leader.is_some());
         // The next check shows a failure.
         let _ = alerter.secret_files.reload().await;
-        self.choose(status);
+        self.choose(status, alerter.is_muted().await);
         if self.chosen_since.is_some()
             && self.is_root_led
             && let Some(recorded) = self.store.read_record().await
@@ -180,16 +180,19 @@ impl Sender {
         decide(&mut self.ledger, &self.watch, &self.name, now_ms);
         self.deliver().await;
         self.store.save(&self.ledger, self.is_root_led).await;
-        // If no channel has reported a problem, the service that expects the heartbeat does.
-        if let Some(pulse) = &alerter.pulse
-            && !self.ledger.has_unheard_problem()
-        {
+        let Some(pulse) = &alerter.pulse else {
+            return;
+        };
+        if alerter.is_quiet() {
+            pulse.reset();
+        } else if !self.ledger.has_unheard_problem() {
+            // If no channel has reported a problem, the service that expects the heartbeat does.
             pulse.request();
         }
     }
 
     /// Notes whether this check has chosen this process as the sender.
-    fn choose(&mut self, status: &ClusterStatus) {
+    fn choose(&mut self, status: &ClusterStatus, is_muted: bool) {
         let views = status.alerts.iter().flat_map(|alerts| &alerts.views);
         let able = views.filter(|(_, view)| view.can_send());
         let able = able
@@ -197,7 +200,7 @@ impl Sender {
             .chain([self.name.as_str()]);
         let is_first =
             status.server.is_some() || choose_sender(status, able) == Some(self.name.as_str());
-        let is_held = self.alerter.is_quiet() || status.has_finding(&[FindingKind::Restoring]);
+        let is_held = is_muted || status.has_finding(&[FindingKind::Restoring]);
         let now = self.alerter.clock.monotonic();
         if is_first && !is_held {
             self.chosen_since.get_or_insert(now);

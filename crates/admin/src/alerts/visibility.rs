@@ -88,8 +88,9 @@ fn is_source_missing(status: &ClusterStatus, kind: FindingKind) -> bool {
         | Kind::RepairStuck
         | Kind::RepairPaused
         | Kind::CollectorOff
-        | Kind::PlaceMissing
         | Kind::OtherCopy => status.repair.is_none(),
+        Kind::QuietInUse => status.repair.is_none() || status.feeds.is_none(),
+        Kind::PlaceMissing => status.repair.is_none() || status.has_finding(&[Kind::Quiet]),
         Kind::NoBackup | Kind::DisksShared => {
             status.survives.is_none() || !status.problems.is_empty()
         }
@@ -97,13 +98,14 @@ fn is_source_missing(status: &ClusterStatus, kind: FindingKind) -> bool {
         Kind::BackupStale | Kind::BackupFailing | Kind::BackupLock | Kind::BackupMissing => {
             let backup = status.full_backup.as_ref();
             backup.is_some_and(|backup| backup.compared_ms.is_none())
-                || status.has_finding(&[Kind::PlaceMissing])
+                || status.has_finding(&[Kind::PlaceMissing, Kind::Quiet])
         }
-        Kind::ConsumerFailing
-        | Kind::ConsumerLagging
-        | Kind::ConsumerMissed
-        | Kind::ReplicationRefused
-        | Kind::ImportHeld => status.feeds.is_none(),
+        Kind::ConsumerFailing | Kind::ConsumerLagging => {
+            status.feeds.is_none() || status.has_finding(&[Kind::Quiet])
+        }
+        Kind::ConsumerMissed | Kind::ReplicationRefused | Kind::ImportHeld => {
+            status.feeds.is_none()
+        }
         Kind::AlertsFailing | Kind::AlertsMisconfigured => status.alerts.is_none(),
         _ => false,
     }

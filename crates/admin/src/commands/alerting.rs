@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 pub use cairn_alerts::{Alert, Severity};
 
 use super::Admin;
-use crate::alerts::{AlertsCall, TestResult, open_alerts};
+use crate::alerts::{AlertsCall, TestResult, may_be_trial, open_alerts};
 use crate::model::error::ChangeError;
 use crate::model::status::{AlertsStatus, Finding, FindingKind};
 
@@ -22,7 +22,7 @@ pub struct AlertsReport {
     /// Sender and channels.
     #[serde(flatten)]
     pub status: AlertsStatus,
-    /// Whether nothing is sent, because the store is quiet.
+    /// Whether nothing is sent, because the store is restored or copied, and quiet.
     pub is_quiet: bool,
     /// Alerts that were announced and have not ended, causes first.
     pub open: Vec<Alert>,
@@ -42,9 +42,11 @@ pub(crate) async fn show(admin: &Admin) -> Result<AlertsReport, ChangeError> {
     findings.retain(|finding| {
         finding.is_among(&[FindingKind::AlertsFailing, FindingKind::AlertsMisconfigured])
     });
+    let manager = &admin.manager;
+    let is_quiet = manager.topology.current().controls().is_quiet;
     Ok(AlertsReport {
         open: open_alerts(&status),
-        is_quiet: admin.manager.topology.current().controls().is_quiet,
+        is_quiet: is_quiet && may_be_trial(&manager.meta).await.unwrap_or(true),
         status,
         findings,
     })

@@ -25,6 +25,9 @@ pub const ACCEPT_PLACE_PATH: &str = "/admin/v1/accept-place";
 /// Number of buckets that are listed at a time.
 const PAGE_LEN: u32 = 1000;
 
+/// Age in milliseconds up to which a mark suggests that its writer runs. A store replaces its marks every ten minutes.
+const FRESH_MARK_MS: u64 = 15 * 60 * 1000;
+
 /// Function that makes a single server check its shared places now. Ends within seconds.
 pub type PlaceChecker = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 
@@ -55,6 +58,9 @@ pub struct Promotion {
     pub backup: Option<String>,
     /// Description of another copy that was promoted after this one, and that this promotion makes quiet.
     pub displaced: Option<String>,
+    /// Time of a fresh mark of the store's original, which may therefore still run, in milliseconds since 1970.
+    #[serde(default)]
+    pub original_active_ms: Option<u64>,
 }
 
 /// Body of a request about a place.
@@ -103,6 +109,7 @@ pub(crate) async fn promote(
     let backup = backup::show(admin).await?;
     let history = History::load(&WorkRecords::new(manager.meta.clone())).await?;
     let promotion = Promotion {
+        original_active_ms: fresh_mark_of_original(&history, now.as_millis()),
         displaced: successor(history),
         is_dry_run: request.is_dry_run,
         was_quiet: layout.controls().is_quiet,
@@ -116,6 +123,16 @@ pub(crate) async fn promote(
         end_quiet(admin).await?;
     }
     Ok(promotion)
+}
+
+/// Returns the time of the newest mark that the store's original has left in a shared place, if that is fresh.
+fn fresh_mark_of_original(history: &History, now_ms: u64) -> Option<u64> {
+    let times = history.places.values().map(|place| place.original_ms);
+    let is_fresh = |time_ms: &u64| *time_ms > 0 && now_ms.saturating_sub(*time_ms) < FRESH_MARK_MS;
+    times
+        .filter(is_fresh)
+        .max()
+        .filter(|_| history.awaits_promotion())
 }
 
 /// Describes the copy whose promotion has made this store quiet, if there is one.

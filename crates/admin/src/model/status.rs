@@ -131,6 +131,9 @@ pub struct BackupSummary {
     pub location: String,
     /// Time in milliseconds for which a restore may lack changes; `None` if no restore is known to be possible.
     pub age_ms: Option<u64>,
+    /// Whether the place is the store's own disks. Only the process that has collected the status has this.
+    #[serde(skip)]
+    pub(crate) is_on_disks: bool,
 }
 
 /// Totals of the last periodic census.

@@ -17,6 +17,10 @@ pub(super) struct Mark {
     pub(super) history_ms: u64,
     pub(super) count: u64,
     token: u64,
+    /// Time of the write by the writer's clock, in milliseconds since 1970; 0 from earlier releases. It serves only
+    /// the warning of a promotion.
+    #[serde(default)]
+    pub(super) written_ms: u64,
 }
 
 /// Writer of a mark, as far as a store can determine it.
@@ -64,7 +68,7 @@ impl OwnMarks {
         }
     }
 
-    /// Returns the mark that replaces `found`. An `unwritten` one is used again, so that a place which refuses writes
+    /// Returns the mark that replaces `found`, without its time. An `unwritten` one is used again, so that a place which refuses writes
     /// does not drive the count up, until the marks of other copies look outdated.
     pub(super) fn next(
         &self,
@@ -80,6 +84,7 @@ impl OwnMarks {
                 history_ms,
                 count: self.highest().max(found_count).saturating_add(1),
                 token: random::u64(),
+                written_ms: 0,
             })
     }
 
@@ -131,6 +136,7 @@ mod tests {
             history_ms,
             count,
             token,
+            written_ms: 0,
         }
     }
 

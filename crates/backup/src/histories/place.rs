@@ -7,6 +7,7 @@
 
 mod files;
 mod follower;
+mod while_quiet;
 
 use std::io;
 use std::sync::{Arc, OnceLock};
@@ -38,10 +39,6 @@ const ADVANCE_INTERVAL: Duration = Duration::from_mins(10);
 
 /// Time for which one check covers the many requests of a clean-up, of transitions, or of a backup to a bucket.
 const BATCH_GRACE: Duration = Duration::from_secs(1);
-
-/// Content of a note, for a person who finds the file.
-const NOTE: &str =
-    "Two copies of a store use this place. Run `cairn admin promote` on the real one.\n";
 
 const QUIET: &str = "the store is quiet: if it is the real one, run `cairn admin promote`";
 
@@ -163,13 +160,8 @@ impl Place {
             if let Some(is_quiet) = is_quiet
                 && (seen != Some(is_quiet) || clock.monotonic() >= due)
             {
-                let result = if is_quiet {
-                    self.leave_note(connection).await
-                } else {
-                    self.require(Access::Watch, "").await.map_err(Into::into)
-                };
                 // The status has the obstacles, and the users of the place report its failures.
-                if let Err(error) = result {
+                if let Err(error) = self.refusal(Access::Watch).await {
                     tracing::debug!(%error, place = self.location, "failed to confirm a mark");
                 }
                 due = clock.monotonic() + polling::scaled(CHECK_INTERVAL);
@@ -230,6 +222,9 @@ impl Place {
         let topology = &connection.topology;
         let records = &connection.records;
         if topology.refresh().await?.controls().is_quiet {
+            if access == Access::Watch {
+                self.watch_while_quiet(connection).await?;
+            }
             return Ok(Some(QUIET.to_owned()));
         }
         if meta.apply_version().await? < QUIET_VERSION {
@@ -359,7 +354,8 @@ impl Place {
             record.mark = Some(path.clone());
         }
         if is_due || takes_over {
-            let mark = own.next(history.began_ms, found, progress.unwritten);
+            let mut mark = own.next(history.began_ms, found, progress.unwritten);
+            mark.written_ms = connection.meta.clock().now().as_millis();
             progress.unwritten = Some(mark);
             // The token is durable before anybody can read it.
             own.remember(&connection.records, mark).await?;
@@ -391,42 +387,28 @@ impl Place {
         let Some(path) = &record.mark else {
             return Ok(false);
         };
-        Ok(self.files.get(path).await?.is_none() && !self.has_points_under_lock(path).await?)
+        Ok(self.files.get(path).await?.is_none() && !self.has_backups_beside(path).await?)
     }
 
-    /// Whether the place has Object Lock, and points beside this mark. They show that it is the same place, even if
-    /// somebody has deleted all that is not locked.
-    async fn has_points_under_lock(&self, mark: &str) -> io::Result<bool> {
-        let (Kind::FullBackup, Some(versions)) = (&self.kind, self.files.versions()) else {
-            return Ok(false);
+    /// Whether the folder of this mark has points or snapshots. They show that the place is no empty mount point,
+    /// although an earlier release has left no mark there, or somebody has deleted all that is not locked.
+    async fn has_backups_beside(&self, mark: &str) -> io::Result<bool> {
+        let history = mark.trim_end_matches("mark");
+        let folder = match self.kind {
+            Kind::FullBackup => format!("{history}points/"),
+            Kind::MetadataBackup => format!("{history}snapshots/"),
+            Kind::Tier(_) | Kind::StateDirectory => return Ok(false),
         };
-        let points = format!("{}points/", mark.trim_end_matches("mark"));
-        if !versions.has_object_lock().await? {
-            return Ok(false);
+        if !self.files.list(&folder).await?.is_empty() {
+            return Ok(true);
         }
-        let first = versions.files(&points).try_next().await?;
-        Ok(first.is_some())
-    }
-
-    /// Stops the deletions of the twin whose mark, in this or another place, has made the store quiet.
-    async fn leave_note(&self, connection: &Connection) -> Result<()> {
-        let name = self.name();
-        let history = History::load(&connection.records).await?;
-        let mut record = history.places.get(&name).cloned().unwrap_or_default();
-        let is_forked = history.cause == Some(Cause::Forked) && !history.is_promoted();
-        if !is_forked || record.noted_ms == history.began_ms {
-            return Ok(());
+        // Delete markers may hide locked points.
+        match (&self.kind, self.files.versions()) {
+            (Kind::FullBackup, Some(versions)) if versions.has_object_lock().await? => {
+                Ok(versions.files(&folder).try_next().await?.is_some())
+            }
+            _ => Ok(false),
         }
-        let Some(path) = self.path(connection, history.parent_ms, "mark") else {
-            return Ok(());
-        };
-        // A directory without the mark may be an empty mount point.
-        if matches!(self.kind, Kind::Tier(_)) || self.files.get(&path).await?.is_some() {
-            self.files.put(&format!("{path}-note"), NOTE.into()).await?;
-            record.noted_ms = history.began_ms;
-            record.store(&connection.records, &name).await?;
-        }
-        Ok(())
     }
 
     /// Returns the name of one of the history's own files, beside those of the backup or the tier; `None` if the place

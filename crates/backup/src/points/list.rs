@@ -172,6 +172,7 @@ impl History {
             Some(Cause::Salvaged) => "with its metadata salvaged",
             Some(Cause::AcceptedOutdated) => "started with --accept-outdated",
             Some(Cause::Copied) => "started from copied directories",
+            Some(Cause::PutBack) => "put back to an earlier state",
             Some(Cause::Forked) => "separated from another running copy",
         };
         let began = Time(self.archive.history_ms);

@@ -78,7 +78,9 @@ async fn point_comes_back_on_new_disks_as_a_quiet_store() {
     assert_eq!(layout.topology().disks.len(), 3);
     assert!(layout.controls().is_quiet);
     let history = History::load(&WorkRecords::new(server.meta.clone())).await;
-    assert_eq!(history.unwrap().cause, Some(Cause::Restored));
+    let history = history.unwrap();
+    assert_eq!(history.cause, Some(Cause::Restored));
+    assert!(history.may_be_trial());
     server.stop().await;
 }
 

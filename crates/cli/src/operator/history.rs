@@ -6,7 +6,7 @@ use anyhow::Result;
 use cairn_admin::history::{
     ACCEPT_PLACE_PATH, AcceptedPlace, PROMOTE_PATH, PlaceReference, PromoteRequest, Promotion,
 };
-use cairn_admin::units::counted;
+use cairn_admin::units::{Time, counted};
 
 use super::{Cli, request};
 use crate::text::Text;
@@ -57,6 +57,14 @@ impl Text for Promotion {
                 f,
                 "Warning: {other} was promoted earlier, and may have uploads that this one lacks. A promotion here \
                  makes that copy quiet."
+            )?;
+        }
+        if let Some(time_ms) = self.original_active_ms {
+            writeln!(
+                f,
+                "Warning: the original of this store was in use at {}. If it still runs, a promotion here makes it \
+                 quiet, and it makes no more backups until you run `cairn admin promote` there.",
+                Time(time_ms)
             )?;
         }
         if self.is_collector_off {

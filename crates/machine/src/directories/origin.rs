@@ -45,14 +45,19 @@ impl Inode {
         } else {
             directory.disk_path().join(cairn_storage::label::FILE_NAME)
         };
-        let kind = i128::from(rustix::fs::statfs(&path).ok()?.f_type);
+        Self::at(&path)
+    }
+
+    /// Like `of`, for any file or directory. Blocks.
+    pub(super) fn at(path: &Path) -> Option<Self> {
+        let kind = i128::from(rustix::fs::statfs(path).ok()?.f_type);
         let fields = StatxFlags::INO | StatxFlags::BTIME;
-        let found = rustix::fs::statx(CWD, &path, AtFlags::empty(), fields).ok()?;
+        let found = rustix::fs::statx(CWD, path, AtFlags::empty(), fields).ok()?;
         let has_birth = found.stx_mask & StatxFlags::BTIME.bits() != 0;
         STABLE_FILE_SYSTEMS.contains(&kind).then_some(Self {
             number: found.stx_ino,
             birth: has_birth.then_some((found.stx_btime.tv_sec, found.stx_btime.tv_nsec)),
-            file_system: file_system_of(&path),
+            file_system: file_system_of(path),
         })
     }
 
@@ -65,17 +70,32 @@ impl Inode {
     }
 }
 
-/// Whether the roster lists some of the present directories, and all of those are copies. They count as moved instead
-/// if their originals have been deleted, and the witness in `state` shows that no server has used those since. Blocks.
+/// Whether the roster lists some of the present directories, and all of those are copies. Blocks.
+///
+/// They count as moved instead if the witness in `state` shows that no server has used their originals since, and those
+/// have been deleted or replaced. Originals that return are behind the witness, and so count as put back.
 pub(super) fn are_copies(roster: &Roster, found: &[Contents], state: Option<&Path>) -> bool {
     let known = || with_entries(roster, found);
+    // Without a stop, the original may still run, or may have had changes that the copy lacks.
+    let are_replaced = |state| roster.is_stopped && are_in_usual_place(roster, found, state);
     let are_moved = || {
-        state.is_some_and(|state| is_witnessed(roster, state))
-            && known().all(|(_, listed)| is_deleted(listed))
+        state.is_some_and(|state| {
+            is_witnessed(roster, state)
+                && (are_replaced(state) || known().all(|(_, listed)| is_deleted(listed)))
+        })
     };
     known().next().is_some()
         && known().all(|(directory, listed)| is_copy(directory, listed))
         && !are_moved()
+}
+
+/// Whether the directories have the paths at which the store has last run, and `state` is the very directory to which it
+/// has written its witness. A copy of the whole machine has the same paths too, but a copy of `state`. Blocks.
+pub(super) fn are_in_usual_place(roster: &Roster, found: &[Contents], state: &Path) -> bool {
+    roster.read_witness(state).is_some_and(|witness| {
+        let inodes = witness.state_inode.zip(Inode::at(state));
+        !has_moved(&witness, found) && inodes.is_some_and(|(then, now)| then.is_same_as(now))
+    })
 }
 
 /// Whether the directory at `path`, with the roster `found`, was copied like those of the store `own`, but has been

@@ -22,6 +22,7 @@ use super::roster::{Directory, NewHistory, Roster};
 
 /// Copies of the roster that exist.
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(super) struct Copies {
     /// Directory of the witness.
     state: Option<PathBuf>,
@@ -37,6 +38,8 @@ pub(super) struct Copies {
     has_moved: bool,
     /// Whether the next step is the first of a copied store.
     is_new_copy: bool,
+    /// Whether the directories are where the store has run before, so that they are no trial beside it.
+    is_in_usual_place: bool,
     /// Participants at the last step; `None` if a step is due even without a change of participants.
     last_step: Option<Participants>,
     /// Generation of the last attempt to write the witness.
@@ -60,6 +63,11 @@ impl Copies {
         let has_moved = origin::has_moved(roster, found);
         let is_copy = origin::are_copies(roster, found, state.as_deref());
         let witness = state.as_ref().and_then(|state| roster.read_witness(state));
+        let is_in_usual_place = match (&state, &witness) {
+            (Some(state), _) if is_copy => origin::are_in_usual_place(roster, found, state),
+            (_, Some(witness)) => !origin::has_moved(witness, found),
+            (_, None) => false,
+        };
         // A witness does not count if it has missed a step, or if it describes the original in another place.
         let witness = witness.filter(|witness| {
             let is_behind = roster.lineage.is_settled()
@@ -73,12 +81,14 @@ impl Copies {
             newest: roster.encode(),
             has_moved,
             is_new_copy: is_copy,
+            is_in_usual_place,
             witness,
             ..Self::default()
         };
         if copies.witness.is_none() {
             roster.witness = 0;
         }
+        roster.is_stopped = false;
         let witnessed = copies.witness.as_ref().map_or(0, |one| one.generation);
         roster.generation = roster.generation.max(witnessed);
         copies
@@ -99,7 +109,13 @@ impl Directories {
         if self.copies.is_new_copy {
             self.roster.witness = 0;
             if mode.gives_copies_own_history() {
-                self.roster.due_history = Some(NewHistory::Copied);
+                let is_put_back =
+                    self.copies.is_in_usual_place && self.roster.due_history.is_none();
+                self.roster.due_history = Some(if is_put_back {
+                    NewHistory::PutBack
+                } else {
+                    NewHistory::Copied
+                });
             }
         }
     }
@@ -226,6 +242,7 @@ impl Directories {
     /// Takes the last step of a run, by which its end differs from a snapshot that was made during it.
     pub(crate) async fn record_stop(&mut self) {
         self.copies.last_step = None;
+        self.roster.is_stopped = true;
         if let Err(error) = self.store_roster().await {
             tracing::warn!(error = format!("{error:#}"), "failed to record the stop");
         }

@@ -45,6 +45,11 @@ pub(crate) struct Roster {
     pub(crate) given_up_eras: BTreeSet<u64>,
     /// Reason for a new history that the metadata does not record yet.
     pub(crate) due_history: Option<NewHistory>,
+    /// Whether the last step is that of a stop, so that the directories have had no changes since.
+    pub(crate) is_stopped: bool,
+    /// Inode by which the state directory differs from its copies. Only the witness has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) state_inode: Option<Inode>,
 }
 
 /// Reason for a new history that the directories show.
@@ -53,6 +58,7 @@ pub(crate) struct Roster {
 pub(crate) enum NewHistory {
     AcceptedOutdated,
     Copied,
+    PutBack,
 }
 
 /// Entry of the roster for one directory.
@@ -151,7 +157,11 @@ impl Roster {
             .recursive(true)
             .mode(0o700)
             .create(state.join(WITNESSES));
-        let written = created.and_then(|()| atomic_file::write(&file, 0o600, self.encode()));
+        let witness = Self {
+            state_inode: Inode::at(state),
+            ..self.clone()
+        };
+        let written = created.and_then(|()| atomic_file::write(&file, 0o600, witness.encode()));
         if written.is_err() && file.exists() {
             fs::remove_file(file)?;
             fs::File::open(state.join(WITNESSES))?.sync_all()?;

@@ -5,7 +5,11 @@ use cairn_dev_tests::server::{Options, Server};
 use cairn_dev_tests::wait;
 use cairn_dev_tests::webhook::Webhook;
 
-use super::{TIMEOUT, mount, serve, start_with_objects, unmount, wait_for_status, wait_until_safe};
+use super::backup::{restore, successor, with_backup};
+use super::{
+    TIMEOUT, mount, serve, start_with_objects, status_now, unmount, wait_for_status,
+    wait_until_safe, write,
+};
 use crate::census::run;
 
 /// Adds a webhook, and shortens all graces to a twentieth.
@@ -87,6 +91,38 @@ fn pulled_disk_causes_one_message_across_a_restart_and_its_return_another() {
     assert!(subject.contains("Resolved: Disk missing"), "{messages:?}");
     wait_until_safe(&server, 2);
     wait_for_health(&server, 200, "healthy\n");
+}
+
+#[test]
+fn store_that_becomes_quiet_goes_on_sending_but_a_restored_one_sends_nothing() {
+    let [of_original, of_trial] = [Webhook::start(), Webhook::start()];
+    let (scratch, options) = with_backup(1);
+    let (_new, new) = successor(&options, 1);
+    let options = with_webhook(options, "CHAT", &of_original);
+    let original = start_with_objects(&options);
+    run(&original, "backup now --wait", 0);
+    restore(&new, &[], 0);
+    let new = with_webhook(new, "CHAT", &of_trial).env("CAIRN_ALERTS_HEARTBEAT_URL", &of_trial.url);
+    let trial = Server::start(&new);
+    write(&trial, "trial");
+    wait_for_health(&trial, 503, "problem\n");
+    let ready = fetch(new.console, "/-/ready", TIMEOUT).unwrap();
+    assert_eq!(ready.status, 200);
+
+    let status = status_now(&original);
+    let file = format!("backup/promotion-{}", status["cluster"].as_str().unwrap());
+    let promotion = r#"{"time_ms": 1, "server": "spare"}"#;
+    std::fs::write(scratch.path().join(file), promotion).unwrap();
+    wait_for_text(&of_original, "other-copy");
+    assert!(original.terminate(TIMEOUT).success());
+    let original = Server::start(&options);
+    write(&original, "later");
+    wait_for_text(&of_original, "quiet-in-use");
+
+    assert_eq!(run(&original, "alerts", 0)["is_quiet"], false);
+    assert_eq!(run(&trial, "alerts", 0)["is_quiet"], true);
+    assert!(trial.admin(&["alerts", "test"]).stderr.contains("promote"));
+    assert!(of_trial.posts().is_empty(), "{:?}", of_trial.posts());
 }
 
 #[test]

@@ -31,10 +31,20 @@ fn restored_store_sends_nothing_until_it_is_promoted() {
     assert!(restore(&new, &[], 0).contains("cairn admin promote"));
 
     let trial = Server::start(&new);
+    assert!(has(&trial, "first"));
+    wait_for_history_findings(&trial, &["quiet"]);
     write(&trial, "trial");
+    assert!(trial.terminate(TIMEOUT).success());
+    let trial = Server::start(&new);
     write(&original, "original");
     hook.records(2);
-    let status = wait_for_history_findings(&trial, &["quiet"]);
+    let status = wait_for_history_findings(&trial, &["quiet", "quiet-in-use"]);
+    let problem = finding(&status, "quiet-in-use").unwrap();
+    assert!(
+        problem.contains("the backup to") && problem.contains("and 2 changes"),
+        "{problem}"
+    );
+    run(&trial, "status", 2);
     assert!(
         status.to_string().contains("it was restored at"),
         "{status}"
@@ -46,10 +56,14 @@ fn restored_store_sends_nothing_until_it_is_promoted() {
     let planned = run(&trial, "promote --dry-run", 0);
     assert_eq!(planned["consumers"][0]["pending_changes"], 2, "{planned}");
     assert_eq!(planned["backup"], place.to_str().unwrap());
+    let plan = trial.admin(&["promote", "--dry-run"]).stdout;
+    assert!(plan.contains("the original of this store was"), "{plan}");
     assert_eq!((hook.records(2).len(), histories(&place)), (2, 1));
 
     for was_quiet in [true, false] {
-        assert_eq!(run(&trial, "promote", 0)["was_quiet"], was_quiet);
+        let promotion = run(&trial, "promote", 0);
+        assert_eq!(promotion["was_quiet"], was_quiet);
+        assert_eq!(promotion["original_active_ms"].is_u64(), was_quiet);
     }
     hook.records(4);
     assert_eq!(status_now(&trial)["server"]["backup"]["is_quiet"], false);
@@ -104,7 +118,8 @@ fn mark_of_a_twin_begins_a_quiet_history_and_its_note_stops_deletions() {
     assert!(wait::until(TIMEOUT, || note.exists()));
     write(&server, "later");
 
-    run(&server, "promote", 0);
+    // Like the marks of earlier releases, this one has no time.
+    assert!(run(&server, "promote", 0)["original_active_ms"].is_null());
     run(&server, "backup now --wait", 0);
     wait_for_history_findings(&server, &[]);
     assert_eq!(fs::read_to_string(&mark).unwrap(), twin.to_string());
@@ -141,6 +156,12 @@ fn empty_place_is_used_only_on_request_and_an_earlier_one_without() {
     let server = Server::start(&options);
     run(&server, "backup now --wait", 0);
     wait_for_history_findings(&server, &[]);
+
+    // An earlier release has left points, but no mark.
+    let mark = folders(&place).remove(0).join("mark");
+    fs::remove_file(&mark).unwrap();
+    run(&server, "backup now --wait", 0);
+    assert!(mark.exists());
 }
 
 #[test]
@@ -197,7 +218,7 @@ fn wait_for_history_findings(server: &Server, expected: &[&str]) -> Value {
         let findings = status["findings"].as_array().unwrap().iter();
         findings
             .filter_map(|finding| finding["kind"].as_str())
-            .filter(|kind| ["quiet", "other-copy", "place-missing"].contains(kind))
+            .filter(|kind| ["quiet", "quiet-in-use", "other-copy", "place-missing"].contains(kind))
             .eq(expected.iter().copied())
     })
 }

@@ -8,6 +8,7 @@ use cairn_dev_tests::scratch::Scratch;
 use cairn_dev_tests::server::{Options, Server, run_until_exit};
 use serde_json::Value;
 
+use super::backup::with_backup;
 use super::{
     TIMEOUT, assert_refused, finding, has, mount, serve, start_with_objects, status_now, unmount,
     wait_for_status, wait_until_safe, write,
@@ -172,6 +173,53 @@ fn move_to_another_file_system_is_no_copy() {
 }
 
 #[test]
+fn move_to_a_larger_disk_is_no_copy_and_the_old_disk_is_quiet() {
+    let (scratch, options) = with_backup(1);
+    let disk = &options.disks[0];
+    let [old, spare] = ["old", "spare"].map(|name| scratch.path().join(name));
+    assert!(start_with_objects(&options).terminate(TIMEOUT).success());
+    fs::rename(disk, &old).unwrap();
+    copy(&old, disk);
+    let server = Server::start(&options);
+    write(&server, "later");
+    run(&server, "backup now --wait", 0);
+    assert!(server.terminate(TIMEOUT).success());
+
+    let beside = Options {
+        disks: vec![old.clone()],
+        ..options.clone()
+    };
+    copy(&old, &spare);
+    assert_quiet(&beside, "from copied directories", true);
+    fs::rename(disk, scratch.path().join("larger")).unwrap();
+    fs::rename(&spare, disk).unwrap();
+    assert_quiet(&options, "were put back", false);
+
+    fs::remove_dir_all(disk).unwrap();
+    fs::rename(scratch.path().join("larger"), disk).unwrap();
+    run(&Server::start(&options), "backup now --wait", 0);
+}
+
+#[test]
+fn copy_at_the_same_path_is_quiet_without_a_stop_or_with_a_copied_state_directory() {
+    let replace_by_copy = |path: &Path| {
+        let original = path.with_extension("original");
+        fs::rename(path, &original).unwrap();
+        copy(&original, path);
+    };
+    let (_scratch, options) = serve(1);
+    start_with_objects(&options).kill();
+    replace_by_copy(&options.disks[0]);
+    assert_quiet(&options, "were put back", false);
+
+    let (_scratch, options) = serve(1);
+    assert!(start_with_objects(&options).terminate(TIMEOUT).success());
+    replace_by_copy(&options.disks[0]);
+    replace_by_copy(&options.home.join("state/cairn"));
+    assert_quiet(&options, "from copied directories", true);
+}
+
+#[test]
 fn old_copy_of_a_disk_rejoins_but_does_not_serve_alone() {
     let (scratch, options) = serve(2);
     let current = &options.disks[0];
@@ -247,6 +295,16 @@ fn assert_kept_out(server: &Server, directory: &Path) {
         message.contains(&choice) && message.contains("last used 2"),
         "{message}"
     );
+}
+
+/// Starts a server, and checks why it is quiet and whether it holds back its alerts.
+#[track_caller]
+fn assert_quiet(options: &Options, reason: &str, is_muted: bool) {
+    let server = Server::start(options);
+    let status = wait_for_status(&server, |status| status["alerts"].is_object());
+    let message = finding(&status, "quiet").unwrap_or_default();
+    assert!(message.contains(reason), "{status}");
+    assert_eq!(run(&server, "alerts", 0)["is_quiet"], is_muted);
 }
 
 /// Copies the configured directories, and returns the options for the copies.

@@ -4,8 +4,8 @@ use cairn_census::history::{Cause, History, PlaceObstacle};
 use cairn_types::namespace::feed::ConsumerKind;
 
 use crate::model::printable::quote;
-use crate::model::status::{Finding, FindingKind, Subject};
-use crate::model::units::Time;
+use crate::model::status::{ClusterStatus, Finding, FindingKind, Subject};
+use crate::model::units::{Time, counted};
 
 /// Explanation for the backup of a quiet store.
 pub(crate) const NO_BACKUP_WHILE_QUIET: &str = "a quiet store writes nothing to the place of its backup: if this is the real one, run `cairn admin promote`";
@@ -51,6 +51,29 @@ pub(crate) fn add(findings: &mut Vec<Finding>, history: &History, is_quiet: bool
     }
 }
 
+/// Returns the problem of a quiet store that has taken a client's write, if it holds back a backup or deliveries. A
+/// backup is due at once, because a new history has none.
+pub(crate) fn check_use(status: &ClusterStatus) -> Option<Finding> {
+    let of_everything = status.full_backup.as_ref().map(|backup| &backup.location);
+    let of_metadata = status.backup.as_ref().filter(|backup| !backup.is_on_disks);
+    let place = of_everything.or(of_metadata.map(|backup| &backup.location));
+    let mut held = Vec::from_iter(place.map(|place| format!("the backup to {place}")));
+    if let Some(pending @ 1..) = status.feeds.map(|feeds| feeds.pending_changes) {
+        let changes = counted(pending, "change");
+        held.push(format!("{changes} for replication or notifications"));
+    }
+    (!held.is_empty()).then(|| {
+        let message = format!(
+            "clients have written to this store, but it is quiet, and holds back {}",
+            held.join(" and ")
+        );
+        FindingKind::QuietInUse.about_store(message).cure_with(
+            "if it is a trial, keep the clients away from it; if it is the real one, promote it",
+            PROMOTE_COMMAND,
+        )
+    })
+}
+
 /// Whether a finding is about work that a quiet store holds back.
 pub(crate) fn follows_from_quiet(finding: &Finding) -> bool {
     let is_log = matches!(
@@ -81,6 +104,7 @@ fn reason(history: &History) -> String {
         Some(Cause::Salvaged) => "its metadata was salvaged",
         Some(Cause::AcceptedOutdated) => "it was started with --accept-outdated",
         Some(Cause::Copied) => "it was started from copied directories",
+        Some(Cause::PutBack) => "it was started from directories that were put back",
         Some(Cause::Forked) => "it noticed another copy of itself",
         None => return "it may be a copy".to_owned(),
     };
@@ -92,6 +116,43 @@ mod tests {
     use cairn_census::history::PlaceRecord;
 
     use super::*;
+    use crate::model::status::{BackupSummary, FeedsSummary, FullBackup, example};
+
+    #[test]
+    fn use_of_a_quiet_store_is_a_problem_only_if_something_is_held_back() {
+        for (has_destination, is_on_disks, pending_changes, held) in [
+            (false, true, 0, None),
+            (true, true, 0, Some("holds back the backup to /all:")),
+            (false, false, 0, Some("holds back the backup to /metadata:")),
+            (false, true, 2, Some("holds back 2 changes for replication")),
+            (true, true, 1, Some("/all and 1 change for replication")),
+        ] {
+            let status = ClusterStatus {
+                full_backup: has_destination.then(|| FullBackup {
+                    location: "/all".to_owned(),
+                    ..FullBackup::default()
+                }),
+                backup: Some(BackupSummary {
+                    location: "/metadata".to_owned(),
+                    age_ms: None,
+                    is_on_disks,
+                }),
+                feeds: Some(FeedsSummary {
+                    pending_changes,
+                    ..FeedsSummary::default()
+                }),
+                ..example()
+            };
+            let finding = check_use(&status);
+            assert_eq!(finding.is_some(), held.is_some(), "{finding:?}");
+            if let Some((finding, held)) = finding.zip(held) {
+                assert!(
+                    !finding.warning && finding.message.contains(held),
+                    "{finding:?}"
+                );
+            }
+        }
+    }
 
     #[test]
     fn quiet_replaces_findings_about_held_work_and_a_promotion_ends_those_about_copies() {

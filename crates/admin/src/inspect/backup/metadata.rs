@@ -147,6 +147,7 @@ impl Backup {
             age_ms: self
                 .restorable_ms
                 .map(|time| self.now_ms.saturating_sub(time)),
+            is_on_disks: self.is_on_disks,
         })
     }
 

@@ -157,6 +157,8 @@ kinds! {
     PlaceMissing = "place-missing", PROBLEM;
     /// Another copy of the store uses the backup's place or a cold tier.
     OtherCopy = "other-copy", PROBLEM;
+    /// Clients write to a quiet store, which holds back a backup or deliveries.
+    QuietInUse = "quiet-in-use", PROBLEM;
     /// A single server has created a new store although another one is known, and has had no object yet.
     EmptyStore = "empty-store", WARNING;
     /// A metadata node cannot write or verify the backup.

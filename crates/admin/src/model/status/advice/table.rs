@@ -97,6 +97,8 @@ rows! {
         "Nothing is written to that place, and its earlier contents may be gone.";
     OtherCopy => SERVING, "Another copy of this store",
         "Nothing is deleted in the shared place, because the other copy may need it.";
+    QuietInUse => SERVING, "Clients write to a quiet store",
+        "Their changes reach no backup, replica or receiver of notifications.";
     ClockStepped => SERVING, "The system clock made a step", EXPIRY_HELD;
     ImportHeld => SERVING, "Source of an import lacks many objects",
         "Cairn keeps and serves its copies, which may be the only ones. The import cannot finish.";
