@@ -8,7 +8,7 @@ import time
 from http.client import HTTPConnection
 from pathlib import Path
 
-from client import Client
+from client import BUCKET, Client
 from ledger import read
 from machine import Configuration, Machine
 from owner import Owner
@@ -22,7 +22,14 @@ KEY_FINDINGS = {"master-key", "restart-blocked"}
 BACKUP_FINDINGS = {"backup-stale", "backup-misconfigured", "place-missing", "other-copy"}
 DISK_BACKUP_FINDINGS = {"backup-failing", "backup-missing"}
 # Problems that are causes, and the time after which alerts have them: their grace and two checks, at the test's speed.
-ANNOUNCED_FINDINGS = KEY_FINDINGS | BACKUP_FINDINGS | {"disk-missing", "disk-out-of-service", "histories-differ"}
+ANNOUNCED_FINDINGS = {
+    *KEY_FINDINGS,
+    *BACKUP_FINDINGS,
+    "disk-missing",
+    "disk-out-of-service",
+    "histories-differ",
+    "quiet-in-use",
+}
 ANNOUNCE_SECONDS = 20
 # Number of messages after which the cap may delay the next.
 UNCAPPED_MESSAGES = 6
@@ -192,8 +199,26 @@ def call_health_path(owner: Owner, is_healthy: bool) -> str | None:
     return None if (code == 200) == is_healthy else f"/-/healthy responds with {code}"
 
 
+def read_disuse(_operator: Operator, status: Status) -> bool | None:
+    """A quiet store with a backup's place that has only the warning promises that no client has written to it."""
+    has_only_warning = status.reports({"quiet"}) and not status.reports({"quiet-in-use"})
+    return (has_only_warning and bool(status.field("full_backup"))) or None
+
+
+def write_while_quiet(operator: Operator, _is_unused: bool) -> str | None:
+    operator.shell.record(f"echo note | aws s3 cp - s3://{BUCKET}/while-quiet")
+    if not operator.ledger.write(operator.client(), "while-quiet", b"note").is_success:
+        return None
+    is_reported = operator.watch(lambda status: status.reports({"quiet-in-use"}) and not status.is_healthy)
+    return None if is_reported else "a write reaches no backup, and the status has no problem for that"
+
+
+def read_alerts(owner: Owner) -> dict:
+    return json.loads(owner.machine.admin("alerts", "--json").stdout or "{}")
+
+
 def read_lasting_problems(owner: Owner, status: Status) -> set[str] | None:
-    if not status.field("alerts", "channels") or status.reports({"quiet"}):
+    if not status.field("alerts", "channels") or (status.reports({"quiet"}) and read_alerts(owner).get("is_quiet")):
         return None
     begun_ms = (time.time() + owner.machine.clock.offset_seconds - ANNOUNCE_SECONDS) * 1000
     lasting = {one["kind"] for one in status.findings if one["since_ms"] < begun_ms}
@@ -201,8 +226,7 @@ def read_lasting_problems(owner: Owner, status: Status) -> set[str] | None:
 
 
 def find_unannounced(owner: Owner, kinds: set[str]) -> str | None:
-    report = json.loads(owner.machine.admin("alerts", "--json").stdout or "{}")
-    if missing := kinds - {alert["kind"] for alert in report.get("open", [])}:
+    if missing := kinds - {alert["kind"] for alert in read_alerts(owner).get("open", [])}:
         return f"no alert is open for {', '.join(sorted(missing))}"
     # A disk that has failed is missing after a restart, and stays the same alert.
     received = json.dumps(owner.inbox.messages).replace("disk-missing", "disk-out-of-service")
@@ -230,9 +254,11 @@ def find_writes(owner: Owner, _checked_ms: int) -> str | None:
     return f"the server has written to {', '.join(written)}" if written else None
 
 
+UNUSED = Claim("unused", read_disuse, write_while_quiet, AREAS)
 CLAIMS = [
     # First, because the other claims wake the disks.
     Claim("rest", read_rest, find_writes, []),
+    UNUSED,
     Claim("health-path", read_health, call_health_path, AREAS),
     Claim("announced", read_lasting_problems, find_unannounced, []),
     Claim("acknowledged", read_availability, read_everything, AREAS),

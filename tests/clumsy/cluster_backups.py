@@ -8,7 +8,7 @@ import subprocess
 from collections.abc import Callable, Iterator
 
 from bringing_back import bring_back_files
-from claims import BACKUP_FINDINGS, find_miscount, read_backup, read_coverage
+from claims import BACKUP_FINDINGS, UNUSED, find_miscount, read_backup, read_coverage
 from cluster import CLAIMS, DESTINATION, ClusterOperator, action
 from machine import Configuration, Machine
 from paths import BINARY
@@ -112,6 +112,7 @@ def lose_everything(operator: ClusterOperator) -> None:
     if difference := operator.ledger.give_up(point_ms / 1000, operator.client()):
         raise Violation("backup", f"in the restored cluster, {difference.description}")
     operator.expect(lambda status: status.reports({"quiet"}), "unnoticed", "the restored cluster is not quiet")
+    operator.check_claim(UNUSED)
     must_succeed(operator.admin("promote"), "command")
 
 

@@ -180,6 +180,11 @@ class Operator(ABC):
         for claim in self.claims:
             status = self.cash(claim, status, deadline)
 
+    def check_claim(self, claim: Claim) -> None:
+        """Cashes one claim in the middle of a step, before the operator's remedies end it."""
+        self.cashed.pop(claim.kind, None)
+        self.cash(claim, self.status(), time.monotonic() + NOTICE_SECONDS)
+
     def cash(self, claim: Claim, status: Status, deadline: float) -> Status:
         """Fails if the claim is false, and is still made and false after the deadline. Returns the newest status."""
         while (promise := claim.read(self, status)) is not None and promise != self.cashed.get(claim.kind):

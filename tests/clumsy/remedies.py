@@ -104,6 +104,7 @@ REMEDIES: dict[str, list[Callable[[Owner], None]]] = {
     "clock-stepped": [confirm_clock],
     "other-copy": [promote],
     "quiet": [promote],
+    "quiet-in-use": [promote],
     "place-missing": [accept_place],
     "census-outdated": [take_census],
     "backup-stale": [back_up, back_up],

@@ -177,6 +177,8 @@ def try_a_copy_of_a_site(replicator: Replicator) -> None:
         if not read(replicator.peer_of(site).client, "old").is_success:
             raise Violation("copy", f"{copy.name} has replicated a deletion")
         time.sleep(0.5)
+    if not (status := copy.status()).reports({"quiet-in-use"}):
+        raise Violation("unused", f"{copy.name} holds back a deletion, and has no problem for that\nstatus: {status}")
     copy.kill()
     shutil.rmtree(root)
 

@@ -1,7 +1,7 @@
 """Backups of everything: made, interrupted, damaged, unmounted, and restored after the loss of the machine."""
 
 from bringing_back import bring_back_files
-from claims import BACKUP_FINDINGS, read_backup, restore
+from claims import BACKUP_FINDINGS, UNUSED, read_backup, restore
 from machine import Configuration
 from owner import Owner, action
 from play import Mistake
@@ -91,3 +91,4 @@ def lose_the_machine(owner: Owner) -> None:
         raise Violation("backup", fault)
     owner.start()
     owner.give_up(owner.true_time(point_ms))
+    owner.check_claim(UNUSED)

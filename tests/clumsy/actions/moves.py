@@ -2,8 +2,10 @@
 
 from pathlib import Path
 
+from claims import UNUSED
 from owner import Owner, action
 from remedies import has_findings
+from violation import Violation
 
 from actions.mounts import start_as_usual, start_once_with
 
@@ -21,11 +23,41 @@ def move_by_copying(owner: Owner) -> None:
     if len(originals) > 1 and owner.random.random() < 0.6:
         start_without_one_copy(owner)
     start_as_usual(owner)
+    owner.check_claim(UNUSED)
     owner.recover()
     owner.write()
     if owner.random.random() < 0.6:
         start_the_originals(owner, usual)
     owner.shell.run(f"rm -r {' '.join(map(str, originals))}")
+
+
+@action(2, ["disks", "backup"], when=lambda owner: not owner.mistakes)
+def move_to_larger_disks(owner: Owner) -> None:
+    """The copies get the paths of their originals, so the store has only moved."""
+    mounts = owner.root / "mnt"
+    shelf = owner.new_place("shelf")
+    exchange = f"mv {mounts} exchanged; mv {shelf} {mounts}; mv exchanged {shelf}"
+    owner.machine.stop()
+    owner.shell.run(f"cp -a {mounts} {shelf}; {exchange}")
+    start_as_the_real_one(owner)
+    owner.write()
+    if owner.random.random() < 0.6:
+        owner.halt()
+        owner.shell.run(exchange)
+        if not owner.machine.start():
+            owner.expect(
+                lambda status: status.reports({"quiet"}), "guess", "the old disks serve as if they were the store"
+            )
+        owner.halt()
+        owner.shell.run(exchange)
+        start_as_the_real_one(owner)
+    owner.shell.run(f"rm -r {shelf}")
+
+
+def start_as_the_real_one(owner: Owner) -> None:
+    owner.start()
+    if (status := owner.status()).reports({"quiet"}):
+        raise Violation("false-alarm", f"a store that has only moved is quiet\nstatus: {status}")
 
 
 def start_without_one_copy(owner: Owner) -> None:
