@@ -37,6 +37,7 @@ EXEMPT = {
     "*.Grantee.*": "the type selects one element, as on AWS",
     "*.Token": "no token is needed to enable Object Lock",
     "*.UploadIdMarker": "needs a key marker: list_multipart_uploads.rs",
+    "GetObjectAttributes.MaxParts": "a malformed value is ignored, as on AWS: object_attributes.rs",
     "ListBucket*Configurations.ContinuationToken": "these lists are always empty",
     "RenameObject.ClientToken": "needs a second request: rename_object.rs",
     "RestoreObject.RestoreRequest.Description": "has no effect on AWS either",
