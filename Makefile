@@ -25,7 +25,7 @@ endif
 # The targets for daily work share a quick build, and all others use the release build. BUILD_PROFILE=release on the
 # command line gives every target the release build.
 export BUILD_PROFILE := release
-run test test-rest check lint fmt docs sim: export BUILD_PROFILE := quick
+run test test-rest check lint fmt docs sim upgrade-test: export BUILD_PROFILE := quick
 ifneq ($(BUILD_PROFILE),release)
 $(error BUILD_PROFILE can only be set to release)
 endif
@@ -262,8 +262,10 @@ manual-test: $(BUILD_UNLESS_GIVEN) ## run the shell examples of the manual's mai
 	@.ci/setup manual-test
 	$(TEST_AS_ROOT) tests/deploy/manual/run $(ARGS)
 
-upgrade-test: $(BUILD_UNLESS_GIVEN) ## restart a cluster under load, and upgrade one from the first and the latest release (ARGS=test name)
-	@.ci/setup upgrade-test
+# Earlier releases are always compiled like the quick build, and need its RocksDB.
+upgrade-test: ## run the S3 tests and the manual of the last two releases, and upgrade clusters under load (ARGS='s3 manual', or --help)
+	$(if $(CAIRN_BIN),,$(BUILD_SERVER))
+	@BUILD_PROFILE=quick .ci/setup upgrade-test
 	. .ci/environment; "$$CAIRN_TEST_PYTHON" tests/released/upgrade/run $(ARGS)
 
 vault-test: $(BUILD_UNLESS_GIVEN) ## test SSE-KMS against a real Vault (ARGS='-k test name')

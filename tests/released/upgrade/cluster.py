@@ -139,7 +139,7 @@ class Cluster:
                 # Earlier releases require a configuration file.
                 (self.directory / "empty.toml").touch()
                 command += ["--config", self.directory / "empty.toml"]
-                # They are built without optimization, which makes their stack frames large.
+                # Some of their crates are built without optimization, which makes their stack frames large.
                 environment["RUST_MIN_STACK"] = str(32 * 1024 * 1024)
             with self.log(process.name).open("ab") as log:
                 process.child = subprocess.Popen(command, env=environment, stdout=log, stderr=log)

@@ -6,6 +6,7 @@ from typing import Any
 
 import load
 import old_release
+import released_commits
 from cluster import Cluster, Process, in_parallel, wait_until
 from paths import BINARY
 from samples import Samples
@@ -17,13 +18,12 @@ USER_KEYS = ("alice-key", "alice-secret-key")
 
 
 class FromLatestRelease(unittest.TestCase):
-    commit = old_release.LATEST
-    old_format = 9
+    release = released_commits.LATEST
     old_encryption: str | None = "AES256"
 
     @classmethod
     def setUpClass(cls) -> None:
-        cls.old_binary = old_release.build(cls.commit)
+        cls.old_binary = old_release.server(cls.release)
 
     def test_gateway_is_upgraded_last(self) -> None:
         self.check("meta-1 meta-2 meta-3 storage-1 storage-2 storage-3 storage-4 gateway-1 gateway-2")
@@ -99,10 +99,14 @@ class FromLatestRelease(unittest.TestCase):
             self.samples[0].verify(reader)
 
     def check_format_waits_for(self, old: Process, seen_by: Process) -> None:
+        """Checks that an old process holds the next format back, if the present build has one."""
+        old_format = self.release.metadata_format
+        if self.cluster.status(seen_by)["format"]["supported"] == old_format:
+            return
         deadline = time.monotonic() + ACTIVATION_SECONDS
         while time.monotonic() < deadline:
             state = self.cluster.status(seen_by)["format"]
-            self.assertEqual(state["active"], self.old_format, f"{old.name} still runs the old release")
+            self.assertEqual(state["active"], old_format, f"{old.name} still runs the old release")
             time.sleep(1)
         self.assertTrue(state["waiting_for"], state)
 
@@ -116,7 +120,6 @@ class FromLatestRelease(unittest.TestCase):
 
 
 class FromFirstRelease(FromLatestRelease):
-    commit = old_release.FIRST
-    old_format = 1
+    release = released_commits.FIRST
     # This release cannot decrypt.
     old_encryption = None

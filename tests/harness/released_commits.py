@@ -1,0 +1,36 @@
+"""Releases with which tests compare the present build, and their files in the history of this repository."""
+
+import subprocess
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+
+from paths import REPOSITORY
+
+
+@dataclass(frozen=True)
+class Release:
+    commit: str
+    # Newest metadata format of the release: its `APPLY_VERSION`.
+    metadata_format: int
+
+
+# The oldest release from which a cluster can be upgraded.
+FIRST = Release("7e8c088", metadata_format=1)
+PREVIOUS = Release("3ae1e2a", metadata_format=9)
+LATEST = Release("402f1a90", metadata_format=10)
+LAST_TWO = (PREVIOUS, LATEST)
+
+
+def extract(commit: str, directory: Path, *paths: str) -> None:
+    """Writes these paths of a release, or all its files, into a directory."""
+    # Some tests run as root in the checkout of another user.
+    command = ["git", "-c", "safe.directory=*", "-C", str(REPOSITORY), "archive", commit, *paths]
+    archive = subprocess.run(command, capture_output=True, check=False)
+    if archive.returncode:
+        sys.exit(
+            f"{archive.stderr.decode()}cannot read release {commit}: "
+            "run `git fetch --unshallow`, or clone the repository with its whole history"
+        )
+    directory.mkdir(parents=True, exist_ok=True)
+    subprocess.run(["tar", "-x", "-C", directory], input=archive.stdout, check=True)
