@@ -36,7 +36,9 @@ pub use error::{CopyError, ReplicationError};
 pub use remotes::{Destination, Remote, Remotes};
 pub use rules::Omission;
 pub use sender::{Actor, Sender, Transfer};
-pub use status::{DestinationStatus, ResyncStatus, RuleStatus, failed_versions, resync, status};
+pub use status::{
+    DestinationStatus, ResyncOptions, ResyncStatus, RuleStatus, failed_versions, resync, status,
+};
 pub use version_status::Rules;
 
 /// Number of keys that are copied or compared at the same time, per destination.

@@ -50,6 +50,9 @@ pub(crate) struct Walk {
     pub(crate) is_resync: bool,
     /// Whether versions that are replicas themselves are covered.
     pub(crate) includes_replicas: bool,
+    /// Whether a resync downloads the copies that the destination cannot check itself.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) downloads_copies: bool,
 }
 
 /// Multipart upload that a later step continues or aborts.

@@ -103,20 +103,29 @@ pub fn status<'a>(
     })
 }
 
+/// Choices for a resync.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct ResyncOptions {
+    /// Whether versions that are replicas themselves are copied too.
+    pub includes_replicas: bool,
+    /// Whether the copies that the destination cannot check itself are downloaded, which may cost money.
+    pub downloads_copies: bool,
+}
+
 /// Starts a walk that copies all versions that one destination, or each, lacks or cannot read.
 /// Returns the destinations.
 pub fn resync<'a>(
     buckets: &'a Buckets,
     bucket: &'a BucketName,
     destination: Option<&'a str>,
-    includes_replicas: bool,
+    options: ResyncOptions,
 ) -> BoxFuture<'a, Result<Vec<String>, ReplicationError>> {
     Box::pin(async move {
         let (group, batches) = destinations(buckets, bucket, destination).await?;
         let mut names = Vec::new();
         for Batch { consumer, .. } in batches {
             names.push(consumer.id.name.clone());
-            start_resync(buckets, group, consumer, includes_replicas).await?;
+            start_resync(buckets, group, consumer, options).await?;
         }
         Ok(names)
     })
@@ -170,7 +179,7 @@ async fn start_resync(
     buckets: &Buckets,
     group: GroupId,
     mut consumer: Consumer,
-    includes_replicas: bool,
+    options: ResyncOptions,
 ) -> Result<(), CopyError> {
     let feeds = buckets.feeds();
     for _ in 0..SAVE_ATTEMPTS {
@@ -180,7 +189,8 @@ async fn start_resync(
         state.skipped.clear();
         let walk = state.restart_walk();
         walk.is_resync = true;
-        walk.includes_replicas = includes_replicas;
+        walk.includes_replicas = options.includes_replicas;
+        walk.downloads_copies = options.downloads_copies;
         let progress = Progress {
             state: state.encode(),
             is_busy: true,

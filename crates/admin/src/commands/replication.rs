@@ -50,6 +50,9 @@ pub struct Resync {
     /// Whether versions that are replicas are copied too.
     #[serde(default)]
     pub replicas: bool,
+    /// Whether the copies that the destination cannot check itself are downloaded. Earlier releases reject the field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub content: bool,
 }
 
 impl From<ReplicationError> for ChangeError {
@@ -81,9 +84,12 @@ pub(crate) async fn resync(admin: &Admin, request: Resync) -> Result<Vec<String>
     }
     let name = bucket_name(&request.bucket)?;
     let destination = request.destination.as_deref();
+    let options = cairn_replication::ResyncOptions {
+        includes_replicas: request.replicas,
+        downloads_copies: request.content,
+    };
     let started =
-        cairn_replication::resync(admin.buckets.client(), &name, destination, request.replicas)
-            .await?;
+        cairn_replication::resync(admin.buckets.client(), &name, destination, options).await?;
     tracing::info!(bucket = request.bucket, destination, "started a resync");
     Ok(started)
 }

@@ -31,11 +31,14 @@ pub(crate) enum ReplicationCommand {
     },
     /// Copy the versions of a bucket that its destination lacks or cannot read.
     ///
-    /// Every copy is read. With --wait, the exit code is 2 if the destination has refused versions, or keeps
-    /// unreadable ones.
+    /// Another Cairn reads its own copies. At other servers, finding unreadable ones takes --content. With --wait,
+    /// the exit code is 2 if the destination has refused versions, or keeps unreadable ones.
     Resync {
         #[command(flatten)]
         scope: Scope,
+        /// Download each copy that the destination cannot check itself, which a provider may charge for.
+        #[arg(long)]
+        content: bool,
         #[command(flatten)]
         wait: WaitArguments,
     },
@@ -84,18 +87,23 @@ pub(super) fn run(cli: &Cli, command: &ReplicationCommand) -> Result<ExitCode> {
             cli.print(&all, || status_text(&all))?;
             true
         }
-        ReplicationCommand::Resync { scope, wait } => resync(cli, scope, *wait)?,
+        ReplicationCommand::Resync {
+            scope,
+            content,
+            wait,
+        } => resync(cli, scope, *content, *wait)?,
         ReplicationCommand::Compare(arguments) => compare(cli, arguments)?,
     };
     Ok(exit_code(is_whole))
 }
 
 /// Returns `false` if the wait has timed out, or has ended with refused versions.
-fn resync(cli: &Cli, scope: &Scope, wait: WaitArguments) -> Result<bool> {
+fn resync(cli: &Cli, scope: &Scope, content: bool, wait: WaitArguments) -> Result<bool> {
     let body = Resync {
         bucket: scope.bucket.clone(),
         destination: scope.destination.clone(),
         replicas: scope.replicas,
+        content,
     };
     let started: Vec<String> = wait::request(async || cli.api.post(RESYNC_PATH, &body).await)?;
     let selection = Selection {

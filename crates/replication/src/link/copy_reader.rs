@@ -13,6 +13,9 @@ use super::Link;
 use crate::error::CopyError;
 use crate::{headers, source};
 
+/// Beginning of the reason for a copy whose bytes are lost. The states of versions store it.
+pub(crate) const UNREADABLE: &str = "the destination cannot read its copy";
+
 /// Number of bytes that one request reads.
 const RANGE_LEN: u64 = 4 << 20;
 
@@ -81,10 +84,7 @@ impl<'a> CopyReader<'a> {
             .head(&self.original.key, self.id, Some(self.original))
             .await;
         Err(match found {
-            Ok(Some(_)) => CopyError::Doubtful(format!(
-                "the destination cannot read its copy: {}",
-                error_chain(&error)
-            )),
+            Ok(Some(_)) => CopyError::Doubtful(format!("{UNREADABLE}: {}", error_chain(&error))),
             Ok(None) => CopyError::Unfinished,
             Err(error) => CopyError::Unavailable(error.to_string()),
         })

@@ -9,6 +9,7 @@ use futures::FutureExt;
 
 use super::Pass;
 use crate::error::{CopyError, if_present};
+use crate::link::copy_reader::UNREADABLE;
 use crate::source::Version;
 use crate::state::Walk;
 use crate::{Omission, native};
@@ -148,9 +149,15 @@ impl Pass {
             return (is_known && rule.replica_modifications == Some(true) && state.change > 0)
                 .then_some(Need::Settings);
         }
+        // Downloads may cost money. But a copy that was unreadable must not count as complete without one.
+        let failure = state.copy(name).and_then(|copy| copy.failure.as_ref());
+        let may_read = self.link.capabilities.accepts_refills
+            || walk.is_some_and(|walk| walk.downloads_copies)
+            || failure.is_some_and(|reason| reason.contains(UNREADABLE));
         Some(match state.copy(name) {
             None if walk.is_none() => Need::Creation,
-            _ if is_resync => Need::Proof,
+            _ if is_resync && may_read => Need::Proof,
+            _ if is_resync => Need::Check,
             Some(copy) if copy.failure.is_none() => Need::Settings,
             _ => Need::Check,
         })

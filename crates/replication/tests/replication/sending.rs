@@ -142,7 +142,7 @@ async fn destination_that_refuses_every_write_fails_no_version_even_as_it_recove
 }
 
 #[tokio::test(start_paused = true)]
-async fn unreadable_copies_fail_a_resync_to_a_server_that_cannot_replace_them() {
+async fn resync_downloads_only_on_request_and_then_fails_until_the_copies_are_readable() {
     for make in [Make::Foreign, Make::Native] {
         let (east, west) = Site::with_peer(make).await;
         east.replicate(&[rule(1, "", "")]).await;
@@ -151,6 +151,14 @@ async fn unreadable_copies_fail_a_resync_to_a_server_that_cannot_replace_them() 
         east.assert_in_sync().await;
 
         west.contents().fault = Some(Fault::LostData);
+        east.resync().await;
+        assert_eq!(east.catch_up().await.failed_versions, 0);
+        let options = cairn_replication::ResyncOptions {
+            includes_replicas: false,
+            downloads_copies: true,
+        };
+        east.resync_with(options).await;
+        assert_eq!(east.catch_up().await.failed_versions, 2);
         east.resync().await;
         let status = east.catch_up().await;
         assert_eq!(status.failed_versions, 2);

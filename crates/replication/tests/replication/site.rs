@@ -10,7 +10,7 @@ use cairn_feed::{Handler, Runner};
 use cairn_keys::{Keys, KeysConfig};
 use cairn_replication::{
     Actor, CompareRequest, CopyError, Dependencies, DestinationStatus, Remote, Remotes,
-    Replication, Rules, Sender, SenderRights, Transfer,
+    Replication, ResyncOptions, Rules, Sender, SenderRights, Transfer,
 };
 use cairn_rpc::socket::Dialer;
 use cairn_runtime::{CpuPool, Metrics, Tasks};
@@ -205,7 +205,11 @@ impl Site {
     }
 
     pub(crate) async fn resync(&self) {
-        let started = cairn_replication::resync(&self.buckets, &self.bucket.name, None, false);
+        self.resync_with(ResyncOptions::default()).await;
+    }
+
+    pub(crate) async fn resync_with(&self, options: ResyncOptions) {
+        let started = cairn_replication::resync(&self.buckets, &self.bucket.name, None, options);
         started.await.unwrap();
     }
 
