@@ -28,7 +28,7 @@ use crate::archive::tree::Tree;
 use crate::archive::volume::{VolumeSize, key_of};
 pub(crate) use last_point::LastPoint;
 pub(crate) use list::{Histories, lacking_imports};
-pub use list::{has_other_server, list};
+pub use list::{PointListing, has_other_server, list};
 pub(crate) use load::OpenPoint;
 pub(crate) use read::PointReader;
 pub use save::Origin;

@@ -719,7 +719,7 @@ pub struct FullRestoreArguments {
     /// Configuration file of the new server, or of a metadata node of the new cluster.
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// Only list the points in time that can be restored.
+    /// Only list the points in time that can be restored, one on each line, oldest first.
     #[arg(long)]
     pub list: bool,
     /// Number or time of the point to restore, from --list [default: the newest, unless the place has several

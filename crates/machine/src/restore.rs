@@ -51,7 +51,7 @@ pub fn run(
     let runtime = config.node.runtime().context("start the runtime")?;
     let restored = runtime.block_on(Box::pin(async {
         if arguments.list {
-            restore::print(&points::list(&source.store, &source.keys).await?);
+            restore::print_list(&points::list(&source.store, &source.keys).await?);
             return Ok(());
         }
         let missing = into_directories(&config, &secrets, &source, Tasks::new()).await?;

@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 
 use anyhow::{Context, Result};
+use cairn_backup::points::PointListing;
 use cairn_backup::restore::{RestoreJob, RestoreSource, last_restore};
 use cairn_config::{BackupSection, Config};
 use cairn_crypto::KeyRing;
@@ -46,6 +47,19 @@ pub fn source(
 pub fn print(line: &str) {
     // The restore goes on even if the output is closed.
     let _ = writeln!(io::stdout(), "{}", cairn_admin::printable::text(line));
+}
+
+/// Prints the output of `cairn restore --list`. Standard output has only the points, because scripts read it.
+pub fn print_list(listing: &PointListing) {
+    // The points are printed even if standard error is closed.
+    let _ = writeln!(
+        io::stderr(),
+        "{}",
+        cairn_admin::printable::text(&listing.notes)
+    );
+    for line in &listing.lines {
+        print(&cairn_admin::printable::line(line));
+    }
 }
 
 /// Logs a line of a restore that `backup.restore_point` has caused.

@@ -10,6 +10,8 @@ use cairn_runtime::Mutex;
 #[derive(Default)]
 pub(crate) struct MemoryStore {
     pub(crate) files: Mutex<BTreeMap<String, Bytes>>,
+    /// Name of a file whose reads fail.
+    pub(crate) failing: Mutex<Option<String>>,
 }
 
 #[tonic::async_trait]
@@ -24,6 +26,9 @@ impl BackupStore for MemoryStore {
     }
 
     async fn get(&self, name: &str) -> io::Result<Option<Bytes>> {
+        if self.failing.lock().as_deref() == Some(name) {
+            return Err(io::ErrorKind::TimedOut.into());
+        }
         Ok(self.files.lock().get(name).cloned())
     }
 

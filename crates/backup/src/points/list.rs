@@ -39,14 +39,23 @@ pub(super) struct History {
     pub(super) is_empty: bool,
 }
 
-/// Returns the text of `cairn restore --list`.
+/// Output of `cairn restore --list`.
+pub struct PointListing {
+    /// Description of the place and its histories, for standard error. No line of it begins with a digit.
+    pub notes: String,
+    /// One line for each point, oldest first, for standard output. Scripts read the columns: the number, the time,
+    /// `server` with the store's id, and the size.
+    pub lines: Vec<String>,
+}
+
+/// Lists the points of all histories at a place.
 ///
 /// # Errors
 /// When the place cannot be read, or has no point.
 pub fn list<'a>(
     store: &'a Arc<dyn BackupStore>,
     keys: &'a KeyRing,
-) -> LocalBoxFuture<'a, Result<String>> {
+) -> LocalBoxFuture<'a, Result<PointListing>> {
     Box::pin(async move { Histories::read(store, keys).await?.list().await })
 }
 
@@ -82,43 +91,47 @@ impl Histories {
         Ok(Self { place, all })
     }
 
-    /// Returns the text of `--list`. Only the lines of points begin with a digit, and the last line is a point.
-    async fn list(&self) -> Result<String> {
-        let mut text = format!(
-            "Backups at {}. --point takes a number or a time, which is in UTC.",
+    async fn list(&self) -> Result<PointListing> {
+        let mut notes = format!(
+            "Backups at {}. --point takes a number or a time, which is in UTC.\n",
             self.place
         );
+        let has_points = |history: &&History| !history.numbers.is_empty();
+        let has_several = self.all.iter().filter(has_points).count() > 1;
+        let mut lines = Vec::new();
+        let mut ordinal = 0;
         for history in &self.all {
             let inventory = Inventory::take(&history.archive).await?;
             if history.last == 0 && inventory.len_bytes() == 0 {
                 continue;
             }
-            let size = Size(inventory.len_bytes());
-            let folder = history.archive.folder();
-            write!(text, "\n\n{}", self.title(history))?;
-            write!(text, "\nIts folder {folder} takes {size}.")?;
-            if history.last == 0 {
-                text.push_str(" It has no complete backup.");
-                continue;
-            }
-            if !history.numbers.contains(&history.last) {
-                write!(
-                    text,
-                    " Its last backup, of {}, is gone.",
-                    Time(history.last)
-                )?;
-            }
-            write!(text, "\n{:13}  {:20}  CONTENTS", "POINT", "TIME")?;
+            ordinal += 1;
+            let label = has_several.then(|| format!("history {ordinal}"));
+            let heading = label.as_ref().map(|label| format!("[{label}] "));
+            writeln!(
+                notes,
+                "\n{}{}",
+                heading.unwrap_or_default(),
+                self.title(history)
+            )?;
+            writeln!(notes, "{}", history.describe_folder(&inventory))?;
             let mut sizes = KnownSizes::default();
             for &number in &history.numbers {
-                let (time_ms, contents) = match history.archive.point(number).await {
+                let (time_ms, mut contents) = match history.archive.point(number).await {
                     Ok(point) => (point.time_ms, contents(point, &inventory, &mut sizes).await),
                     Err(error) => (number, error.to_string()),
                 };
-                write!(text, "\n{number:<13}  {}  {contents}", Time(time_ms))?;
+                if let Some(label) = &label {
+                    write!(contents, "  [{label}]")?;
+                }
+                let server = history.archive.cluster;
+                let line = format!("{number}  {}  server {server}  {contents}", Time(time_ms));
+                lines.push((number, line));
             }
         }
-        Ok(text)
+        lines.sort_by_key(|(number, _)| *number);
+        let lines = lines.into_iter().map(|(_, line)| line).collect();
+        Ok(PointListing { notes, lines })
     }
 
     /// Describes the server of a history, and its beginning if the server has several.
@@ -164,6 +177,19 @@ impl History {
         })
     }
 
+    /// Describes the size of the history's folder, and the lack of its last point.
+    fn describe_folder(&self, inventory: &Inventory) -> String {
+        let lack = if self.last == 0 {
+            " It has no complete backup.".to_owned()
+        } else if self.numbers.contains(&self.last) {
+            String::new()
+        } else {
+            format!(" Its last backup, of {}, is gone.", Time(self.last))
+        };
+        let size = Size(inventory.len_bytes());
+        format!("Its folder {} takes {size}.{lack}", self.archive.folder())
+    }
+
     /// Describes the event that has begun a history other than the first.
     fn beginning(&self) -> String {
         let event = match self.lineage.cause.as_deref().and_then(Cause::named) {
@@ -197,7 +223,8 @@ fn size(point: &Point) -> String {
 
 /// Describes the size of a point, and what it lacks.
 async fn contents(mut point: Point, inventory: &Inventory, sizes: &mut KnownSizes) -> String {
-    let mut parts = vec![size(&point)];
+    let bytes = Size(point.len_bytes);
+    let mut parts = Vec::from_iter(point.objects.map(|count| counted(count, "object")));
     if point.unreadable_blobs > 0 {
         parts.push(format!(
             "lacks {}",
@@ -212,7 +239,8 @@ async fn contents(mut point: Point, inventory: &Inventory, sizes: &mut KnownSize
     parts.extend(late_ms.map(|ms| format!("stored only at {}", Time(ms))));
     let checked = inventory.check(&mut point, sizes).await;
     parts.extend(checked.err().map(|error| error.to_string()));
-    parts.join("; ")
+    let text = format!("{bytes}  {}", parts.join("; "));
+    text.trim_end().to_owned()
 }
 
 /// Describes the imports that were open at the time of a point, if any.

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, bail};
 use cairn_admin::units::Time;
 
 use super::Point;
@@ -71,6 +71,8 @@ impl Histories {
     async fn find(&self, name: &str) -> Result<(&History, u64)> {
         let is_named = |ms: u64| name == ms.to_string() || name == Time(ms).to_string();
         let mut found = Vec::new();
+        // A point that cannot be read must not keep the others from being restored.
+        let mut failure = None;
         for history in &self.all {
             let mut numbers = history.numbers.iter();
             if let Some(number) = numbers.find(|number| name.parse() == Ok(**number)) {
@@ -79,8 +81,15 @@ impl Histories {
             }
             // Of several points within one second, the last one is meant.
             for &number in history.numbers.iter().rev() {
-                let point = history.archive.point(number).await;
-                if is_named(point.map_or(number, |point| point.time_ms)) {
+                let time_ms = match history.archive.point(number).await {
+                    Ok(point) => point.time_ms,
+                    Err(Error::Damaged(_) | Error::Key(_)) => number,
+                    Err(error) => {
+                        failure.get_or_insert(error);
+                        number
+                    }
+                };
+                if is_named(time_ms) {
                     found.push((history, number));
                     break;
                 }
@@ -91,9 +100,11 @@ impl Histories {
         {
             return Ok(first);
         }
-        match found.as_slice() {
-            [only] => Ok(*only),
-            [] => bail!(
+        match (found.as_slice(), failure) {
+            ([only], _) => Ok(*only),
+            ([], Some(error)) => Err(error)
+                .with_context(|| format!("cannot read all points of the backup at {}", self.place)),
+            ([], None) => bail!(
                 "the backup at {} has no such point: give --point a number or a time from --list",
                 self.place
             ),

@@ -13,14 +13,17 @@ use crate::archive::{Archive, point_name};
 use crate::places::memory::MemoryStore;
 
 struct Place {
+    memory: Arc<MemoryStore>,
     store: Arc<dyn BackupStore>,
     keys: KeyRing,
 }
 
 impl Place {
     fn new() -> Self {
+        let memory = Arc::new(MemoryStore::default());
         Self {
-            store: Arc::new(MemoryStore::default()),
+            store: Arc::<MemoryStore>::clone(&memory),
+            memory,
             keys: KeyRing::new(vec![MasterKey::generate()]),
         }
     }
@@ -65,6 +68,23 @@ async fn point_is_named_by_its_number_or_its_time() {
     assert_eq!(place.select(Some(&Time(2000).to_string())).await, Ok(2500));
     let refusal = place.select(Some("1001")).await.unwrap_err();
     assert!(refusal.contains("no such point"), "{refusal}");
+}
+
+#[tokio::test]
+async fn failed_read_is_not_taken_for_a_point_that_does_not_exist() {
+    let place = Place::new();
+    let archive = place.archive(1, 0);
+    // The clock goes back, so the second point gets the number 9001.
+    add(&archive, 9000, |_| {}).await;
+    add(&archive, 2000, |_| {}).await;
+    add(&archive, 20_000, |_| {}).await;
+    let time = Time(2000).to_string();
+    assert_eq!(place.select(Some(&time)).await, Ok(9001));
+
+    *place.memory.failing.lock() = Some(archive.path(&point_name(9001)));
+    let refusal = place.select(Some(&time)).await.unwrap_err();
+    assert!(refusal.contains("cannot read all points"), "{refusal}");
+    assert_eq!(place.select(Some("9000")).await, Ok(9000));
 }
 
 #[tokio::test]
@@ -122,11 +142,26 @@ async fn list_has_one_line_for_each_point_with_its_defects() {
     add(&archive, 2000, |point| point.unreadable_blobs = 2).await;
     add(&archive, 3000, |point| point.objects = Some(5)).await;
 
-    let text = list(&place.store, &place.keys).await.unwrap();
-    let is_point = |line: &&str| line.starts_with(|first: char| first.is_ascii_digit());
-    let points: Vec<_> = text.lines().filter(is_point).collect();
+    let points = list(&place.store, &place.keys).await.unwrap().lines;
+    let text = points.join("\n");
     assert_eq!(points.len(), 3, "{text}");
     assert!(points[0].ends_with("is missing or damaged"), "{text}");
     assert!(points[1].ends_with("lacks 2 objects or parts"), "{text}");
-    assert!(points[2].ends_with("5 objects"), "{text}");
+    assert!(points[2].ends_with("B  5 objects"), "{text}");
+    let columns = format!("3000  {}  server {}  ", Time(3000), archive.cluster);
+    assert!(points[2].starts_with(&columns), "{text}");
+
+    add(&place.archive(1, 1200), 1500, |_| {}).await;
+    let listing = list(&place.store, &place.keys).await.unwrap();
+    let second = &listing.lines[1];
+    assert!(
+        second.starts_with("1500 ") && second.ends_with("[history 1]"),
+        "{second}"
+    );
+    assert!(listing.lines[3].ends_with("[history 2]"));
+    assert!(
+        listing.notes.contains("[history 2] Server"),
+        "{}",
+        listing.notes
+    );
 }

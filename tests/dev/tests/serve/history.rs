@@ -186,7 +186,7 @@ fn mistyped_store_is_reported_while_it_is_empty_and_is_not_restored_unasked() {
     here.kill();
     let list = restore(&options, &["--list"], 0);
     assert!(
-        list.contains(", 2 objects") && list.contains(", 0 objects"),
+        list.contains("  2 objects") && list.contains("  0 objects"),
         "{list}"
     );
     assert!(!list.contains("original"), "{list}");
