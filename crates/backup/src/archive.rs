@@ -46,7 +46,7 @@ use crate::error::Error;
 use crate::points::{Point, PointId};
 pub(crate) use inventory::{Inventory, KnownSizes};
 use locks::Locker;
-pub(crate) use locks::{Ledger, Lock};
+pub(crate) use locks::{Ledger, Lock, LockUsage};
 use sealing::file_len;
 use slots::PackSlots;
 pub(crate) use stored_items::StoredItems;
@@ -64,7 +64,8 @@ pub(crate) struct Archive {
     key: MasterKey,
     written_bytes: Arc<AtomicU64>,
     slots: Arc<PackSlots>,
-    /// `None` except during a backup to a bucket.
+    lock_usage: LockUsage,
+    /// `None` except during a backup to a bucket whose Object Lock may be used.
     locker: Option<Arc<Locker>>,
 }
 
@@ -87,6 +88,7 @@ impl Archive {
             keys: keys.clone(),
             written_bytes: Arc::default(),
             slots: Arc::new(PackSlots::new()),
+            lock_usage: LockUsage::Always,
             locker: None,
         }
     }

@@ -21,8 +21,8 @@ pub struct MetadataSettings {
     pub elsewhere: Option<Arc<dyn BackupStore>>,
     /// Whether the disks are the place if there is no other. They need a master key.
     pub may_use_disks: bool,
-    /// Whether there is a backup of everything too, which the gauges then show.
-    pub has_full_backup: bool,
+    /// Whether `backup.destination` is set, whose backup the gauges `cairn_backup_…` then show.
+    pub has_destination: bool,
     /// Time between two shipments of the log.
     pub interval: Duration,
     /// Time between two snapshots.
@@ -51,7 +51,7 @@ impl MetadataBackup {
             snapshot_interval: settings.snapshot_interval,
             retention: settings.retention,
             max_held_bytes: settings.max_held_bytes,
-            exports_times: !settings.has_full_backup,
+            exports_times: !settings.has_destination,
         });
         Self { config, disks }
     }

@@ -64,6 +64,9 @@ pub struct ScheduleSettings {
     pub retention: Duration,
     /// Time within which each file of the newest point is read back; 0 for only on request.
     pub verify_period: Duration,
+    /// Whether `backup.url` names the place. That name begins no locks, leaves the gauges `cairn_backup_…` to the
+    /// metadata's backup, and keeps showing the last requested check after later points.
+    pub is_named_by_url: bool,
 }
 
 /// Parts of a running store that the schedule uses.
@@ -106,7 +109,7 @@ impl Schedule {
     ) -> Option<Self> {
         let tasks = parts.tasks.clone();
         let partial = PartialRestores::new(&parts);
-        let site = Arc::new(Site::new(places.backup()?, parts));
+        let site = Arc::new(Site::new(places.backup()?, settings, parts));
         let writer = Arc::downgrade(&site);
         places.fence_backup(Box::new(move || {
             let site = writer.upgrade();

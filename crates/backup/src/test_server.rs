@@ -174,6 +174,7 @@ impl TestServer {
             interval: LONG_INTERVAL,
             retention: LONG_INTERVAL,
             verify_period: LONG_INTERVAL,
+            is_named_by_url: false,
         };
         let node = self.node.clone();
         let parts = ScheduleParts {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::remote_bucket::{DEFAULT_REGION, invalid};
-use crate::{ConfigError, Period, RemoteBucket, values};
+use crate::{Config, ConfigError, Period, RemoteBucket, values};
 
 /// The section `[backup]`: where and how often the store is copied.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -15,7 +15,8 @@ pub struct BackupSection {
     /// Place of the backup of everything: the absolute path of a directory that all metadata nodes share, or
     /// `s3://bucket/prefix`; may be empty.
     pub destination: String,
-    /// Earlier name of `destination` on a single server. In a cluster, the place for a backup of the metadata alone.
+    /// On a single server, like `destination`, but it begins no locks and no downloads by itself. In a cluster, the
+    /// place for a backup of the metadata alone.
     pub url: String,
     /// Point of `destination` from which a store starts instead of empty: `latest`, a number or a time; may be empty.
     pub restore_point: String,
@@ -28,6 +29,7 @@ pub struct BackupSection {
     /// Time between two backups of everything.
     pub full_interval: Period,
     /// Time within which each file of the newest backup of everything is read back; 0 for only on request.
+    /// `Config::backup_verify_period` has the value that applies.
     pub verify_period: Period,
     /// Age at which a snapshot is deleted, if a newer one is verified.
     pub retention: Period,
@@ -183,9 +185,29 @@ impl BackupSection {
     }
 }
 
+impl Config {
+    /// Returns `backup.verify_period`. Its default is 0 for a bucket in `backup.url`, as downloads may cost money.
+    pub fn backup_verify_period(&self) -> Duration {
+        if self.backup.url.starts_with("s3://") && !self.is_set("backup.verify_period") {
+            return Duration::ZERO;
+        }
+        self.backup.verify_period.get()
+    }
+
+    /// Returns `meta.inline_percent` for a metadata node. Its default is 100 with `backup.url`, whose backup has only
+    /// the objects inside the metadata.
+    pub fn inline_percent_in_cluster(&self) -> u8 {
+        if !self.backup.url.is_empty() && !self.is_set("meta.inline_percent") {
+            return 100;
+        }
+        self.meta.inline_percent
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::load;
 
     fn location(url: &str, endpoint: &str) -> Result<Option<BackupLocation>, ConfigError> {
         let section = BackupSection {
@@ -210,6 +232,26 @@ mod tests {
         section.set_place("/other".to_owned());
         assert!(section.check().is_ok());
         assert_eq!(section.place(), "/other");
+    }
+
+    #[test]
+    fn url_has_defaults_of_its_own_which_give_way_to_settings() {
+        let both = "verify_period = '30d'\n[meta]\ninline_percent = 20";
+        for (place, more, verify_days, inline_percent) in [
+            ("url = 's3://b'", "", 0, 100),
+            ("url = 's3://b'", both, 30, 20),
+            ("url = '/backup'", "", 30, 100),
+            ("destination = 's3://b'", "", 30, 20),
+        ] {
+            let file = format!(
+                "[backup]\nendpoint = 'https://s3.example.com'\naccess_key = 'key'\n\
+                 secret_key_file = '/secret'\n{place}\n{more}"
+            );
+            let config = load(&file, &[]).unwrap();
+            let period = config.backup_verify_period();
+            assert_eq!(period.as_secs(), verify_days * 86_400, "{file}");
+            assert_eq!(config.inline_percent_in_cluster(), inline_percent, "{file}");
+        }
     }
 
     #[test]

@@ -41,7 +41,8 @@ impl BackupParts<'_> {
         let settings = ScheduleSettings {
             interval: section.full_interval.get(),
             retention: section.retention.get(),
-            verify_period: section.verify_period.get(),
+            verify_period: self.config.backup_verify_period(),
+            is_named_by_url: !section.url.is_empty(),
         };
         let parts = ScheduleParts {
             origin: Origin {

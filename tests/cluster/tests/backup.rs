@@ -72,11 +72,16 @@ fn backup_of_the_metadata_becomes_one_of_everything_node_by_node() {
     let place = scratch.path().join("place");
     fs::create_dir(&place).unwrap();
     let url = format!("--set=backup.url={}", place.display());
-    let cluster = start("backup-rename", &["--meta=3", &url]);
+    let cluster = start(
+        "backup-rename",
+        &["--meta=3", &url, "--set=meta.inline_percent=0"],
+    );
     let of_metadata = json(&cluster, &["backup", "now", "--wait"], 0);
     assert_eq!(of_metadata["not_covered"][0]["kind"], "objects");
-    let status = cluster.admin_stdout(&["status"]);
-    assert!(status.contains("rename backup.url to backup.destination"));
+    let status = || cluster.admin_stdout(&["status"]);
+    let warns = || status().contains("lacks new small objects");
+    assert!(wait::until(TIMEOUT, warns), "{}", status());
+    assert!(status().contains("also new small ones: rename backup.url to backup.destination"));
     assert_refused(&cluster.admin(&["backup", "list"]), "backup.destination");
 
     let rename = |name: &str| {
@@ -95,6 +100,7 @@ fn backup_of_the_metadata_becomes_one_of_everything_node_by_node() {
     cluster.wait_for_status("all is well", |status| status.problems.is_empty());
     let of_everything = json(&cluster, &["backup", "now", "--wait"], 0);
     assert_eq!(of_everything["is_of_everything"], true);
+    assert!(!warns());
     let status = json(&cluster, &["status"], 0);
     assert_eq!(status["full_backup"]["location"], place.to_str().unwrap());
     assert_eq!(status["backup"]["location"], "the storage disks");

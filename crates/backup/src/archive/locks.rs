@@ -1,12 +1,16 @@
-//! Locks a point and its files in compliance mode, if the place has Object Lock.
+//! Locks a point and its files, if the place has Object Lock and `usage` allows that.
 //!
 //! A new file gets its lock with the request that stores it. The locks of volumes last somewhat longer than the point
 //! needs, and `ledger` remembers until when, so that most backups extend few of them. All times are on the place's
 //! clock, so a wrong clock of the store locks nothing for longer.
+//!
+//! No lock is shorter than the bucket's default. Locks are in compliance mode, unless a default in governance mode
+//! outlasts the retention: a version has only one lock, and no setting requires an irrevocable one of that length.
 
 mod ledger;
 #[cfg(test)]
 mod tests;
+mod usage;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -15,7 +19,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_admin::units::counted;
-use cairn_meta::{FileVersions, LockSupport};
+use cairn_meta::{FileVersions, LockSupport, VersionLock};
 use cairn_runtime::{Mutex, SharedClock, millis};
 use serde::{Deserialize, Serialize};
 
@@ -24,6 +28,7 @@ use super::{Archive, point_name};
 use crate::error::Error;
 use crate::points::Point;
 pub(crate) use ledger::Ledger;
+pub(crate) use usage::LockUsage;
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
@@ -45,7 +50,7 @@ const PUT_RETENTION: &str = "s3:PutObjectRetention";
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Lock {
-    /// Time before which no file of the point can be deleted, in milliseconds since 1970; `None` if it is not locked.
+    /// Time before which the locks on the files of the point do not end, in milliseconds since 1970; `None` if it is not locked.
     pub(crate) until_ms: Option<u64>,
     /// Sentence about what an operator has to mend at a place that has, or may have, Object Lock.
     pub(crate) obstacle: Option<String>,
@@ -80,6 +85,9 @@ impl Archive {
         let Some(place) = self.store.versions() else {
             return Ok(self);
         };
+        if !self.uses_locks().await? {
+            return Ok(self);
+        }
         let support = place.examine().await?;
         let now_ms = support.now_ms.unwrap_or_else(|| clock.now().as_millis());
         self.locker = Some(Arc::new(Locker {
@@ -102,12 +110,12 @@ impl Archive {
         let (Some(volume), Some((locker, place))) = (volume, self.active_locker()) else {
             return Ok(self.store.put(&path, file).await?);
         };
-        let until_ms = locker.new_file_ms(locker.volume_lock_ms());
-        match place.put_locked(&path, file.clone(), until_ms).await {
+        let lock = locker.new_file_lock(locker.volume_lock_ms());
+        match place.put_locked(&path, file.clone(), lock).await {
             Ok(()) => {
                 let mut written = locker.written.lock();
-                let shortest = written.entry(volume.to_owned()).or_insert(until_ms);
-                *shortest = until_ms.min(*shortest);
+                let shortest = written.entry(volume.to_owned()).or_insert(lock.until_ms);
+                *shortest = lock.until_ms.min(*shortest);
             }
             Err(error) if is_rejection(&error) => {
                 self.store.put(&path, file).await?;
@@ -140,6 +148,12 @@ impl Archive {
                     counted(attacked, "locked backup")
                 )
             }));
+        } else if obstacles.is_empty() && Ledger::load(self).await?.has_lock_after(locker.now_ms())
+        {
+            obstacles.push(
+                "the bucket reports no Object Lock, although earlier backups were locked"
+                    .to_owned(),
+            );
         }
         Ok(Lock {
             until_ms,
@@ -155,8 +169,8 @@ impl Archive {
         {
             let content = serde_json::to_vec(point).map_err(io::Error::from)?;
             let file = self.seal(&name, content).await?;
-            let until_ms = locker.new_file_ms(until_ms);
-            match place.put_locked(&self.path(&name), file, until_ms).await {
+            let lock = locker.new_file_lock(until_ms);
+            match place.put_locked(&self.path(&name), file, lock).await {
                 Err(error) if is_rejection(&error) => locker.note_refusal(&error),
                 stored => return Ok(stored?),
             }
@@ -190,9 +204,19 @@ impl Locker {
         self.now_ms() + (retention_ms + retention_ms.min(SLACK_MAX_MS)).max(LOCK_MIN_MS)
     }
 
-    /// Returns the end of the lock of a new file. It replaces the bucket's default, and must not weaken that.
-    fn new_file_ms(&self, needed_ms: u64) -> u64 {
-        needed_ms.max(self.now_ms() + self.support.default_lock_ms.max(LOCK_MIN_MS))
+    /// Whether locks are set in compliance mode, and not in governance mode.
+    fn is_compliance(&self) -> bool {
+        self.support.is_default_compliance
+            || self.support.default_lock_ms <= self.locked_retention_ms()
+    }
+
+    /// Returns the lock of a new file. It replaces the bucket's default, and must not weaken that.
+    fn new_file_lock(&self, needed_ms: u64) -> VersionLock {
+        let default_ms = self.now_ms() + self.support.default_lock_ms.max(LOCK_MIN_MS);
+        VersionLock {
+            is_compliance: self.is_compliance(),
+            until_ms: needed_ms.max(default_ms),
+        }
     }
 
     fn note_refusal(&self, error: &io::Error) {
@@ -213,6 +237,13 @@ impl Locker {
         let lacking: Vec<_> = lacking.copied().collect();
         if !lacking.is_empty() {
             obstacles.push(format!("its key lacks {}", lacking.join(", ")));
+        }
+        if self.support.has_object_lock && !self.is_compliance() {
+            obstacles.push(format!(
+                "its locks are in governance mode, like the bucket's default retention of {}, which is longer than \
+                 backup.retention",
+                counted(self.support.default_lock_ms / DAY_MS, "day")
+            ));
         }
         if self.support.has_object_lock && self.retention_ms > self.locked_retention_ms() {
             obstacles.push(format!(

@@ -77,11 +77,14 @@ pub(crate) fn is_rejection(error: &io::Error) -> bool {
 }
 
 impl Archive {
-    /// Returns the versions of the files; `None` unless the place has Object Lock.
+    /// Returns the versions of the files; `None` unless the place has Object Lock, and that is used.
     ///
     /// # Errors
     /// When the place fails.
     pub(crate) async fn versions(&self) -> Result<Option<Versions<'_>>, Error> {
+        if self.store.versions().is_none() || !self.uses_locks().await? {
+            return Ok(None);
+        }
         let place = of_place(self.store.as_ref()).await?;
         Ok(place.map(|place| Versions {
             archive: self,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_meta::BackupStore;
+use cairn_meta::{BackupStore, VersionLock};
 use cairn_runtime::Mutex;
 use cairn_s3::date::{format_http_date, format_iso8601, parse_iso8601};
 use cairn_s3_client::{Bucket, ByteStream, Cause, Client, Request, Response, Transport};
@@ -24,8 +24,12 @@ pub(crate) struct Contents {
     pub(crate) objects: BTreeMap<String, Vec<Version>>,
     /// Whether the bucket has Object Lock and versioning.
     pub(crate) has_lock: bool,
-    /// Default retention in compliance mode; 0 for none.
+    /// Default retention; 0 for none.
     pub(crate) default_days: u64,
+    /// Whether the default retention is in governance mode.
+    pub(crate) is_default_governance: bool,
+    /// Status and code with which the settings of Object Lock are refused.
+    pub(crate) settings_fault: Option<(u16, &'static str)>,
     pub(crate) now_ms: u64,
     /// Actions without `s3:` that the key lacks.
     pub(crate) denied: BTreeSet<&'static str>,
@@ -40,13 +44,17 @@ pub(crate) struct Version {
     /// `None` for a delete marker.
     pub(crate) content: Option<Bytes>,
     pub(crate) created_ms: u64,
+    /// 0 without a lock.
     pub(crate) locked_until_ms: u64,
+    pub(crate) is_governance: bool,
 }
 
 /// Body of a success, or status and code of an error.
 type Reply = Result<Bytes, (u16, &'static str)>;
 
 const DENIED: (u16, &str) = (403, "AccessDenied");
+
+const NO_LOCK: (u16, &str) = (404, "ObjectLockConfigurationNotFoundError");
 
 impl S3Server {
     /// Returns the prefix `own/` of the bucket.
@@ -64,17 +72,21 @@ impl S3Server {
 }
 
 impl Contents {
-    /// Adds a version or a delete marker. Without `until_ms`, a version gets the default retention.
-    pub(crate) fn add(&mut self, key: &str, content: Option<Bytes>, until_ms: Option<u64>) {
+    /// Adds a version or a delete marker. Without `lock`, a version gets the default retention.
+    pub(crate) fn add(&mut self, key: &str, content: Option<Bytes>, lock: Option<VersionLock>) {
         let has_default = self.default_days > 0 && content.is_some();
-        let default_ms = has_default.then_some(self.now_ms + self.default_days * 86_400_000);
+        let lock = lock.or(has_default.then_some(VersionLock {
+            is_compliance: !self.is_default_governance,
+            until_ms: self.now_ms + self.default_days * 86_400_000,
+        }));
         self.last_id += 1;
         let versions = self.objects.entry(key.to_owned()).or_default();
         versions.push(Version {
             id: self.last_id,
             content,
             created_ms: self.now_ms,
-            locked_until_ms: until_ms.or(default_ms).unwrap_or(0),
+            locked_until_ms: lock.map_or(0, |lock| lock.until_ms),
+            is_governance: lock.is_some_and(|lock| !lock.is_compliance),
         });
         if !self.has_lock {
             let newest = versions.pop().filter(|one| one.content.is_some());
@@ -113,8 +125,11 @@ impl Contents {
                 if until.is_some() {
                     self.require("PutObjectRetention")?;
                 }
-                let content = Some(request.body().clone());
-                self.add(key, content, until.map(Timestamp::as_millis));
+                let lock = until.map(|until| VersionLock {
+                    is_compliance: request.headers()["x-amz-object-lock-mode"] == "COMPLIANCE",
+                    until_ms: until.as_millis(),
+                });
+                self.add(key, Some(request.body().clone()), lock);
             }
             Method::DELETE => self.add(key, None, None),
             _ => return self.current(key).ok_or((404, "NoSuchKey")),
@@ -145,19 +160,26 @@ impl Contents {
         let index = versions.iter().position(|one| one.id == id);
         let index = index.ok_or(missing)?;
         let until_ms = versions[index].locked_until_ms;
+        let mode = mode_name(versions[index].is_governance);
         match action {
             "GetObjectVersion" => return versions[index].content.clone().ok_or(missing),
+            // This is the code of Ceph.
+            "GetObjectRetention" if until_ms == 0 => return Err(NO_LOCK),
             "GetObjectRetention" => {
                 let until = format_iso8601(Timestamp::from_millis(until_ms));
                 let fields =
-                    format!("<Mode>COMPLIANCE</Mode><RetainUntilDate>{until}</RetainUntilDate>");
+                    format!("<Mode>{mode}</Mode><RetainUntilDate>{until}</RetainUntilDate>");
                 return Ok(format!("<Retention>{fields}</Retention>").into());
             }
             "PutObjectRetention" => {
                 let document = cairn_s3::xml::Reply::parse(request.body()).document;
                 let until = document.find("RetainUntilDate").and_then(parse_iso8601);
+                if until_ms > self.now_ms && document.find("Mode") != Some(mode) {
+                    return Err(DENIED);
+                }
                 let later = until.filter(|until| until.as_millis() >= until_ms);
                 versions[index].locked_until_ms = later.ok_or(DENIED)?.as_millis();
+                versions[index].is_governance = document.find("Mode") == Some("GOVERNANCE");
                 self.extensions += 1;
             }
             _ if until_ms > self.now_ms => return Err(DENIED),
@@ -172,13 +194,14 @@ impl Contents {
 
     fn lock_settings(&self) -> Reply {
         self.require("GetBucketObjectLockConfiguration")?;
-        if !self.has_lock {
-            return Err((404, "ObjectLockConfigurationNotFoundError"));
+        if let Some(fault) = self.settings_fault.or((!self.has_lock).then_some(NO_LOCK)) {
+            return Err(fault);
         }
+        let mode = mode_name(self.is_default_governance);
         let days = self.default_days;
         Ok(Bytes::from(format!(
             "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>\
-             <Mode>COMPLIANCE</Mode><Days>{days}</Days></ObjectLockConfiguration>"
+             <Mode>{mode}</Mode><Days>{days}</Days></ObjectLockConfiguration>"
         )))
     }
 
@@ -229,6 +252,14 @@ impl Contents {
             "<ListVersionsResult>{entry}<IsTruncated>{is_truncated}</IsTruncated><NextKeyMarker>key</NextKeyMarker>\
              <NextVersionIdMarker>{id}</NextVersionIdMarker></ListVersionsResult>"
         )))
+    }
+}
+
+fn mode_name(is_governance: bool) -> &'static str {
+    if is_governance {
+        "GOVERNANCE"
+    } else {
+        "COMPLIANCE"
     }
 }
 

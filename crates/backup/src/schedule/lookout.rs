@@ -345,7 +345,13 @@ impl Lookout {
     fn describe(&self, backup: &mut FullBackup, newest: Option<&NewestPoint>, memory: &Memory) {
         let point = newest.map(|newest| &newest.point);
         backup.restorable_ms = point.map(|point| point.time_ms);
-        backup.verified_ms = newest.and_then(|newest| newest.checks.verified_ms(&newest.point));
+        backup.verified_ms = newest.and_then(|newest| {
+            let passed_ms = newest
+                .checks
+                .passed_ms
+                .filter(|_| self.site.is_named_by_url);
+            newest.checks.verified_ms(&newest.point).or(passed_ms)
+        });
         backup.len_bytes = point.map_or(0, |point| point.len_bytes);
         backup.objects = point.and_then(|point| point.objects);
         backup.locked_until_ms = point.and_then(|point| point.lock.until_ms);

@@ -10,8 +10,8 @@ use cairn_meta::BackupStore;
 use cairn_runtime::metrics::gauge_value;
 use cairn_runtime::{Metrics, Mutex, SharedClock};
 
-use super::{LocalMetadata, ScheduleParts};
-use crate::archive::Archive;
+use super::{LocalMetadata, ScheduleParts, ScheduleSettings};
+use crate::archive::{Archive, LockUsage};
 use crate::error::Error;
 use crate::points::Origin;
 
@@ -26,13 +26,25 @@ pub(crate) struct Site {
     pub(crate) meta: MetaClient,
     pub(crate) origin: Origin,
     pub(super) local: LocalMetadata,
+    /// See `ScheduleSettings::is_named_by_url`.
+    pub(super) is_named_by_url: bool,
+    lock_usage: LockUsage,
     metrics: Metrics,
     /// Term in which this process writes the backup, and the state of the backup; `None` while it does not.
     published: Mutex<Option<(u64, FullBackup)>>,
 }
 
 impl Site {
-    pub(super) fn new(store: Arc<dyn BackupStore>, parts: ScheduleParts) -> Self {
+    pub(super) fn new(
+        store: Arc<dyn BackupStore>,
+        settings: ScheduleSettings,
+        parts: ScheduleParts,
+    ) -> Self {
+        let lock_usage = if settings.is_named_by_url {
+            LockUsage::IfBegun(Arc::default())
+        } else {
+            LockUsage::Always
+        };
         Self {
             store,
             clock: Arc::clone(parts.origin.meta.clock()),
@@ -40,6 +52,8 @@ impl Site {
             meta: parts.origin.meta.clone(),
             origin: parts.origin,
             local: parts.local,
+            is_named_by_url: settings.is_named_by_url,
+            lock_usage,
             metrics: parts.metrics,
             published: Mutex::default(),
         }
@@ -48,20 +62,23 @@ impl Site {
     /// Returns the files of the store's present history. Fails during an election.
     pub(crate) fn archive(&self) -> Result<Archive> {
         let history_ms = self.local.root_leader()?.meta.history_ms();
-        Ok(Archive::new(
+        let archive = Archive::new(
             Arc::clone(&self.store),
             &self.keys,
             self.origin.topology.current().topology().cluster,
             history_ms.context("the metadata cannot be read")?,
-        ))
+        );
+        Ok(archive.with_lock_usage(self.lock_usage.clone()))
     }
 
     /// Returns the files of all histories of the store.
     pub(crate) async fn archives(&self) -> Result<Vec<Archive>, Error> {
         let cluster = self.origin.topology.current().topology().cluster;
-        let mut archives = Archive::find(&self.store, &self.keys).await?;
-        archives.retain(|archive| archive.cluster == cluster);
-        Ok(archives)
+        let all = Archive::find(&self.store, &self.keys).await?.into_iter();
+        let own = all.filter(|archive| archive.cluster == cluster);
+        Ok(own
+            .map(|archive| archive.with_lock_usage(self.lock_usage.clone()))
+            .collect())
     }
 
     /// Makes this process the writer of the backup for a term.
@@ -102,12 +119,18 @@ impl Site {
     /// Copies the times of the newest point from the published state into the gauges.
     pub(super) fn export_times(&self) {
         let state = self.state();
-        for (name, time_ms) in [
-            ("cairn_backup_restorable_time_seconds", state.restorable_ms),
-            ("cairn_backup_verified_time_seconds", state.verified_ms),
-        ] {
+        let export = |name, time_ms: Option<u64>| {
             let seconds = time_ms.unwrap_or(0) / 1000;
             self.metrics.gauge(name, &[]).set(gauge_value(seconds));
+        };
+        export(
+            "cairn_full_backup_restorable_time_seconds",
+            state.restorable_ms,
+        );
+        export("cairn_full_backup_verified_time_seconds", state.verified_ms);
+        if !self.is_named_by_url {
+            export("cairn_backup_restorable_time_seconds", state.restorable_ms);
+            export("cairn_backup_verified_time_seconds", state.verified_ms);
         }
     }
 

@@ -27,6 +27,8 @@ pub(crate) struct Checks {
     /// Number of a point whose trial restore has failed.
     #[serde(rename = "doubted_point_ms")]
     pub(crate) doubted_point: Option<u64>,
+    /// Time at which a requested check of any point has last passed, in milliseconds since 1970.
+    pub(crate) passed_ms: Option<u64>,
     /// Number of the point that was written last, so that its loss is noticed.
     pub(crate) newest_point: Option<u64>,
     /// Number of the last point that has replaced a damaged one.

@@ -40,8 +40,9 @@ enum BackupCommand {
     Restore(restore::RestoreArguments),
     /// Make a backup now.
     ///
-    /// With backup.destination, this sends all that has changed or is damaged there, and reads it back afterwards in
-    /// the background. Otherwise it takes a snapshot of the metadata, and verifies it.
+    /// With backup.destination, or backup.url on a single server, this sends all that has changed or is damaged there,
+    /// and `backup.verify_period` decides whether it is read back. Otherwise it takes a snapshot of the metadata, and
+    /// verifies it.
     Now(WaitArguments),
     /// Test the backup by restoring it into a temporary directory.
     ///

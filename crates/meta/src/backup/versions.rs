@@ -40,11 +40,11 @@ pub trait FileVersions: Send + Sync {
         range: Option<Range<u64>>,
     ) -> io::Result<Option<Bytes>>;
 
-    /// Adds a version that nobody can delete before `until_ms`.
+    /// Adds a version with a lock, which replaces the default of the place.
     ///
     /// # Errors
     /// The version may or may not have been stored.
-    async fn put_locked(&self, name: &str, content: Bytes, until_ms: u64) -> io::Result<()>;
+    async fn put_locked(&self, name: &str, content: Bytes, lock: VersionLock) -> io::Result<()>;
 
     /// Returns the lock of a version, even one that has ended; `None` if it has none.
     ///
@@ -52,11 +52,11 @@ pub trait FileVersions: Send + Sync {
     /// The lock cannot be read.
     async fn lock_of(&self, name: &str, version: &str) -> io::Result<Option<VersionLock>>;
 
-    /// Locks a version until `until_ms`. The place rejects that if the version is locked for longer.
+    /// Locks a version. The place rejects that if the version is locked for longer, and may if it is in the other mode.
     ///
     /// # Errors
     /// The lock may or may not have been set.
-    async fn lock(&self, name: &str, version: &str, until_ms: u64) -> io::Result<()>;
+    async fn lock(&self, name: &str, version: &str, lock: VersionLock) -> io::Result<()>;
 
     /// Deletes a version or a delete marker if it exists. The place rejects that while the version is locked.
     ///
@@ -73,8 +73,10 @@ pub struct LockSupport {
     /// Actions that the key needs for locks and lacks, such as `s3:PutObjectRetention`. Empty if the place is known
     /// to have no Object Lock.
     pub lacking_permissions: Vec<&'static str>,
-    /// Time for which the place itself locks new files in compliance mode, in milliseconds; 0 if it does not.
+    /// Time for which the place itself locks new files, in milliseconds; 0 if it does not.
     pub default_lock_ms: u64,
+    /// Whether the place itself locks new files in compliance mode.
+    pub is_default_compliance: bool,
     /// Time on the place's clock.
     pub now_ms: Option<u64>,
 }

@@ -31,7 +31,7 @@ pub fn of_metadata(
     can_use_disks: bool,
 ) -> MetadataBackup {
     MetadataBackup::new(MetadataSettings {
-        has_full_backup: elsewhere.is_none() && !section.place().is_empty(),
+        has_destination: !section.destination.is_empty(),
         elsewhere,
         may_use_disks: section.on_disks && can_use_disks,
         interval: section.interval.get(),

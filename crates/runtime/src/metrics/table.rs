@@ -311,7 +311,15 @@ pub const TABLE: &[MetricRow] = &[
     ),
     gauge(
         "cairn_backup_verified_time_seconds",
-        "Time of the last successful trial restore of the newest snapshot, or since which all files of a backup of everything were read back, in seconds since 1970; 0 before that, and on nodes that do not write the backup",
+        "Time of the last successful trial restore of the newest snapshot, or with backup.destination since which all files of its newest backup were read back, in seconds since 1970; 0 before that, and on nodes that do not write the backup",
+    ),
+    gauge(
+        "cairn_full_backup_restorable_time_seconds",
+        "Time up to which the backup of everything can restore the store, in seconds since 1970; 0 if it cannot, and on nodes that do not write it; absent without such a backup",
+    ),
+    gauge(
+        "cairn_full_backup_verified_time_seconds",
+        "Time of the last verification of the backup of everything, as cairn admin backup shows it, in seconds since 1970; 0 before that, and on nodes that do not write it; absent without such a backup",
     ),
     counter(
         "cairn_backup_written_bytes_total",

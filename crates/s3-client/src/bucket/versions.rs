@@ -18,26 +18,58 @@ use crate::{Error, Listing, ListingKind, Marker, Object, Page, Request, Response
 
 const COMPLIANCE: &str = "COMPLIANCE";
 
+const GOVERNANCE: &str = "GOVERNANCE";
+
 const DAY: Duration = Duration::from_hours(24);
+
+/// Codes for a version without a retention: that of AWS, which MinIO sends with the status 400, and that of Ceph.
+const NO_RETENTION_CODES: [&str; 2] = [
+    "NoSuchObjectLockConfiguration",
+    "ObjectLockConfigurationNotFoundError",
+];
+
+/// Codes about the key, the signature or the connection, which any request can get. Some come with the status 400.
+const GENERAL_FAULT_CODES: [&str; 8] = [
+    "AuthorizationHeaderMalformed",
+    "ExpiredToken",
+    "InvalidAccessKeyId",
+    "InvalidToken",
+    "RequestTimeTooSkewed",
+    "RequestTimeout",
+    "SignatureDoesNotMatch",
+    "TokenRefreshRequired",
+];
 
 /// Settings of Object Lock in a bucket.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LockSettings {
     /// Whether versions can be locked.
     pub is_enabled: bool,
-    /// Default retention in compliance mode; zero if there is none.
-    pub compliance_period: Duration,
+    /// Default retention, in which years count as long as they can be; zero if there is none.
+    pub default_period: Duration,
+    /// Whether the default retention is in compliance mode.
+    pub is_default_compliance: bool,
     /// Time of the response on the server's clock, rounded down to seconds.
     pub server_time: Option<Timestamp>,
 }
 
-/// Retention that a version has.
+/// Retention of a version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StoredRetention {
     /// `false` in governance mode.
     pub is_compliance: bool,
     /// End of the period, which may have passed.
     pub until: Timestamp,
+}
+
+impl StoredRetention {
+    fn mode(self) -> &'static str {
+        if self.is_compliance {
+            COMPLIANCE
+        } else {
+            GOVERNANCE
+        }
+    }
 }
 
 impl Bucket {
@@ -52,11 +84,12 @@ impl Bucket {
             sent => sent.map_err(classified)?,
         };
         let count = |unit| response.field(unit)?.parse::<u32>().ok();
-        let days = count("Days").or_else(|| Some(count("Years")?.saturating_mul(365)));
-        let days = days.filter(|_| is_compliance(&response));
+        let days_of = |years: u32| years.saturating_mul(365).saturating_add(years.div_ceil(4));
+        let days = count("Days").or_else(|| count("Years").map(days_of));
         Ok(LockSettings {
             is_enabled: response.field("ObjectLockEnabled").as_deref() == Some("Enabled"),
-            compliance_period: DAY * days.unwrap_or(0),
+            default_period: DAY * days.unwrap_or(0),
+            is_default_compliance: is_compliance(&response),
             server_time: response.header("date").and_then(parse_http_date),
         })
     }
@@ -135,15 +168,23 @@ impl Bucket {
         Ok(Some(response.body.slice(index(range.start).min(end)..end)))
     }
 
-    /// Like [`Self::put`], with a retention in compliance mode that replaces the bucket's default.
+    /// Like [`Self::put`], with a retention that replaces the bucket's default, even a longer one.
     ///
     /// # Errors
     /// When the server does not reply, or rejects the request.
-    pub async fn put_locked(&self, name: &str, content: Bytes, until: Timestamp) -> io::Result<()> {
+    pub async fn put_locked(
+        &self,
+        name: &str,
+        content: Bytes,
+        retention: StoredRetention,
+    ) -> io::Result<()> {
         let request = self
             .put_request(name, &content)
-            .header("x-amz-object-lock-mode", COMPLIANCE)
-            .header("x-amz-object-lock-retain-until-date", rounded_up(until));
+            .header("x-amz-object-lock-mode", retention.mode())
+            .header(
+                "x-amz-object-lock-retain-until-date",
+                rounded_up(retention.until),
+            );
         let request = super::with_content(request, content).await?;
         self.client.send(request).await.map_err(classified)?;
         Ok(())
@@ -160,8 +201,7 @@ impl Bucket {
     ) -> io::Result<Option<StoredRetention>> {
         let request = self.request(Method::GET, name).flag("retention");
         let response = match self.client.send(request.version(Some(version))).await {
-            // MinIO sends this code with the status 400.
-            Err(error) if has_code(&error, "NoSuchObjectLockConfiguration") => return Ok(None),
+            Err(error) if has_code(&error, &NO_RETENTION_CODES) => return Ok(None),
             Err(error) if is_missing(&error) => return Ok(None),
             sent => sent.map_err(classified)?,
         };
@@ -173,16 +213,21 @@ impl Bucket {
         }))
     }
 
-    /// Gives a version a retention in compliance mode.
+    /// Gives a version a retention. Never bypasses governance mode, so the server refuses to shorten one.
     ///
     /// # Errors
     /// When the server does not reply, or rejects the request. The kind is `NotFound` if there is no such version.
-    pub async fn retain(&self, name: &str, version: &str, until: Timestamp) -> io::Result<()> {
+    pub async fn retain(
+        &self,
+        name: &str,
+        version: &str,
+        retention: StoredRetention,
+    ) -> io::Result<()> {
         let key = self.key(name);
         let object = Object::new(&self.name, &key).version(Some(version));
         let request = object.put_retention(Some(Retention {
-            mode: COMPLIANCE,
-            until: &rounded_up(until),
+            mode: retention.mode(),
+            until: &rounded_up(retention.until),
         }));
         self.client.send(request).await.map_err(classified)?;
         Ok(())
@@ -214,39 +259,27 @@ fn is_compliance(response: &Response) -> bool {
     response.field("Mode").as_deref() == Some(COMPLIANCE)
 }
 
-fn has_code(error: &Error, code: &str) -> bool {
-    error.rejection().is_some_and(|one| one.code == code)
+fn has_code(error: &Error, codes: &[&str]) -> bool {
+    let rejection = error.rejection();
+    rejection.is_some_and(|rejection| codes.contains(&rejection.code.as_str()))
 }
 
 fn is_missing(error: &Error) -> bool {
-    error.is_not_found() || has_code(error, "NoSuchVersion")
+    error.is_not_found() || has_code(error, &["NoSuchVersion"])
 }
 
 /// Whether the server reports that the bucket lacks a setting, or that no bucket can have it.
 fn is_unsupported(error: &Error) -> bool {
     let status = error.status().map(|status| status.as_u16());
-    let is_other_fault = [
-        "NoSuchBucket",
-        "ExpiredToken",
-        "AuthorizationHeaderMalformed",
-    ]
-    .iter()
-    .any(|code| has_code(error, code));
+    let is_other_fault =
+        has_code(error, &["NoSuchBucket"]) || has_code(error, &GENERAL_FAULT_CODES);
     matches!(status, Some(400 | 404 | 405 | 501)) && !is_other_fault
 }
 
 /// Converts an error, so that its kind shows whether the server has rejected this request in particular.
 fn classified(error: Error) -> io::Error {
-    let is_about_key = [
-        "ExpiredToken",
-        "InvalidAccessKeyId",
-        "InvalidToken",
-        "RequestTimeTooSkewed",
-        "RequestTimeout",
-        "SignatureDoesNotMatch",
-    ];
     let kind = match error.status().map(|status| status.as_u16()) {
-        _ if is_about_key.iter().any(|code| has_code(&error, code)) => return error.into(),
+        _ if has_code(&error, &GENERAL_FAULT_CODES) => return error.into(),
         _ if is_missing(&error) => io::ErrorKind::NotFound,
         Some(401 | 403) => io::ErrorKind::PermissionDenied,
         Some(400 | 405 | 409) => io::ErrorKind::InvalidInput,

@@ -60,12 +60,13 @@ fn copies_and_renamed_objects_are_restored_and_still_share_their_data() {
 #[test]
 fn earlier_point_in_a_bucket_is_restored_with_its_users() {
     let (_other, target) = one_disk_server("backup-target", &[]);
-    run(&target, "bucket create backups", 0);
+    run(&target, "bucket create backups --lock", 0);
     let (scratch, options) = with_backup(1);
     let secret = scratch.path().join("secret");
     fs::write(&secret, SECRET_KEY).unwrap();
-    // The earlier name of the setting keeps working.
+    // The earlier name of the setting keeps its meaning: it neither locks nor downloads by itself.
     let options = options
+        .env("CAIRN_BACKUP_INTERVAL", "200ms")
         .env("CAIRN_BACKUP_DESTINATION", "")
         .env("CAIRN_BACKUP_URL", "s3://backups/office")
         .env(
@@ -78,7 +79,27 @@ fn earlier_point_in_a_bucket_is_restored_with_its_users() {
     let card = run(&server, &format!("grant alice {BUCKET}"), 0);
     let point = run(&server, "backup now --wait", 0)["restorable_ms"].to_string();
     write(&server, "later");
-    let verified = run(&server, "backup verify --wait", 0)["verified_ms"].clone();
+    assert!(run(&server, "backup", 0)["verified_ms"].is_null());
+    let began_ms = run(&server, "backup verify --wait", 0)["restorable_ms"].as_u64();
+    write(&server, "unverified");
+    let report = run(&server, "backup now --wait", 0);
+    let verified = report["verified_ms"].clone();
+    let newest_ms = report["restorable_ms"].as_u64();
+    assert!(
+        (began_ms..=newest_ms).contains(&verified.as_u64()),
+        "{report}"
+    );
+    assert!(report["locked_until_ms"].is_null(), "{report}");
+    let gauge = |name| server.scrape().count(name, &[]);
+    let newest_seconds = newest_ms.unwrap() / 1000;
+    assert_eq!(
+        gauge("cairn_full_backup_restorable_time_seconds"),
+        newest_seconds
+    );
+    assert!(wait::until(Duration::from_mins(1), || {
+        write(&server, "newer");
+        gauge("cairn_backup_restorable_time_seconds") > newest_seconds
+    }));
     server.kill();
     let server = Server::start(&options);
     wait_for_status(&server, |status| {
@@ -308,7 +329,11 @@ pub(super) fn restore(options: &Options, arguments: &[&str], exit_code: i32) -> 
             .envs(options.environment.clone());
     };
     let ran = tool::run(&binary().unwrap(), configure, LONG_TIMEOUT);
-    let output = ran.stdout + &ran.stderr;
+    if arguments.contains(&"--list") {
+        let is_point = |line: &str| line.starts_with(|first: char| first.is_ascii_digit());
+        assert!(ran.stdout.lines().all(is_point), "{}", ran.stdout);
+    }
+    let output = ran.stderr + &ran.stdout;
     assert_eq!(ran.status.code(), Some(exit_code), "{output}");
     output
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use cairn_client::topology::Layout;
 use cairn_types::storage_class::StorageClass;
 
+use super::metadata::check_small_objects;
 use crate::inspect::metadata::report::MetadataReport;
 use crate::model::status::{BackupGap, BackupGapKind, FullBackup};
 use crate::model::units::listed;
@@ -45,6 +46,10 @@ fn without_destination(layout: &Layout, metadata: &MetadataReport) -> BackupGap 
         Some(view) if view.is_on_disks => (
             BackupGapKind::Objects,
             "all objects except small ones inside the metadata, and everything if the disks are lost: set backup.destination",
+        ),
+        Some(_) if check_small_objects(metadata).is_some() => (
+            BackupGapKind::Objects,
+            "all objects, also new small ones: rename backup.url to backup.destination",
         ),
         Some(_) => (
             BackupGapKind::Objects,

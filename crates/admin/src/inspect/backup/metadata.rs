@@ -287,6 +287,23 @@ pub(crate) fn check_exists(metadata: &MetadataReport) -> Option<Finding> {
     has_none.then(|| FindingKind::BackupMissing.about_store(NO_BACKUP))
 }
 
+/// Returns a warning if `backup.url` has a cluster's only backup, and that no longer gets the small objects.
+pub(crate) fn check_small_objects(metadata: &MetadataReport) -> Option<Finding> {
+    let mut views = metadata
+        .nodes()
+        .iter()
+        .filter_map(|node| node.backup.as_ref());
+    let place = &views.find(|view| !view.is_on_disks)?.location;
+    let mut disks = metadata.disks().into_iter();
+    let crowded = disks.find(|disk| disk.rows.is_some_and(|rows| rows.is_crowded))?;
+    let message = format!(
+        "the backup at {place} lacks new small objects, because the metadata of {} has passed meta.inline_percent",
+        crowded.node
+    );
+    let cure = "rename backup.url to backup.destination on all metadata nodes, or remove meta.inline_percent";
+    Some(FindingKind::NoBackup.about_store(message).cure(cure))
+}
+
 fn holding(writer: &MetaBackup) -> Finding {
     let when = if writer.is_hold_full {
         "are waiting, because that exceeds"

@@ -62,7 +62,10 @@ pub(crate) fn check_meta_disk(disk: &MetaDiskStatus, is_one_server: bool) -> Opt
     let rows = disk.rows?;
     // A trial restore takes as much as the rows, and leaves twice the reserve free. The warning comes a little earlier.
     let trial_bytes = (rows.used_bytes / 4 * 5).saturating_add(disk.reserve_bytes);
-    let message = if rows.is_crowded && usable < trial_bytes {
+    // A cluster with `backup.url` keeps all small objects in the metadata, which then grows much faster.
+    let keeps_small_objects =
+        !is_one_server && !rows.is_crowded && rows.inline_room_bytes == rows.room_bytes;
+    let message = if (rows.is_crowded || keeps_small_objects) && usable < trial_bytes {
         format!(
             "{name} has little room ({left}) for the trial restore that verifies the backup of {} of metadata{outlook}",
             Size(rows.used_bytes)
@@ -72,7 +75,11 @@ pub(crate) fn check_meta_disk(disk: &MetaDiskStatus, is_one_server: bool) -> Opt
     } else {
         return None;
     };
-    Some(warning(message).cure("enlarge its volume or file system, or delete objects"))
+    Some(warning(message).cure(if keeps_small_objects {
+        "enlarge its volume or file system, or send small objects to the storage disks with meta.inline_percent"
+    } else {
+        "enlarge its volume or file system, or delete objects"
+    }))
 }
 
 /// Returns a clause on the objects and the time that are left; empty if the node does not report them.
@@ -110,13 +117,21 @@ mod tests {
     #[test]
     fn metadata_disk_is_reported_before_its_backup_or_writes_fail() {
         // Sizes are in MiB, on a disk of 10,000 with a reserve of 500.
-        for (used, free, per_hour, expected) in [
-            (2000, 7500, Some(1000), None),
-            (2000, 7500, Some(2000), Some("in 3 h at the recent rate")),
-            (3800, 5800, None, None),
-            (4000, 5600, None, Some("for the trial restore")),
-            (8000, 1500, None, Some("nearly full")),
-            (8000, 1500, None, Some("after about 1 million more objects")),
+        for (used, free, inline_room, per_hour, expected) in [
+            (2000, 7500, 0, Some(1000), None),
+            (2000, 7500, 0, Some(2000), Some("in 3 h at the recent rate")),
+            (3800, 5800, 0, None, None),
+            (4000, 5600, 0, None, Some("for the trial restore")),
+            (3800, 5800, 5300, None, None),
+            (4000, 5600, 5100, None, Some("with meta.inline_percent")),
+            (8000, 1500, 0, None, Some("nearly full")),
+            (
+                8000,
+                1500,
+                0,
+                None,
+                Some("after about 1 million more objects"),
+            ),
         ] {
             let per_hour = per_hour.map(|growth: u64| growth << 10);
             let disk = MetaDiskStatus {
@@ -126,7 +141,12 @@ mod tests {
                 available_bytes: free << 20,
                 reserve_bytes: 500 << 20,
                 full: false,
-                rows: Some(rows(used << 10, (free - 500) << 10, 0, per_hour)),
+                rows: Some(rows(
+                    used << 10,
+                    (free - 500) << 10,
+                    inline_room << 10,
+                    per_hour,
+                )),
             };
             let message = check_meta_disk(&disk, false).map(|finding| finding.message);
             let is_expected = match (&message, expected) {

@@ -165,7 +165,8 @@ kinds! {
     BackupFailing = "backup-failing", WARNING;
     /// No backup is known from which the present metadata can be restored.
     BackupMissing = "backup-missing", WARNING;
-    /// A single server survives the loss of no disk, and has no backup of its objects.
+    /// A single server survives the loss of no disk, and has no backup of its objects; or a cluster's backup of the
+    /// metadata no longer gets the small objects.
     NoBackup = "no-backup", WARNING;
     /// Old copies of objects are kept for a backup that is behind.
     BackupHolding = "backup-holding", WARNING;

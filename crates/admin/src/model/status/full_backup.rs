@@ -59,7 +59,8 @@ pub struct FullBackup {
     pub is_outdated: bool,
     /// Bytes that the running or the last backup has sent.
     pub sent_bytes: u64,
-    /// Time since which every file of the newest point has been read back intact.
+    /// Time since which every file of the newest point has been read back intact. Until then, with `backup.url`, the
+    /// time at which a requested check has last passed.
     pub verified_ms: Option<u64>,
     /// Failure of the last attempt to read files back.
     pub verify_error: Option<String>,

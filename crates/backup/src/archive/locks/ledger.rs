@@ -5,7 +5,7 @@ use std::io;
 use std::time::Duration;
 
 use cairn_admin::units::Time;
-use cairn_meta::VersionedFile;
+use cairn_meta::{VersionLock, VersionedFile};
 use futures::{FutureExt, StreamExt, TryStreamExt, future, stream};
 use serde::{Deserialize, Serialize};
 
@@ -55,6 +55,8 @@ struct Extension<'a> {
     versions: Versions<'a>,
     needed_ms: u64,
     wanted_ms: u64,
+    /// Whether the lock must be in compliance mode.
+    is_compliance: bool,
 }
 
 impl Ledger {
@@ -72,6 +74,11 @@ impl Ledger {
     /// Whether a volume is known to be locked beyond a time.
     pub(crate) fn is_locked_after(&self, volume: &str, time_ms: u64) -> bool {
         self.0.get(volume).is_some_and(|one| one.until_ms > time_ms)
+    }
+
+    /// Whether any volume is known to be locked beyond a time.
+    pub(super) fn has_lock_after(&self, time_ms: u64) -> bool {
+        self.0.values().any(|lock| lock.until_ms > time_ms)
     }
 
     /// Returns the locks that have not ended, of the volumes that are in the place, and of those that were just written.
@@ -118,6 +125,7 @@ pub(super) async fn extend(
             versions,
             needed_ms,
             wanted_ms: locker.volume_lock_ms().max(needed_ms),
+            is_compliance: locker.is_compliance(),
         };
         let lock = move |(id, size): (String, VolumeSize)| {
             async move { (extension.lock_volume(&id, size).await, id) }.boxed()
@@ -177,7 +185,6 @@ impl Extension<'_> {
 
     /// Locks the version of a file that counts.
     async fn lock_file(self, name: &str, file: &VersionedFile) -> Result<VolumeLock, Failure> {
-        let place = self.versions.place;
         let versions: Vec<_> = contents(file).collect();
         let version = if let [only] = versions.as_slice() {
             only.id.clone()
@@ -186,27 +193,52 @@ impl Extension<'_> {
             read.map_err(Failure::Failed)?.0.id
         };
         let path = self.versions.archive.path(name);
-        let until_ms = match place.lock(&path, &version, self.wanted_ms).await {
-            Ok(()) => self.wanted_ms,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return Err(Failure::Failed(Error::Damaged(path)));
-            }
-            Err(error) if is_rejection(&error) => self.present_lock(&path, &version).await?,
-            Err(error) => return Err(error.into()),
+        let until_ms = if self.try_lock(&path, &version, self.is_compliance).await? {
+            self.wanted_ms
+        } else {
+            self.keep_present_lock(&path, &version).await?
         };
         Ok(VolumeLock { version, until_ms })
     }
 
-    /// Returns the end of the lock of a version whose extension was rejected, if that lock is enough.
-    async fn present_lock(self, path: &str, version: &str) -> Result<u64, Failure> {
-        let reason = match self.versions.place.lock_of(path, version).await {
-            Ok(Some(lock)) if lock.is_compliance && lock.until_ms >= self.needed_ms => {
-                return Ok(lock.until_ms);
+    /// Locks a version until `wanted_ms`. Returns `false` if the place rejects that.
+    async fn try_lock(
+        self,
+        path: &str,
+        version: &str,
+        is_compliance: bool,
+    ) -> Result<bool, Failure> {
+        let lock = VersionLock {
+            is_compliance,
+            until_ms: self.wanted_ms,
+        };
+        match self.versions.place.lock(path, version, lock).await {
+            Ok(()) => Ok(true),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                Err(Failure::Failed(Error::Damaged(path.to_owned())))
             }
-            Ok(Some(lock)) if !lock.is_compliance => format!(
+            Err(error) if is_rejection(&error) => Ok(false),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Returns the end of the lock of a version whose extension was rejected, if that lock is enough. A lock in
+    /// compliance mode that has caused the rejection by its mode is extended in that mode.
+    async fn keep_present_lock(self, path: &str, version: &str) -> Result<u64, Failure> {
+        let present = self.versions.place.lock_of(path, version).await;
+        let reason = match present {
+            Ok(Some(lock)) if self.is_compliance && !lock.is_compliance => format!(
                 "earlier files are in governance mode until {}, which its key may not change",
                 Time(lock.until_ms)
             ),
+            Ok(Some(lock)) if lock.until_ms >= self.needed_ms => return Ok(lock.until_ms),
+            Ok(Some(lock))
+                if lock.is_compliance
+                    && !self.is_compliance
+                    && self.try_lock(path, version, true).await? =>
+            {
+                return Ok(self.wanted_ms);
+            }
             Ok(_) => format!("its key is denied {PUT_RETENTION} for earlier files"),
             Err(error) if is_rejection(&error) => {
                 "the locks of earlier files can be neither extended nor read".to_owned()

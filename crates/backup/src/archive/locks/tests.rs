@@ -10,10 +10,10 @@ use cairn_runtime::{ManualClock, SharedClock};
 use cairn_types::id::ClusterId;
 use cairn_types::time::Timestamp;
 
-use super::DAY_MS;
+use super::{DAY_MS, LockUsage};
 use crate::archive::tests::draft;
 use crate::archive::{Archive, Inventory, KnownSizes, point_name};
-use crate::places::s3_server::S3Server;
+use crate::places::s3_server::{S3Server, Version};
 use crate::points::{Histories, Point};
 
 const RETENTION_DAYS: u64 = 10;
@@ -34,6 +34,30 @@ impl Setup {
             server,
             keys,
         }
+    }
+
+    /// Begins a process that has the place in `backup.url`, and writes the history that began at `history_ms`.
+    fn start_with_url(&mut self, history_ms: u64) {
+        let archive = Archive::new(
+            self.server.open(),
+            &self.keys,
+            ClusterId::new(1),
+            history_ms,
+        );
+        self.archive = archive.with_lock_usage(LockUsage::IfBegun(Arc::default()));
+    }
+
+    fn set_default_in_governance_mode(&self, days: u64) {
+        let mut contents = self.server.0.lock();
+        contents.default_days = days;
+        contents.is_default_governance = true;
+    }
+
+    /// Returns the days on which the locks in compliance mode end, of the versions in a folder.
+    fn compliance_days(&self, folder: &str) -> Vec<u64> {
+        self.days_of(folder, |version| {
+            version.locked_until_ms > 0 && !version.is_governance
+        })
     }
 
     /// Makes a point with a new volume and those of `base`, and deletes the old ones.
@@ -75,18 +99,24 @@ impl Setup {
 
     /// Returns the days on which the locks of the versions in a folder end.
     fn lock_days(&self, folder: &str) -> Vec<u64> {
+        self.days_of(folder, |_| true)
+    }
+
+    fn days_of(&self, folder: &str, is_selected: fn(&&Version) -> bool) -> Vec<u64> {
         let contents = self.server.0.lock();
         let objects = contents.objects.iter();
         let objects = objects.filter(|(key, _)| key.contains(folder));
-        let versions = objects.flat_map(|(_, versions)| versions);
+        let versions = objects
+            .flat_map(|(_, versions)| versions)
+            .filter(is_selected);
         let mut days: Vec<_> = versions.map(|one| one.locked_until_ms / DAY_MS).collect();
         days.sort_unstable();
         days
     }
 
-    fn add(&self, name: &str, content: Option<Bytes>, until_ms: Option<u64>) {
+    fn add(&self, name: &str, content: Option<Bytes>) {
         let key = format!("own/{}", self.archive.path(name));
-        self.server.0.lock().add(&key, content, until_ms);
+        self.server.0.lock().add(&key, content, None);
     }
 
     /// Deletes all that is not locked, and covers the rest with garbage, a valid forgery and a delete marker.
@@ -101,9 +131,9 @@ impl Setup {
             }
         }
         for name in names {
-            self.add(&name, Some("garbage".into()), None);
+            self.add(&name, Some("garbage".into()));
             self.archive.put(&name, b"{}".to_vec()).await.unwrap();
-            self.add(&name, None, None);
+            self.add(&name, None);
         }
     }
 }
@@ -137,7 +167,7 @@ async fn points_outlast_all_that_the_key_can_do_and_still_expire() {
         setup.archive.mark_damaged(volume).await.unwrap();
     }
     for number in [102 * DAY_MS, u64::MAX] {
-        setup.add(&point_name(number), Some("garbage".into()), None);
+        setup.add(&point_name(number), Some("garbage".into()));
     }
     assert_eq!(setup.days().await, [100, 101]);
 
@@ -223,12 +253,96 @@ async fn longer_default_retention_holds_and_keeps_points_whole() {
 }
 
 #[tokio::test]
+async fn longer_default_in_governance_mode_is_neither_shortened_nor_made_irrevocable() {
+    let setup = Setup::new();
+    let earlier = setup.back_up(100, None).await;
+    setup.set_default_in_governance_mode(12);
+    let first = setup.back_up(101, Some(&earlier)).await;
+    assert_eq!(first.lock.until_ms, Some(111 * DAY_MS));
+    let obstacle = first.lock.obstacle.as_ref().unwrap();
+    assert!(obstacle.contains("retention of 12 days"), "{obstacle}");
+    assert_eq!(setup.lock_days("/points/"), [110, 113]);
+    assert_eq!(setup.compliance_days("/points/"), [110]);
+
+    // Each volume is extended in the mode that it has.
+    let second = setup.back_up(109, Some(&first)).await;
+    assert_eq!(second.lock.until_ms, Some(119 * DAY_MS));
+    assert_eq!(setup.lock_days("/packs/"), [126, 126, 126]);
+    assert_eq!(setup.compliance_days("/packs/"), [126]);
+}
+
+#[tokio::test]
+async fn default_in_governance_mode_within_the_retention_gives_way_to_compliance_mode() {
+    let setup = Setup::new();
+    setup.set_default_in_governance_mode(RETENTION_DAYS);
+    assert_eq!(setup.back_up(100, None).await.lock.obstacle, None);
+    assert_eq!(setup.compliance_days(""), [110, 117, 117]);
+}
+
+#[tokio::test]
+async fn url_begins_no_locks_and_expires_points_by_delete_markers() {
+    for default_days in [0, 90] {
+        let mut setup = Setup::new();
+        setup.set_default_in_governance_mode(default_days);
+        for day in [100, 120, 121, 140, 141] {
+            setup.start_with_url(0);
+            assert_eq!(setup.back_up(day, None).await.lock, super::Lock::default());
+        }
+        assert_eq!(setup.days().await, [140, 141]);
+        assert!(setup.compliance_days("").is_empty());
+        let is_content = |version: &&Version| version.content.is_some();
+        for folder in ["/points/", "/packs/"] {
+            assert_eq!(setup.days_of(folder, is_content).len(), 5);
+            assert_eq!(setup.lock_days(folder).len(), 5 + 3);
+        }
+    }
+}
+
+#[tokio::test]
+async fn url_goes_on_locking_where_the_store_has_locked() {
+    let mut setup = Setup::new();
+    let first = setup.back_up(100, None).await;
+    setup.attack().await;
+    setup.start_with_url(0);
+    let second = setup.back_up(101, Some(&first)).await;
+    assert_eq!(second.lock.until_ms, Some(111 * DAY_MS));
+    assert_eq!(setup.days().await, [100, 101]);
+
+    // A key that has lost a permission is reported, also after a restart.
+    setup.server.0.lock().denied = ["ListBucketVersions"].into();
+    setup.start_with_url(0);
+    assert!(setup.back_up(102, None).await.lock.obstacle.is_some());
+    setup.server.0.lock().denied.clear();
+    setup.back_up(130, None).await;
+    setup.back_up(131, None).await;
+    assert_eq!(setup.lock_days("/points/"), [140, 141]);
+
+    setup.start_with_url(132 * DAY_MS);
+    let restored = setup.back_up(132, None).await;
+    assert_eq!(restored.lock.until_ms, Some(142 * DAY_MS));
+}
+
+#[tokio::test]
+async fn wrong_answer_about_object_lock_does_not_end_the_locks_in_silence() {
+    let setup = Setup::new();
+    setup.back_up(100, None).await;
+    let place = setup.server.open();
+    for code in ["InvalidToken", "RequestTimeout"] {
+        setup.server.0.lock().settings_fault = Some((400, code));
+        assert!(place.versions().unwrap().examine().await.is_err(), "{code}");
+    }
+    setup.server.0.lock().settings_fault = Some((400, "InvalidRequest"));
+    let obstacle = setup.back_up(101, None).await.lock.obstacle.unwrap();
+    assert!(obstacle.contains("reports no Object Lock"), "{obstacle}");
+}
+
+#[tokio::test]
 async fn point_that_an_earlier_release_has_expired_stays_hidden() {
     let setup = Setup::new();
     setup.server.0.lock().now_ms = 90 * DAY_MS;
     let earlier = draft(&setup.archive, 90 * DAY_MS).await;
     let earlier = setup.archive.commit(earlier).await.unwrap();
-    setup.add(&point_name(earlier.number), None, None);
+    setup.add(&point_name(earlier.number), None);
     setup.back_up(95, None).await;
     assert_eq!(setup.days().await, [95]);
     setup.back_up(101, None).await;
@@ -246,7 +360,7 @@ async fn lacking_permission_is_named_and_fails_no_backup() {
         ("DeleteObjectVersion", true),
     ] {
         let setup = Setup::new();
-        setup.add("mark", Some("mark".into()), None);
+        setup.add("mark", Some("mark".into()));
         setup.server.0.lock().denied = BTreeSet::from([action]);
         let first = setup.back_up(100, None).await;
         setup.back_up(130, Some(&first)).await;

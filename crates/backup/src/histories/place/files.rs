@@ -79,18 +79,18 @@ impl FileVersions for Place {
         self.bucket().get_version(name, version, range).await
     }
 
-    async fn put_locked(&self, name: &str, content: Bytes, until_ms: u64) -> io::Result<()> {
+    async fn put_locked(&self, name: &str, content: Bytes, lock: VersionLock) -> io::Result<()> {
         self.require(Access::Write, name).await?;
-        self.bucket().put_locked(name, content, until_ms).await
+        self.bucket().put_locked(name, content, lock).await
     }
 
     async fn lock_of(&self, name: &str, version: &str) -> io::Result<Option<VersionLock>> {
         self.bucket().lock_of(name, version).await
     }
 
-    async fn lock(&self, name: &str, version: &str, until_ms: u64) -> io::Result<()> {
+    async fn lock(&self, name: &str, version: &str, lock: VersionLock) -> io::Result<()> {
         self.require(Access::Write, name).await?;
-        self.bucket().lock(name, version, until_ms).await
+        self.bucket().lock(name, version, lock).await
     }
 
     async fn delete_version(&self, name: &str, version: &str) -> io::Result<()> {

@@ -7,7 +7,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use cairn_meta::{FileVersion, FileVersions, LockSupport, VersionLock, VersionedFile};
 use cairn_runtime::millis;
-use cairn_s3_client::Page;
+use cairn_s3_client::{Page, StoredRetention};
 use cairn_types::time::Timestamp;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
@@ -46,8 +46,12 @@ impl FileVersions for BucketStore {
         if is_denied(self.lock_of(name, version).await)? {
             lacking.push("s3:GetObjectRetention");
         }
-        if let Some(now_ms) = support.now_ms
-            && is_denied(self.lock(name, version, now_ms + PROBE_LOCK_MS).await)?
+        let probe_lock = support.now_ms.map(|now_ms| VersionLock {
+            is_compliance: true,
+            until_ms: now_ms + PROBE_LOCK_MS,
+        });
+        if let Some(lock) = probe_lock
+            && is_denied(self.lock(name, version, lock).await)?
         {
             lacking.push("s3:PutObjectRetention");
         }
@@ -77,9 +81,10 @@ impl FileVersions for BucketStore {
         read.inspect_err(|error| self.note_failure(error))
     }
 
-    async fn put_locked(&self, name: &str, content: Bytes, until_ms: u64) -> io::Result<()> {
-        let until = Timestamp::from_millis(until_ms);
-        self.bucket.put_locked(name, content, until).await
+    async fn put_locked(&self, name: &str, content: Bytes, lock: VersionLock) -> io::Result<()> {
+        self.bucket
+            .put_locked(name, content, retention_of(lock))
+            .await
     }
 
     async fn lock_of(&self, name: &str, version: &str) -> io::Result<Option<VersionLock>> {
@@ -90,9 +95,8 @@ impl FileVersions for BucketStore {
         }))
     }
 
-    async fn lock(&self, name: &str, version: &str, until_ms: u64) -> io::Result<()> {
-        let until = Timestamp::from_millis(until_ms);
-        self.bucket.retain(name, version, until).await
+    async fn lock(&self, name: &str, version: &str, lock: VersionLock) -> io::Result<()> {
+        self.bucket.retain(name, version, retention_of(lock)).await
     }
 
     async fn delete_version(&self, name: &str, version: &str) -> io::Result<()> {
@@ -107,7 +111,8 @@ impl BucketStore {
         let lacking = &mut support.lacking_permissions;
         let may_have_lock = match self.bucket.lock_settings().await {
             Ok(settings) => {
-                support.default_lock_ms = millis(settings.compliance_period);
+                support.default_lock_ms = millis(settings.default_period);
+                support.is_default_compliance = settings.is_default_compliance;
                 support.now_ms = settings.server_time.map(Timestamp::as_millis);
                 settings.is_enabled
             }
@@ -169,6 +174,13 @@ impl BucketStore {
         if error.kind() == io::ErrorKind::PermissionDenied {
             *self.has_object_lock.lock() = None;
         }
+    }
+}
+
+fn retention_of(lock: VersionLock) -> StoredRetention {
+    StoredRetention {
+        is_compliance: lock.is_compliance,
+        until: Timestamp::from_millis(lock.until_ms),
     }
 }
 

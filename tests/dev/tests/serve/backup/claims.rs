@@ -84,6 +84,10 @@ fn unmounted_place_is_not_claimed_and_gets_nothing_written() {
     let gauge = |name| server.scrape().count(name, &[]);
     assert_eq!(gauge(RESTORABLE), seconds("restorable_ms"));
     assert_eq!(
+        gauge("cairn_full_backup_verified_time_seconds"),
+        seconds("verified_ms")
+    );
+    assert_eq!(
         gauge("cairn_backup_verified_time_seconds"),
         seconds("verified_ms")
     );

@@ -140,7 +140,7 @@ rows! {
     EmptyStore => SERVING, "New, empty store beside another one",
         "If the directories were mistyped, clients do not find their objects.";
     NoBackup => SERVING, "No backup of the objects",
-        "If a disk fails, its objects are lost for good.";
+        "Objects that are lost with their disks cannot be restored.";
     BackupHolding => SERVING, "Old copies kept for the backup",
         "Converted objects take their space twice, so that a restore can still read them.";
     BackupLock => SERVING, "The backup's lock needs attention",
