@@ -177,11 +177,11 @@ impl Gateway {
         holds_memory: bool,
     ) -> Result<Slot, ApiError> {
         let claimant = signer.claimant();
-        match self.identity_calls.try_take(&claimant) {
-            Some(slot) => Ok(slot),
-            None if holds_memory => Err(ApiError::slow_down()),
-            None => Ok(self.identity_calls.take(&claimant).await),
+        if holds_memory {
+            let slot = self.identity_calls.try_take(&claimant);
+            return slot.ok_or_else(ApiError::slow_down);
         }
+        Ok(self.identity_calls.take(&claimant).await)
     }
 
     /// Verifies that the signature is for `service` and covers `body`. Returns `None` without a signature.

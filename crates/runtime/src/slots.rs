@@ -1,4 +1,4 @@
-//! Bounded pools that callers share. No caller can take more than a share, and the operator always gets in.
+//! Bounded pools that callers share. No caller can take all of a pool, and the operator always gets in.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -28,10 +28,13 @@ pub struct Shares {
     by_claimant: Mutex<HashMap<Claimant, Weak<Semaphore>>>,
 }
 
-/// Pool of slots with a share for each claimant. The operator can use the whole pool, and one share beyond it.
+/// Pool of slots, whose last quarter is reserved for claimants within their share. The operator can use the whole
+/// pool, and one share beyond it.
 #[derive(Debug)]
 pub struct Slots {
     pool: Arc<Semaphore>,
+    /// Number of slots that claimants beyond their share leave free.
+    reserve: usize,
     shares: Shares,
 }
 
@@ -82,21 +85,27 @@ impl Shares {
 }
 
 impl Slots {
-    /// Creates `count` slots, of which one claimant can hold `share`.
+    /// Creates `count` slots, with a share of `share` for each claimant.
     pub fn new(count: usize, share: u32) -> Self {
         Self {
             pool: Arc::new(Semaphore::new(count)),
+            reserve: count.div_ceil(4),
             shares: Shares::new(share),
         }
     }
 
-    /// Takes a slot, unless the pool or the claimant's share is used up.
+    /// Takes a slot, unless the pool is full, or only its reserve is left and the claimant's share is used up.
     pub fn try_take(&self, claimant: &Claimant) -> Option<Slot> {
         let from_pool = || Arc::clone(&self.pool).try_acquire_owned().ok();
         let permits = if *claimant == Claimant::Operator {
             vec![from_pool().or_else(|| self.shares.try_take(claimant))?]
+        } else if let Some(from_share) = self.shares.try_take(claimant) {
+            vec![from_share, from_pool()?]
+        } else if self.pool.available_permits() > self.reserve {
+            // Another thread may have passed the same check.
+            vec![from_pool().filter(|_| self.pool.available_permits() >= self.reserve)?]
         } else {
-            vec![self.shares.try_take(claimant)?, from_pool()?]
+            return None;
         };
         Some(Slot { _permits: permits })
     }
@@ -155,6 +164,20 @@ mod tests {
         assert_eq!(held.each_ref().map(Vec::len), [2, 1, 0, 2]);
         drop(held);
         assert_eq!(take_all(Claimant::Operator).len(), 5);
+    }
+
+    #[test]
+    fn shares_apply_only_to_the_last_quarter_of_the_pool() {
+        let slots = Slots::new(16, 2);
+        let take_all =
+            |id| -> Vec<_> { std::iter::from_fn(|| slots.try_take(&user(id))).collect() };
+        let held = [1, 2, 3, 4].map(take_all);
+        assert_eq!(held.each_ref().map(Vec::len), [12, 2, 2, 0]);
+        let [first, second, _third, _] = held;
+        drop(second);
+        assert!(slots.try_take(&user(1)).is_none());
+        drop(first);
+        assert_eq!(take_all(4).len(), 10);
     }
 
     #[test]

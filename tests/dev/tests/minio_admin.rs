@@ -445,9 +445,8 @@ fn stream_of_events_needs_the_right_to_list_and_ends_with_that_right() {
     user.send(changes).ok();
     let (head, mut connection) = open(&user, "own/");
     head.ok();
-    let share: Vec<_> = (1..64).map(|_| open(&user, "own/")).collect();
-    assert!(share.iter().all(|(head, _)| head.status == 200));
-    assert_eq!(open(&user, "own/").0.status, 503);
+    let further: Vec<_> = (0..64).map(|_| open(&user, "own/")).collect();
+    assert!(further.iter().all(|(head, _)| head.status == 200));
     open(&root, "").0.ok();
 
     root.put_policy("User", "user", &deny("*", "*"));
