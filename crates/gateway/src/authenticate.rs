@@ -1,11 +1,11 @@
-//! Authentication of callers. All APIs and all kinds of signatures go through `Gateway::verify_signer`, so a
-//! revoked key or session is rejected everywhere.
+//! Authentication of callers. New requests of all APIs and with all kinds of signatures go through
+//! `Gateway::verify_signer`, so a revoked key or session is rejected everywhere.
 
 use std::sync::Arc;
 
 use cairn_identity::{LookupError, Signer};
 use cairn_identity_api::sts::SessionCheckError;
-use cairn_policy::Credential;
+use cairn_policy::{Credential, Identity};
 use cairn_s3::auth::{RequestClaim, Verified};
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
@@ -14,7 +14,7 @@ use cairn_s3::query::Query;
 use http::request::Parts;
 
 use crate::api_error::{ApiError, UnavailableReason};
-use crate::local_call::ReplicationCredential;
+use crate::local_call::{Continuation, ReplicationCredential};
 use crate::request_log::note;
 use crate::{Gateway, Identities};
 
@@ -39,7 +39,29 @@ impl Gateway {
             let verified = self.authenticator.verify_claim(&claim, credential, now);
             return Ok((verified.inspect(note::caller)?, None));
         }
+        if let Some(Continuation(signer)) = parts.extensions.get() {
+            // Boxed to keep the futures of requests small.
+            return Box::pin(self.verify_continuation(&claim, signer)).await;
+        }
         self.verify_claim(&claim).await
+    }
+
+    /// Verifies the signature of a call that is part of a running request of `signer`.
+    async fn verify_continuation(
+        &self,
+        claim: &RequestClaim<'_>,
+        signer: &Arc<Signer>,
+    ) -> Result<Authenticated, ApiError> {
+        let credential = Some(Credential {
+            secret: signer.credential.secret.clone(),
+            identity: self.identities.running_identity(signer).await?,
+        });
+        note::access_key(claim.access_key().unwrap_or_default());
+        let now = self.clock.now();
+        let verified = self.authenticator.verify_claim(claim, credential, now)?;
+        note::caller(&verified);
+        self.charge_account(verified.identity()).await?;
+        Ok((verified, Some(Arc::clone(signer))))
     }
 
     /// Verifies a parsed signature for S3.
@@ -133,11 +155,31 @@ impl Identities {
             .signer_again(earlier)
             .await
             .map_err(rejection)?;
-        // The outage of a provider must not hide a change of the session's policies.
-        if matches!(self.is_confirmed(&signer).await, Ok(false)) {
-            return Err(Code::InvalidToken.into());
-        }
+        self.reject_if_provider_refuses(&signer).await?;
         Ok(signer)
+    }
+
+    /// Returns the current identity of a request that is still open, also after the natural end of its key or
+    /// session.
+    ///
+    /// # Errors
+    /// `InvalidAccessKeyId` or `InvalidToken` after a revocation; or the identities are unavailable.
+    pub(crate) async fn running_identity(
+        &self,
+        signer: &Signer,
+    ) -> Result<Arc<Identity>, ApiError> {
+        let found = self.service.running_identity(signer).await;
+        let identity = found.map_err(rejection)?;
+        self.reject_if_provider_refuses(signer).await?;
+        Ok(identity)
+    }
+
+    /// Ignores an outage of the provider, which must not hide a change of the session's policies.
+    async fn reject_if_provider_refuses(&self, signer: &Signer) -> Result<(), ApiError> {
+        match self.is_confirmed(signer).await {
+            Ok(false) => Err(Code::InvalidToken.into()),
+            Ok(true) | Err(_) => Ok(()),
+        }
     }
 
     /// Returns `false` if the signer is a session whose identity provider no longer admits its user.

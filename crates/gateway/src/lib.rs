@@ -95,7 +95,7 @@ use body_drain::DrainedBody;
 pub use browser::Browser;
 pub use cors::console::{ConsoleOrigins, ORIGIN_PARAMETER};
 pub use identities::Identities;
-pub use local_call::Caller;
+pub use local_call::{Caller, Continuation};
 pub use minio::MinioAdminCall;
 pub use non_s3_paths::{ControlHandler, is_reserved_bucket_name};
 pub use one_server::OneServerOptions;

@@ -10,6 +10,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_identity::Signer;
 use cairn_policy::{Credential, SecretKey};
 use cairn_replication::Sender;
 use cairn_s3::auth::Purpose;
@@ -55,6 +56,11 @@ struct LocalCall;
 /// Request extension that takes the place of the lookup of an access key. No request from the network has it.
 #[derive(Clone)]
 pub(crate) struct ReplicationCredential(pub(crate) Credential);
+
+/// Request extension for a call that is part of a running request of this signer, such as the read of one object
+/// for a ZIP file. Like that request, the call outlasts the expiry of the key or session, but no revocation.
+#[derive(Clone)]
+pub struct Continuation(pub Arc<Signer>);
 
 struct LocalTransport {
     gateway: Arc<Gateway>,

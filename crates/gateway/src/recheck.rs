@@ -1,7 +1,8 @@
 //! Decides again about requests that stay open, so that a revocation ends them.
 //!
 //! A request that ends within `RECHECK_INTERVAL` causes no look-up here. Only a definite denial ends a request:
-//! while the metadata or an identity provider is unavailable, the last decision stands.
+//! while the metadata or an identity provider is unavailable, the last decision stands. As on AWS, the expiry of a key
+//! or session is no revocation: it ends only requests that have no end of their own.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,6 +41,7 @@ struct OpenRequest {
     clock: SharedClock,
     caller: Arc<RequestCaller>,
     access: Option<Arc<BucketAccess>>,
+    ends_at_expiry: bool,
 }
 
 impl Gateway {
@@ -55,6 +57,7 @@ impl Gateway {
                 clock: Arc::clone(&self.clock),
                 caller: Arc::clone(caller),
                 access: access.cloned(),
+                ends_at_expiry: false,
             },
             decided_at: caller.authenticated_at,
             running: None,
@@ -63,6 +66,12 @@ impl Gateway {
 }
 
 impl Recheck {
+    /// Makes the expiry of the key or session count as a denial, for a stream that would otherwise never end.
+    pub(crate) fn ending_at_expiry(mut self) -> Self {
+        self.request.ends_at_expiry = true;
+        self
+    }
+
     /// Runs `work`, which must be cancel safe and must not commit anything.
     ///
     /// # Errors
@@ -156,10 +165,13 @@ impl OpenRequest {
     async fn decide(self) -> Result<(), ApiError> {
         let mut identity = self.caller.current_identity();
         if let Some(earlier) = &self.caller.signer {
-            let found = self.identities.signer_again(earlier).await;
-            if let Some(signer) = unless_unavailable(found)? {
-                identity = Some(Arc::clone(&signer.credential.identity));
-            }
+            let found = if self.ends_at_expiry {
+                let signer = self.identities.signer_again(earlier).await;
+                signer.map(|signer| Arc::clone(&signer.credential.identity))
+            } else {
+                self.identities.running_identity(earlier).await
+            };
+            identity = unless_unavailable(found)?.or(identity);
         }
         self.caller.renew(identity, self.clock.now());
         let source = self.access.as_ref().and_then(|access| access.copy_source());

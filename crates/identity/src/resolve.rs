@@ -51,6 +51,8 @@ pub(crate) struct Resolver<'a> {
     pub(crate) policy_bytes: usize,
     /// Terms of the access key behind the credential. Their policy limits a user, but not an assumed role.
     pub(crate) key_terms: Option<&'a KeyTerms>,
+    /// Expiry that the access key had when a running request began. Only an earlier one ends that request.
+    pub(crate) original_expiry_ms: Option<u64>,
     policies: &'a PolicyCache,
     root: &'a Identity,
 }
@@ -66,6 +68,7 @@ impl<'a> Resolver<'a> {
             dependencies: Vec::new(),
             policy_bytes: 0,
             key_terms: None,
+            original_expiry_ms: None,
             policies,
             root,
         }

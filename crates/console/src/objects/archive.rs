@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_admin::listener::PageBody;
+use cairn_gateway::Continuation;
 use cairn_runtime::slots::{Slot, Slots};
 use cairn_s3_client::ByteStream;
 use cairn_types::name::BucketName;
@@ -209,7 +210,11 @@ async fn open(
 ) -> Result<http::Response<ByteStream>, PageError> {
     let client = context.client()?;
     let object = cairn_s3_client::Object::new(bucket.as_str(), key);
-    let attempt = || client.download(object.get()).err_into::<PageError>();
+    let continuation = Continuation(Arc::clone(&context.session()?.signer));
+    let attempt = || {
+        let request = object.get().extension(continuation.clone());
+        client.download(request).err_into::<PageError>()
+    };
     for _ in 1..ATTEMPTS_MAX {
         match attempt().await {
             Err(error) if error.status() == StatusCode::SERVICE_UNAVAILABLE => {}

@@ -101,7 +101,7 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
         rule,
         after: page.head.sequence,
         shows_origins: may_configure,
-        recheck: context.recheck(),
+        recheck: context.recheck().ending_at_expiry(),
         claimant,
         ping_interval: Duration::from_secs(ping_seconds.unwrap_or(1_u64).clamp(1, 20)),
         draining_since: Arc::clone(&gateway.draining_since),

@@ -57,6 +57,26 @@ impl IdentityService {
         is_same.then_some(signer).ok_or(LookupError::UnknownKey)
     }
 
+    /// Returns the current identity of a request that began with `signer`. The expiry that the key or session had
+    /// then does not count, but one that was set or brought forward since does. Cancel safe.
+    ///
+    /// # Errors
+    /// The key or the session was revoked, or the metadata is unavailable.
+    pub async fn running_identity(&self, signer: &Signer) -> Result<Arc<Identity>, LookupError> {
+        if let Some(token) = signer.basis.token() {
+            check_key_version(self.cluster_keys(), token.key_version).await?;
+        } else if signer.access_key() == Some(self.config().root_key.as_str()) {
+            return Ok(Arc::clone(&signer.credential.identity));
+        }
+        let directory = self.current().await?;
+        if self.is_unchanged(&directory, signer) {
+            return Ok(Arc::clone(&signer.credential.identity));
+        }
+        let mut resolver = self.resolver(&directory);
+        resolver.original_expiry_ms = signer.key_terms().and_then(|terms| terms.expires_ms);
+        self.resolve(&mut resolver, &signer.basis)
+    }
+
     /// Returns the identity that a signer has in `directory`.
     ///
     /// # Errors

@@ -101,7 +101,12 @@ impl IdentityService {
             && self.key_origin(user, key)? == *origin
         {
             resolver.key_terms = user.key_terms.get(access_key);
-            return Ok((!self.is_expired(resolver.key_terms)).then_some(Holder::User(user)));
+            let expiry_ms = resolver.key_terms.and_then(|terms| terms.expires_ms);
+            let is_natural = resolver
+                .original_expiry_ms
+                .is_some_and(|original_ms| expiry_ms >= Some(original_ms));
+            let is_valid = is_natural || !self.is_expired(resolver.key_terms);
+            return Ok(is_valid.then_some(Holder::User(user)));
         }
         Ok(None)
     }

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_identity::{
-    FederatedOrigin, IdentityError, IdentityService, IssuedSession, LookupError, OidcProvider,
-    Role, SessionDetails, SessionSource, SessionSubject, Signer, User,
+    FederatedOrigin, IdentityError, IdentityService, IssuedSession, KeyTerms, LookupError,
+    OidcProvider, Role, SessionDetails, SessionSource, SessionSubject, Signer, User,
 };
 use cairn_policy::SecretKey;
 use cairn_types::key_names::IDENTITY_KEY;
 
-use crate::cluster::{Cluster, OTHER_ACCOUNT, create, keys};
+use crate::cluster::{ALLOW, Cluster, OTHER_ACCOUNT, START_MS, create, inline, keys};
 
 const HOUR: Duration = Duration::from_hours(1);
 const INVALID: Option<LookupError> = Some(LookupError::InvalidToken);
@@ -81,6 +81,50 @@ async fn session_works_in_every_process_until_its_last_millisecond() {
             Some(LookupError::ExpiredToken)
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn running_request_outlasts_the_expiry_that_it_began_with_but_no_revocation() {
+    let cluster = Cluster::start().await;
+    let user: User = cluster.create("ann").await;
+    cluster.add_key(&user, "key-of-ann").await.unwrap();
+    let expire_at = |minutes: u64| {
+        move |user: &mut User| {
+            let terms = KeyTerms {
+                expires_ms: Some(START_MS + minutes * 60_000),
+                ..KeyTerms::default()
+            };
+            user.key_terms.insert("key-of-ann".to_owned(), terms);
+        }
+    };
+    let without_expiry = cluster.signer("key-of-ann").await;
+    cluster.edit(&user, expire_at(90)).await;
+    let key = cluster.signer("key-of-ann").await;
+    let issued = of_key(&cluster, "key-of-ann").await.unwrap();
+    let session = open(&cluster.service, &issued).await.unwrap();
+    // The number of policies of each request that goes on.
+    let running = async || {
+        let mut counts = Vec::new();
+        for signer in [&without_expiry, &key, &session] {
+            let found = cluster.service.running_identity(signer).await.ok();
+            counts.push(found.map(|identity| identity.permissions().policies.len()));
+        }
+        counts
+    };
+
+    assert_eq!(running().await, [Some(0); 3]);
+    cluster.clock.advance(2 * HOUR);
+    assert_eq!(running().await, [None, Some(0), Some(0)]);
+    assert!(cluster.service.signer_again(&key).await.is_err());
+    assert!(cluster.service.signer_again(&session).await.is_err());
+    cluster.edit(&user, inline(ALLOW)).await;
+    assert_eq!(running().await, [None, Some(1), Some(1)]);
+    cluster.edit(&user, expire_at(89)).await;
+    assert_eq!(running().await, [None; 3]);
+    cluster.edit(&user, expire_at(91)).await;
+    assert_eq!(running().await, [None, Some(1), Some(1)]);
+    cluster.edit(&user, |user| user.keys.clear()).await;
+    assert_eq!(running().await, [None; 3]);
 }
 
 #[tokio::test(start_paused = true)]
