@@ -9,6 +9,7 @@ mod account;
 mod attachments;
 mod authorize;
 mod entities;
+mod grants;
 mod groups;
 mod inline_policies;
 mod pager;
@@ -55,16 +56,17 @@ enum Handler {
 impl IamAction {
     pub(crate) async fn run(&self, api: &IdentityApi, call: &Call<'_>) -> Result {
         let signer = call.signer()?;
+        let ended = grants::find_ended(self, api, call).await?;
         match self.handler {
             Handler::Read(read) => {
                 let directory = api.identities.latest().await?;
-                let scope = Scope::new(api, call, &directory)?;
+                let scope = Scope::new(api, call, &directory, &ended)?;
                 authorize(self, &scope)?;
                 read(&scope)
             }
             Handler::Write(write) => {
                 let change = api.identities.change(|transaction| -> Result<_> {
-                    let scope = Scope::new(api, call, transaction.directory())?;
+                    let scope = Scope::new(api, call, transaction.directory(), &ended)?;
                     let resource = authorize(self, &scope)?;
                     Ok((write(&scope, transaction)?, resource))
                 });

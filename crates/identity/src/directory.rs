@@ -132,6 +132,20 @@ impl Directory {
         self.get(&id::of_account(&self.accounts.account(id)?.account))
     }
 
+    /// Returns an id for the owner of a bucket that, unlike the canonical id, no later standalone user gets.
+    pub fn owner_id(&self, canonical_id: &str) -> Option<&str> {
+        if canonical_id == self.root.as_str() {
+            return Some(DEFAULT_ACCOUNT);
+        }
+        let user = self.stored_user(&CanonicalId::parse(canonical_id).ok()?)?;
+        Some(&user.entity.id)
+    }
+
+    /// Whether the owner with this result of `owner_id` still exists.
+    pub fn has_owner(&self, id: &str) -> bool {
+        id == DEFAULT_ACCOUNT || self.get::<User>(id).is_some()
+    }
+
     /// Returns the root of an account; `None` for the default account, whose root is configured.
     pub fn account_root(&self, account: &str) -> Option<&User> {
         self.get::<User>(account)

@@ -27,7 +27,8 @@ pub use record::{
     UserKind,
 };
 pub use service::{
-    IdentityConfig, IdentityService, IssuedSession, SessionSource, SessionSubject, Signer,
+    EndedGrants, IdentityConfig, IdentityService, IssuedSession, SessionSource, SessionSubject,
+    Signer,
 };
 pub use token::{FederatedOrigin, SessionDetails};
 pub use topic::{PushEndpoint, Topic};

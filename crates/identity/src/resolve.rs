@@ -3,18 +3,21 @@
 use std::any::Any;
 use std::sync::{Arc, Weak};
 
+use cairn_policy::grants::{Grants, Level, Tie};
 use cairn_policy::policy::Policy;
 use cairn_policy::{
     AccountFacts, AccountNumber, Arn, ArnKind, Identity, NamedPolicy, Provider, Session,
     SessionKind, Subject, WebIdentity,
 };
+use cairn_types::account::CanonicalId;
+use cairn_types::id::BucketId;
 use cairn_types::time::Timestamp;
 
 use crate::cache::PolicyCache;
 use crate::token::Token;
 use crate::{
     DEFAULT_ACCOUNT, Directory, Entity, Group, IdentityError, KeyTerms, ManagedPolicy,
-    PolicyHolder, Record, Role, Tag, User, UserKind,
+    PolicyHolder, Record, Role, StoredGrant, Tag, User, UserKind,
 };
 
 /// Holder of the permissions of a key or a session.
@@ -191,11 +194,35 @@ impl<'a> Resolver<'a> {
         let boundary = holder.permissions().boundary.as_ref();
         cairn_policy::Permissions {
             policies: self.policies(holder),
-            grants: holder.permissions().indexed_grants(),
+            grants: self.grants(&holder.permissions().grants),
             boundary: boundary.map(|id| self.managed(id)),
             key_policy: None,
             tags: Tag::pairs(&holder.entity().tags),
         }
+    }
+
+    fn grants(&mut self, stored: &[StoredGrant]) -> Grants {
+        let mut grants = Grants::default();
+        for grant in stored {
+            let owner = grant.owner.as_deref().and_then(|id| self.owner(id));
+            let tie = owner.map_or(Tie::Bucket(BucketId::new(grant.bucket_id)), Tie::Owner);
+            grants.insert(
+                &grant.bucket,
+                tie,
+                &grant.folder,
+                Level::of(grant.may_write),
+            );
+        }
+        grants
+    }
+
+    /// Undoes `Directory::owner_id`, unless that owner was deleted.
+    fn owner(&mut self, id: &str) -> Option<CanonicalId> {
+        if id == DEFAULT_ACCOUNT {
+            return self.directory.owner(id).ok();
+        }
+        let user = self.read::<User>(id)?;
+        Some(self.directory.record_key(user).ok()?.owner)
     }
 
     fn policies<H: PolicyHolder>(&mut self, holder: &H) -> Vec<NamedPolicy> {

@@ -2,6 +2,7 @@
 
 mod change;
 mod delegation;
+mod ended_grants;
 mod grants;
 mod last_use;
 mod lookup;
@@ -24,6 +25,7 @@ use crate::cache::{PolicyCache, SizedCache};
 use crate::resolve::{Holder, Resolver};
 use crate::{Directory, IdentityError, Limits, Role, User};
 
+pub use ended_grants::EndedGrants;
 use last_use::PendingUses;
 pub use sessions::{IssuedSession, SessionSource, SessionSubject};
 pub use signer::Signer;

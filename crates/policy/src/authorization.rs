@@ -94,7 +94,7 @@ impl Request<'_> {
 /// Properties of a bucket that affect authorization.
 #[derive(Debug, Clone, Copy)]
 pub struct BucketFacts<'a> {
-    /// Id of the bucket, to which grants are tied.
+    /// Id of the bucket, to which a grant can be tied.
     pub id: BucketId,
     /// Account that owns the bucket, by its canonical id.
     pub owner: &'a CanonicalId,

@@ -1,12 +1,15 @@
 //! Grants: the right to read or to write in one folder of one bucket.
 //!
 //! A grant has the effect of an identity policy with its [`statements`]. [`Grants`] decides the same without a
-//! pass over all grants, and ties each one to the id of its bucket.
+//! pass over all grants, and ties each one to the id or the owner of its bucket.
+
+pub mod inline;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use cairn_types::account::CanonicalId;
 use cairn_types::id::BucketId;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
@@ -71,9 +74,18 @@ enum Reach {
     ClosedObjects,
 }
 
+/// Selection among the buckets that have the name in a grant, at any time.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Tie {
+    /// The bucket with this id.
+    Bucket(BucketId),
+    /// Each bucket of this owner.
+    Owner(CanonicalId),
+}
+
 /// Grants of one user or role, by the name of the bucket.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Grants(BTreeMap<String, BTreeMap<BucketId, Folders>>);
+pub struct Grants(BTreeMap<String, BTreeMap<Tie, Folders>>);
 
 /// Levels by folder, each with the grant's description for decisions.
 type Folders = BTreeMap<String, (Level, Arc<str>)>;
@@ -112,10 +124,10 @@ impl fmt::Display for Level {
 }
 
 impl Grants {
-    /// Adds a grant. `folder` is empty or ends with a slash. A later bucket of the same name is not covered.
-    pub fn insert(&mut self, bucket: &str, id: BucketId, folder: &str, level: Level) {
+    /// Adds a grant. `folder` is empty or ends with a slash.
+    pub fn insert(&mut self, bucket: &str, tie: Tie, folder: &str, level: Level) {
         let description = format!("grant to {} {bucket}/{folder}", level.verbs());
-        let folders = self.0.entry(bucket.to_owned()).or_default().entry(id);
+        let folders = self.0.entry(bucket.to_owned()).or_default().entry(tie);
         folders
             .or_default()
             .insert(folder.to_owned(), (level, description.into()));
@@ -147,27 +159,33 @@ impl Grants {
             return None;
         }
         let (bucket, key) = bucket_and_key(request.resource)?;
-        let by_id = self.0.get(bucket)?;
-        let folders = match request.bucket {
-            Some(facts) => by_id.get(&facts.id)?,
-            None => by_id.values().next_back()?,
-        };
+        let mut applicable = self.0.get(bucket)?.iter().filter_map(|(tie, folders)| {
+            let applies = request.bucket.is_none_or(|facts| match tie {
+                Tie::Bucket(id) => *id == facts.id,
+                Tie::Owner(owner) => owner == facts.owner,
+            });
+            applies.then_some(folders)
+        });
         let action = request.action.as_str();
         let (_, needed, reach) = ACTIONS.iter().find(|(name, ..)| *name == action)?;
         let sent = |name| text(request.context, name);
         let path = match (reach, key) {
-            (Reach::Bucket, None) => return folders.values().next().map(|(_, text)| text),
+            (Reach::Bucket, None) => {
+                return applicable.next()?.values().next().map(|(_, text)| text);
+            }
             (Reach::WholeBucket, None) => "",
             (Reach::Listing, None) => sent("s3:prefix"),
             (Reach::Objects, Some(key)) => key,
             (Reach::ClosedObjects, Some(key)) if CLOSED_ACLS.contains(&sent("s3:x-amz-acl")) => key,
             _ => return None,
         };
-        let ends = path.match_indices('/').map(|(at, _)| at + 1);
-        std::iter::once(0)
-            .chain(ends)
-            .filter_map(|end| folders.get(path.get(..end)?))
-            .find_map(|(level, text)| (level >= needed).then_some(text))
+        applicable.find_map(|folders| {
+            let ends = path.match_indices('/').map(|(at, _)| at + 1);
+            std::iter::once(0)
+                .chain(ends)
+                .filter_map(|end| folders.get(path.get(..end)?))
+                .find_map(|(level, text)| (level >= needed).then_some(text))
+        })
     }
 }
 

@@ -284,8 +284,8 @@ async fn is_gone(admin: &Admin, name: &BucketName, id: BucketId) -> Result<bool,
     Ok(entry.is_none_or(|entry| entry.bucket != id))
 }
 
-/// Removes the grants for a deleted bucket, and describes the failures. Grants of earlier releases have only the
-/// bucket's name, so they would apply to a later bucket.
+/// Removes the grants for a deleted bucket, and describes the failures. Those from the command line and from
+/// earlier releases would otherwise apply to a later bucket.
 async fn remove_grants(admin: &Admin, bucket: BucketName, grants: &[Grant]) -> Vec<String> {
     let advice = format!("`cairn admin access` shows whether a grant for {bucket} is left");
     let folder = String::new();

@@ -1,12 +1,12 @@
 //! Giving and revoking grants.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cairn_client::MutateError;
 use cairn_identity::{
-    DEFAULT_ACCOUNT, Directory, IdentityError, KeyPair, Kind, Permissions, StoredGrant,
-    Transaction, User,
+    DEFAULT_ACCOUNT, Directory, EndedGrants, IdentityError, KeyPair, Kind, Permissions,
+    StoredGrant, Transaction, User,
 };
 use cairn_policy::Resource;
 use cairn_types::namespace::Refusal;
@@ -129,16 +129,19 @@ impl Grants {
                 Err(MutateError::Refused(Refusal::UpgradeIncomplete)) => false,
                 checked => checked.map(|()| true)?,
             };
+            let mut directory = self.identities.latest().await?;
+            let is_command_line = creation == Creation::IfMissing && caller.identity().is_none();
+            let owner = directory.owner_id(&bucket.owner).map(str::to_owned);
             let gift = Gift {
                 caller,
                 entry: Entry {
                     bucket_id: has_format.then_some(bucket.bucket),
+                    owner: owner.filter(|_| has_format && is_command_line),
                     ..Entry::by_name(place.bucket.as_str(), &place.folder, level)
                 },
                 bucket,
                 scope: Scope::Exactly(place.clone()),
             };
-            let mut directory = self.identities.latest().await?;
             let is_missing = Holder::find(&directory, account_of(caller), who).is_none();
             if creation == Creation::Always || (creation == Creation::IfMissing && is_missing) {
                 if let Some(change) = self.add_person(&gift, &directory, who).await? {
@@ -157,8 +160,7 @@ impl Grants {
             let is_same_account =
                 holder.entity().account == bucket_account(&directory, &gift.bucket);
             if is_same_account && holder.admits(caller, &directory, PolicyUse::Put).await {
-                let wants_key = creation == Creation::IfMissing && caller.identity().is_none();
-                self.store_with_holder(&gift, &directory, holder, wants_key)
+                self.store_with_holder(&gift, &directory, holder, is_command_line)
                     .await
             } else {
                 self.store_with_bucket(&gift, &directory, holder).await
@@ -193,7 +195,8 @@ impl Grants {
             }
             let mut removed = Vec::new();
             if may_remove_held {
-                let ended = self.ended_buckets(holder.permissions()).await?;
+                let stored = &holder.permissions().grants;
+                let ended = self.identities.ended_grants(stored).await?;
                 let removing = self.identities.change(|transaction| {
                     edit_holder(transaction, holder, &ended, None, |permissions| {
                         Ok(held::take(permissions, scope))
@@ -283,7 +286,8 @@ impl Grants {
         holder: Holder<'_>,
         wants_key: bool,
     ) -> Result<StoredChange, GrantError> {
-        let ended = self.ended_buckets(holder.permissions()).await?;
+        let stored = &holder.permissions().grants;
+        let ended = self.identities.ended_grants(stored).await?;
         let pair = wants_key.then(KeyPair::generate);
         let storing = self.identities.change_without_barrier(|transaction| {
             edit_holder(transaction, holder, &ended, pair.as_ref(), |permissions| {
@@ -372,23 +376,6 @@ impl Grants {
         Ok(removed)
     }
 
-    /// Returns the ids of the deleted buckets for which grants are stored. The permissions must have been read
-    /// before the call, so that a new bucket cannot be taken for a deleted one.
-    async fn ended_buckets(&self, permissions: &Permissions) -> Result<BTreeSet<u64>, GrantError> {
-        let mut ended: BTreeSet<u64> = permissions
-            .grants
-            .iter()
-            .map(|grant| grant.bucket_id)
-            .collect();
-        let mut buckets = self.buckets.all(None);
-        while !ended.is_empty()
-            && let Some(bucket) = buckets.try_next().await?
-        {
-            ended.remove(&bucket.bucket.get());
-        }
-        Ok(ended)
-    }
-
     fn held_levels(&self, caller: &dyn Caller, who: &Person) -> BTreeMap<String, Level> {
         let directory = self.identities.last_known();
         let holder = Holder::by_arn(&directory, &who.arn).filter(|_| caller.identity().is_none());
@@ -400,12 +387,12 @@ impl Grants {
     }
 }
 
-/// Edits the latest permissions of a holder, without the grants for `ended` buckets. A user without keys gets
+/// Edits the latest permissions of a holder, without the `ended` grants. A user without keys gets
 /// `pair`. Returns the result of `edit`, and whether the key was added.
 fn edit_holder(
     transaction: &mut Transaction<'_>,
     holder: Holder<'_>,
-    ended: &BTreeSet<u64>,
+    ended: &EndedGrants,
     pair: Option<&KeyPair>,
     edit: impl FnOnce(&mut Permissions) -> Result<Vec<Entry>, GrantError>,
 ) -> Result<(Vec<Entry>, bool), GrantError> {
@@ -414,7 +401,7 @@ fn edit_holder(
     let mut permissions = latest.permissions().clone();
     permissions
         .grants
-        .retain(|grant| !ended.contains(&grant.bucket_id));
+        .retain(|grant| !ended.contains(transaction.directory(), grant));
     let entries = edit(&mut permissions)?;
     match latest {
         Holder::User(user) => {

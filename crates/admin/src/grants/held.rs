@@ -1,11 +1,12 @@
 //! Grants that are stored with a user or a role: in the record's list, or in an inline policy of an earlier release.
 
 use cairn_identity::{Permissions, StoredGrant};
+use cairn_policy::grants::inline::{GrantsPolicy, POLICY_NAME};
 use cairn_types::id::BucketId;
 use serde_json::Value;
 
 use super::model::Entry;
-use super::released::{self, COMMAND_POLICY, FORM_POLICY_PREFIX};
+use super::released::{self, FORM_POLICY_PREFIX};
 use super::{GrantError, Level, Scope};
 use crate::model::error::ChangeError;
 
@@ -21,14 +22,15 @@ pub(super) fn entries(permissions: &Permissions) -> Vec<Entry> {
 
 /// Returns the grants in an inline policy; `None` unless an earlier release has written exactly this policy.
 pub(super) fn in_policy(name: &str, document: &str) -> Option<Vec<Entry>> {
-    let parse = || serde_json::from_str::<Value>(document).ok();
-    if name == COMMAND_POLICY {
-        let policy = parse()?;
-        let entries = released::command_entries(&policy)?;
-        return (released::command_policy(&entries) == policy).then_some(entries);
+    if name == POLICY_NAME {
+        let policy = GrantsPolicy::parse(document);
+        let entries = policy
+            .grants()
+            .map(|(bucket, folder, level)| Entry::by_name(bucket, folder, level));
+        return (!policy.is_edited()).then(|| Entry::merge(entries.collect()));
     }
     let bucket = name.strip_prefix(FORM_POLICY_PREFIX)?;
-    let policy = parse()?;
+    let policy: Value = serde_json::from_str(document).ok()?;
     let resource = policy.pointer("/Statement/1/Resource")?;
     [Level::Read, Level::Write]
         .into_iter()
@@ -49,7 +51,7 @@ pub(super) fn take(permissions: &mut Permissions, scope: &Scope) -> Vec<Entry> {
             return true;
         }
         taken.extend(selected);
-        *document = released::command_policy(&kept).to_string();
+        *document = policy_with(&kept);
         !kept.is_empty()
     });
     if !taken.is_empty() {
@@ -76,6 +78,7 @@ pub(super) fn add(permissions: &mut Permissions, entry: &Entry) -> Result<(), Gr
         bucket_id: id.get(),
         folder: entry.folder.clone(),
         may_write: entry.level == Level::Write,
+        owner: entry.owner.clone(),
     });
     // With a fixed order, repeating a grant changes nothing.
     permissions
@@ -88,27 +91,34 @@ fn add_to_policy(permissions: &mut Permissions, entry: &Entry) -> Result<(), Gra
     let mut inline = permissions.inline();
     let stored = inline
         .iter()
-        .find(|(name, _)| name.eq_ignore_ascii_case(COMMAND_POLICY));
+        .find(|(name, _)| name.eq_ignore_ascii_case(POLICY_NAME));
     let entries = stored.map_or(Some(Vec::new()), |(name, document)| {
         in_policy(name, document)
     });
     let mut entries = entries.ok_or_else(|| {
         ChangeError::Refused(format!(
-            "the policy {COMMAND_POLICY} of this person was edited by hand: finish the upgrade of all processes first"
+            "the policy {POLICY_NAME} of this person was edited by hand: finish the upgrade of all processes first"
         ))
     })?;
     entries.push(entry.clone());
-    inline.insert(
-        COMMAND_POLICY.to_owned(),
-        released::command_policy(&entries).to_string(),
-    );
+    inline.insert(POLICY_NAME.to_owned(), policy_with(&entries));
     permissions.set_inline(&inline);
     Ok(())
+}
+
+/// Returns the document of the policy with these grants; empty if there are none.
+fn policy_with(entries: &[Entry]) -> String {
+    let mut policy = GrantsPolicy::default();
+    for entry in entries {
+        policy.insert(&entry.bucket, &entry.folder, entry.level);
+    }
+    policy.document().unwrap_or_default()
 }
 
 fn entry_of(grant: &StoredGrant) -> Entry {
     Entry {
         bucket_id: Some(BucketId::new(grant.bucket_id)),
+        owner: grant.owner.clone(),
         ..Entry::by_name(&grant.bucket, &grant.folder, Level::of(grant.may_write))
     }
 }

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use cairn_identity::DEFAULT_ACCOUNT;
+use cairn_identity::{DEFAULT_ACCOUNT, Directory};
 use cairn_types::id::BucketId;
 use cairn_types::name::{BucketName, ObjectKey};
+use cairn_types::namespace::root::BucketEntry;
 use serde::{Deserialize, Serialize};
 
 use super::{Field, GrantError, Level, Source};
@@ -37,7 +38,8 @@ pub enum Creation {
     Never,
     /// The user must not exist, and is created with a key.
     Always,
-    /// A missing user is created with a key. The operator also gives a key to a user who has none.
+    /// A missing user is created with a key. With the operator as the caller, this is `cairn admin grant`: it also
+    /// gives a key to a user who has none, and its grant covers the owner's later buckets of the same name.
     IfMissing,
 }
 
@@ -189,6 +191,8 @@ pub(super) struct Entry {
     pub(super) level: Level,
     /// `None` in a policy, which names its bucket only.
     pub(super) bucket_id: Option<BucketId>,
+    /// See `StoredGrant::owner`.
+    pub(super) owner: Option<String>,
 }
 
 impl Place {
@@ -245,7 +249,23 @@ impl Entry {
             folder: folder.to_owned(),
             level,
             bucket_id: None,
+            owner: None,
         }
+    }
+
+    /// Whether the grant is for this bucket, and not only for another one of the same name.
+    pub(super) fn covers(&self, bucket: &BucketEntry, directory: &Directory) -> bool {
+        self.bucket == bucket.name.as_str()
+            && match &self.owner {
+                Some(owner) => directory.owner_id(&bucket.owner) == Some(owner.as_str()),
+                None => self.bucket_id.is_none_or(|id| id == bucket.bucket),
+            }
+    }
+
+    /// Whether the grant can cover a bucket that is created later.
+    pub(super) fn outlasts_bucket(&self, directory: &Directory) -> bool {
+        let owner = self.owner.as_deref();
+        self.bucket_id.is_none() || owner.is_some_and(|owner| directory.has_owner(owner))
     }
 
     /// Returns the row, with the rights that the grant gives if nothing is in its way.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use cairn_client::MutateError;
 use cairn_client::settings::BucketWithSettings;
 use cairn_policy::Resource;
+use cairn_policy::grants::inline::VERSION;
 use cairn_policy::grants::statements;
 use cairn_policy::policy::{Attachment, Policy};
 use cairn_types::name::BucketName;
@@ -15,7 +16,7 @@ use cairn_types::settings::{BucketPolicy, Document, SettingChange};
 use serde_json::{Map, Value, json};
 
 use super::model::Entry;
-use super::released::{self, VERSION};
+use super::released;
 use super::{Caller, GrantError, Grants, Level, is_allowed};
 use crate::model::error::ChangeError;
 

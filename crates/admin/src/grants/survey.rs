@@ -10,7 +10,6 @@ use cairn_client::settings::BucketWithSettings;
 use cairn_identity::{DEFAULT_ACCOUNT, Directory};
 use cairn_policy::Resource;
 use cairn_runtime::timer_now;
-use cairn_types::id::BucketId;
 use cairn_types::name::{BucketName, ObjectKey};
 use futures::TryStreamExt;
 use futures::future::BoxFuture;
@@ -235,9 +234,8 @@ impl Survey<'_> {
         };
         let sees_bucket = shared::may_read(self.caller, bucket).await;
         for (holder, entries) in unlisted {
-            let of_bucket = entries.extract_if(.., |entry| entry.bucket == bucket.as_str());
-            let current = of_bucket
-                .filter(|entry| entry.bucket_id.is_none_or(|id| id == read.bucket.bucket))
+            let current = entries
+                .extract_if(.., |entry| entry.covers(&read.bucket, self.directory))
                 .collect();
             self.add_holder(&site, *holder, current, sees_bucket, access)
                 .await?;
@@ -408,7 +406,7 @@ impl Survey<'_> {
         }
     }
 
-    /// Adds the grants for buckets that do not exist, or for which there was no time.
+    /// Adds the grants that cover no bucket at present, or for which there was no time.
     async fn add_unexamined(
         &self,
         unlisted: Vec<(Holder<'_>, Vec<Entry>)>,
@@ -421,14 +419,14 @@ impl Survey<'_> {
             .grants
             .buckets
             .all(None)
-            .map_ok(|bucket| (bucket.name.to_string(), bucket.bucket));
-        let existing: BTreeMap<String, BucketId> = all.try_collect().await?;
+            .map_ok(|bucket| (bucket.name.to_string(), bucket));
+        let existing: BTreeMap<String, _> = all.try_collect().await?;
+        let is_in_effect = |entry: &Entry| {
+            let bucket = existing.get(&entry.bucket);
+            bucket.is_some_and(|bucket| entry.covers(bucket, self.directory))
+        };
         for (holder, mut entries) in unlisted {
-            entries.retain(|entry| {
-                entry
-                    .bucket_id
-                    .is_none_or(|id| existing.get(&entry.bucket) == Some(&id))
-            });
+            entries.retain(|entry| is_in_effect(entry) || entry.outlasts_bucket(self.directory));
             if entries.is_empty() || !self.sees_held(holder).await {
                 continue;
             }
@@ -439,6 +437,11 @@ impl Survey<'_> {
                     cancel(
                         &mut grant,
                         "the bucket does not exist, but a new one with this name would be open",
+                    );
+                } else if !is_in_effect(&entry) {
+                    cancel(
+                        &mut grant,
+                        "the bucket with this name now has another owner",
                     );
                 }
                 access.grants.push(grant);

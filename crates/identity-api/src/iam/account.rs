@@ -9,7 +9,7 @@ use super::attachments::{self, UsageFilter};
 use super::entities::{self, ENTITY_TYPES, Resource};
 use super::pager::Pager;
 use super::scope::{Scope, no_such_entity};
-use super::{Result, groups, inline_policies, policies};
+use super::{Result, grants, groups, inline_policies, policies};
 use crate::query::{Alphabet, QueryError, Reply, Rule, write_list};
 
 const ALIAS: Rule = Rule::new(3, 63, Alphabet::Word("-"));
@@ -150,7 +150,8 @@ fn write_holder<R: Resource + PolicyHolder>(scope: &Scope<'_>, xml: &mut XmlWrit
     entities::write_details(scope, xml, holder);
     let name = format!("{}PolicyList", R::NOUN);
     let permissions = holder.permissions();
-    write_list(xml, &name, permissions.inline(), inline_policies::write);
+    let inline = grants::inline_policies(scope, permissions);
+    write_list(xml, &name, inline, inline_policies::write);
     let attached = attachments::attached(scope, permissions);
     attachments::write_attached(scope, xml, "AttachedManagedPolicies", attached);
 }

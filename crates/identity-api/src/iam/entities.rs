@@ -90,7 +90,7 @@ pub(super) fn delete<R: Resource>(scope: &Scope<'_>, transaction: &mut Transacti
     Ok(Reply::EMPTY)
 }
 
-/// Returns the step that removes the policies of an entity, if it has any.
+/// Returns the step that removes the stored policies of an entity, if it has any. Grants end with their holder.
 pub(super) fn step_for_policies(permissions: &Permissions) -> Option<&'static str> {
     let attached = (!permissions.attached.is_empty()).then_some("detach all policies");
     attached.or((!permissions.inline().is_empty()).then_some("delete inline policies"))

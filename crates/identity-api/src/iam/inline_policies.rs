@@ -7,10 +7,10 @@ use cairn_policy::ArnKind;
 use cairn_policy::policy::Attachment;
 use cairn_s3::xml::writer::XmlWriter;
 
-use super::Result;
 use super::entities::{self, Resource};
 use super::pager::Pager;
 use super::scope::{Scope, no_such_entity};
+use super::{Result, grants};
 use crate::document;
 use crate::query::Reply;
 
@@ -28,7 +28,12 @@ pub(super) fn put<R: Resource + PolicyHolder>(
     entities::edit(scope, transaction, |holder: &mut R| {
         let mut policies = holder.permissions().inline();
         policies.retain(|own, _| !own.eq_ignore_ascii_case(name));
-        policies.insert(name.to_owned(), document);
+        let rest = if grants::is_policy(name) {
+            grants::replace(scope, &mut holder.permissions_mut().grants, document)
+        } else {
+            Some(document)
+        };
+        policies.extend(rest.map(|document| (name.to_owned(), document)));
         holder.permissions_mut().set_inline(&policies);
         Ok(())
     })
@@ -36,7 +41,8 @@ pub(super) fn put<R: Resource + PolicyHolder>(
 
 pub(super) fn get<R: Resource + PolicyHolder>(scope: &Scope<'_>) -> Result {
     let holder = scope.existing::<R>()?;
-    let policy = take_requested(scope, &mut holder.permissions().inline())?;
+    let mut policies = grants::inline_policies(scope, holder.permissions());
+    let policy = take_requested(scope, &mut policies)?;
     Ok(Reply::new(|xml| {
         xml.text(&format!("{}Name", R::NOUN), &holder.entity().name);
         write(xml, policy);
@@ -44,7 +50,7 @@ pub(super) fn get<R: Resource + PolicyHolder>(scope: &Scope<'_>) -> Result {
 }
 
 pub(super) fn list<R: Resource + PolicyHolder>(scope: &Scope<'_>) -> Result {
-    let policies = scope.existing::<R>()?.permissions().inline();
+    let policies = grants::inline_policies(scope, scope.existing::<R>()?.permissions());
     let mut pager = Pager::new(scope.params)?;
     let names = pager.items(policies.keys(), |name| name.to_ascii_lowercase());
     Ok(pager.reply(|xml| entities::write_texts(xml, "PolicyNames", names)))
@@ -55,9 +61,14 @@ pub(super) fn delete<R: Resource + PolicyHolder>(
     transaction: &mut Transaction<'_>,
 ) -> Result {
     entities::edit(scope, transaction, |holder: &mut R| {
-        let mut policies = holder.permissions().inline();
-        take_requested(scope, &mut policies)?;
-        holder.permissions_mut().set_inline(&policies);
+        let permissions = holder.permissions_mut();
+        let (name, _) = take_requested(scope, &mut grants::inline_policies(scope, permissions))?;
+        if grants::is_policy(&name) {
+            permissions.grants.clear();
+        }
+        let mut policies = permissions.inline();
+        policies.remove(&name);
+        permissions.set_inline(&policies);
         Ok(())
     })
 }

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use cairn_identity::{AWS_ACCOUNT, Directory, IamRecord, IdentityService, Kind, Signer};
+use cairn_identity::{
+    AWS_ACCOUNT, Directory, EndedGrants, IamRecord, IdentityService, Kind, Signer,
+};
 use cairn_policy::context::Context;
 use cairn_policy::policy::Attachment;
 use cairn_policy::{Arn, Identity};
@@ -28,6 +30,8 @@ pub(super) struct Scope<'a> {
     /// Caller with the permissions that it has in `directory`.
     pub(super) caller: Arc<Identity>,
     pub(super) directory: &'a Directory,
+    /// Result of `grants::find_ended`.
+    pub(super) ended_grants: &'a EndedGrants,
     pub(super) identities: &'a IdentityService,
     pub(super) dialect: Dialect,
 }
@@ -37,6 +41,7 @@ impl<'a> Scope<'a> {
         api: &'a IdentityApi,
         call: &Call<'a>,
         directory: &'a Directory,
+        ended_grants: &'a EndedGrants,
     ) -> Result<Self> {
         let signer = call.signer()?;
         Ok(Self {
@@ -46,6 +51,7 @@ impl<'a> Scope<'a> {
             signer,
             caller: api.identities.confirm(directory, signer)?,
             directory,
+            ended_grants,
             identities: &api.identities,
             dialect: api.dialect,
         })

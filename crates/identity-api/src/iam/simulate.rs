@@ -1,9 +1,10 @@
 //! Decisions about requests that are not made.
 
 use cairn_identity::{Directory, Role, Topic, User};
-use cairn_policy::authorization::{Decision, decide_action};
+use cairn_policy::authorization::{AllowReason, Decision, decide_action};
 use cairn_policy::context::Context;
-use cairn_policy::{Action, Identity};
+use cairn_policy::grants::inline::POLICY_NAME;
+use cairn_policy::{Action, Identity, Subject};
 use cairn_s3::xml::writer::XmlWriter;
 
 use super::authorize::keys_of_target;
@@ -91,6 +92,7 @@ pub(super) fn principal_policy(scope: &Scope<'_>) -> Result {
                 xml.text("EvalResourceName", resource);
                 write_decision(
                     xml,
+                    &identity,
                     &explain(scope.directory, &identity, action, resource, &context),
                 );
             },
@@ -123,19 +125,31 @@ fn requested_context(params: &Params) -> Result<Context> {
     Ok(context)
 }
 
-fn write_decision(xml: &mut XmlWriter, decision: &Decision) {
+fn write_decision(xml: &mut XmlWriter, identity: &Identity, decision: &Decision) {
     let word = match decision {
         Decision::Allow(_) => "allowed",
         Decision::Deny(reason) if reason.is_explicit() => "explicitDeny",
         Decision::Deny(_) => "implicitDeny",
     };
     xml.text("EvalDecision", word);
-    write_list(
-        xml,
-        "MatchedStatements",
-        decision.statement(),
-        |xml, (policy, _)| xml.text("SourcePolicyId", policy),
-    );
+    let source = match decision {
+        Decision::Allow(AllowReason::Grant(_)) => source_of_grants(identity),
+        _ => decision.statement().map(|(policy, _)| policy.to_owned()),
+    };
+    write_list(xml, "MatchedStatements", source, |xml, policy| {
+        xml.text("SourcePolicyId", &policy);
+    });
+}
+
+/// Names the policy with the grants as decisions name other inline policies.
+fn source_of_grants(identity: &Identity) -> Option<String> {
+    let (kind, name) = match identity.subject() {
+        Subject::User(user) => ("user", user.name.as_str()),
+        Subject::Standalone { id, .. } => ("user", id.as_str()),
+        Subject::Role(role) => ("role", role.name.as_str()),
+        Subject::ClusterRoot(_) | Subject::AccountRoot(_) => return None,
+    };
+    Some(format!("{POLICY_NAME} of {kind} {name}"))
 }
 
 fn invalid_input(message: String) -> QueryError {

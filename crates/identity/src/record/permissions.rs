@@ -3,8 +3,6 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use cairn_policy::grants::{Grants, Level};
-use cairn_types::id::BucketId;
 use prost::Message;
 
 use super::IamRecord;
@@ -45,7 +43,7 @@ pub struct StoredGrant {
     /// Name of the bucket.
     #[prost(string, tag = "1")]
     pub bucket: String,
-    /// Id of the bucket. The grant has no effect on a later bucket of the same name.
+    /// Id of the bucket. Without `owner`, the grant has no effect on a later bucket of the same name.
     #[prost(uint64, tag = "2")]
     pub bucket_id: u64,
     /// Folder with its final slash; empty for the whole bucket.
@@ -54,6 +52,10 @@ pub struct StoredGrant {
     /// Whether the grant allows writing too.
     #[prost(bool, tag = "4")]
     pub may_write: bool,
+    /// Owner whose later buckets of the same name the grant covers too: see `Directory::owner_id`. A gateway that
+    /// ignores or drops this field only narrows the grant, so it needs no metadata format.
+    #[prost(string, optional, tag = "5")]
+    pub owner: Option<String>,
 }
 
 impl StoredGrant {
@@ -83,16 +85,6 @@ impl Permissions {
             lz4_flex::block::compress_prepend_size(&InlinePolicies { documents }.encode_to_vec())
                 .into()
         };
-    }
-
-    /// Returns the grants in the form that decisions use.
-    pub(crate) fn indexed_grants(&self) -> Grants {
-        let mut indexed = Grants::default();
-        for grant in &self.grants {
-            let id = BucketId::new(grant.bucket_id);
-            indexed.insert(&grant.bucket, id, &grant.folder, Level::of(grant.may_write));
-        }
-        indexed
     }
 
     pub(super) fn unpack(&self) -> Option<BTreeMap<String, String>> {

@@ -85,10 +85,12 @@ impl<'a> Scope<'a> {
         }
         scope.is_self_service = true;
         scope.wildcard_layers = Vec::new();
+        let held = scope.caller.permissions();
+        let has_rights = !held.policies.is_empty() || !held.grants.is_empty();
         let is_allowed = action.audience == Audience::Users
             && scope.own_user().is_some_and(User::is_from_minio)
-            && scope.caller.permissions().boundary.is_none()
-            && !scope.caller.permissions().policies.is_empty()
+            && held.boundary.is_none()
+            && has_rights
             && !scope.is_restricted()
             && is_within_iam(&scope);
         is_allowed.then_some(scope).ok_or_else(error::not_permitted)

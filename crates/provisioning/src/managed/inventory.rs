@@ -150,6 +150,8 @@ fn describe<R: PolicyHolder>(
         grants,
         keys: Vec::new(),
         trust: None,
-        is_edited: !permissions.attached.is_empty() || !permissions.inline().is_empty(),
+        is_edited: !permissions.attached.is_empty()
+            || !permissions.inline().is_empty()
+            || permissions.grants.iter().any(|grant| grant.owner.is_some()),
     }
 }

@@ -178,7 +178,8 @@ pub struct HeldPrincipal {
     pub keys: Vec<HeldKey>,
     /// Tokens that a role accepts; `None` for a user, and for a trust policy that was edited by hand.
     pub trust: Option<TokenTrust>,
-    /// Whether somebody has added policies or groups, which the next [`Change::Principal`] removes.
+    /// Whether somebody has added policies, groups or grants that outlast their bucket. The next
+    /// [`Change::Principal`] removes them.
     pub is_edited: bool,
 }
 

@@ -91,6 +91,7 @@ impl<'a> DesiredPrincipal<'a> {
                 bucket_id: entry.bucket.get(),
                 folder: place.folder.clone(),
                 may_write: false,
+                owner: None,
             });
             grant.may_write |= *level == Level::Write;
         }

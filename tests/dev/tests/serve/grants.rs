@@ -96,7 +96,7 @@ fn allow(action: &str, path: &str) -> Value {
 }
 
 #[test]
-fn any_folder_can_be_granted_and_a_grant_ends_with_its_bucket() {
+fn any_folder_can_be_granted_and_a_grant_covers_only_buckets_of_its_owner() {
     let (_scratch, options) = serve(1);
     let server = Server::start(&options);
     run(&server, "bucket create office", 0);
@@ -130,10 +130,101 @@ fn any_folder_can_be_granted_and_a_grant_ends_with_its_bucket() {
     run(&server, "grant eve short", 0);
     let list = || eve.send(Request::new("GET", "/short")).status;
     assert_eq!(list(), 200);
-    server.root().send(Request::new("DELETE", "/short")).ok();
-    run(&server, "bucket create short", 0);
+    let root = server.root();
+    let replace = |old: &Caller, new: &Caller| {
+        old.send(Request::new("DELETE", "/short")).ok();
+        new.send(Request::new("PUT", "/short")).ok();
+    };
+    let carol = server.add_standalone_user("carol");
+    replace(&root, &carol);
+    assert_eq!(list(), 403);
+    let obstacle = run(&server, "access --user eve", 0)["grants"][2]["obstacle"].to_string();
+    assert!(obstacle.contains("another owner"), "{obstacle}");
+    replace(&carol, &root);
+    assert_eq!(list(), 200);
+
+    replace(&root, &carol);
+    run(&server, "grant eve short", 0);
+    replace(&carol, &carol);
+    assert_eq!(list(), 200);
+    carol.send(Request::new("DELETE", "/short")).ok();
+    run(&server, "user remove carol", 0);
+    let namesake = server.add_standalone_user("carol");
+    namesake.send(Request::new("PUT", "/short")).ok();
     assert_eq!(list(), 403);
     assert_eq!(rows(&run(&server, "access --user eve", 0)).len(), 2);
+}
+
+#[test]
+fn iam_shows_edits_and_ends_grants_as_one_policy() {
+    let (_scratch, options) = serve(1);
+    let server = start_with_objects(&options);
+    let eve = add_writer(&server, "eve", "bucket/a");
+    let iam = |words: &str| run(&server, &format!("iam {words}"), 0);
+    let names = || iam("list-user-policies --user-name eve")["PolicyNames"].take();
+    let read = || {
+        iam("get-user-policy --user-name eve --policy-name cairn-grants")["PolicyDocument"].take()
+    };
+    let write = |document: &Value| put_policy(&server, "user eve", "cairn-grants", document);
+    let puts = || ["a/x", "b/x"].map(|key| eve.send(Request::key("PUT", BUCKET, key)).status);
+    let listed = || rows(&run(&server, "access --user eve", 0));
+
+    assert_eq!(names(), json!(["cairn-grants"]));
+    let only_a = read();
+    assert_eq!(
+        only_a["Statement"][1]["Resource"],
+        json!(["arn:aws:s3:::bucket/a/*"])
+    );
+    let details = server.root().iam("GetAccountAuthorizationDetails", &[]);
+    assert_eq!(details.field("PolicyName"), "cairn-grants");
+    let question = [
+        ("PolicySourceArn", "arn:aws:iam::000000000000:user/eve"),
+        ("ActionNames.member.1", "s3:PutObject"),
+        ("ResourceArns.member.1", "arn:aws:s3:::bucket/a/x"),
+    ];
+    let simulated = server.root().iam("SimulatePrincipalPolicy", &question);
+    assert_eq!(
+        simulated.field("SourcePolicyId"),
+        "cairn-grants of user eve"
+    );
+
+    run(&server, "grant eve bucket/b --write", 0);
+    let both = read();
+    write(&only_a);
+    assert_eq!(puts(), [200, 403]);
+    write(&both);
+    assert_eq!(puts(), [200, 200]);
+    assert_eq!(read(), both);
+    assert_eq!(listed().len(), 2);
+
+    let mut extended = only_a.clone();
+    let statements = extended["Statement"].as_array_mut().unwrap();
+    statements.push(allow("s3:PutObject", "bucket/b/*"));
+    write(&extended);
+    assert_eq!(read(), extended);
+    assert_eq!(
+        listed(),
+        [
+            "eve a/ list,read,write,delete write",
+            "eve b/* write inline_policy"
+        ]
+    );
+    iam("delete-user-policy --user-name eve --policy-name cairn-grants");
+    assert_eq!(puts(), [403, 403]);
+    assert_eq!(names(), json!([]));
+
+    run(&server, "grant eve bucket/a --write", 0);
+    write(&policy(&allow("s3:PutObject", "bucket/b/*")));
+    assert_eq!(puts(), [403, 200]);
+
+    iam("create-user --user-name adam");
+    let key = run(&server, "grant adam bucket", 0)["access_key"].take();
+    run(
+        &server,
+        &format!("user key-remove {}", key.as_str().unwrap()),
+        0,
+    );
+    iam("delete-user --user-name adam");
 }
 
 /// Lets `dana` delete in `office/tmp` through a group and read `office` from one network, and denies `office/hr`.
@@ -336,6 +427,16 @@ fn provisioning_edits_the_same_list() {
     assert_eq!(rows(&run(&server, "access --user bob", 0)).len(), 39);
     let warning = server.admin(&["revoke", "bob", "office/8"]).stderr;
     assert!(warning.contains("provisioning file gave"), "{warning}");
+
+    let policies =
+        || run(&server, "iam list-user-policies --user-name bob", 0)["PolicyNames"].take();
+    assert_eq!(policies(), json!(["cairn-grants"]));
+    let root = server.root();
+    root.send(Request::key("DELETE", "office", "7/x")).ok();
+    root.send(Request::new("DELETE", "/office")).ok();
+    root.send(Request::new("PUT", "/office")).ok();
+    assert_eq!(bob.send(Request::key("PUT", "office", "9/x")).status, 403);
+    assert_eq!(policies(), json!([]));
 }
 
 #[test]

@@ -2,14 +2,19 @@
 
 use super::case::{Case, GET, everything, unrelated};
 use super::*;
-use crate::grants::{self, Level};
+use crate::grants::{self, Level, Tie};
 use crate::policy::s3_action_names;
 
 /// Returns a user who may read `photos/red/`, if the bucket has this id.
 fn granted(bucket: u64) -> Case {
     let mut case = Case::user(OWNER);
     let grants = &mut case.permissions.grants;
-    grants.insert("photos", BucketId::new(bucket), "red/", Level::Read);
+    grants.insert(
+        "photos",
+        Tie::Bucket(BucketId::new(bucket)),
+        "red/",
+        Level::Read,
+    );
     case
 }
 
@@ -64,7 +69,7 @@ fn grant_decides_like_its_statements() {
         for level in [Level::Read, Level::Write] {
             let mut case = Case::user(OWNER);
             let held = &mut case.permissions.grants;
-            held.insert("photos", BucketId::new(1), folder, level);
+            held.insert("photos", Tie::Bucket(BucketId::new(1)), folder, level);
             let by_grant = case.identity();
             let statements = grants::statements("photos", folder, level);
             let by_policy = with_statements(&statements.into()).identity();
