@@ -47,8 +47,10 @@ class Hoard:
 
     request: Callable[[Visit], Request]
     count: int
-    # Whether the server refuses those beyond the user's share, instead of letting them wait.
+    # Whether the server refuses those for which it has no slot, instead of letting them wait.
     is_refused: bool = False
+    # Number of requests that an idle server serves at once, although they exceed the user's share.
+    served: int = 0
     # Bytes of each body that are sent; by default all.
     sent_len: int | None = None
 
@@ -69,6 +71,8 @@ class Door:
     is_unversioned: bool = False
     # Rule 1.
     span: Span | str = field(kw_only=True)
+    # Whether the attempt of a transfer may send a new request, which the expiry of the key then refuses.
+    may_send_anew: bool = field(default=False, kw_only=True)
     # Rule 2: the plain calls that the door stands for.
     like: Sequence[Entry] | str = field(kw_only=True)
     # Subjects of policies for which the manual promises another decision, each with the reason.

@@ -36,6 +36,9 @@ def check_hoard(store: Store, door: Door) -> Iterator[str]:
     other = new_user(store)
     request = door.hoard.request(greedy)
     with greedy.held, other.held:
+        with naming("an idle server refuses the user"):
+            for _ in range(door.hoard.served):
+                s3.begin_response(greedy, request)
         connections = [greedy.hold(request, door.hoard.sent_len) for _ in range(door.hoard.count)]
         if door.hoard.is_refused:
             wait_for_refusal(connections)

@@ -1,4 +1,7 @@
-"""Rule 1: a revocation is never refused, and closes every door within the time that the manual states."""
+"""Rule 1: a revocation is never refused, and closes every door within the time that the manual states.
+
+The expiry of a key or session closes the same doors, except for the transfers that have begun.
+"""
 
 import re
 import threading
@@ -36,9 +39,9 @@ def check_way(store: Store, way: Way) -> Iterator[str]:
             revoke()
         deadline = time.monotonic() + stated_seconds()
         visit.expects_refusal = way not in CONTROLS
-        yield from judge(visit, [each for each in opened if each.door.span is Span.REQUEST])
+        yield from judge(visit, way, [each for each in opened if each.door.span is Span.REQUEST])
         time.sleep(max(0, deadline - time.monotonic()))
-        yield from judge(visit, [each for each in opened if each.door.span is not Span.REQUEST])
+        yield from judge(visit, way, [each for each in opened if each.door.span is not Span.REQUEST])
 
 
 def prepare(store: Store, way: Way, lifetime_seconds: int = 8) -> tuple[Visit, Revocation, list[OpenDoor]]:
@@ -77,9 +80,12 @@ def enter(visit: Visit, door: Door) -> OpenDoor:
     return OpenDoor(door, place, attempt)
 
 
-def judge(visit: Visit, opened: list[OpenDoor]) -> Iterator[str]:
+def judge(visit: Visit, way: Way, opened: list[OpenDoor]) -> Iterator[str]:
     for door, place, attempt in opened:
+        if way.is_natural and door.may_send_anew:
+            continue
+        must_close = visit.expects_refusal and not (way.is_natural and door.span is Span.TRANSFER)
         place.stock()
         with naming(door.name):
-            if passes(attempt) == visit.expects_refusal:
-                yield f"{door.name} is {'still open' if visit.expects_refusal else 'closed'}"
+            if passes(attempt) == must_close:
+                yield f"{door.name} is {'still open' if must_close else 'closed'}"

@@ -66,7 +66,7 @@ S3 = [
     Door("multipart upload",
          {"s3": "CreateMultipartUpload UploadPart ListParts CompleteMultipartUpload AbortMultipartUpload"},
          s3.complete_multipart, needs=SIGNED,
-         span=Span.TRANSFER, like=[s3.write], hoard=BRIEF),
+         span=Span.TRANSFER, may_send_anew=True, like=[s3.write], hoard=BRIEF),
     Door("copy of a part", {"s3": "UploadPartCopy"}, s3.copy_part, needs=SIGNED,
          span=Span.REQUEST, like=[s3.copy], hoard=BRIEF,
          differs={"writing tags": "a part has no tags"}),
@@ -103,9 +103,9 @@ HELD_OPEN = [
     Door("slow document", {}, s3.slow_deletion,
          span=Span.TRANSFER, like=STARTS_PLAINLY, hoard=Hoard(s3.large_document_request, 150, sent_len=1024)),
     Door("long poll of changes", {"s3": "ListBucketChanges", "slots": "change_feed"}, s3.long_poll,
-         span=Span.TRANSFER, like=[s3.list_versions], hoard=Hoard(s3.poll_request, 300)),
+         span=Span.TRANSFER, may_send_anew=True, like=[s3.list_versions], hoard=Hoard(s3.poll_request, 300)),
     Door("stream of events", {"gateway": "route_event_stream", "slots": "event_stream"}, s3.watch,
-         span=Span.LASTING, like=[s3.list_versions], hoard=Hoard(s3.watch_request, 260, is_refused=True)),
+         span=Span.LASTING, like=[s3.list_versions], hoard=Hoard(s3.watch_request, 260, is_refused=True, served=65)),
 ]
 
 SERVICES = [
@@ -142,7 +142,7 @@ SERVICES = [
           "slots": "admin envelope"},
          services.encrypted_minio_call, needs=SERVICE,
          span="is authorized as the other calls are, and each case would cost a key derivation", like=OWN_ACTIONS,
-         hoard=Hoard(services.encrypted_minio_request, 150, is_refused=True)),
+         hoard=Hoard(services.encrypted_minio_request, 220, is_refused=True)),
     Door("MinIO's trace", {"minio": "trace", "slots": "trace"}, services.trace, needs=SERVICE,
          span="has too few slots for cases that run at once; `minio_admin` in tests/dev revokes one", like=OWN_ACTIONS,
          hoard=Hoard(services.trace_request, 10, is_refused=True)),
@@ -175,7 +175,8 @@ PAGES = [
     Door("console: ZIP", {"console": "download-selection"}, console.archive, needs=CONSOLE,
          span=Span.REQUEST, like=[s3.read], hoard="has the slots of a slow ZIP"),
     Door("console: slow ZIP", {"console": "download-folder", "slots": "archive"}, console.slow_archive, needs=CONSOLE,
-         span=Span.TRANSFER, like=STARTS_PLAINLY, hoard=Hoard(console.large_archive_request, 10, is_refused=True)),
+         span=Span.TRANSFER, like=STARTS_PLAINLY,
+         hoard=Hoard(console.large_archive_request, 10, is_refused=True, served=3)),
     Door("console: upload",
          {"console": """start-upload sign-upload complete-upload compare-upload cancel-upload abort-upload
               create-folder"""},

@@ -1,5 +1,6 @@
 """Ways in which a right ends. Each function gives the visit its keys and rights, and returns the revocation."""
 
+import json
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -15,6 +16,7 @@ Revocation = Callable[[], object]
 KEY = Need.SIGNATURE | Need.PERMANENT_KEY | Need.PLAIN_KEY
 END_OF_USER = KEY | Need.IDENTITY_POLICY | Need.END_OF_KEY | Need.END_OF_RIGHT
 END_OF_KEY = KEY | Need.IDENTITY_POLICY | Need.END_OF_KEY
+END_OF_LIMITED_KEY = END_OF_KEY & ~Need.PLAIN_KEY
 END_OF_POLICY = KEY | Need.IDENTITY_POLICY | Need.END_OF_RIGHT
 END_OF_GRANT = KEY | Need.END_OF_RIGHT
 END_OF_SESSION = Need.SIGNATURE | Need.IDENTITY_POLICY
@@ -27,13 +29,15 @@ class Way:
     offers: Need
     # Whether the revocation reaches all callers, so that it needs a store of its own.
     is_global: bool = False
+    # Whether a key or session only reaches its expiry, which cuts no transfer.
+    is_natural: bool = False
 
 
 WAYS: list[Way] = []
 
 
-def way(offers: Need, is_global: bool = False) -> Callable[[Callable[[Visit], Revocation]], None]:
-    return lambda begin: WAYS.append(Way(begin.__name__.replace("_", " "), begin, offers, is_global))
+def way(offers: Need, **traits: bool) -> Callable[[Callable[[Visit], Revocation]], None]:
+    return lambda begin: WAYS.append(Way(begin.__name__.replace("_", " "), begin, offers, **traits))
 
 
 def places(visit: Visit) -> list[Visit]:
@@ -94,12 +98,59 @@ def expiry(visit: Visit) -> tuple[str, Revocation]:
     return end, lambda: time.sleep(max(0, visit.valid_until + 1 - time.time()))
 
 
-@way(END_OF_KEY & ~Need.PLAIN_KEY)
-def the_key_expires(visit: Visit) -> Revocation:
-    add_user(visit)
+def add_expiring_key(visit: Visit) -> Revocation:
+    """Gives the visit a further key of its user, and returns the wait for the expiry."""
     end, wait = expiry(visit)
     visit.keys = visit.root.call("iam:CreateAccessKey", UserName=visit.name, Expiration=end).keys()
     return wait
+
+
+def add_grants(visit: Visit) -> None:
+    add_user_without_rights(visit)
+    for place in places(visit):
+        visit.store.admin("grant", visit.name, place.name, "--write")
+
+
+@way(END_OF_LIMITED_KEY, is_natural=True)
+def the_key_expires(visit: Visit) -> Revocation:
+    add_user(visit)
+    return add_expiring_key(visit)
+
+
+@way(END_OF_SESSION, is_natural=True)
+def the_session_expires(visit: Visit) -> Revocation:
+    # A session lasts at least 15 minutes, unless the key that requests it expires earlier.
+    visit.store.add_user(visit.name, allow("sts:AssumeRole"))
+    wait = add_expiring_key(visit)
+    assume_role(visit, visit.keys)
+    return wait
+
+
+@way(END_OF_LIMITED_KEY)
+def the_key_is_deleted_after_its_expiry(visit: Visit) -> Revocation:
+    add_user(visit)
+    wait = add_expiring_key(visit)
+
+    def revoke() -> None:
+        wait()
+        visit.store.admin("user", "key-remove", visit.keys.access)
+
+    return revoke
+
+
+@way(END_OF_LIMITED_KEY)
+def the_expiry_is_moved_into_the_past(visit: Visit) -> Revocation:
+    add_user(visit)
+    visit.keys = Keys(unique("key"), "secret-of-an-expiring-key")
+
+    def expire_in(seconds: int) -> None:
+        key = {"user": visit.name, "access_key": visit.keys.access, "secret_key": visit.keys.secret}
+        file = visit.store.home / f"{visit.name}.json"
+        file.write_text(json.dumps({"keys": [key | {"expires": iso_time(seconds)}]}))
+        visit.store.admin("provision", file)
+
+    expire_in(3600)
+    return lambda: expire_in(0)
 
 
 @way(END_OF_POLICY)
@@ -219,10 +270,14 @@ def a_policy_of_minio_is_replaced(visit: Visit) -> Revocation:
 
 @way(END_OF_GRANT)
 def the_grant_is_revoked(visit: Visit) -> Revocation:
-    add_user_without_rights(visit)
-    for place in places(visit):
-        visit.store.admin("grant", visit.name, place.name, "--write")
+    add_grants(visit)
     return lambda: visit.store.admin("revoke", visit.name)
+
+
+@way(END_OF_GRANT)
+def the_policy_with_the_grants_is_deleted(visit: Visit) -> Revocation:
+    add_grants(visit)
+    return visit.root.action("iam:DeleteUserPolicy", UserName=visit.name, PolicyName="cairn-grants").send
 
 
 @way(END_OF_GRANT)

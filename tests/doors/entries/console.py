@@ -94,6 +94,8 @@ def large_archive_request(visit: Visit) -> Request:
 
 
 def slow_archive(visit: Visit) -> Attempt:
+    # A second object, which the server opens only after the pause.
+    visit.write(f"{LARGE_KEY}-next")
     return s3.pause_download(visit, large_archive_request(visit))
 
 
