@@ -77,7 +77,7 @@ enum Reach {
 /// Selection among the buckets that have the name in a grant, at any time.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Tie {
-    /// The bucket with this id.
+    /// Only one bucket: ids are never used again.
     Bucket(BucketId),
     /// Each bucket of this owner.
     Owner(CanonicalId),

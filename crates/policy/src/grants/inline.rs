@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::{ARN_PREFIX, Level, escape, unescape};
 
-/// Name of the policy.
+/// Name under which IAM lists the grants. Case does not matter in requests.
 pub const POLICY_NAME: &str = "cairn-grants";
 
 /// Version of the policy language that has variables, and so can escape wildcards.
