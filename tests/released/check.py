@@ -223,6 +223,18 @@ def check_interface(server: Server, s3: BaseClient, recorded: Json) -> Iterator[
     yield from lasting_differences([], lambda: interface.missing_output(server, recorded), "missing output")
 
 
+def check_end_of_grants(server: Store, manifest: Json) -> Iterator[str]:
+    """Deletes the inline policies of each user who has only a grant there, as a script for leavers does."""
+    iam = server.client(manifest["root"], "iam")
+    for user, granted in manifest.get("granted", {}).items():
+        names = iam.list_user_policies(UserName=user)["PolicyNames"]
+        yield from differences(["cairn-grants"], names, f"inline policies of {user}")
+        for name in names:
+            iam.delete_user_policy(UserName=user, PolicyName=name)
+        found = answer(callers(server, manifest)[user].get_object, **granted).get("error")
+        yield from differences("AccessDenied", found, f"read by {user} without a policy")
+
+
 def check_user_policies(server: Store, manifest: Json) -> Iterator[str]:
     """Gives a policy to each user that was stored before identity policies existed."""
     iam = server.client(manifest["root"], "iam")
@@ -260,6 +272,7 @@ def check_changes(server: Store, manifest: Json, release: Path) -> Iterator[str]
     yield from check_recorded_replication(s3, buckets)
     if "interface" in manifest:
         yield from check_interface(server, s3, manifest["interface"])
+    yield from check_end_of_grants(server, manifest)
     yield from check_user_policies(server, manifest)
 
 
