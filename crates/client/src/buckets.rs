@@ -37,7 +37,6 @@ mod transition;
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use cairn_runtime::Mutex;
 use cairn_types::id::{BucketId, GroupId};
@@ -126,16 +125,7 @@ impl Buckets {
         }
     }
 
-    /// Returns this client with a deadline for its requests: see `MetaClient::with_deadline`.
-    #[must_use]
-    pub fn with_deadline(&self, deadline: Duration) -> Self {
-        Self {
-            meta: self.meta.with_deadline(deadline),
-            ..self.clone()
-        }
-    }
-
-    /// Returns the metadata client. It has the deadline of this client, but no settings guard.
+    /// Returns the metadata client, which has no settings guard.
     pub fn meta(&self) -> &MetaClient {
         &self.meta
     }

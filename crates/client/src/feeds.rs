@@ -30,7 +30,7 @@ pub enum Awaited {
 }
 
 impl Buckets {
-    /// Returns a client for feeds with the settings guard and the deadline of this client.
+    /// Returns a client for feeds with the settings guard of this client.
     pub fn feeds(&self) -> Feeds {
         Feeds::new(self.guarded_meta())
     }
@@ -198,7 +198,7 @@ impl Feeds {
         self.mutate(group, release).await.map(drop)
     }
 
-    /// Waits until a number exceeds its known value, for `max` at most; the client's deadline does not apply.
+    /// Waits until a number exceeds its known value, for `max` at most.
     /// The return is only a hint to query again: it also follows a failure, after a pause. Cancel safe.
     pub fn wait(&self, group: GroupId, awaited: Awaited, max: Duration) -> BoxFuture<'_, ()> {
         Box::pin(async move {

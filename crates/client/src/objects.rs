@@ -2,7 +2,6 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::Duration;
 
 use cairn_types::id::GroupId;
 use cairn_types::name::ObjectKey;
@@ -58,12 +57,6 @@ impl Objects {
     #[must_use]
     pub fn with_origin(&self, origin: Arc<Origin>) -> Self {
         Self::new(self.buckets.with_origin(origin))
-    }
-
-    /// Returns this client with a deadline for its requests: see `MetaClient::with_deadline`.
-    #[must_use]
-    pub fn with_deadline(&self, deadline: Duration) -> Self {
-        Self::new(self.buckets.with_deadline(deadline))
     }
 
     /// Returns the bucket client that this client uses.

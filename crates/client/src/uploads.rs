@@ -1,7 +1,6 @@
 //! Client for multipart uploads. Each request goes to the data group that stores the upload's key.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use cairn_types::checksum::Checksum;
 use cairn_types::id::{GroupId, UploadId};
@@ -99,12 +98,6 @@ impl Uploads {
     #[must_use]
     pub fn with_origin(&self, origin: Arc<Origin>) -> Self {
         Self::new(self.buckets.with_origin(origin))
-    }
-
-    /// Returns this client with a deadline for its requests: see `MetaClient::with_deadline`.
-    #[must_use]
-    pub fn with_deadline(&self, deadline: Duration) -> Self {
-        Self::new(self.buckets.with_deadline(deadline))
     }
 
     /// Creates an upload.

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use cairn_client::meta::NodeError;
 use cairn_client::{
-    Buckets, Identities, IdentityFollower, IdentitySnapshot, MetaClient, MutateError, Objects,
-    QueryError, TopologyCache, Uploads,
+    Buckets, Identities, IdentityFollower, IdentitySnapshot, MetaClient, MutateError, QueryError,
+    TopologyCache, Uploads,
 };
 use cairn_rpc::identity::{CallerCheck, CallerIdentity, META_CALLERS, Role};
 use cairn_rpc::in_process::{InProcess, Services, in_process};
@@ -33,7 +33,7 @@ use cairn_types::namespace::identity::{IdentityVersion, RecordChange};
 use cairn_types::namespace::root::{BucketEntry, BucketState, ClusterInfo, KeyRange};
 use cairn_types::namespace::{
     DataMutation, DataQuery, DataReply, DataView, Mutation, MutationRequest, Query, Refusal, Reply,
-    RootReply, RootView, SettingsGuard, View,
+    RootReply, RootView, View,
 };
 use cairn_types::object::{Content, NewPart};
 use cairn_types::outcome::Outcome;
@@ -485,26 +485,6 @@ async fn request_after_its_deadline_is_not_sent() {
     let now = client.clock().monotonic();
     let error = client.with_deadline(now).mutate(GROUP, mutation()).await;
     assert_eq!(error.unwrap_err().outcome(), Outcome::Refused);
-
-    let bucket = Arc::new(directory_entry(1, BucketState::Active, 2));
-    let key = ObjectKey::parse("key").unwrap();
-    let upload = UploadKey {
-        bucket: bucket.bucket,
-        key: key.clone(),
-        upload: UploadId::new(9),
-    };
-    let guard = SettingsGuard {
-        bucket: bucket.bucket,
-        settings: Epoch::new(1),
-    };
-    let buckets = Buckets::new(client.clone());
-    let late = buckets.with_deadline(now).guarded(guard);
-    assert!(late.fetch(&bucket.name).await.is_err());
-    let objects = Objects::new(buckets.clone()).with_deadline(now);
-    assert!(objects.get(&bucket, &key, None).await.is_err());
-    let uploads = Uploads::new(buckets).with_deadline(now).guarded(guard);
-    let error = uploads.abort(&bucket, &upload).await.unwrap_err();
-    assert_eq!(error.outcome(), Outcome::Refused);
     assert_eq!((node.mutation_count(), node.query_count()), (0, 0));
 
     // The client without the deadline is not affected.

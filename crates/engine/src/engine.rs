@@ -225,24 +225,6 @@ impl Engine {
         }
     }
 
-    /// Returns this engine with a deadline for its metadata requests, on the monotonic clock of
-    /// `Dependencies`: see `MetaClient::with_deadline`.
-    ///
-    /// The deadline does not apply to:
-    ///
-    /// - waits for memory and disks, which have their own timeouts
-    /// - work that several requests wait for together (a newer topology, a new fallback group), because the
-    ///   others must not fail at this request's deadline
-    /// - the removal of abandoned blobs
-    #[must_use]
-    pub fn with_deadline(&self, deadline: Duration) -> Self {
-        Self {
-            shared: Arc::clone(&self.shared),
-            objects: self.objects.with_deadline(deadline),
-            uploads: self.uploads.with_deadline(deadline),
-        }
-    }
-
     /// Returns the client of buckets and their settings.
     pub fn buckets(&self) -> &Buckets {
         self.objects.buckets()

@@ -9,6 +9,9 @@ use cairn_types::namespace::Refusal;
 
 use crate::budget::BudgetExhausted;
 
+/// Maximum number of attempts of a request to read an object. Each [`ReadError::Superseded`] takes another one.
+pub const READ_ATTEMPTS_MAX: usize = 5;
+
 /// Failure to stage a body. Nothing was committed, so no version has changed.
 #[derive(Debug, thiserror::Error)]
 pub enum StageError<E: Error + Send + Sync + 'static> {

@@ -37,7 +37,7 @@ mod stored;
 
 pub use copy::{CopyFrom, CopySource};
 pub use engine::{Config, Dependencies, Engine, Target};
-pub use error::{ReadError, StageError};
+pub use error::{READ_ATTEMPTS_MAX, ReadError, StageError};
 pub use get::{BlobReader, Download};
 pub use put::probe::WriteProbe;
 pub use put::recode::{RecodeError, Recoded};

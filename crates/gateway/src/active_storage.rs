@@ -36,7 +36,6 @@ use crate::origin::Origin;
 use crate::pipeline::{add_common_headers, request_span};
 use crate::proxies::ConnectionSource;
 use crate::request_body::RequestBody;
-use crate::request_engine::RequestEngine;
 use crate::request_id::HttpRequestId;
 use crate::request_log::note;
 use crate::response_body::ResponseBody;
@@ -123,8 +122,7 @@ impl Gateway {
         let own_endpoints = OwnEndpoints::of_request(self, parts, source);
         let url = ObjectUrl::parse(&document.url, &self.addressing, &own_endpoints)?;
         note::resource(&url.route);
-        let engine = RequestEngine::new(&self.engine, &self.clock);
-        let authorizing = self.authorize_read(authenticated, parts, &url, origin, &engine);
+        let authorizing = self.authorize_read(authenticated, parts, &url, origin);
         let access = authorizing.await?;
         note::decided();
         self.check_key_transport(&parts.headers, origin)?;

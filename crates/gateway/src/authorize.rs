@@ -24,6 +24,7 @@ mod usable_buckets;
 use std::sync::Arc;
 
 use crate::rate_limit::RateLimiter;
+use cairn_engine::Engine;
 use cairn_identity::IdentityService;
 use cairn_keys::Keys;
 use cairn_policy::context::Context;
@@ -45,7 +46,6 @@ use http::request::Parts;
 
 use crate::api_error::ApiError;
 use crate::identities::account_of_owner;
-use crate::request_engine::RequestEngine;
 use crate::request_log::note;
 use crate::rules::{BucketRules, RulesCache};
 pub(crate) use bucket_access::{BucketAccess, KeyUse, SettingsRetries, upload_key};
@@ -177,7 +177,7 @@ impl Authorizer {
         caller: RequestCaller,
         parts: &Parts,
         route: &Route,
-        engine: &RequestEngine,
+        engine: &Engine,
     ) -> Result<AuthorizedRequest, ApiError> {
         let caller = Arc::new(caller);
         let name = match &route.target {
@@ -267,9 +267,9 @@ impl Authorizer {
         self: &Arc<Self>,
         caller: &Arc<RequestCaller>,
         name: &BucketName,
-        engine: &RequestEngine,
+        engine: &Engine,
     ) -> Result<Arc<BucketAccess>, ApiError> {
-        let entry = engine.get().buckets().lookup(name).await?;
+        let entry = engine.buckets().lookup(name).await?;
         let (bucket, is_fresh) = match self.rules.get(entry.bucket) {
             Some(rules) => ((entry, rules), false),
             None => (self.fetch_rules(name, engine).await?, true),
@@ -288,9 +288,8 @@ impl Authorizer {
     pub(crate) async fn fetch_rules(
         &self,
         name: &BucketName,
-        engine: &RequestEngine,
+        engine: &Engine,
     ) -> Result<(Arc<BucketEntry>, Arc<BucketRules>), ApiError> {
-        let engine = engine.get();
         let buckets = engine.buckets();
         let entry = buckets.lookup(name).await?;
         let current = buckets.settings(&entry).await?.value;

@@ -58,7 +58,7 @@ pub(crate) async fn listed_restores<T: Sync>(
         return Ok(Vec::new());
     }
     let gateway = context.gateway;
-    let engine = &context.engine();
+    let engine = context.engine();
     let bucket = &context.bucket_access()?.entry();
     let mut lookups = Vec::new();
     for row in rows {

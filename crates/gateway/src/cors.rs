@@ -2,6 +2,7 @@
 
 pub(crate) mod console;
 
+use cairn_engine::Engine;
 use cairn_s3::code::Code;
 use cairn_s3::cors::{CorsMethod, Pattern, Rule, Rules, actual, preflight};
 use cairn_s3::output;
@@ -14,7 +15,6 @@ use http::{HeaderMap, Method, Response, header};
 
 use crate::Gateway;
 use crate::api_error::ApiError;
-use crate::request_engine::RequestEngine;
 use crate::response_body::ResponseBody;
 
 /// Response headers that the default rules expose. Browsers ignore `*` if the request has credentials.
@@ -31,7 +31,6 @@ impl Gateway {
         &self,
         parts: &Parts,
         route: &Route,
-        engine: &RequestEngine,
     ) -> Result<Response<ResponseBody>, ApiError> {
         if let Some(headers) = self.console_cors_headers(parts) {
             return Ok(output::preflight(headers).map(ResponseBody::full));
@@ -42,7 +41,7 @@ impl Gateway {
             RequestTarget::Object(bucket, _) => (bucket, "OBJECT"),
         };
         let dialect = self.config.dialect;
-        let headers = match self.cors_rules(Some(bucket), engine).await {
+        let headers = match self.cors_rules(Some(bucket)).await {
             Ok(rules) => preflight(rules.as_ref(), &parts.headers, resource_type, dialect),
             Err(error) if error.code() == Code::NoSuchBucket => {
                 let rejected = preflight(None, &parts.headers, resource_type, dialect);
@@ -63,7 +62,6 @@ impl Gateway {
     pub(crate) async fn add_cors_headers(
         &self,
         parts: &Parts,
-        engine: &RequestEngine,
         response: &mut Response<ResponseBody>,
     ) {
         let is_cross_origin = parts.headers.contains_key(header::ORIGIN);
@@ -80,7 +78,7 @@ impl Gateway {
         let Ok(route) = self.addressing.route(parts) else {
             return;
         };
-        self.add_bucket_cors_headers(route.target.bucket(), parts, engine, response)
+        self.add_bucket_cors_headers(route.target.bucket(), parts, response)
             .await;
     }
 
@@ -89,11 +87,10 @@ impl Gateway {
         &self,
         bucket: Option<&BucketName>,
         parts: &Parts,
-        engine: &RequestEngine,
         response: &mut Response<ResponseBody>,
     ) {
         // If the metadata is unavailable, the response has no CORS headers, as if the bucket had no rules.
-        if let Ok(Some(rules)) = self.cors_rules(bucket, engine).await {
+        if let Ok(Some(rules)) = self.cors_rules(bucket).await {
             let headers: HeaderMap = actual(&rules, &parts.method, &parts.headers);
             response.headers_mut().extend(headers);
         }
@@ -114,15 +111,11 @@ impl Gateway {
     }
 
     /// Returns the rules of a bucket, or else the default ones.
-    async fn cors_rules(
-        &self,
-        bucket: Option<&BucketName>,
-        engine: &RequestEngine,
-    ) -> Result<Option<Rules>, ApiError> {
+    async fn cors_rules(&self, bucket: Option<&BucketName>) -> Result<Option<Rules>, ApiError> {
         let Some(bucket) = bucket else {
             return Ok(self.default_cors_rules());
         };
-        match stored_rules(bucket, engine).await {
+        match stored_rules(bucket, &self.engine).await {
             Ok(None) => Ok(self.default_cors_rules()),
             Err(error) if error.code() == Code::NoSuchBucket => {
                 self.default_cors_rules().map(Some).ok_or(error)
@@ -150,11 +143,7 @@ impl Gateway {
 }
 
 /// Fetches the current CORS rules of a bucket; `None` if it has none.
-async fn stored_rules(
-    name: &BucketName,
-    engine: &RequestEngine,
-) -> Result<Option<Rules>, ApiError> {
-    let engine = engine.get();
+async fn stored_rules(name: &BucketName, engine: &Engine) -> Result<Option<Rules>, ApiError> {
     let buckets = engine.buckets();
     let bucket = buckets.lookup(name).await?;
     let current = buckets.settings(&bucket).await?.value;

@@ -15,7 +15,6 @@ use crate::authorize::RequestCaller;
 use crate::faults::{Disconnect, Fault};
 use crate::local_call::is_local;
 use crate::pipeline::EFFECT_HEADER;
-use crate::request_engine::RequestEngine;
 use crate::response_body::ResponseBody;
 
 /// Record of the ways in which the `dev` features have changed one S3 request.
@@ -39,7 +38,6 @@ impl DevRequest {
         parts: &Parts,
         (operation, route): (Operation, &Route),
         caller: &RequestCaller,
-        engine: &RequestEngine,
     ) -> Result<(), ApiError> {
         let Some(options) = &gateway.config.one_server else {
             return Ok(());
@@ -48,11 +46,10 @@ impl DevRequest {
         if let Some(fault) = options.faults.select(operation, &route.target) {
             let fault = self.fault.insert(Arc::new(fault));
             fault.before_operation().await?;
-            engine.restart_deadline();
         }
         // Opening a page of the console must not create a bucket.
         if options.creates_missing_buckets && !is_local(parts) {
-            let creation = missing_bucket::create(gateway, route, caller, engine);
+            let creation = missing_bucket::create(gateway, route, caller);
             self.has_created_bucket = Box::pin(creation).await?;
         }
         Ok(())

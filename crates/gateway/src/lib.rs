@@ -49,7 +49,6 @@ mod rate_limit;
 mod recheck;
 mod replication_rights;
 mod request_body;
-mod request_engine;
 mod request_id;
 mod request_log;
 mod request_metrics;
@@ -215,8 +214,7 @@ pub struct Gateway {
 }
 
 impl Gateway {
-    /// Creates a gateway that serves requests through `engine`. `clock` must be the clock that `engine` uses,
-    /// because both compare request deadlines with it.
+    /// Creates a gateway that serves requests through `engine`. `clock` must be the clock that `engine` uses.
     pub fn new(
         engine: Engine,
         services: Services,

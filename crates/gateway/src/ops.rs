@@ -93,7 +93,6 @@ use crate::faults::late_listing::LateListing;
 use crate::pipeline::delayed_error_element;
 use crate::recheck::Recheck;
 use crate::request_body::RequestBody;
-use crate::request_engine::RequestEngine;
 use crate::request_id::HttpRequestId;
 use crate::response_body::ResponseBody;
 use crate::upload_body::UploadBody;
@@ -111,8 +110,6 @@ pub(crate) struct OperationContext<'a> {
     pub(crate) verified: &'a Verified,
     /// Caller of the request, and the permission checker for the addressed bucket.
     pub(crate) authorized: &'a AuthorizedRequest,
-    /// Engine with the request's deadline.
-    pub(crate) request_engine: &'a RequestEngine,
     /// Id in `x-amz-request-id`.
     pub(crate) request_id: HttpRequestId,
     /// Fault that `cairn dev` has selected for the request.
@@ -304,9 +301,9 @@ impl<'a> OperationContext<'a> {
         }
     }
 
-    /// Returns the engine with the request's deadline, without a settings guard.
-    pub(crate) fn engine(&self) -> Engine {
-        self.request_engine.get()
+    /// Returns the engine without a settings guard.
+    pub(crate) const fn engine(&self) -> &'a Engine {
+        &self.gateway.engine
     }
 
     /// Returns the permission checker for the bucket that the request addresses.
@@ -400,9 +397,7 @@ impl<'a> OperationContext<'a> {
             declaration.len(),
             len_max,
         );
-        let received = self.recheck().during(pin!(receiving)).await;
-        self.request_engine.restart_deadline();
-        let (body, _memory) = received?;
+        let (body, _memory) = self.recheck().during(pin!(receiving)).await?;
         let body = self.verified_body(document_body::frames(body), declaration, None);
         let document = body.read_document(len_max).await?;
         let parse = move |document: &[u8]| {

@@ -52,7 +52,6 @@ use crate::origin::Origin;
 use crate::proxies::ConnectionSource;
 use crate::query_api::{QueryFailure, is_query_request, presumed_service};
 use crate::request_body::RequestBody;
-use crate::request_engine::RequestEngine;
 use crate::request_id::HttpRequestId;
 use crate::request_log::note;
 use crate::request_metrics::RequestMetrics;
@@ -144,7 +143,6 @@ impl Gateway {
             }
             return Ok(Box::pin(endpoint.serve(parts, body)).await);
         }
-        let engine = RequestEngine::new(&self.engine, &self.clock);
         let request_id = HttpRequestId::new();
         note::call("s3", request_id, origin);
         let span = request_span(request_id, origin);
@@ -155,7 +153,7 @@ impl Gateway {
         // Boxed: the future holds the state of the largest operation, and would be moved together with the
         // connection's future. Erasing its type keeps the check for `Send` within the compiler's recursion limit.
         let processing = self
-            .process(&mut parts, body, &engine, (request_id, origin), &mut record)
+            .process(&mut parts, body, request_id, origin, &mut record)
             .boxed();
         let mut response = match catch_panic(processing).instrument(span.clone()).await {
             Ok(response) => response,
@@ -172,7 +170,7 @@ impl Gateway {
             }
         };
         let RequestRecord { operation, dev } = record;
-        self.add_cors_headers(&parts, &engine, &mut response).await;
+        self.add_cors_headers(&parts, &mut response).await;
         bucket_headers::add_region(&mut response, operation, &self.config.region);
         add_common_headers(&mut response, request_id, parts.version);
         let metrics = self.count_request(span.clone(), operation, response.status(), received_at);
@@ -187,8 +185,8 @@ impl Gateway {
         &self,
         parts: &mut Parts,
         body: RequestBody,
-        engine: &RequestEngine,
-        (request_id, origin): (HttpRequestId, Origin),
+        request_id: HttpRequestId,
+        origin: Origin,
         record: &mut RequestRecord,
     ) -> Result<Response<ResponseBody>, ApiError> {
         if let Some(response) = self.service_preflight(parts) {
@@ -210,13 +208,12 @@ impl Gateway {
             route.operation,
             Operation::OptionsBucket | Operation::OptionsObject
         ) {
-            return self.preflight(parts, &route, engine).await;
+            return self.preflight(parts, &route).await;
         }
 
         let ((verified, signer), payload) = if route.operation == Operation::PostObject {
             let (authenticated, form) = post_object::open(self, parts, &mut route, body).await?;
             note::resource(&route);
-            engine.restart_deadline();
             (authenticated, RequestPayload::Form(Box::new(form)))
         } else {
             let authenticated = self.authenticate(parts, &route.query).await?;
@@ -234,9 +231,11 @@ impl Gateway {
             .with_signer(signer)
             .with_request(request_id, row.operation);
         let dev = &mut record.dev;
-        dev.prepare(self, parts, (row.operation, &route), &caller, engine)
+        dev.prepare(self, parts, (row.operation, &route), &caller)
             .await?;
-        let authorized = self.authorizer.authorize(caller, parts, &route, engine);
+        let authorized = self
+            .authorizer
+            .authorize(caller, parts, &route, &self.engine);
         let authorized = authorized
             .await
             .map_err(|error| error.with_resource(&route))?;
@@ -251,7 +250,6 @@ impl Gateway {
             route: &route,
             verified: &verified,
             authorized: &authorized,
-            request_engine: engine,
             request_id,
             fault: dev.fault(),
         };

@@ -24,7 +24,6 @@ use crate::authorize::context::{RequestEnvironment, environment_conditions};
 use crate::authorize::{BucketAccess, RequestCaller};
 use crate::origin::Encryption;
 use crate::recheck::RECHECK_INTERVAL;
-use crate::request_engine::RequestEngine;
 use crate::{Caller, Gateway};
 
 /// Service that the role of replication rules must trust.
@@ -101,10 +100,9 @@ impl Gateway {
         caller: &Arc<RequestCaller>,
         bucket: &BucketName,
     ) -> Result<Arc<BucketAccess>, ApiError> {
-        let engine = RequestEngine::new(&self.engine, &self.clock);
         let access = self
             .authorizer
-            .bucket_access(caller, bucket, &engine)
+            .bucket_access(caller, bucket, &self.engine)
             .await?;
         access.refresh_rules().await?;
         Ok(access)

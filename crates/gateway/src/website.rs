@@ -27,7 +27,6 @@ use crate::ops::{OperationContext, OperationResult};
 use crate::origin::{Encryption, Origin};
 use crate::pipeline::{HOST_ID, add_common_headers, log_error, request_span};
 use crate::proxies::ConnectionSource;
-use crate::request_engine::RequestEngine;
 use crate::request_id::HttpRequestId;
 use crate::request_log::note;
 use crate::response_body::ResponseBody;
@@ -119,10 +118,9 @@ impl Gateway {
             query: Query::default(),
         };
         note::resource(&route);
-        let engine = RequestEngine::new(&self.engine, &self.clock);
         match parts.method {
             Method::GET | Method::HEAD => {}
-            Method::OPTIONS => return self.preflight(&parts, &route, &engine).boxed().await,
+            Method::OPTIONS => return self.preflight(&parts, &route).boxed().await,
             _ => {
                 return Err(S3Error::new(Code::MethodNotAllowed)
                     .detail("Method", parts.method.as_str())
@@ -138,7 +136,7 @@ impl Gateway {
             .with_request(request_id, route.operation);
         let authorized = self
             .authorizer
-            .authorize(caller, &parts, &route, &engine)
+            .authorize(caller, &parts, &route, &self.engine)
             .await
             .map_err(|error| error.with_resource(&route))?;
         note::decided();
@@ -148,13 +146,12 @@ impl Gateway {
             route: &route,
             verified: &verified,
             authorized: &authorized,
-            request_engine: &engine,
             request_id,
             fault: None,
         };
         let mut response = respond_by_current_rules(context, &bucket, url).await?;
         if parts.headers.contains_key(header::ORIGIN) && !response.status().is_server_error() {
-            self.add_bucket_cors_headers(Some(&bucket), &parts, &engine, &mut response)
+            self.add_bucket_cors_headers(Some(&bucket), &parts, &mut response)
                 .boxed()
                 .await;
         }

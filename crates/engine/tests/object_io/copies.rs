@@ -149,24 +149,6 @@ async fn read_of_a_multipart_object_that_was_replaced_is_superseded() {
 }
 
 #[tokio::test]
-async fn parts_are_not_looked_up_after_the_deadline() {
-    let cluster = Cluster::start(Setup {
-        cell_len: 1 << 20,
-        ..Setup::default()
-    })
-    .await;
-    upload(&cluster, "key", &[5 * MIB, 10]).await;
-    let record = cluster.record("key").await;
-    let late = cluster
-        .engine
-        .with_deadline(cluster.meta.clock().monotonic());
-    let download = late
-        .get(&cluster.bucket, &record, 0..record.len, cluster.key())
-        .await;
-    assert!(matches!(download, Err(ReadError::Metadata(_))));
-}
-
-#[tokio::test]
 async fn copy_has_the_bytes_of_the_original_and_its_own_shards() {
     let cluster = Cluster::start(Setup::default()).await;
     let bytes = pattern(800_000);

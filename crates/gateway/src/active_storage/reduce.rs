@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairn_engine::{ReadError, ReduceError, ReduceRequest, Reduced};
+use cairn_engine::{READ_ATTEMPTS_MAX, ReadError, ReduceError, ReduceRequest, Reduced};
 use cairn_s3::code::Code;
 use cairn_s3::encryption::CustomerKey;
 use cairn_types::name::ObjectKey;
@@ -18,7 +18,6 @@ use crate::authenticate::Authenticated;
 use crate::authorize::{BucketAccess, RequestCaller};
 use crate::cold_tier::check_readable;
 use crate::origin::Origin;
-use crate::request_engine::RequestEngine;
 use crate::request_log::note;
 
 impl Gateway {
@@ -33,12 +32,13 @@ impl Gateway {
         parts: &Parts,
         url: &ObjectUrl,
         origin: Origin,
-        engine: &RequestEngine,
     ) -> Result<Arc<BucketAccess>, ApiError> {
         let route = &url.route;
         let caller = RequestCaller::new(&verified, parts, route, self.environment(origin))
             .with_signer(signer);
-        let authorized = self.authorizer.authorize(caller, parts, route, engine);
+        let authorized = self
+            .authorizer
+            .authorize(caller, parts, route, &self.engine);
         let authorized = authorized
             .await
             .map_err(|error| error.with_resource(route))?;
@@ -58,7 +58,7 @@ pub(super) async fn reduce(
     document: &Document,
     customer: Option<&CustomerKey>,
 ) -> Result<Reduced, ActiveStorageError> {
-    for _ in access.engine().read_attempts() {
+    for _ in 0..READ_ATTEMPTS_MAX {
         // Boxed because this future is large.
         let version = Box::pin(meant_version(access, url)).await?;
         note::object_len(version.len);
@@ -72,7 +72,7 @@ pub(super) async fn reduce(
             key,
             claimant: access.caller().claimant(),
         };
-        let engine = access.engine().get();
+        let engine = access.engine();
         let bucket = access.entry();
         match engine.reduce(&bucket, &version, request).await {
             Err(ReduceError::Read(ReadError::Superseded)) => {}

@@ -44,7 +44,6 @@ use super::permission_check::{ObjectAttributes, PermissionCheck};
 use super::{Authorizer, RequestCaller};
 use crate::acl::RequestedSettings;
 use crate::api_error::{ApiError, UnavailableReason};
-use crate::request_engine::RequestEngine;
 use crate::rules::BucketRules;
 use effective::Write;
 pub(crate) use key_use::KeyUse;
@@ -68,7 +67,7 @@ const REVOKING_ACTIONS: [&str; 4] = [
 pub(crate) struct BucketAccess {
     authorizer: Arc<Authorizer>,
     caller: Arc<RequestCaller>,
-    engine: RequestEngine,
+    engine: Engine,
     state: Mutex<AccessState>,
     /// Write to this bucket that the request performs.
     write: OnceLock<Write>,
@@ -117,7 +116,7 @@ impl BucketAccess {
     pub(super) fn new(
         authorizer: Arc<Authorizer>,
         caller: Arc<RequestCaller>,
-        engine: RequestEngine,
+        engine: Engine,
         (entry, rules): (Arc<BucketEntry>, Arc<BucketRules>),
         is_fresh: bool,
     ) -> Self {
@@ -145,8 +144,8 @@ impl BucketAccess {
         &self.caller
     }
 
-    /// Returns the engine of the request, without a settings guard.
-    pub(crate) const fn engine(&self) -> &RequestEngine {
+    /// Returns the engine without a settings guard.
+    pub(crate) const fn engine(&self) -> &Engine {
         &self.engine
     }
 
@@ -183,7 +182,7 @@ impl BucketAccess {
     /// fetched. If the bucket has a change feed, the engine also names the request as the origin of its changes.
     pub(crate) fn guarded_engine(&self) -> (Engine, Arc<BucketEntry>) {
         let state = self.state.lock();
-        let mut engine = self.engine.get().guarded(state.guard());
+        let mut engine = self.engine.guarded(state.guard());
         if self.caller.may_change && state.rules.settings.has_change_feed() {
             engine = engine.with_origin(Arc::new(self.caller.origin()));
         }
@@ -648,8 +647,7 @@ impl SettingsRetries {
     /// rules, and checks the payment and all granted permissions again.
     ///
     /// # Errors
-    /// - `error` itself if it has another cause, after `SETTINGS_RETRIES_MAX` retries, or after the request's
-    ///   deadline
+    /// - `error` itself if it has another cause, or after `SETTINGS_RETRIES_MAX` retries
     /// - `AccessDenied` if the new rules no longer allow the request
     /// - errors of `refresh_rules`
     pub(crate) async fn reauthorize(
@@ -658,8 +656,7 @@ impl SettingsRetries {
         error: ApiError,
     ) -> Result<(), ApiError> {
         let may_retry = error.reason == Some(UnavailableReason::SettingsChanged)
-            && self.count < SETTINGS_RETRIES_MAX
-            && !access.engine.is_expired();
+            && self.count < SETTINGS_RETRIES_MAX;
         if !may_retry {
             return Err(error);
         }
@@ -682,80 +679,5 @@ impl std::fmt::Debug for BucketAccess {
         f.debug_struct("BucketAccess")
             .field("bucket", &self.entry().name)
             .finish_non_exhaustive()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use cairn_policy::ownership::Ownership;
-    use cairn_runtime::{ManualClock, SharedClock};
-    use cairn_types::id::{BucketId, Epoch};
-    use cairn_types::name::BucketName;
-    use cairn_types::namespace::root::BucketState;
-    use cairn_types::settings::{BucketSettings, InitialSettings};
-    use cairn_types::time::Timestamp;
-
-    use super::super::context::RequestEnvironment;
-    use super::*;
-    use crate::test_gateway;
-
-    #[tokio::test]
-    async fn changed_settings_are_not_fetched_after_the_deadline() {
-        let manual_clock = ManualClock::new(Timestamp::default());
-        let clock: SharedClock = manual_clock.clone();
-        let gateway = test_gateway::without_metadata(&clock);
-        let request = http::Request::get("/bucket/key").body(()).unwrap();
-        let (parts, ()) = request.into_parts();
-        let route = gateway.addressing.route(&parts).unwrap();
-        let verified = gateway
-            .authenticator
-            .verify(&parts, &route.query, clock.now(), |_| None)
-            .unwrap();
-        let environment = RequestEnvironment {
-            client: Some([127, 0, 0, 1].into()),
-            encryption: crate::origin::Encryption::Plain,
-            region: "us-east-1",
-            now: clock.now(),
-        };
-        let entry = BucketEntry {
-            bucket: BucketId::new(1),
-            name: BucketName::parse("bucket").unwrap(),
-            owner: "owner".to_owned(),
-            created: Timestamp::default(),
-            state: BucketState::Active,
-            epoch: Epoch::new(2),
-            initial: InitialSettings::default(),
-            ranges: Vec::new(),
-        };
-        let settings = BucketSettings::from(InitialSettings::default());
-        let rules = BucketRules::parse(
-            &entry,
-            cairn_policy::AccountNumber::default(),
-            settings,
-            Ownership::ObjectWriter,
-        )
-        .unwrap();
-        let access = BucketAccess::new(
-            gateway.authorizer.clone(),
-            Arc::new(RequestCaller::new(&verified, &parts, &route, environment)),
-            RequestEngine::new(&gateway.engine, &clock),
-            (Arc::new(entry), Arc::new(rules)),
-            false,
-        );
-        let reason_of_failed_retry = async || {
-            let changed = ApiError::unavailable(UnavailableReason::SettingsChanged, &"");
-            let retry = SettingsRetries::default()
-                .reauthorize(&access, changed)
-                .await;
-            retry.unwrap_err().reason.unwrap()
-        };
-
-        let reason = reason_of_failed_retry().await;
-        assert_eq!(reason, UnavailableReason::NoMetadataLeader);
-        manual_clock.advance(Duration::from_hours(24));
-        let reason = reason_of_failed_retry().await;
-        assert_eq!(reason, UnavailableReason::SettingsChanged);
     }
 }

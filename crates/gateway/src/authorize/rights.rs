@@ -16,7 +16,6 @@ use futures::future::BoxFuture;
 use super::action::versioned_action;
 use super::context::{add_usual_signature, environment_conditions};
 use super::{PermissionCheck, explain};
-use crate::request_engine::RequestEngine;
 use crate::rules::BucketRules;
 use crate::{ApiError, Browser, Gateway};
 
@@ -74,8 +73,7 @@ impl Gateway {
         name: &'a BucketName,
     ) -> BoxFuture<'a, Result<BucketRights, ApiError>> {
         Box::pin(async move {
-            let engine = RequestEngine::new(&self.engine, &self.clock);
-            let (entry, rules) = self.authorizer.fetch_rules(name, &engine).await?;
+            let (entry, rules) = self.authorizer.fetch_rules(name, &self.engine).await?;
             Ok(BucketRights {
                 entry,
                 rules,

@@ -115,10 +115,7 @@ async fn decide_until(
 /// Decides with the current rules of a bucket.
 async fn decide(context: OperationContext<'_>, entry: &BucketEntry) -> Result<bool, ApiError> {
     let authorizer = &context.gateway.authorizer;
-    match authorizer
-        .fetch_rules(&entry.name, context.request_engine)
-        .await
-    {
+    match authorizer.fetch_rules(&entry.name, context.engine()).await {
         Ok((_, rules)) => Ok(may_browse(
             context.signer()?,
             &entry.name,

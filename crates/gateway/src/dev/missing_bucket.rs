@@ -12,7 +12,6 @@ use crate::Gateway;
 use crate::api_error::ApiError;
 use crate::authorize::RequestCaller;
 use crate::ops::{account_limits, create_bucket};
-use crate::request_engine::RequestEngine;
 
 /// Creates the bucket that a request addresses, unless it exists. The bucket belongs to the caller and has
 /// the default settings. Returns whether this call created the bucket.
@@ -26,7 +25,6 @@ pub(super) async fn create(
     gateway: &Gateway,
     route: &Route,
     caller: &RequestCaller,
-    engine: &RequestEngine,
 ) -> Result<bool, ApiError> {
     let (Some(name), Some(signer)) = (route.target.bucket(), caller.identity()) else {
         return Ok(false);
@@ -38,7 +36,7 @@ pub(super) async fn create(
     ) {
         return Ok(false);
     }
-    let engine = engine.get();
+    let engine = &gateway.engine;
     let buckets = engine.buckets();
     // The cache is bypassed, because it may still contain a bucket that has been deleted.
     match buckets.fetch(name).await {
@@ -55,7 +53,7 @@ pub(super) async fn create(
     if !may_create {
         return Ok(false);
     }
-    account_limits::check_new_bucket(gateway, &engine, signer, name).await?;
+    account_limits::check_new_bucket(gateway, engine, signer, name).await?;
     let initial = create_bucket::default_settings(&gateway.config)?;
     match buckets.create_with(name, owner.as_str(), &initial).await {
         Ok(_) => {

@@ -12,7 +12,6 @@ use http::request::Parts;
 use http::{HeaderValue, Method, Response, StatusCode, header};
 
 use crate::Gateway;
-use crate::request_engine::RequestEngine;
 
 /// Health paths of MinIO, `RustFS`, `SeaweedFS` and `LocalStack`.
 const PATHS: [&str; 13] = [
@@ -68,9 +67,8 @@ pub(super) async fn check(gateway: &Gateway, parts: &Parts) -> Option<Report> {
     if mode.accepts_reserved_bucket_names()
         && let Ok(name) = BucketName::parse(first_segment(path))
     {
-        let engine = RequestEngine::new(&gateway.engine, &gateway.clock).get();
         // Boxed, so that this rare query does not enlarge the future of every request.
-        match Box::pin(engine.buckets().fetch(&name)).await {
+        match Box::pin(gateway.engine.buckets().fetch(&name)).await {
             Ok(_) => return None,
             Err(QueryError::Refused(Refusal::NoSuchBucket)) => {}
             Err(_) => is_ready = false,

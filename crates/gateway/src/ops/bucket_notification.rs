@@ -68,7 +68,6 @@ async fn store(context: OperationContext<'_>, rules: &[Rule]) -> Result<u64, Api
             ConfigureError::Identities(error) => error.into(),
         })?,
     };
-    context.request_engine.restart_deadline();
     bucket_settings::change(context, |_| {
         // The consumers have the rights of this bucket's owner, which must not pass to a namesake.
         let is_same = access.entry().bucket == bucket.bucket;

@@ -226,7 +226,7 @@ async fn check_destination(
     let source = context.bucket_access()?;
     let authorizer = &context.gateway.authorizer;
     let (entry, destination) = authorizer
-        .fetch_rules(&local_name(destination)?, context.request_engine)
+        .fetch_rules(&local_name(destination)?, context.engine())
         .await?;
     let mut accounts = rules
         .iter()

@@ -145,10 +145,9 @@ pub(super) async fn make_room_for_sharers(
     from: &CopyFrom,
     part: Option<u16>,
 ) -> Result<bool, ApiError> {
-    let engine = access.engine().get();
+    let engine = access.engine();
     let making = engine.make_room_for_sharers(from, part);
     let made = recheck.during(making.map(Ok::<_, ApiError>)).await?;
-    access.engine().restart_deadline();
     if let Err(error) = &made {
         tracing::debug!(?error, "failed to give the source of a copy new blobs");
     }
@@ -190,7 +189,7 @@ async fn reencrypt(
     input: &UploadInput,
     staged: StagedBody,
 ) -> Result<StagedBody, ApiError> {
-    let engine = access.engine().get();
+    let engine = access.engine();
     let target = Target {
         bucket: access.entry(),
         key: input.key.clone(),
@@ -202,6 +201,5 @@ async fn reencrypt(
     let key = key.map_err(|error| key_failure(access.caller().region(), error))?;
     let staged_again = engine.reencrypt(&target, &staged, (key, *encryption));
     let staged_again = staged_again.await?;
-    access.engine().restart_deadline();
     Ok(staged_again)
 }

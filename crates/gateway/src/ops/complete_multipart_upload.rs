@@ -75,7 +75,6 @@ async fn complete_with_writes(
         if written.is_err() {
             recheck.confirm().await?;
         }
-        access.engine().restart_deadline();
         // A failed write does not matter if a repetition of this request has done the work meanwhile.
         let Some(committed) = commit(&access, &input, Some(&info)).await? else {
             return Err(written
@@ -201,7 +200,7 @@ async fn describe_version(
         (upload.headers.clone(), upload.settings.tags.clone())
     } else {
         let id = Some(NamedVersion::of(committed.version, committed.is_null));
-        let version = completed_version(&context.engine(), &access.entry(), target, id).await?;
+        let version = completed_version(context.engine(), &access.entry(), target, id).await?;
         let Some(version) = version else {
             return Ok(headers);
         };

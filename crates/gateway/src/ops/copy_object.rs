@@ -5,7 +5,9 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use cairn_client::Indexed;
-use cairn_engine::{CopyFrom, CopySource as CopyBytes, ReadError, StageOptions, Target};
+use cairn_engine::{
+    CopyFrom, CopySource as CopyBytes, READ_ATTEMPTS_MAX, ReadError, StageOptions, Target,
+};
 use cairn_policy::Action;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
@@ -58,7 +60,7 @@ pub(super) async fn find_source(
     let with_source = |error: ApiError| error.with_copy_source(source);
     let authorizer = &context.gateway.authorizer;
     let caller = &context.authorized.caller;
-    let access = authorizer.bucket_access(caller, &source.bucket, context.request_engine);
+    let access = authorizer.bucket_access(caller, &source.bucket, context.engine());
     let access = access.await.map_err(with_source)?;
     context.bucket_access()?.set_copy_source(&access);
     note::copy_source(&access, source, None);
@@ -106,7 +108,7 @@ pub(super) async fn open_source(
 
 /// Copies an object, by reference if possible. A copy of the bytes gets a new full-object checksum.
 pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
-    for _ in context.request_engine.read_attempts() {
+    for _ in 0..READ_ATTEMPTS_MAX {
         if let Some((work, headers)) = begin(context).boxed().await? {
             return context.respond_delayed(work, headers).await;
         }

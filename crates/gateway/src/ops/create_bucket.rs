@@ -46,7 +46,7 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
     let initial = initial_settings(context, &input).await?;
     let signer = context.signer()?;
     let engine = context.engine();
-    account_limits::check_new_bucket(context.gateway, &engine, signer, &input.bucket).await?;
+    account_limits::check_new_bucket(context.gateway, engine, signer, &input.bucket).await?;
     if let Some(TrialCreation(settings)) = context.parts.extensions.get() {
         settings.get_or_init(|| initial);
         return Ok(bucket_created(&input.bucket).map(ResponseBody::full));

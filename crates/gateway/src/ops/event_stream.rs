@@ -141,7 +141,6 @@ impl EventStream {
     async fn next_lines(&mut self) -> Option<Bytes> {
         let ping_at = timer_now() + self.ping_interval;
         while self.draining_since.load().is_none() {
-            self.access.engine().restart_deadline();
             let page = read(&self.access, self.after, PAGE_LEN).await.ok()?;
             let is_continuous = self.access.entry().bucket == self.bucket.bucket
                 && (page.tail.sequence..=page.head.sequence).contains(&self.after);
@@ -186,7 +185,7 @@ impl EventStream {
             return tokio::time::sleep(POLL_INTERVAL).await;
         };
         let awaited = Awaited::Entry(feed_of(&self.bucket), self.after);
-        let feeds = self.access.engine().get().buckets().feeds();
+        let feeds = self.access.engine().buckets().feeds();
         feeds
             .wait(self.bucket.group_of(""), awaited, POLL_INTERVAL)
             .await;

@@ -5,7 +5,7 @@ mod head;
 
 use cairn_client::Indexed;
 use cairn_crypto::DataKey;
-use cairn_engine::ReadError;
+use cairn_engine::{READ_ATTEMPTS_MAX, ReadError};
 use cairn_s3::encryption::CustomerKeyUse;
 use cairn_s3::input::{ReadObjectInput, ReadPlan, ResponseOverrides};
 use cairn_types::object::ObjectVersion;
@@ -31,7 +31,7 @@ pub(crate) async fn serve(context: OperationContext<'_>) -> OperationResult {
     if !mode.accepts_any_text_in_response_overrides() && !is_from_minio {
         ResponseOverrides::check_characters(&context.request())?;
     }
-    for _ in context.request_engine.read_attempts() {
+    for _ in 0..READ_ATTEMPTS_MAX {
         match Box::pin(read(context, &input)).await {
             Err(ReadFailure::Replaced) => {}
             Err(ReadFailure::Error(error)) => return Err(error),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairn_engine::{Engine, ReadError};
+use cairn_engine::{Engine, READ_ATTEMPTS_MAX, ReadError};
 use cairn_s3::encryption::CustomerKeyUse;
 use cairn_s3::input::{ObjectAttribute, ObjectAttributesInput};
 use cairn_s3::operations::Operation;
@@ -18,7 +18,7 @@ use crate::authorize::BucketAccess;
 pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     let input = ObjectAttributesInput::parse(&context.request())?;
     let access = context.bucket_access()?;
-    for _ in context.request_engine.read_attempts() {
+    for _ in 0..READ_ATTEMPTS_MAX {
         let object = access.stored_version(&input.key, input.version, context.action(), false);
         let object = object.await?;
         let read = Operation::GetObject.row().action;

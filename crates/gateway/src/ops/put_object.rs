@@ -50,7 +50,7 @@ where
     let source = context.verified_body(body, input.body, Some(ChecksumAlgorithm::DEFAULT));
     let staging = pin!(
         context
-            .request_engine
+            .engine()
             .stage(&target, len, source, &options)
             .map_err(|error| match error {
                 StageError::DigestMismatch { declared, computed } => {

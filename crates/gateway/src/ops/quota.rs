@@ -23,7 +23,7 @@ pub(super) async fn check_len(access: &BucketAccess, len: Option<u64>) -> Result
     if !is_too_large(&access.rules().settings) {
         return Ok(());
     }
-    let engine = access.engine().get();
+    let engine = access.engine();
     let buckets = engine.buckets();
     // The quota may have been raised since the settings were cached.
     let current = buckets.settings(&access.entry()).await?.value;

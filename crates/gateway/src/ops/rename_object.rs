@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_engine::{Engine, ReadError};
+use cairn_engine::{Engine, READ_ATTEMPTS_MAX, ReadError};
 use cairn_policy::Identity;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
@@ -37,7 +37,7 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     }
     let user = access.caller().identity().map_or("", Identity::user_id);
     let token = input.token(&format!("{}/{user}", access.entry().bucket), headers);
-    for _ in context.request_engine.read_attempts() {
+    for _ in 0..READ_ATTEMPTS_MAX {
         // Without a source, the command only looks up the token.
         let mut command = Rename {
             from: input.source.key.clone(),

@@ -20,6 +20,9 @@ use crate::rules::BucketRules;
 /// Maximum random pause before retrying a tag change that repeatedly conflicted with concurrent changes.
 const BACKOFF_MAX_MS: u64 = 100;
 
+/// Time for which a tag change is retried while concurrent changes overtake it.
+const CONFLICT_TIMEOUT: Duration = Duration::from_mins(2);
+
 pub(super) async fn list(context: OperationContext<'_>) -> OperationResult {
     let current = bucket_settings::read(context).await?;
     let text = write_resource_tags(&stored_tags(&context.bucket_access()?.rules())?);
@@ -48,7 +51,7 @@ pub(super) async fn untag(context: OperationContext<'_>) -> OperationResult {
 }
 
 /// Applies a change to the bucket's tags without losing concurrent changes. If the settings changed after the
-/// tags were read, the settings guard rejects the write, and the change is retried until the deadline.
+/// tags were read, the settings guard rejects the write, and the change is retried for `CONFLICT_TIMEOUT`.
 async fn store(context: OperationContext<'_>, change: &TagChange) -> OperationResult {
     let new_setting = |rules: &BucketRules| {
         let tags = change.apply(&stored_tags(rules)?)?;
@@ -57,13 +60,15 @@ async fn store(context: OperationContext<'_>, change: &TagChange) -> OperationRe
             document: bucket_tagging::document(tags.iter())?,
         })
     };
+    let clock = &context.gateway.clock;
+    let deadline = clock.monotonic() + CONFLICT_TIMEOUT;
     loop {
         let error = match bucket_settings::change(context, new_setting).await {
             Ok(index) => return Ok(with_index(index, bucket_tags_stored())),
             Err(error) => error,
         };
         let is_overtaken = error.reason == Some(UnavailableReason::SettingsChanged);
-        if !is_overtaken || context.request_engine.is_expired() {
+        if !is_overtaken || clock.monotonic() >= deadline {
             return Err(error);
         }
         tokio::time::sleep(Duration::from_millis(random::u64() % BACKOFF_MAX_MS)).await;

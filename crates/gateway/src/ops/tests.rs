@@ -35,7 +35,6 @@ async fn exactly_unimplemented_operations_return_not_implemented() {
         caller: Arc::new(RequestCaller::new(&verified, &parts, &route, environment)),
         bucket: None,
     };
-    let engine = RequestEngine::new(&gateway.engine, &clock);
     for row in Operation::rows() {
         route.operation = row.operation;
         let context = OperationContext {
@@ -44,7 +43,6 @@ async fn exactly_unimplemented_operations_return_not_implemented() {
             route: &route,
             verified: &verified,
             authorized: &authorized,
-            request_engine: &engine,
             request_id: HttpRequestId::new(),
             fault: None,
         };

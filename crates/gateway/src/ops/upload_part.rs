@@ -38,7 +38,7 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
     let target = context.target(&input.target.key)?;
     let staging = pin!(
         context
-            .request_engine
+            .engine()
             .stage(&target, len, source, &options)
             .err_into::<ApiError>()
     );

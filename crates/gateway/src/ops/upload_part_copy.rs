@@ -8,7 +8,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use cairn_client::Indexed;
-use cairn_engine::{CommittedPart, ReadError, StageOptions};
+use cairn_engine::{CommittedPart, READ_ATTEMPTS_MAX, ReadError, StageOptions};
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::input::UploadPartCopyInput;
@@ -42,7 +42,7 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
         input.number,
     );
     let options = options.await?;
-    for _ in context.request_engine.read_attempts() {
+    for _ in 0..READ_ATTEMPTS_MAX {
         if let Some((work, headers)) = begin(context, &input, &info, &options).boxed().await? {
             return context.respond_delayed(work, headers).await;
         }

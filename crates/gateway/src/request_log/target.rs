@@ -37,7 +37,6 @@ use crate::acl::RequestedAcl;
 use crate::api_error::ApiError;
 use crate::authorize::context::{RequestEnvironment, environment_conditions};
 use crate::origin::Encryption;
-use crate::request_engine::RequestEngine;
 use crate::rules::BucketRules;
 
 /// Metadata of a log object: the ids of the buckets whose lines it contains.
@@ -46,7 +45,6 @@ const SOURCES_NAME: &str = "cairn-log-sources";
 /// Target bucket with its current rules.
 pub(crate) struct LogTarget<'a> {
     gateway: &'a Gateway,
-    engine: RequestEngine,
     entry: Arc<BucketEntry>,
     pub(crate) rules: Arc<BucketRules>,
 }
@@ -88,15 +86,13 @@ impl LogStore for Gateway {
 
 impl<'a> LogTarget<'a> {
     pub(crate) async fn fetch(gateway: &'a Gateway, name: &BucketName) -> Result<Self, ApiError> {
-        let engine = RequestEngine::new(&gateway.engine, &gateway.clock);
         let (entry, rules) = gateway
             .authorizer
-            .fetch_rules(name, &engine)
+            .fetch_rules(name, &gateway.engine)
             .boxed()
             .await?;
         Ok(Self {
             gateway,
-            engine,
             entry,
             rules,
         })
@@ -236,6 +232,7 @@ impl<'a> LogTarget<'a> {
         let len = object.text.len() as u64;
         let text = LogText(Some(object.text.clone()));
         let staged = self
+            .gateway
             .engine
             .stage(&target, len, text, &options)
             .boxed()
@@ -250,8 +247,8 @@ impl<'a> LogTarget<'a> {
             ..feed::Origin::default()
         };
         let engine = self
+            .gateway
             .engine
-            .get()
             .guarded(guard)
             .with_origin(Arc::new(origin));
         let committed = engine.commit(&target, &mut staged, &metadata, &WriteCondition::IfAbsent);

@@ -26,13 +26,12 @@ impl BucketAccess {
     /// Those of `authorize`; `NoSuchBucket`.
     pub(crate) async fn decide_again(&self) -> Result<(), ApiError> {
         let mut state = self.state.lock().clone();
-        let engine = self.engine.with_own_deadline();
-        let lookup = engine.get();
+        let objects = self.engine.objects();
         for check in &mut state.granted {
             let stored = check.object.as_ref().and_then(|object| object.version);
             // A version that is gone keeps its last attributes.
             if let Some((key, (id, name))) = check.key.as_ref().zip(stored)
-                && let Ok(found) = lookup.objects().head(&state.entry, key, Some(name)).await
+                && let Ok(found) = objects.head(&state.entry, key, Some(name)).await
                 && found.value.version == id
             {
                 *check = check.clone().with_object(&found.value, &state.rules.owner);
@@ -41,7 +40,7 @@ impl BucketAccess {
         let copy = Self {
             authorizer: Arc::clone(&self.authorizer),
             caller: Arc::clone(&self.caller),
-            engine,
+            engine: self.engine.clone(),
             state: Mutex::new(state),
             write: self.write.clone(),
             expected: self.expected.clone(),

@@ -59,11 +59,14 @@ impl BucketAccess {
                 self.state.lock().effective = Some(Arc::new(conditions));
             }
             Some(Write::Continuation(upload)) if uses(&INHERITED_KEYS) => {
-                let engine = self.engine.get();
                 let bucket = self.entry();
                 // Boxed, so that the look-up does not enlarge the future of every request.
                 let creations = Box::pin(inherited_conditions(
-                    &engine, &bucket, &rules, upload, key_arn,
+                    &self.engine,
+                    &bucket,
+                    &rules,
+                    upload,
+                    key_arn,
                 ));
                 // All have the same effect, so it is enough that one is allowed.
                 for conditions in creations.await? {
@@ -117,7 +120,7 @@ impl BucketAccess {
         let Some(key) = check.key.as_ref().filter(|_| writer != Some(&rules.owner)) else {
             return Ok(false);
         };
-        let engine = self.engine.get();
+        let engine = &self.engine;
         let bucket = self.entry();
         match engine
             .objects()
@@ -147,7 +150,7 @@ impl BucketAccess {
         if !owner.is_anonymous() {
             return Ok(None);
         }
-        let engine = self.engine.get();
+        let engine = &self.engine;
         match engine
             .buckets()
             .require_format(ANONYMOUS_OWNER_VERSION)

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use cairn_client::Indexed;
-use cairn_engine::{Engine, ReadError};
+use cairn_engine::{Engine, READ_ATTEMPTS_MAX, ReadError};
 use cairn_import::{ImportError, Link, Lookup, Phase, is_at_source};
 use cairn_policy::Action;
 use cairn_policy::acl::CannedAcl;
@@ -294,7 +294,7 @@ impl BucketAccess {
         conditions: Context,
     ) -> BoxFuture<'a, Result<Indexed<ObjectVersion>, ApiError>> {
         Box::pin(async move {
-            for _ in self.engine.read_attempts() {
+            for _ in 0..READ_ATTEMPTS_MAX {
                 let object = self
                     .authorized_version_with(key, version, action, with_content, &conditions)
                     .await?;

@@ -32,7 +32,7 @@ pub(super) async fn write(
     recheck: &mut Recheck,
     input: &CompleteUploadInput,
 ) -> Result<(), ApiError> {
-    let engine = &access.engine().get();
+    let engine = access.engine();
     let bucket = access.entry();
     let upload = upload_key(&bucket, &input.target);
     let held = &engine.held_parts(&bucket, &upload).await?;
@@ -60,7 +60,6 @@ pub(super) async fn write(
         .map(stage)
         .buffer_unordered(PARALLEL_SLICES);
     while let Some((number, staged)) = recheck.during(staging.try_next()).await? {
-        access.engine().restart_deadline();
         commit(access, &upload, number, staged).await?;
     }
     Ok(())

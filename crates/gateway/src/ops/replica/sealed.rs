@@ -294,7 +294,6 @@ impl SealedRequest<'_> {
         let staging = engine.stage_encrypted(target, len, source, &options);
         let staging = std::pin::pin!(staging.map(|staged| staged.map_err(ApiError::from)));
         let mut staged = context.recheck().during(staging).await?;
-        context.request_engine.restart_deadline();
         let checksum = self.sent.checksum.clone().map(|checksum| ObjectChecksum {
             checksum,
             kind: ChecksumKind::FullObject,

@@ -121,10 +121,9 @@ impl PartReference {
         from: &CopyFrom,
     ) -> Result<Option<Indexed<CommittedPart>>, ApiError> {
         if let Some(algorithm) = self.missing_checksum.take() {
-            let engine = access.engine().get();
-            let reading = pin!(read_checksums(&engine, from, [algorithm]).map(Ok::<_, ApiError>));
+            let engine = access.engine();
+            let reading = pin!(read_checksums(engine, from, [algorithm]).map(Ok::<_, ApiError>));
             let checksum = recheck.during(reading).await?;
-            access.engine().restart_deadline();
             // The copy of the bytes reports a source that is unreadable.
             let Ok([checksum]) = checksum else {
                 return Ok(None);

@@ -139,11 +139,10 @@ impl PartSlice {
         recheck: &mut Recheck,
         from: &CopyFrom,
     ) -> Result<Option<Slice>, ApiError> {
-        let engine = access.engine().get();
+        let engine = access.engine();
         let algorithms = [ChecksumAlgorithm::Md5, ChecksumAlgorithm::DEFAULT];
-        let reading = pin!(read_checksums(&engine, from, algorithms).map(Ok::<_, ApiError>));
+        let reading = pin!(read_checksums(engine, from, algorithms).map(Ok::<_, ApiError>));
         let hashes = recheck.during(reading).await?;
-        access.engine().restart_deadline();
         let Ok([md5, checksum]) = hashes else {
             return Ok(None);
         };
