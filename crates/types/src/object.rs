@@ -169,6 +169,20 @@ impl Content {
         Some(start..start + len)
     }
 
+    /// Returns the number of the stored part that has exactly the bytes `range` of the version, if there is one.
+    pub fn stored_number(&self, range: &Range<u64>) -> Option<u16> {
+        let Self::Parts { parts, .. } = self else {
+            return None;
+        };
+        let mut end = 0;
+        let found = parts.iter().find(|span| {
+            let start = end;
+            end += span.len;
+            (start..end) == *range
+        });
+        found.map(|span| span.number)
+    }
+
     /// Whether the parts that clients see are slices, which have no rows and no checksums.
     pub fn is_sliced(&self) -> bool {
         matches!(self, Self::Parts { slices, .. } if !slices.is_empty())

@@ -64,18 +64,19 @@ async fn signed_request_can_override_response_headers() {
 }
 
 #[tokio::test]
-async fn get_with_part_number_returns_only_that_part() {
+async fn get_with_part_number_returns_only_the_part_at_that_position() {
     let bucket = Bucket::create().await;
     let bodies = [content("first", MIN_PART_BYTES), content("second", 1_000)];
     let upload = bucket.create_upload("key").await;
     let mut parts = Vec::new();
-    for (number, body) in (1..).zip(&bodies) {
+    for (number, body) in [2, 7].into_iter().zip(&bodies) {
         parts.push(bucket.put_part("key", &upload, number, body.clone()).await);
     }
     let complete = bucket.complete_multipart_upload("key").upload_id(&upload);
     let complete = complete.multipart_upload(completed_upload(parts));
     complete.send().await.unwrap();
-    for (number, body) in (1..).zip(&bodies) {
+    // Above the count of parts, the number of the upload names the part.
+    for (number, body) in [(1, &bodies[0]), (2, &bodies[1]), (7, &bodies[1])] {
         let get = bucket.get_object("key").part_number(number);
         let get = get.send().await.unwrap();
         assert_eq!(get.parts_count(), Some(2));

@@ -18,7 +18,7 @@ fn all_attributes() -> Vec<ObjectAttributes> {
     ]
 }
 
-/// Uploads an object in three parts with checksums of this algorithm, and returns the checksums of the parts.
+/// Uploads an object as the parts 1, 3 and 5 with checksums of this algorithm, and returns the checksums of the parts.
 async fn upload(bucket: &Bucket, algorithm: ChecksumAlgorithm, kind: ChecksumType) -> Vec<String> {
     let create = bucket.create_multipart_upload("key");
     let create = create
@@ -27,7 +27,7 @@ async fn upload(bucket: &Bucket, algorithm: ChecksumAlgorithm, kind: ChecksumTyp
     let upload = create.send().await.unwrap().upload_id.unwrap();
     let mut parts = Vec::new();
     let mut checksums = Vec::new();
-    for (number, len) in [(1, MIN_PART_BYTES), (2, MIN_PART_BYTES), (3, 11)] {
+    for (number, len) in [(1, MIN_PART_BYTES), (3, MIN_PART_BYTES), (5, 11)] {
         let put = bucket.upload_part("key");
         let put = put.upload_id(&upload).part_number(number);
         let put = put.checksum_algorithm(algorithm.clone());
@@ -184,6 +184,28 @@ async fn get_and_head_of_part_return_its_checksum() {
             let attributes = head.checksum_sha256().or(head.checksum_crc32());
             assert_eq!(attributes, Some(checksum.as_str()));
             assert_eq!(head.content_length(), part.content_length());
+        }
+        let last = 2 * MIN_PART_BYTES - 1;
+        for (range, expected) in [
+            (format!("{MIN_PART_BYTES}-{last}"), checksums.get(1)),
+            ("-11".to_owned(), checksums.get(2)),
+            (format!("{MIN_PART_BYTES}-{}", last - 1), None),
+            (format!("1-{MIN_PART_BYTES}"), None),
+            (format!("0-{last}"), None),
+        ] {
+            let get = bucket.get_object("key").range(format!("bytes={range}"));
+            let get = get.checksum_mode(ChecksumMode::Enabled);
+            let get = get.send().await.unwrap();
+            let head = bucket.head_object("key").range(format!("bytes={range}"));
+            let head = head.checksum_mode(ChecksumMode::Enabled);
+            let head = head.send().await.unwrap();
+            let expected = expected.map(String::as_str);
+            let of_get = get.checksum_sha256().or(get.checksum_crc32());
+            let of_head = head.checksum_sha256().or(head.checksum_crc32());
+            assert_eq!([of_get, of_head], [expected; 2], "{range}");
+            assert_eq!(head.parts_count(), None);
+            // The SDK verifies the checksum.
+            get.body.collect().await.unwrap();
         }
         // Without the checksum mode, no checksum is returned.
         let head = bucket.head_object("key");

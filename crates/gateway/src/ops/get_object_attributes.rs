@@ -8,7 +8,7 @@ use cairn_s3::input::{ObjectAttribute, ObjectAttributesInput};
 use cairn_s3::operations::Operation;
 use cairn_s3::output::{ObjectAttributesOutput, PartAttributes, describes_parts};
 use cairn_types::namespace::root::BucketEntry;
-use cairn_types::object::{Content, ObjectVersion};
+use cairn_types::object::{Content, ObjectVersion, PartSpan};
 
 use super::{OperationContext, OperationResult, with_index};
 use crate::api_error::ApiError;
@@ -48,7 +48,8 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     Err(ReadError::Superseded.into())
 }
 
-/// Returns the requested parts; `None` if the version was replaced meanwhile.
+/// Returns the requested parts under their positions, by which `GetObject` reads them. Returns `None` if
+/// the version was replaced meanwhile.
 async fn parts(
     access: &BucketAccess,
     input: &ObjectAttributesInput,
@@ -60,22 +61,21 @@ async fn parts(
         return Ok(Some(Vec::new()));
     };
     let limit = usize::try_from(input.limit).unwrap_or(usize::MAX);
-    let following = parts.iter().filter(|part| part.number > input.after);
-    let page: Vec<_> = following.take(limit).collect();
+    let following = parts.iter().zip(1..).skip(input.after.into());
+    let page: Vec<(&PartSpan, u16)> = following.take(limit).collect();
     let includes =
         input.includes(ObjectAttribute::ObjectParts) && describes_parts(object, input.dialect);
-    let Some(first) = page.first().filter(|_| includes) else {
+    let Some((first, _)) = page.first().filter(|_| includes) else {
         return Ok(Some(Vec::new()));
     };
     if object.content.is_sliced() {
-        let slices = page.iter().map(|slice| PartAttributes {
-            number: slice.number,
+        let slices = page.iter().map(|&(slice, position)| PartAttributes {
+            number: position,
             len: slice.len,
             checksum: None,
         });
         return Ok(Some(slices.collect()));
     }
-    let count = page.len();
     let look_up = |engine: Engine, bucket: Arc<BucketEntry>| async move {
         let uploads = engine.uploads();
         let from = first.number;
@@ -83,11 +83,12 @@ async fn parts(
         Ok(found.await?)
     };
     let found = access.retry_on_settings_change(look_up).await?;
-    if found.len() < count {
+    if found.len() < page.len() {
         return Ok(None);
     }
-    let parts = found.into_iter().take(count).map(|part| PartAttributes {
-        number: part.number,
+    let rows = found.into_iter().zip(page);
+    let parts = rows.map(|(part, (_, position))| PartAttributes {
+        number: position,
         len: part.len,
         checksum: part.checksum,
     });

@@ -34,10 +34,12 @@ struct NextPart {
 /// Response to a HEAD request for one part.
 enum PartLookup {
     Found {
+        /// Offset of the part in the object, if the response has it.
+        start: Option<u64>,
         len: u64,
         part_count: usize,
     },
-    /// The object has no part with the number.
+    /// The object has no part with the number. Below the last part, only an earlier release of Cairn reports that.
     Gap,
     /// The object is not stored in parts.
     Undivided,
@@ -166,7 +168,13 @@ impl ObjectCopy<'_> {
     ) -> Result<Option<NextPart>, Error> {
         for number in first..=PARTS_MAX {
             match self.look_up(number).await? {
-                PartLookup::Found { len, part_count } => {
+                // Numbers and positions differ if the copy began before the server's upgrade.
+                PartLookup::Found {
+                    start: Some(start), ..
+                } if start != progress.copied_len => break,
+                PartLookup::Found {
+                    len, part_count, ..
+                } => {
                     let start = progress.copied_len;
                     let range = start..start.saturating_add(len);
                     return Ok(Some(NextPart {
@@ -207,8 +215,16 @@ impl ObjectCopy<'_> {
         };
         let count = response.header("x-amz-mp-parts-count");
         let count = count.and_then(|count| count.parse().ok());
+        let start = response.header("content-range").and_then(|range| {
+            let (first, _) = range.strip_prefix("bytes ")?.split_once('-')?;
+            first.parse().ok()
+        });
         Ok(match response.content_len().zip(count) {
-            Some((len, part_count)) => PartLookup::Found { len, part_count },
+            Some((len, part_count)) => PartLookup::Found {
+                start,
+                len,
+                part_count,
+            },
             None => PartLookup::Undivided,
         })
     }

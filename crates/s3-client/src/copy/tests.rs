@@ -52,8 +52,14 @@ impl Server {
     }
 
     fn describe_part(&self, number: u16) -> Response {
+        let earlier = self.parts.iter().filter(|part| part.0 < number);
+        let start: u64 = earlier.map(|part| part.1).sum();
         match self.parts.iter().find(|part| part.0 == number) {
             Some((_, len)) => with_headers(&[
+                (
+                    "content-range",
+                    &format!("bytes {start}-{}/*", start + len - 1),
+                ),
                 ("content-length", &len.to_string()),
                 ("x-amz-mp-parts-count", &self.parts.len().to_string()),
             ]),
@@ -215,6 +221,23 @@ async fn rest_is_divided_evenly_from_the_first_part_that_is_too_long() {
 
     let expected = [part(3, 0, 5), part(4, 5, 69), part(5, 69, 107)];
     assert_eq!(server.stored(), expected);
+}
+
+#[tokio::test]
+async fn copy_that_began_with_numbers_continues_where_parts_are_read_by_position() {
+    let lengths = [5 * MIB, 6 * MIB, 7 * MIB];
+    let numbered = |first: u16| (first..).zip(lengths).collect::<Vec<_>>();
+    let (_, earlier) = Server::start(&numbered(2), StatusCode::OK);
+    let (server, upgraded) = Server::start(&numbered(1), StatusCode::OK);
+    let properties = properties(18 * MIB, "COMPOSITE");
+
+    let begun = copy(&earlier, PART_LEN_MAX);
+    let unfinished = begun.in_parts(&properties, None, 0).await.unwrap();
+    let continued = copy(&upgraded, PART_LEN_MAX);
+    let rest = continued.in_parts(&properties, unfinished, u64::MAX).await;
+
+    assert_eq!(rest.unwrap(), None);
+    assert_eq!(server.stored(), [part(3, 5, 18)]);
 }
 
 #[tokio::test]

@@ -31,7 +31,7 @@ pub struct ReadObjectInput {
     pub conditions: ReadConditions,
     /// Requested range with the original text of the `Range` header, or `None` for the whole object.
     pub range: Option<(RangeSpec, String)>,
-    /// Number of the requested part, or `None` for the whole object.
+    /// Position of the requested part, from 1, or `None` for the whole object.
     pub part_number: Option<u16>,
     /// Whether the response contains the checksum.
     pub includes_checksum: bool,
@@ -228,6 +228,9 @@ fn value(request: &Request<'_>, name: &'static str) -> Result<Option<HeaderValue
 
 /// Returns the plan for a part. An object that was not uploaded in parts counts as a single part with the
 /// number 1.
+///
+/// `number` is the position of the part, because clients request 1 to `x-amz-mp-parts-count` also if the upload skipped
+/// numbers. Above that count, it is the number under which the part was uploaded, as in earlier releases.
 fn plan_part(number: u16, object: &ObjectVersion, out_of_range: Code) -> Result<ReadPlan, S3Error> {
     let not_satisfiable =
         || S3Error::new(out_of_range).detail("PartNumberRequested", number.to_string());
@@ -238,9 +241,10 @@ fn plan_part(number: u16, object: &ObjectVersion, out_of_range: Code) -> Result<
         let whole = RangeSpec::From(0, None).resolve(object.len);
         return Ok(whole.map_or(ReadPlan::Whole, ReadPlan::Range));
     };
+    let is_position = usize::from(number) <= parts.len();
     let mut start = 0;
-    for part in parts {
-        if part.number == number {
+    for (part, position) in parts.iter().zip(1..) {
+        if number == if is_position { position } else { part.number } {
             return Ok(ReadPlan::Part {
                 range: RangeSpec::From(0, None)
                     .resolve(part.len)

@@ -209,9 +209,9 @@ fn read_plan_follows_the_conditions() {
 }
 
 #[test]
-fn read_plan_follows_the_part_number() {
+fn read_plan_follows_the_position_of_a_part_and_beyond_the_count_its_number() {
     let range = |start, len| ByteRange { start, len };
-    let spans = [10, 0, 5].iter().zip(1..);
+    let spans = [10, 0, 5].iter().zip([2, 3, 5]);
     let spans = spans.map(|(len, number)| PartSpan { number, len: *len });
     let content = Content::Parts {
         upload: UploadId::new(1),
@@ -230,6 +230,8 @@ fn read_plan_follows_the_part_number() {
         ("2", part(None)),
         ("3", part(Some(range(10, 5)))),
         ("4", Err(Code::InvalidPartNumber)),
+        ("5", part(Some(range(10, 5)))),
+        ("6", Err(Code::InvalidPartNumber)),
         ("0", Err(Code::InvalidArgument)),
         ("10001", Err(Code::InvalidArgument)),
         ("-1", Err(Code::InvalidArgument)),

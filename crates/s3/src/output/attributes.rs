@@ -6,7 +6,7 @@ use cairn_types::object::ObjectVersion;
 use http::{Response, header};
 
 use super::multipart::write_checksum_value;
-use super::object::write_checksum;
+use super::object::{part_count, write_checksum};
 use super::versions::set_read_version;
 use super::{document, set};
 use crate::date::format_http_date;
@@ -29,7 +29,7 @@ pub struct ObjectAttributesOutput<'a> {
 /// Part of a multipart object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartAttributes {
-    /// Part number.
+    /// Position among the parts of the object, from 1.
     pub number: u16,
     /// Length in bytes.
     pub len: u64,
@@ -58,11 +58,8 @@ impl ObjectAttributesOutput<'_> {
             }
             xml.close("Checksum");
         }
-        if let Some(parts) = self.object.content.shown_parts()
-            && includes(ObjectAttribute::ObjectParts)
-        {
-            let last = parts.last().map_or(0, |part| part.number);
-            self.write_parts(&mut xml, parts.len(), last);
+        if self.object.content.shown_parts().is_some() && includes(ObjectAttribute::ObjectParts) {
+            self.write_parts(&mut xml, part_count(&self.object.content));
         }
         if includes(ObjectAttribute::StorageClass) {
             xml.text("StorageClass", self.object.headers.storage_class.name());
@@ -78,8 +75,8 @@ impl ObjectAttributesOutput<'_> {
         response
     }
 
-    /// Writes `ObjectParts`. The object has `count` parts, and `last` is the highest part number.
-    fn write_parts(&self, xml: &mut XmlWriter, count: usize, last: u16) {
+    /// Writes `ObjectParts`. The object has `count` parts.
+    fn write_parts(&self, xml: &mut XmlWriter, count: u16) {
         let next = self
             .parts
             .last()
@@ -88,10 +85,10 @@ impl ObjectAttributesOutput<'_> {
         xml.value("PartsCount", &count);
         if describes_parts(self.object, self.input.dialect) {
             xml.value("PartNumberMarker", &self.input.after);
-            let marker = if self.input.after < last { next } else { 0 };
+            let marker = if self.input.after < count { next } else { 0 };
             xml.value("NextPartNumberMarker", &marker);
             xml.value("MaxParts", &self.input.limit);
-            xml.value("IsTruncated", &(next < last));
+            xml.value("IsTruncated", &(next < count));
             for part in self.parts {
                 write_part(xml, part);
             }

@@ -7,7 +7,7 @@ mod object;
 mod page;
 mod upload;
 
-pub(crate) use object::{Body, ChecksumForm, Encryption, Object, Settings};
+pub(crate) use object::{Body, Checksum, ChecksumForm, Encryption, Object, Settings};
 pub(crate) use page::{Entry, Page, Pattern, Position};
 pub(crate) use upload::{Part, Upload};
 

@@ -59,18 +59,18 @@ pub(super) fn hide_forbidden_checksum(
     }
 }
 
-/// Returns the checksum of the requested part. Returns `None` unless the request specifies both a part number
-/// and checksum mode, and the part has a checksum with the same algorithm as the object.
+/// Returns the checksum of the part that a request in checksum mode selects, by its position or by exactly its
+/// range. Returns `None` unless the part has a checksum with the same algorithm as the object.
 async fn part_checksum(
     access: &BucketAccess,
     input: &ReadObjectInput,
     plan: &ReadPlan,
     object: &ObjectVersion,
 ) -> Result<Option<ObjectChecksum>, ReadFailure> {
-    let (ReadPlan::Part { .. }, Content::Parts { upload, .. }) = (plan, &object.content) else {
+    let Content::Parts { upload, .. } = &object.content else {
         return Ok(None);
     };
-    let Some(number) = input.part_number.filter(|_| input.includes_checksum) else {
+    let Some(number) = selected_part(plan, object).filter(|_| input.includes_checksum) else {
         return Ok(None);
     };
     let Some(whole) = object
@@ -89,6 +89,17 @@ async fn part_checksum(
     let part = parts.into_iter().find(|part| part.number == number);
     let checksum = part.ok_or(ReadFailure::Replaced)?.checksum;
     Ok(checksum.filter(|sum| sum.checksum.algorithm() == whole.checksum.algorithm()))
+}
+
+/// Returns the number of the stored part that has exactly the selected bytes.
+fn selected_part(plan: &ReadPlan, object: &ObjectVersion) -> Option<u16> {
+    let bytes = match (plan, plan.range(object.len)) {
+        (ReadPlan::NotModified | ReadPlan::Whole, _) => return None,
+        (_, Some(range)) => range.start..range.start + range.len,
+        // Only the last part can be empty.
+        (_, None) => object.len..object.len,
+    };
+    object.content.stored_number(&bytes)
 }
 
 /// Returns the status, and the headers that follow from the version and the rules of its bucket.

@@ -101,7 +101,7 @@ fn requested_attributes_are_written_in_s3_order() {
 fn parts_without_checksums_are_listed_only_in_the_ceph_dialect() {
     let object = completed(None);
     let last = PartAttributes {
-        number: 4,
+        number: 3,
         len: 5,
         checksum: None,
     };
@@ -116,8 +116,8 @@ fn parts_without_checksums_are_listed_only_in_the_ceph_dialect() {
     assert_eq!(
         write(Dialect::Ceph),
         "<ObjectParts><PartsCount>3</PartsCount><PartNumberMarker>1</PartNumberMarker>\
-         <NextPartNumberMarker>4</NextPartNumberMarker><MaxParts>1</MaxParts><IsTruncated>false</IsTruncated>\
-         <Part><PartNumber>4</PartNumber><Size>5</Size></Part></ObjectParts>"
+         <NextPartNumberMarker>3</NextPartNumberMarker><MaxParts>1</MaxParts><IsTruncated>false</IsTruncated>\
+         <Part><PartNumber>3</PartNumber><Size>5</Size></Part></ObjectParts>"
     );
 }
 

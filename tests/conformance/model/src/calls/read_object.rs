@@ -13,7 +13,7 @@ use crate::call::{
     Refusals, expect_equal, expect_header, expect_version, quoted,
 };
 use crate::draw::{Draw, INVALID_ID};
-use crate::model::{Lookup, Model, Object, Version};
+use crate::model::{Checksum, ChecksumForm, Lookup, Model, Object, Version};
 
 const INVALID_RANGE: (u16, &str) = (416, "InvalidRange");
 const INVALID_PART_NUMBER: (u16, &str) = (416, "InvalidPartNumber");
@@ -173,22 +173,28 @@ impl ReadObject {
         let parts = parts.map(|_| object.parts.len().to_string());
         expect_header(response, "x-amz-mp-parts-count", parts.as_deref())?;
         object.settings.check(response)?;
-        self.check_checksum(response, object, range.len() < len)
+        self.check_checksum(response, object, &range)
     }
 
-    /// Checks the checksum headers, which must be present only if they were requested and the whole object is
-    /// returned. Reads by part number are not checked.
+    /// Checks the checksum headers, which must be present only if they were requested. They describe the whole
+    /// object, or exactly one part of an object with a composite checksum.
     fn check_checksum(
         &self,
         response: &Response,
         object: &Object,
-        is_partial: bool,
+        range: &Range<usize>,
     ) -> Result<(), Difference> {
-        if self.part.is_some() {
-            return Ok(());
-        }
-        let checksum = object.checksum.as_ref();
-        let checksum = checksum.filter(|_| self.requests_checksum && !is_partial);
+        let is_part = matches!(self.selection(object), Selection::Bytes(_))
+            && object.parts.iter().any(|part| part.bytes == *range);
+        let checksum = match object.checksum.clone().filter(|_| self.requests_checksum) {
+            Some(whole) if is_part && whole.form == ChecksumForm::Composite => Some(Checksum {
+                value: whole.algorithm.value(&object.body.slice(range.clone())),
+                ..whole
+            }),
+            Some(_) if self.part.is_some() && object.parts.len() > 1 => None,
+            whole => whole.filter(|_| range.len() == object.body.len()),
+        };
+        let checksum = checksum.as_ref();
         let actual = response
             .headers
             .iter()
@@ -291,7 +297,15 @@ fn draw_selection(draw: &mut Draw<'_>, object: &Object) -> (Option<String>, Opti
     };
     match draw.below(100) {
         0..64 => (None, None),
-        64..90 => (Some(draw_range(draw, len)), None),
+        64..84 => (Some(draw_range(draw, len)), None),
+        84..90 => {
+            let ranges = object.parts.iter().map(|part| part.bytes.clone());
+            let range = match draw.one_of(ranges).filter(|bytes| !bytes.is_empty()) {
+                Some(bytes) => format!("bytes={}-{}", bytes.start, bytes.end - 1),
+                None => draw_range(draw, len),
+            };
+            (Some(range), None)
+        }
         90..98 => (None, Some(part(draw))),
         _ => (Some(draw_range(draw, len)), Some(part(draw))),
     }
@@ -333,7 +347,8 @@ fn select_range(range: &str, len: usize) -> Selection {
     }
 }
 
-/// An object that was not uploaded in parts counts as its own part 1.
+/// An object that was not uploaded in parts counts as its own part 1. A number above the count of parts is that of
+/// the upload.
 fn select_part(number: u16, object: &Object) -> Selection {
     if object.parts.is_empty() {
         return match number {
@@ -342,7 +357,8 @@ fn select_part(number: u16, object: &Object) -> Selection {
             _ => Selection::Refused(INVALID_PART_NUMBER),
         };
     }
-    let part = object.parts.iter().find(|part| part.number == number);
+    let by_position = object.parts.get(usize::from(number) - 1);
+    let part = by_position.or_else(|| object.parts.iter().find(|part| part.number == number));
     part.map_or(Selection::Refused(INVALID_PART_NUMBER), |part| {
         Selection::Bytes(part.bytes.clone())
     })

@@ -13,11 +13,13 @@ import java.util.Map;
 import java.util.Random;
 import software.amazon.awssdk.auth.credentials.AwsBasicCredentials;
 import software.amazon.awssdk.auth.credentials.StaticCredentialsProvider;
+import software.amazon.awssdk.core.async.AsyncResponseTransformer;
 import software.amazon.awssdk.core.sync.RequestBody;
 import software.amazon.awssdk.regions.Region;
 import software.amazon.awssdk.services.s3.S3AsyncClient;
 import software.amazon.awssdk.services.s3.S3Client;
 import software.amazon.awssdk.services.s3.S3Configuration;
+import software.amazon.awssdk.services.s3.model.CompletedPart;
 import software.amazon.awssdk.services.s3.model.NoSuchKeyException;
 import software.amazon.awssdk.services.s3.model.ObjectIdentifier;
 import software.amazon.awssdk.services.s3.model.S3Exception;
@@ -47,12 +49,18 @@ public final class Round {
         return client.getObjectAsBytes(request -> request.bucket(BUCKET).key(key)).asByteArray();
     }
 
+    private static S3AsyncClient multipartClient() {
+        return S3AsyncClient.builder().endpointOverride(ENDPOINT).region(REGION).credentialsProvider(KEYS)
+                .forcePathStyle(true).multipartEnabled(true).build();
+    }
+
     public static void main(String[] arguments) throws Exception {
         try (S3Client client = S3Client.builder().endpointOverride(ENDPOINT).region(REGION).credentialsProvider(KEYS)
                 .forcePathStyle(true).build()) {
             client.createBucket(request -> request.bucket(BUCKET));
             small(client);
             large(client);
+            skippedPartNumbers(client);
             listing(client);
             client.deleteBucket(request -> request.bucket(BUCKET));
         }
@@ -93,8 +101,7 @@ public final class Round {
         byte[] large = random((30 << 20) + 7);
         Path file = Files.write(Path.of("large"), large);
         Path back = Path.of("back");
-        try (S3AsyncClient parallel = S3AsyncClient.builder().endpointOverride(ENDPOINT).region(REGION)
-                        .credentialsProvider(KEYS).forcePathStyle(true).multipartEnabled(true).build();
+        try (S3AsyncClient parallel = multipartClient();
                 S3TransferManager transfers = S3TransferManager.builder().s3Client(parallel).build()) {
             transfers.uploadFile(upload -> upload.putObjectRequest(request -> request.bucket(BUCKET).key("large"))
                     .source(file)).completionFuture().join();
@@ -108,6 +115,29 @@ public final class Round {
         byte[] range = client.getObjectAsBytes(request -> request.bucket(BUCKET).key("large").range("bytes=8388600-8388620"))
                 .asByteArray();
         check(Arrays.equals(range, Arrays.copyOfRange(large, 8388600, 8388621)), "range differs");
+    }
+
+    /** Downloads an object of the parts 1, 3 and 5, which the client requests as 1, 2 and 3. */
+    private static void skippedPartNumbers(S3Client client) {
+        int partLength = 5 << 20;
+        byte[] whole = random(2 * partLength + 1000);
+        String upload = client.createMultipartUpload(request -> request.bucket(BUCKET).key("gaps")).uploadId();
+        List<CompletedPart> parts = new ArrayList<>();
+        for (int start = 0; start < whole.length; start += partLength) {
+            int number = 2 * parts.size() + 1;
+            byte[] body = Arrays.copyOfRange(whole, start, Math.min(start + partLength, whole.length));
+            String etag = client.uploadPart(request -> request.bucket(BUCKET).key("gaps").uploadId(upload)
+                    .partNumber(number), RequestBody.fromBytes(body)).eTag();
+            parts.add(CompletedPart.builder().partNumber(number).eTag(etag).build());
+        }
+        client.completeMultipartUpload(request -> request.bucket(BUCKET).key("gaps").uploadId(upload)
+                .multipartUpload(listed -> listed.parts(parts)));
+        try (S3AsyncClient parallel = multipartClient()) {
+            byte[] back = parallel.getObject(request -> request.bucket(BUCKET).key("gaps"),
+                    AsyncResponseTransformer.toBytes()).join().asByteArray();
+            check(Arrays.equals(back, whole), "the object with skipped part numbers differs");
+        }
+        client.deleteObject(request -> request.bucket(BUCKET).key("gaps"));
     }
 
     private static void listing(S3Client client) {
