@@ -395,6 +395,7 @@ fn mutate_data<S: Store>(
             checksum,
             declared_len,
             slices,
+            announced_id,
         } => {
             let completion = complete::Completion {
                 upload,
@@ -403,6 +404,7 @@ fn mutate_data<S: Store>(
                 checksum: checksum.as_ref(),
                 declared_len: *declared_len,
                 slices,
+                announced_id: *announced_id,
             };
             complete::complete(context, &completion)
         }

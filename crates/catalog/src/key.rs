@@ -29,7 +29,7 @@
 //! | 1b | bucket ACLs | bucket u64 | `BucketAclRow` | separate from 10, which every write reads |
 //! | 1c | bucket policies | bucket u64 | `BucketPolicyRow` | like 1b |
 //! | 1d | bucket documents | bucket u64, kind u8 | `BucketDocumentRow` | like 1b |
-//! | 1e | foreign ids | bucket u64, key text, id | `ForeignIdRow` | finds an imported version by its id at the source |
+//! | 1e | foreign ids | bucket u64, key text, id | `ForeignIdRow` | finds a version by its id at the source of an import, or by its announced id |
 //! | 1f | adoptions | bucket u64, key text | `AdoptionRow` | keys that clients have taken over from a running import |
 //! | 20 | collection | – | `CollectionRow` | collection horizon and blob counts |
 //! | 21 | blobs | blob u128 | `BlobRow` | one row per blob, so that it is in one state only: referenced, freed or condemned |

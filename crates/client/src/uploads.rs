@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use cairn_types::checksum::Checksum;
 use cairn_types::id::{GroupId, UploadId};
+use cairn_types::import::ForeignId;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{
     Committed, CompletedPart, Hold, ListUploads, ListedPart, ListedUpload, PartContent, SharedPart,
@@ -51,6 +52,8 @@ pub struct Completion {
     pub declared_len: Option<u64>,
     /// Slices of a version that comes from a backup; otherwise empty.
     pub slices: Vec<PartSpan>,
+    /// Id that a response has announced for the version: see `NewObject::announced_id`.
+    pub announced_id: Option<ForeignId>,
 }
 
 /// Page of the parts of an open upload.
@@ -206,6 +209,7 @@ impl Uploads {
             checksum: completion.checksum,
             declared_len: completion.declared_len,
             slices: completion.slices,
+            announced_id: completion.announced_id,
         };
         let reply = self.mutate_upload(bucket, upload, mutation).await?;
         reply.try_map(|reply| match reply {

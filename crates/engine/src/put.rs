@@ -25,6 +25,7 @@ use cairn_types::checksum::{Checksum, ObjectChecksum};
 use cairn_types::encryption::{Encryption, EncryptionMode, encrypted_len};
 use cairn_types::etag::ETag;
 use cairn_types::id::GroupId;
+use cairn_types::import::ForeignId;
 use cairn_types::namespace::data::{Committed, UploadKey, WriteCondition, extents};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::{Content, NewObject, NewPart, ObjectHeaders};
@@ -83,6 +84,8 @@ pub struct ObjectMetadata {
     pub headers: ObjectHeaders,
     /// Owner, ACL, tags and object lock.
     pub settings: ObjectSettings,
+    /// Id that a response has announced for the version: see `NewObject::announced_id`.
+    pub announced_id: Option<ForeignId>,
 }
 
 impl From<ObjectHeaders> for ObjectMetadata {
@@ -90,7 +93,7 @@ impl From<ObjectHeaders> for ObjectMetadata {
     fn from(headers: ObjectHeaders) -> Self {
         Self {
             headers,
-            settings: ObjectSettings::default(),
+            ..Self::default()
         }
     }
 }
@@ -417,6 +420,7 @@ impl StagedBody {
             headers: metadata.headers.clone(),
             settings: metadata.settings.clone(),
             content: self.content.clone(),
+            announced_id: metadata.announced_id,
         }
     }
 

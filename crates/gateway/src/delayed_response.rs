@@ -2,7 +2,8 @@
 //!
 //! Copying gigabytes produces no result until the commit, and clients disconnect after a minute without data.
 //! So the gateway does what S3 does: it sends status 200 early, then spaces to keep the connection alive, and
-//! finally an XML document with the result or an error.
+//! finally an XML document with the result or an error. The headers of such a response describe a version that does
+//! not exist yet: see `ops::announcement`.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_s3::output::{xml_head, xml_response};
 use cairn_s3::xml::writer::XML_DECLARATION;
+use futures::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, Response};
 
 use crate::api_error::{ApiError, catch_panic};
@@ -23,6 +25,26 @@ const EARLY_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// on a body that has brought less than one byte per second for five seconds.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(500);
 
+/// Operation that may outlast `EARLY_RESPONSE_TIMEOUT`.
+pub(crate) struct SlowOperation {
+    pub(crate) work: Work,
+    /// Headers that are known before the work is done.
+    pub(crate) headers: HeaderMap,
+    /// Headers that take the place of [`CompletedWork::headers`]. The future is polled only if the work is slow.
+    pub(crate) early_headers: BoxFuture<'static, HeaderMap>,
+}
+
+impl SlowOperation {
+    /// Creates an operation without early headers.
+    pub(crate) fn new(work: Work, headers: HeaderMap) -> Self {
+        Self {
+            work,
+            headers,
+            early_headers: Box::pin(async { HeaderMap::new() }),
+        }
+    }
+}
+
 /// Parts of the response to a slow operation that has succeeded.
 #[derive(Debug)]
 pub(crate) struct CompletedWork {
@@ -30,7 +52,7 @@ pub(crate) struct CompletedWork {
     pub(crate) index: u64,
     /// Root element of the XML document.
     pub(crate) element: String,
-    /// Additional headers. Dropped if the response has already begun.
+    /// Additional headers. A response that has begun early has its early headers instead.
     pub(crate) headers: HeaderMap,
 }
 
@@ -57,29 +79,39 @@ enum StreamState<R> {
     End,
 }
 
-/// Runs `work` and responds when it is done. If it takes longer than `EARLY_RESPONSE_TIMEOUT`, the response
-/// begins after that time, while the work continues. `headers` are sent in both cases. `error_element`
-/// formats an error that occurs after the response has begun. The work is cancelled if the client
-/// disconnects.
+/// Runs the work and responds when it is done. If it takes longer than `EARLY_RESPONSE_TIMEOUT`, the response
+/// begins as soon as the early headers are ready, while the work continues. `error_element` formats an error that
+/// occurs after the response has begun. The work is cancelled if the client disconnects.
 ///
 /// # Errors
-/// The error of `work`, if it fails before the response has begun.
+/// The error of the work, if it fails before the response has begun.
 pub(crate) async fn respond<R>(
-    work: Work,
-    headers: HeaderMap,
+    operation: SlowOperation,
     error_element: R,
 ) -> Result<Response<ResponseBody>, ApiError>
 where
     R: FnOnce(&ApiError) -> String + Send + 'static,
 {
+    let SlowOperation {
+        work,
+        headers,
+        early_headers,
+    } = operation;
     let mut work: Work = Box::pin(catch_panic(work));
-    let Ok(completed) = tokio::time::timeout(EARLY_RESPONSE_TIMEOUT, &mut work).await else {
-        let stream = futures::stream::unfold(StreamState::Start(work, error_element), next_chunk);
-        let mut response = xml_head().map(|()| ResponseBody::of_work(stream));
-        response.headers_mut().extend(headers);
-        return Ok(response);
+    let begin_early = async {
+        tokio::time::sleep(EARLY_RESPONSE_TIMEOUT).await;
+        early_headers.await
     };
-    Ok(completed?.into_response(headers))
+    let early_headers = tokio::select! {
+        biased;
+        completed = &mut work => return Ok(completed?.into_response(headers)),
+        early_headers = begin_early => early_headers,
+    };
+    let stream = futures::stream::unfold(StreamState::Start(work, error_element), next_chunk);
+    let mut response = xml_head().map(|()| ResponseBody::of_work(stream));
+    response.headers_mut().extend(headers);
+    response.headers_mut().extend(early_headers);
+    Ok(response)
 }
 
 async fn next_chunk<R>(
@@ -139,7 +171,12 @@ mod tests {
             })
         };
         let error_element = |error: &ApiError| format!("<Error>{}</Error>", error.code().name());
-        let response = respond(Box::pin(work), header("x-known"), error_element).await;
+        let operation = SlowOperation {
+            work: Box::pin(work),
+            headers: header("x-known"),
+            early_headers: Box::pin(async { header("x-early") }),
+        };
+        let response = respond(operation, error_element).await;
         let response = response.map_err(|error| error.code())?;
         assert_eq!(response.status(), 200);
         assert_eq!(response.headers()["content-type"], "application/xml");
@@ -156,6 +193,7 @@ mod tests {
         let (head, text) = respond_after(Duration::from_secs(4), false).await.unwrap();
         assert_eq!(head.headers()["x-cairn-index"], "7");
         assert_eq!(head.headers()["x-made"], "1");
+        assert!(!head.headers().contains_key("x-early"));
         assert_eq!(text, "<Result/>");
         let failed = respond_after(Duration::from_secs(4), true).await;
         assert_eq!(failed.map(|_| ()), Err(Code::NoSuchUpload));
@@ -169,7 +207,8 @@ mod tests {
             (6_100, true, "  <Error>NoSuchUpload</Error>"),
         ] {
             let duration = Duration::from_millis(millis);
-            let (_, text) = respond_after(duration, fails).await.unwrap();
+            let (head, text) = respond_after(duration, fails).await.unwrap();
+            assert_eq!(head.headers()["x-early"], "1");
             assert_eq!(text, expected);
         }
     }

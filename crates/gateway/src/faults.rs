@@ -240,7 +240,7 @@ mod tests {
     use http::HeaderMap;
 
     use super::*;
-    use crate::delayed_response::{self, CompletedWork};
+    use crate::delayed_response::{self, CompletedWork, SlowOperation};
 
     #[tokio::test(start_paused = true)]
     async fn slow_operation_completes_before_its_response_is_lost() {
@@ -258,7 +258,8 @@ mod tests {
                 headers: HeaderMap::new(),
             })
         });
-        let response = delayed_response::respond(work, HeaderMap::new(), |_| String::new());
+        let operation = SlowOperation::new(work, HeaderMap::new());
+        let response = delayed_response::respond(operation, |_| String::new());
         let response = response.await.unwrap();
         assert!(committed.try_recv().is_err());
 

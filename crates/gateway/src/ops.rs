@@ -3,6 +3,7 @@
 
 mod abort_multipart_upload;
 pub(crate) mod account_limits;
+mod announcement;
 mod bucket_acl;
 mod bucket_cors;
 mod bucket_encryption;
@@ -78,14 +79,14 @@ use cairn_types::namespace::{FEED_VERSION, Refusal};
 use futures::future::{self, BoxFuture};
 use futures::{FutureExt, TryFutureExt};
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Response};
+use http::{HeaderValue, Response};
 use http_body::Body;
 
 use crate::Gateway;
 use crate::acl::RequestedSettings;
 use crate::api_error::ApiError;
 use crate::authorize::{AuthorizedRequest, BucketAccess, upload_key};
-use crate::delayed_response::{self, Work};
+use crate::delayed_response::{self, SlowOperation};
 use crate::document_body;
 use crate::faults::Fault;
 use crate::faults::cut::UploadCut;
@@ -407,16 +408,17 @@ impl<'a> OperationContext<'a> {
         Ok(parsed?)
     }
 
-    /// Responds with the result of `work`, and begins the response early if the work is slow (see
-    /// `delayed_response`). `headers` are the headers that are known before the work is done.
-    pub(crate) async fn respond_delayed(&self, work: Work, headers: HeaderMap) -> OperationResult {
+    /// Responds with the result of an operation, and begins the response early if it is slow: see
+    /// `delayed_response`.
+    pub(crate) async fn respond_delayed(&self, mut operation: SlowOperation) -> OperationResult {
         let format = ErrorFormat::of(self.parts, self.gateway.config.dialect);
         let condition = write_condition_name(&self.parts.headers);
         let request_id = self.request_id;
-        let work = Box::pin(work.map_err(move |error| error.with_condition(condition)));
+        let work = operation.work;
+        operation.work = Box::pin(work.map_err(move |error| error.with_condition(condition)));
         let error_element =
             move |error: &ApiError| delayed_error_element(error, &format, request_id);
-        delayed_response::respond(work, headers, error_element).await
+        delayed_response::respond(operation, error_element).await
     }
 
     /// Parses the headers that describe the body: length, encoding and checksums.

@@ -235,8 +235,7 @@ impl Gateway {
             .await?;
         let authorized = self
             .authorizer
-            .authorize(caller, parts, &route, &self.engine);
-        let authorized = authorized
+            .authorize(caller, parts, &route, &self.engine)
             .await
             .map_err(|error| error.with_resource(&route))?;
         if let Some(access) = &authorized.bucket {

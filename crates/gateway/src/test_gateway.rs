@@ -1,6 +1,7 @@
-//! A gateway for unit tests, whose metadata nodes are unreachable.
+//! Gateways for unit tests: one whose metadata nodes are unreachable, and one with a store in memory.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,14 +22,14 @@ use cairn_rpc::socket::Dialer;
 use cairn_runtime::{CpuPool, Metrics, SharedClock, Tasks};
 use cairn_s3::code::Code;
 use cairn_s3::dialect::Dialect;
-use cairn_types::cluster::Topology;
-use cairn_types::id::{ClusterId, Epoch, NodeId, PoolId};
+use cairn_testkit::catalog_node::{self, CLUSTER, CatalogNode, NODE};
+use cairn_testkit::storage_node;
+use cairn_types::cluster::{Disk, Location, Profile, StorageNode, Topology};
+use cairn_types::id::{DiskId, Epoch, PoolId};
 use cairn_types::mode::Mode;
+use cairn_types::namespace::RootMutation;
 
 use crate::{ActiveStorageConfig, Gateway, GatewayConfig, Identities, Services, Signatures};
-
-const CLUSTER: ClusterId = ClusterId::new(1);
-const NODE: NodeId = NodeId::new(1);
 
 /// Creates a gateway. Its metadata calls fail at once. Must be called within a Tokio runtime.
 pub(crate) fn without_metadata(clock: &SharedClock) -> Gateway {
@@ -55,6 +56,78 @@ pub(crate) fn without_metadata(clock: &SharedClock) -> Gateway {
         storage_classes: BTreeMap::new(),
     });
     let peers = Peers::new(caller, Dialer::new(&metrics), []);
+    assemble(meta, topology, peers, clock, metrics)
+}
+
+/// Creates a gateway with the real catalog in the metadata format `format`, and with one disk in memory that is named
+/// after `directory`.
+pub(crate) async fn with_store(clock: &SharedClock, format: u32, directory: &Path) -> Gateway {
+    let metrics = Metrics::new();
+    let tasks = Tasks::new();
+    let caller = catalog_node::gateway();
+    let metadata_node = CatalogNode::new(Arc::clone(clock)).with_apply_version(format);
+    // A step of a manual clock must not end the calls in flight.
+    let timeout = Duration::from_hours(24);
+    let nodes = vec![(NODE, metadata_node.serve(&tasks))];
+    let meta = MetaClient::new(caller.clone(), nodes, Arc::clone(clock), timeout);
+    meta.mutate_root(catalog_node::genesis()).await.unwrap();
+    let (disk, channel) = storage_node::serve(directory, &tasks);
+    let topology = add_disk(&meta, disk).await;
+    let channels = [(NODE, channel)];
+    let peers = Peers::new(caller, Dialer::new(&metrics), channels);
+    assemble(meta, topology, peers, clock, metrics)
+}
+
+/// Registers a disk, and makes it the write pool.
+async fn add_disk(meta: &MetaClient, id: DiskId) -> TopologyCache {
+    let pool = PoolId::new(1);
+    let registration = RootMutation::RegisterStorage {
+        node: StorageNode {
+            id: NODE,
+            name: "storage".to_owned(),
+            address: String::new(),
+            admin_address: String::new(),
+            incarnation: 0,
+            location: Location::default(),
+        },
+        disks: vec![Disk {
+            id,
+            node: NODE,
+            capacity_bytes: 1 << 30,
+            class: String::new(),
+            site: None,
+        }],
+    };
+    let creation = RootMutation::CreatePool {
+        id: pool,
+        name: "default".to_owned(),
+        profile: Profile::new(1, 0).unwrap(),
+        cell_len: 1 << 20,
+        is_fallback: false,
+        disk_class: None,
+    };
+    for mutation in [registration, creation, RootMutation::SetWritePool { pool }] {
+        meta.mutate_root(mutation).await.unwrap();
+    }
+    let topology = TopologyCache::load(meta.clone()).await.unwrap();
+    let groups = RootMutation::CreatePlacementGroups {
+        pool,
+        topology_epoch: topology.current().topology().epoch,
+        members: vec![vec![id]],
+    };
+    meta.mutate_root(groups).await.unwrap();
+    topology.refresh().await.unwrap();
+    topology
+}
+
+/// Creates a gateway whose CPU pool has one thread.
+fn assemble(
+    meta: MetaClient,
+    topology: TopologyCache,
+    peers: Peers,
+    clock: &SharedClock,
+    metrics: Metrics,
+) -> Gateway {
     let parts = Dependencies {
         buckets: Buckets::new(meta.clone()),
         shards: ShardClient::new(peers, topology.clone(), Arc::clone(clock)),

@@ -188,7 +188,14 @@ impl Link {
             encryption,
             part: 0,
         };
-        Ok((ObjectMetadata { headers, settings }, options))
+        Ok((
+            ObjectMetadata {
+                headers,
+                settings,
+                announced_id: None,
+            },
+            options,
+        ))
     }
 
     /// Generates the key of a copy, unless the copy is not to be encrypted.

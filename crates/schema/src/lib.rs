@@ -37,8 +37,8 @@ pub use field::DecodeError;
 pub use maintenance::{disk_health, disk_health_number};
 pub use namespace::{bucket_state, bucket_state_message};
 pub use object::{
-    class_targets, class_targets_message, storage_class, storage_class_number, version_id,
-    version_id_bytes, versioning, versioning_number,
+    announced_id, announced_id_text, class_targets, class_targets_message, storage_class,
+    storage_class_number, version_id, version_id_bytes, versioning, versioning_number,
 };
 pub use settings::{
     canonical_id_text, document, document_kind, document_kind_number, initial_settings,

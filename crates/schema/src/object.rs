@@ -75,6 +75,7 @@ impl From<&NewObject> for proto::NewObject {
             headers: Some((&object.headers).into()),
             content: Some((&object.content).into()),
             settings: object_settings_message(&object.settings),
+            announced_id: announced_id_text(object.announced_id),
         }
     }
 }
@@ -91,6 +92,7 @@ impl TryFrom<proto::NewObject> for NewObject {
             headers: at("headers").decode(message.headers)?,
             settings: object_settings(message.settings)?,
             content: at("content").decode(message.content)?,
+            announced_id: announced_id(at("announced_id"), message.announced_id.as_deref())?,
         })
     }
 }
@@ -319,6 +321,20 @@ pub fn version_id(at: Field, bytes: &[u8]) -> Result<VersionId, DecodeError> {
     let bits = at.bits_128(if foreign.is_some() { own } else { bytes })?;
     let half = |bits: u128| u64::try_from(bits & u128::from(u64::MAX)).expect("masked to 64 bits");
     Ok(VersionId::new(Order::new(half(bits >> 64)), half(bits)).with_foreign(foreign))
+}
+
+/// Encodes the id that was announced for a version.
+pub fn announced_id_text(id: Option<ForeignId>) -> Option<String> {
+    id.map(|id| id.as_str().to_owned())
+}
+
+/// Decodes the result of [`announced_id_text`].
+///
+/// # Errors
+/// The text is not a foreign id.
+pub fn announced_id(at: Field, text: Option<&str>) -> Result<Option<ForeignId>, DecodeError> {
+    text.map(|text| ForeignId::parse(text).ok_or_else(|| at.invalid("malformed version id")))
+        .transpose()
 }
 
 /// Encodes a version named by a client: its id, or no bytes for the null version.

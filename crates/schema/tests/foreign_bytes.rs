@@ -161,6 +161,7 @@ fn missing_message_is_rejected() {
         checksum: None,
         headers: ObjectHeaders::default(),
         content: Content::Inline(Bytes::new()),
+        announced_id: None,
     });
     assert!(NewObject::try_from(whole.clone()).is_ok());
 

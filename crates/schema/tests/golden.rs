@@ -361,6 +361,7 @@ fn bucket_fixtures() -> Vec<(&'static str, DataMutation)> {
             headers: headers(),
             settings: ObjectSettings::default(),
             content,
+            announced_id: None,
         },
         condition,
     };
@@ -539,6 +540,7 @@ fn version_fixtures() -> Vec<(&'static str, DataMutation)> {
                 },
             },
             content: Content::Inline(Bytes::new()),
+            announced_id: None,
         },
         condition: WriteCondition::IfPresent,
     };
@@ -642,6 +644,7 @@ fn upload_fixtures() -> Vec<(&'static str, DataMutation)> {
         checksum: Checksum::new(ChecksumAlgorithm::Crc32, &[4, 3, 2, 1]),
         declared_len: Some(0),
         slices: Vec::new(),
+        announced_id: None,
     };
     vec![
         ("create_upload", create(Some(spec))),

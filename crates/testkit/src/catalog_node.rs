@@ -36,6 +36,7 @@ const START: Timestamp = Timestamp::from_millis(1_700_000_000_000);
 pub struct CatalogNode {
     groups: Arc<Mutex<HashMap<GroupId, Group>>>,
     clock: SharedClock,
+    apply_version: u32,
 }
 
 #[derive(Default)]
@@ -56,6 +57,16 @@ impl CatalogNode {
         Self {
             groups: Arc::default(),
             clock,
+            apply_version: APPLY_VERSION,
+        }
+    }
+
+    /// Returns this node with the apply version of its commands, and so of the cluster that it creates.
+    #[must_use]
+    pub fn with_apply_version(self, apply_version: u32) -> Self {
+        Self {
+            apply_version,
+            ..self
         }
     }
 
@@ -74,7 +85,7 @@ impl CatalogNode {
     /// If the catalog cannot read a row that it has written.
     pub fn apply(&self, group: GroupId, request: MutationRequest) -> NodeReply<Reply> {
         let command = Command {
-            apply_version: APPLY_VERSION,
+            apply_version: self.apply_version,
             request,
             proposed: self.clock.now(),
             uptime: None,

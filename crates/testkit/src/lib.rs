@@ -12,6 +12,8 @@ pub mod catalog_node;
 pub mod metadata_service;
 #[cfg(feature = "simulated-disk")]
 pub mod simulated_disk;
+#[cfg(feature = "storage-node")]
+pub mod storage_node;
 
 #[cfg(feature = "catalog")]
 pub use btree_store::{BTreeCursor, BTreeStore, ReadCounts};

@@ -288,8 +288,8 @@ impl fmt::Debug for BlobId {
 /// Version id, as shown to clients. It contains the version's place among the versions of its key ([`Order`]), so a
 /// look-up reads only one row. It also contains 64 random bits, so nobody can guess it.
 ///
-/// An imported version also has a [`ForeignId`], which clients see instead. A foreign id in a request has the
-/// order 0 until the catalog has looked it up.
+/// An imported version also has a [`ForeignId`], which clients see instead, and so has a version whose id was
+/// announced before its commit. A foreign id in a request has the order 0 until the catalog has looked it up.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct VersionId {
     order: Order,
@@ -313,7 +313,7 @@ impl VersionId {
         Self { foreign, ..self }
     }
 
-    /// Returns the id that the version had on the server from which it was imported.
+    /// Returns the id that clients see instead of the own one.
     #[must_use]
     pub const fn foreign(self) -> Option<ForeignId> {
         self.foreign

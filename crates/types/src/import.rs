@@ -17,7 +17,8 @@ const ID_LEN_MIN: usize = 26;
 /// Length of a UUID.
 const ID_LEN_MAX: usize = 36;
 
-/// Version id that another server has assigned: 26 to 36 ASCII letters, digits, `.`, `_` and `-`.
+/// Version id that the catalog has not assigned: 26 to 36 ASCII letters, digits, `.`, `_` and `-`. It comes from
+/// another server, or from a response that began before its commit.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ForeignId {
     bytes: [u8; ID_LEN_MAX],
@@ -37,7 +38,17 @@ impl ForeignId {
         (text.len() >= ID_LEN_MIN && text.bytes().all(is_allowed)).then_some(Self { bytes, len })
     }
 
-    /// Returns the id as the other server has written it.
+    /// Creates the id that a response announces before its version is committed, from random bits.
+    ///
+    /// The id has the form of an own one, with an order that no version reaches before the year 2231. So a listing
+    /// that continues after the deleted version repeats the newer versions of its key, and omits none.
+    #[must_use]
+    pub fn announced(bits: u128) -> Self {
+        let text = format!("{:032x}", bits | (0xf << 124));
+        Self::parse(&text).expect("32 hexadecimal digits are a foreign id")
+    }
+
+    /// Returns the id as clients see it.
     #[must_use]
     pub fn as_str(&self) -> &str {
         let (text, _) = self.bytes.split_at(self.len.get().into());

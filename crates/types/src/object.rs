@@ -11,6 +11,7 @@ use crate::cluster::Profile;
 use crate::encryption::{Encryption, KeyFingerprint};
 use crate::etag::ETag;
 use crate::id::{BlobId, UploadId, VersionId};
+use crate::import::ForeignId;
 use crate::name::ObjectKey;
 use crate::namespace::data::WriteCondition;
 use crate::settings::ObjectSettings;
@@ -232,6 +233,9 @@ pub struct NewObject {
     pub settings: ObjectSettings,
     /// Location of the bytes. Never `Parts`, because that variant is created only by completing an upload.
     pub content: Content,
+    /// Id that a client has received already, and that all clients see instead of the version's own. The place among
+    /// the versions of the key is that of the commit. Refused with `InvalidBucketState` unless versioning is enabled.
+    pub announced_id: Option<ForeignId>,
 }
 
 /// Multipart upload to be created.

@@ -173,7 +173,11 @@ impl Destination {
             lock: lock.unwrap_or_default(),
             replication: None,
         };
-        ObjectMetadata { headers, settings }
+        ObjectMetadata {
+            headers,
+            settings,
+            announced_id: None,
+        }
     }
 
     async fn head(

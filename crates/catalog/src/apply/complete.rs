@@ -3,6 +3,7 @@
 use cairn_types::checksum::{Checksum, ChecksumKind, ObjectChecksum};
 use cairn_types::etag::ETag;
 use cairn_types::id::Order;
+use cairn_types::import::ForeignId;
 use cairn_types::namespace::data::{
     CompletedPart, HELD_PART_OFFSET, UploadInfo, UploadKey, WriteCondition,
 };
@@ -34,6 +35,7 @@ pub(super) struct Completion<'a> {
     pub(super) checksum: Option<&'a Checksum>,
     pub(super) declared_len: Option<u64>,
     pub(super) slices: &'a [PartSpan],
+    pub(super) announced_id: Option<ForeignId>,
 }
 
 /// Creates a version from the listed parts of an upload and removes the other parts. The rows of the listed
@@ -54,6 +56,7 @@ pub(super) fn complete<S: Store>(
     import::check_writer(context, upload.bucket, &bucket, &upload.key, recorder.cause)?;
     let versions = KeyVersions::read(context, recorder, bucket.versioning, &upload.key)?;
     check_conditions(&versions, &info, completion.condition)?;
+    versions.check_announced_id(context, completion.announced_id)?;
     let stored = upload::stored_parts(context, upload, upload::MAX_OPEN_ROWS)?;
     let (listed, mut unused) = split_parts(completion.parts, stored)?;
     let max_len = limits::max_multipart_len(context.apply_version());
@@ -66,7 +69,7 @@ pub(super) fn complete<S: Store>(
     let computed = object_checksum::compute(spec, &listed)?;
     let checksum = computed.or_else(|| restored_checksum(&info, completion.checksum));
     check_checksum(completion.checksum, checksum.as_ref())?;
-    let held = slice::covered_source(&listed, &mut unused)?;
+    let held = slice::covered_source(context, upload, &listed, &mut unused)?;
 
     let mut object = ObjectRow {
         random: key_versions::version_random(context, 0),
@@ -83,6 +86,7 @@ pub(super) fn complete<S: Store>(
         content: content(completion, &listed, &held),
         archive: None,
         restore_attempt: 0,
+        announced_id: completion.announced_id,
     };
     let existing =
         replica::adopt_identity(context, upload.bucket, &bucket, &upload.key, &mut object)?;
@@ -287,7 +291,7 @@ fn multipart_etag(parts: &[CompletedPart]) -> ETag {
     ETag::from_parts(hash.finalize().into(), count)
 }
 
-/// Returns the content of the new version. `held` has the parts of the held source if `listed` are its slices.
+/// Returns the content of the new version. `held` has the parts of the held source if `listed` cover it.
 fn content(completion: &Completion<'_>, listed: &[StoredPart], held: &[StoredPart]) -> Content {
     let spans = |parts: &[StoredPart], offset: u16| {
         let span = |part: &StoredPart| PartSpan {

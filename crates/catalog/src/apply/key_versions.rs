@@ -6,6 +6,7 @@
 use bytes::Bytes;
 use cairn_types::account::CanonicalId;
 use cairn_types::id::{BucketId, Order, VersionId};
+use cairn_types::import::ForeignId;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::Refusal;
 use cairn_types::namespace::data::{
@@ -23,7 +24,8 @@ use super::context::{CommandContext, subtract};
 use super::feed::changes::{Cause, Recorder};
 use super::lifecycle::copies;
 use super::lifecycle::schedule::{self, KeyChange};
-use super::{blob, order, upload};
+use super::{blob, limits, order, upload};
+use crate::error::Error;
 use crate::key;
 use crate::query;
 use crate::record;
@@ -90,6 +92,23 @@ impl<'a> KeyVersions<'a> {
                 Some(_),
             ) => Err(Refusal::PreconditionFailed),
         }
+    }
+
+    /// Checks that a new version can have the id that was announced for it, if any.
+    pub(super) fn check_announced_id<S: Store>(
+        &self,
+        context: &CommandContext<'_, S>,
+        announced_id: Option<ForeignId>,
+    ) -> Result<(), Error> {
+        let Some(id) = announced_id else {
+            return Ok(());
+        };
+        if self.creates_null_version() {
+            return Err(Refusal::InvalidBucketState.into());
+        }
+        let taken = context.get(&key::data::foreign_id(self.bucket, self.key, id.as_str()))?;
+        limits::require(taken.is_none(), "the key has a version with this id")?;
+        Ok(())
     }
 
     /// Checks the condition of a deletion and the object lock of the version to delete. Returns `None` if the

@@ -34,6 +34,7 @@ pub(super) fn put<S: Store>(
     import::check_writer(context, bucket, &row, key, recorder.cause)?;
     let versions = KeyVersions::read(context, recorder, row.versioning, key)?;
     versions.check_condition(condition)?;
+    versions.check_announced_id(context, object.announced_id)?;
     blob::check_new(context, extents(&object.content))?;
     let quota = QuotaCheck::begin(context, bucket, row.quota)?;
     let mut object_row = ObjectRow {
@@ -51,6 +52,7 @@ pub(super) fn put<S: Store>(
         content: object.content.clone(),
         archive: None,
         restore_attempt: 0,
+        announced_id: object.announced_id,
     };
     if let Some(existing) = replica::adopt_identity(context, bucket, &row, key, &mut object_row)? {
         blob::free_unreferenced(context, extents(&object.content))?;

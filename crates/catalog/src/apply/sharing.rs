@@ -69,6 +69,8 @@ fn copy_object<S: Store>(
     object_settings::check_initial_lock(&row, &copy.settings.lock)?;
     let link = Link::new(context, bucket, &row, &copy.from, &copy.to)?;
     link.versions.check_condition(&copy.condition)?;
+    link.versions
+        .check_announced_id(context, copy.announced_id)?;
     let source = find(context, bucket, &copy.from, copy.source)?.filter(|source| {
         source.archive.is_none()
             && source.headers.storage_class == copy.headers.storage_class
@@ -82,6 +84,7 @@ fn copy_object<S: Store>(
             lock: object_settings::initial_lock(row.lock, &copy.settings, context.date()),
             ..copy.settings.clone()
         },
+        announced_id: copy.announced_id,
         ..source.ok_or(Refusal::NotShareable)?
     };
     let quota = QuotaCheck::begin(context, bucket, row.quota)?;

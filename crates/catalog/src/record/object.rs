@@ -4,14 +4,15 @@ use cairn_schema::DecodeError;
 use cairn_schema::field::Field;
 use cairn_schema::proto;
 use cairn_schema::{
-    canonical_id_text, object_settings, object_settings_message, optional_canonical_id,
-    storage_class, storage_class_number,
+    announced_id, announced_id_text, canonical_id_text, object_settings, object_settings_message,
+    optional_canonical_id, storage_class, storage_class_number,
 };
 use cairn_types::account::CanonicalId;
 use cairn_types::archive::{Archive, RestoreState};
 use cairn_types::checksum::{ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use cairn_types::etag::ETag;
 use cairn_types::id::{Order, VersionId};
+use cairn_types::import::ForeignId;
 use cairn_types::name::ObjectKey;
 use cairn_types::object::{Content, ObjectHeaders, ObjectVersion};
 use cairn_types::replication::ReplicationState;
@@ -135,6 +136,8 @@ pub(crate) struct ObjectRow {
     pub(crate) archive: Option<Box<Archive>>,
     /// Id of the latest attempt of an ongoing restore; 0 if there is none.
     pub(crate) restore_attempt: u64,
+    /// Id that a response announced before the commit, and that clients see instead of the own one.
+    pub(crate) announced_id: Option<ForeignId>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -169,7 +172,10 @@ impl VersionRow {
 
     /// Returns the id of the version, which is stored at `order`.
     pub(crate) fn id(&self, order: Order) -> VersionId {
-        version_id(order, self.random(), self.replication())
+        match self {
+            Self::Object(object) => object.id(order),
+            Self::DeleteMarker(marker) => version_id(order, marker.random, self.replication()),
+        }
     }
 
     pub(crate) fn is_null(&self) -> bool {
@@ -233,7 +239,8 @@ impl VersionRow {
 impl ObjectRow {
     /// Returns the id of the version, which is stored at `order`.
     pub(crate) fn id(&self, order: Order) -> VersionId {
-        version_id(order, self.random, self.settings.replication.as_deref())
+        let id = version_id(order, self.random, self.settings.replication.as_deref());
+        id.with_foreign(id.foreign().or(self.announced_id))
     }
 
     /// Returns the state of the temporary copy; `None` unless the version is archived.
@@ -287,6 +294,7 @@ impl Record for VersionRow {
                 content: Some((&object.content).into()),
                 archive: object.archive.as_deref().map(Into::into),
                 restore_attempt: object.restore_attempt,
+                announced_id: announced_id_text(object.announced_id),
                 ..common
             },
             Self::DeleteMarker(marker) => proto::VersionRecord {
@@ -331,6 +339,7 @@ impl Record for VersionRow {
             content: at("content").decode(message.content)?,
             archive: archive.map(Box::new),
             restore_attempt: message.restore_attempt,
+            announced_id: announced_id(at("announced_id"), message.announced_id.as_deref())?,
         }))
     }
 }

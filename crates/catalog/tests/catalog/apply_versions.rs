@@ -97,6 +97,7 @@ fn complete(of_part: Option<Checksum>, of_object: Option<Checksum>) -> Mutation 
         checksum: of_object,
         declared_len: None,
         slices: Vec::new(),
+        announced_id: None,
     })
 }
 

@@ -18,6 +18,7 @@ use cairn_types::settings::{InitialSettings, SettingChange};
 use cairn_types::tag::Tags;
 use cairn_types::version::Versioning;
 
+use crate::announced_ids::commits;
 use crate::clock::{DAY, HOUR};
 use crate::feed_steps::subscribed;
 use crate::group::{BUCKET, GROUP, Group, inline, object_key};
@@ -108,6 +109,15 @@ fn root_log_of_apply_version_10_gives_recorded_state_hashes() {
     assert_recorded(GroupId::ROOT, root, log);
 }
 
+#[test]
+fn log_of_apply_version_11_gives_recorded_state_hashes() {
+    let mut group = recording_with_versions(11);
+    for commit in commits(&mut group) {
+        group.mutate(commit).unwrap();
+    }
+    assert_recorded(GROUP, group, include_str!("../golden/log-v11-data.txt"));
+}
+
 fn recording(apply_version: u32) -> Group {
     Group {
         apply_version,
@@ -133,8 +143,8 @@ fn assert_recorded(group: GroupId, recorded: Group, log: &str) {
     replay(group, log);
 }
 
-/// Records the commands whose effects differ between the apply versions 9 and 10.
-fn import_and_stops(apply_version: u32) -> Group {
+/// Records the creation of a bucket with versioning.
+fn recording_with_versions(apply_version: u32) -> Group {
     let mut group = recording(apply_version);
     let opening = DataMutation::OpenBucket {
         bucket: BUCKET,
@@ -144,6 +154,12 @@ fn import_and_stops(apply_version: u32) -> Group {
     };
     group.mutate(opening).unwrap();
     group.set(SettingChange::Versioning(Versioning::Enabled));
+    group
+}
+
+/// Records the commands whose effects differ between the apply versions 9 and 10.
+fn import_and_stops(apply_version: u32) -> Group {
+    let mut group = recording_with_versions(apply_version);
     group.set(SettingChange::Lock(BucketLock::default()));
     group.set(subscribed(ConsumerKind::Import, &[("source", "")]));
     let version = VersionId::new(Order::new(10), 7);

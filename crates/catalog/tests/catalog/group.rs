@@ -244,6 +244,7 @@ pub(crate) fn object(len: u64, content: Content) -> NewObject {
         headers: ObjectHeaders::default(),
         settings: ObjectSettings::default(),
         content,
+        announced_id: None,
     }
 }
 

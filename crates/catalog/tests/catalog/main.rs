@@ -7,6 +7,7 @@
 )]
 
 mod accounts;
+mod announced_ids;
 mod apply_versions;
 mod archive;
 mod audit;

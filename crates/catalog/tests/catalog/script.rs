@@ -419,6 +419,7 @@ impl Script {
             headers,
             settings,
             content,
+            announced_id: None,
         }
     }
 
@@ -758,5 +759,6 @@ fn complete(upload: &UploadKey, completion: &Completion, model: &Model) -> DataM
         checksum,
         declared_len,
         slices: Vec::new(),
+        announced_id: None,
     }
 }

@@ -1,7 +1,7 @@
 //! Copies by reference, renames, and the replacement of shared blobs.
 
 mod parts;
-mod slices;
+pub(crate) mod slices;
 
 use cairn_types::id::{BlobId, PlacementGroupId};
 use cairn_types::namespace::data::{
@@ -28,7 +28,7 @@ fn copy(group: &mut Group, source: &ObjectVersion, to: &str) -> MutationResult {
     change(group, copying(source, to))
 }
 
-fn copying(source: &ObjectVersion, to: &str) -> SharingMutation {
+pub(crate) fn copying(source: &ObjectVersion, to: &str) -> SharingMutation {
     let copy = SharedCopy {
         from: source.key.clone(),
         source: source.version,
@@ -36,6 +36,7 @@ fn copying(source: &ObjectVersion, to: &str) -> SharingMutation {
         headers: source.headers.clone(),
         settings: source.settings.clone(),
         condition: WriteCondition::Always,
+        announced_id: None,
     };
     SharingMutation::Copy(BUCKET, Box::new(copy))
 }

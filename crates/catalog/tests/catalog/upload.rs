@@ -91,6 +91,7 @@ pub(crate) fn complete(
         checksum: None,
         declared_len: None,
         slices: Vec::new(),
+        announced_id: None,
     })
 }
 

@@ -400,6 +400,7 @@ fn completion_can_be_repeated_while_version_exists() {
         checksum: None,
         declared_len: None,
         slices: Vec::new(),
+        announced_id: None,
     };
     let first = group.mutate(complete.clone());
     let Ok(DataReply::Committed(committed)) = &first else {

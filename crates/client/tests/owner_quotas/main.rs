@@ -102,6 +102,7 @@ impl Owner {
             headers: ObjectHeaders::default(),
             settings: ObjectSettings::default(),
             content: Content::Inline(vec![0; usize::try_from(len).unwrap()].into()),
+            announced_id: None,
         };
         let bucket = self.buckets.lookup(&bucket_name(bucket)).await?;
         let objects = Objects::new(self.buckets.clone());

@@ -150,6 +150,7 @@ async fn transition_of_one_sharer_leaves_the_other_in_its_pool() {
         headers: source.headers.clone(),
         settings: source.settings.clone(),
         condition: WriteCondition::Always,
+        announced_id: None,
     };
     engine.objects().copy(&cluster.bucket, &copy).await.unwrap();
     select_pool(&cluster, "2+1", StandardIa).await;

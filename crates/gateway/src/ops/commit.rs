@@ -11,6 +11,7 @@ use cairn_types::object::ObjectHeaders;
 use futures::FutureExt;
 use http::HeaderMap;
 
+use super::announcement::{Announcement, CommitAttempt};
 use crate::acl::RequestedSettings;
 use crate::api_error::ApiError;
 use crate::authorize::{BucketAccess, SettingsRetries, upload_key};
@@ -29,6 +30,8 @@ pub(super) struct NewObject {
     pub(super) settings: RequestedSettings,
     /// Condition on the current version of the key, such as `If-None-Match`.
     pub(super) condition: WriteCondition,
+    /// `None` if the response cannot begin before the commit.
+    pub(super) announcement: Option<Announcement>,
 }
 
 impl NewObject {
@@ -54,6 +57,14 @@ impl NewObject {
         let tags = &self.settings.tags;
         rules.report_expiration(headers, &self.key, version.len, tags, version.last_modified);
     }
+
+    /// See `Announcement::attempt`.
+    async fn attempt(&self, access: &BucketAccess) -> Result<Option<CommitAttempt>, ApiError> {
+        match &self.announcement {
+            Some(announcement) => Ok(Some(announcement.attempt(&access.rules()).await?)),
+            None => Ok(None),
+        }
+    }
 }
 
 /// Commits an object. If the bucket's settings have changed since the request was authorized, authorizes the
@@ -75,12 +86,15 @@ pub(super) async fn commit(
             .encryption
             .revise(access, &rules.encryption, &mut staged)
             .await?;
+        let settings = access.new_object_settings(&object.settings).await?;
+        let attempt = object.attempt(access).await?;
         let described = ObjectMetadata {
             headers: ObjectHeaders {
                 encryption: object.encryption.stored(),
                 ..object.headers.clone()
             },
-            settings: access.new_object_settings(&object.settings).await?,
+            settings,
+            announced_id: attempt.as_ref().and_then(CommitAttempt::announced_id),
         };
         let committed = engine.commit(&target, &mut staged, &described, &object.condition);
         match committed.await {
@@ -110,6 +124,8 @@ pub(super) async fn commit_shared(
         let encryption = chosen
             .seal_shared(access.caller(), from.key.as_ref())
             .await?;
+        let settings = access.new_object_settings(&object.settings).await?;
+        let attempt = object.attempt(access).await?;
         let copy = SharedCopy {
             from: source.key.clone(),
             source: source.version,
@@ -118,7 +134,8 @@ pub(super) async fn commit_shared(
                 encryption,
                 ..object.headers.clone()
             },
-            settings: access.new_object_settings(&object.settings).await?,
+            settings,
+            announced_id: attempt.as_ref().and_then(CommitAttempt::announced_id),
             condition: object.condition.clone(),
         };
         match engine.objects().copy(&bucket, &copy).await {

@@ -22,13 +22,15 @@ use cairn_types::version::NamedVersion;
 use futures::FutureExt;
 use http::HeaderMap;
 
+use super::announcement::Announcement;
 use super::{OperationContext, OperationResult};
 use crate::api_error::ApiError;
 use crate::authorize::{BucketAccess, completed_version, upload_key};
-use crate::delayed_response::CompletedWork;
+use crate::delayed_response::{CompletedWork, SlowOperation};
 use crate::request_body::RequestBody;
 use crate::request_log::note;
 use crate::request_url::request_url;
+use slices::ListedSlices;
 
 /// Completes an upload: one commit turns its parts into an object. No data is copied, except for slices that are
 /// not the whole of their source.
@@ -46,9 +48,12 @@ pub(super) async fn serve(context: OperationContext<'_>, body: RequestBody) -> O
         Err(error) if error.code() == Code::NoSuchUpload => None,
         Err(error) => return Err(error),
     };
-    let Some(committed) = commit(access, &input, info.as_ref()).await? else {
+    let announcement = Announcement::of_completion(input.target.upload);
+    let Some(committed) = commit(access, &input, info.as_ref(), &announcement).await? else {
         let info = info.ok_or(Refusal::UnwrittenSlices)?;
-        return complete_with_writes(context, input, info).boxed().await;
+        return complete_with_writes(context, input, info, announcement)
+            .boxed()
+            .await;
     };
     let headers = describe_version(context, &input, info.as_ref(), &committed.value).await?;
     let completed = completed(&request_url(context.parts), &input, &committed);
@@ -60,6 +65,7 @@ async fn complete_with_writes(
     context: OperationContext<'_>,
     input: CompleteUploadInput,
     info: UploadInfo,
+    announcement: Announcement,
 ) -> OperationResult {
     let access = Arc::clone(context.bucket_access()?);
     let keys = context.gateway.keys.clone();
@@ -70,13 +76,33 @@ async fn complete_with_writes(
     context
         .gateway
         .report_encryption(&mut headers, encryption, None);
+    let listed = ListedSlices::look_up(&access, &input).await;
+    let early_headers = {
+        let announcement = announcement.clone();
+        let access = Arc::clone(&access);
+        let clock = Arc::clone(&context.gateway.clock);
+        let key = input.target.key.clone();
+        let len = listed.as_ref().ok().map(|listed| listed.object_len);
+        let tags = info.settings.tags.clone();
+        async move {
+            let mut headers = announcement.publish(&access).await;
+            if let Some(len) = len {
+                let rules = access.rules();
+                rules.report_expiration(&mut headers, &key, len, &tags, clock.now());
+            }
+            headers
+        }
+    };
     let work = async move {
-        let written = slices::write(&keys, &access, &mut recheck, &input).await;
+        let written = match listed {
+            Ok(listed) => listed.write(&keys, &access, &mut recheck).await,
+            Err(error) => Err(error),
+        };
         if written.is_err() {
             recheck.confirm().await?;
         }
         // A failed write does not matter if a repetition of this request has done the work meanwhile.
-        let Some(committed) = commit(&access, &input, Some(&info)).await? else {
+        let Some(committed) = commit(&access, &input, Some(&info), &announcement).await? else {
             return Err(written
                 .err()
                 .unwrap_or_else(|| Refusal::UnwrittenSlices.into()));
@@ -92,7 +118,12 @@ async fn complete_with_writes(
             .report_expiration(&mut completed.headers, key, len, tags, last_modified);
         Ok(completed)
     };
-    context.respond_delayed(work.boxed(), headers).await
+    let operation = SlowOperation {
+        work: work.boxed(),
+        headers,
+        early_headers: early_headers.boxed(),
+    };
+    context.respond_delayed(operation).await
 }
 
 /// Commits the completion. Returns `None` if listed slices have to be written first.
@@ -100,15 +131,18 @@ async fn commit(
     access: &BucketAccess,
     input: &CompleteUploadInput,
     info: Option<&UploadInfo>,
+    announcement: &Announcement,
 ) -> Result<Option<Indexed<Committed>>, ApiError> {
     let complete = |engine: Engine, bucket: Arc<BucketEntry>| async move {
         let upload = upload_key(&bucket, &input.target);
+        let attempt = announcement.attempt(&access.rules()).await?;
         let completion = Completion {
             parts: input.parts.clone(),
             condition: input.condition.clone(),
             checksum: input.checksum.clone(),
             declared_len: input.declared_len,
             slices: Vec::new(),
+            announced_id: attempt.announced_id(),
         };
         let result = engine
             .uploads()
@@ -117,7 +151,11 @@ async fn commit(
         match (result, info) {
             (Err(MutateError::Refused(Refusal::UnwrittenSlices)), _) => Ok(None),
             (Err(MutateError::Refused(refusal)), Some(info)) => Err(explain(&refusal, input, info)),
-            (result, _) => Ok(Some(result?)),
+            (result, _) => {
+                let committed = result?;
+                attempt.confirm(&committed.value)?;
+                Ok(Some(committed))
+            }
         }
     };
     let Some(mut committed) = access.retry_on_settings_change(complete).await? else {

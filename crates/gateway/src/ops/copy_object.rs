@@ -9,6 +9,7 @@ use cairn_engine::{
     CopyFrom, CopySource as CopyBytes, READ_ATTEMPTS_MAX, ReadError, StageOptions, Target,
 };
 use cairn_policy::Action;
+use cairn_runtime::SharedClock;
 use cairn_s3::code::Code;
 use cairn_s3::error::S3Error;
 use cairn_s3::input::{
@@ -24,6 +25,7 @@ use cairn_types::version::{NamedVersion, Versioning};
 use futures::{FutureExt, TryFutureExt};
 use http::HeaderMap;
 
+use super::announcement::Announcement;
 use super::commit::{NewObject, commit, commit_shared, make_room_for_sharers};
 use super::{OperationContext, OperationResult, quota};
 use crate::api_error::ApiError;
@@ -31,7 +33,7 @@ use crate::authorize::BucketAccess;
 use crate::bucket_headers::add_bucket_charge;
 use crate::cold_tier::check_readable;
 use crate::copy_body::CopyBody;
-use crate::delayed_response::{CompletedWork, Work};
+use crate::delayed_response::{CompletedWork, SlowOperation};
 use crate::encryption::ChosenEncryption;
 use crate::recheck::Recheck;
 use crate::request_log::note;
@@ -109,16 +111,16 @@ pub(super) async fn open_source(
 /// Copies an object, by reference if possible. A copy of the bytes gets a new full-object checksum.
 pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     for _ in 0..READ_ATTEMPTS_MAX {
-        if let Some((work, headers)) = begin(context).boxed().await? {
-            return context.respond_delayed(work, headers).await;
+        if let Some(operation) = begin(context).boxed().await? {
+            return context.respond_delayed(operation).await;
         }
     }
     Err(ReadError::Superseded.into())
 }
 
-/// Commits a copy by reference, or else opens the source. Returns the remaining work and the response headers,
-/// or `None` if the source was replaced meanwhile and nothing was written.
-async fn begin(context: OperationContext<'_>) -> Result<Option<(Work, HeaderMap)>, ApiError> {
+/// Commits a copy by reference, or else opens the source. Returns the remaining work, or `None` if the source was
+/// replaced meanwhile and nothing was written.
+async fn begin(context: OperationContext<'_>) -> Result<Option<SlowOperation>, ApiError> {
     let input = context.parse_write(CopyObjectInput::parse).await?;
     let access = Arc::clone(context.bucket_access()?);
     // The response can begin before the commit, so its encryption must not depend on outdated rules.
@@ -169,10 +171,12 @@ async fn begin(context: OperationContext<'_>) -> Result<Option<(Work, HeaderMap)
         encryption,
         settings,
         condition: input.condition,
+        announcement: None,
     };
     if is_shared && let Some(result) = commit_shared(&access, &object, &from).await.transpose() {
         let result = result.map(|stored| completed(&access.rules(), &object, &stored));
-        return Ok(Some((std::future::ready(result).boxed(), response_headers)));
+        let work = std::future::ready(result).boxed();
+        return Ok(Some(SlowOperation::new(work, response_headers)));
     }
     let Some(bytes) = open_source(context, &from).await? else {
         return Ok(None);
@@ -185,8 +189,9 @@ async fn begin(context: OperationContext<'_>) -> Result<Option<(Work, HeaderMap)
         object,
         shared_source: is_shared.then_some(from),
     };
-    let work = copy.run(len, body, options);
-    Ok(Some((work.boxed(), response_headers)))
+    let clock = &context.gateway.clock;
+    let operation = copy.into_operation(clock, len, body, options, response_headers);
+    Ok(Some(operation))
 }
 
 /// Copy that has to write bytes, so that its response may begin early.
@@ -200,6 +205,34 @@ struct SlowCopy {
 }
 
 impl SlowCopy {
+    /// Returns the copy of `len` bytes, whose response describes the new version also if it begins early.
+    fn into_operation(
+        mut self,
+        clock: &SharedClock,
+        len: u64,
+        body: CopyBody,
+        options: StageOptions,
+        headers: HeaderMap,
+    ) -> SlowOperation {
+        let announcement = Announcement::of_copy();
+        self.object.announcement = Some(announcement.clone());
+        let access = Arc::clone(&self.access);
+        let clock = Arc::clone(clock);
+        let key = self.object.key.clone();
+        let tags = self.object.settings.tags.clone();
+        let early_headers = async move {
+            let mut headers = announcement.publish(&access).await;
+            let rules = access.rules();
+            rules.report_expiration(&mut headers, &key, len, &tags, clock.now());
+            headers
+        };
+        SlowOperation {
+            work: self.run(len, body, options).boxed(),
+            headers,
+            early_headers: early_headers.boxed(),
+        }
+    }
+
     /// Commits a reference to new blobs of the source if the old ones have too many sharers, or else copies `body`.
     async fn run(
         mut self,

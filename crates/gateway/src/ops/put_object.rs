@@ -66,6 +66,7 @@ where
         encryption,
         settings,
         condition: input.condition,
+        announcement: None,
     };
     let stored = commit(access, &mut object, staged).await?;
     let mut response = object_stored(&stored.value);

@@ -23,7 +23,7 @@ use super::copy_object::{find_source, open_source};
 use super::{OperationContext, OperationResult, quota};
 use crate::api_error::ApiError;
 use crate::copy_body::CopyBody;
-use crate::delayed_response::{CompletedWork, Work};
+use crate::delayed_response::{CompletedWork, SlowOperation};
 use reference::PartReference;
 use slice::PartSlice;
 
@@ -43,21 +43,21 @@ pub(super) async fn serve(context: OperationContext<'_>) -> OperationResult {
     );
     let options = options.await?;
     for _ in 0..READ_ATTEMPTS_MAX {
-        if let Some((work, headers)) = begin(context, &input, &info, &options).boxed().await? {
-            return context.respond_delayed(work, headers).await;
+        if let Some(operation) = begin(context, &input, &info, &options).boxed().await? {
+            return context.respond_delayed(operation).await;
         }
     }
     Err(ReadError::Superseded.into())
 }
 
-/// Commits a copy by reference, or else opens the source. Returns the remaining work and the response headers,
-/// or `None` if the source was replaced meanwhile and nothing was written.
+/// Commits a copy by reference, or else opens the source. Returns the remaining work, or `None` if the source was
+/// replaced meanwhile and nothing was written.
 async fn begin(
     context: OperationContext<'_>,
     input: &UploadPartCopyInput,
     info: &UploadInfo,
     options: &StageOptions,
-) -> Result<Option<(Work, HeaderMap)>, ApiError> {
+) -> Result<Option<SlowOperation>, ApiError> {
     let gateway = context.gateway;
     let access = Arc::clone(context.bucket_access()?);
     let target = context.target(&input.target.key)?;
@@ -75,7 +75,7 @@ async fn begin(
         && let Some(part) = reference.commit(&access).await?
     {
         let work = std::future::ready(Ok(completed(&part, algorithm)));
-        return Ok(Some((work.boxed(), response_headers)));
+        return Ok(Some(SlowOperation::new(work.boxed(), response_headers)));
     }
     let slice = match reference {
         Some(_) => None,
@@ -110,7 +110,7 @@ async fn begin(
         let part = commit_part(&keys, &access, &upload, options.part, staged).await?;
         Ok(completed(&part, algorithm))
     };
-    Ok(Some((work.boxed(), response_headers)))
+    Ok(Some(SlowOperation::new(work.boxed(), response_headers)))
 }
 
 /// Returns the end of the response for a committed part. `algorithm` is that of the upload.

@@ -228,6 +228,7 @@ impl<'a> LogTarget<'a> {
                 acl: self.acl(logging).await?,
                 ..ObjectSettings::default()
             },
+            announced_id: None,
         };
         let len = object.text.len() as u64;
         let text = LogText(Some(object.text.clone()));

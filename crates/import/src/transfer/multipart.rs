@@ -260,6 +260,7 @@ impl Link {
             checksum: checksum.map(|sent| sent.checksum),
             declared_len: parts.last().map(|last| last.range.end),
             slices: Vec::new(),
+            announced_id: None,
         };
         match engine
             .uploads()
@@ -437,7 +438,8 @@ impl Source {
         if let Ok(response) = self.client.download(request).await
             && content_len(response.headers()) != version.len
         {
-            // Other servers take `partNumber` for the position of a part, so gaps in the numbers are closed.
+            // Only an earlier release of Cairn takes `partNumber` for the number of a part instead of its position.
+            // Its gaps are kept, so that its clients still find the parts above the count.
             let keeps_gaps = text(response.headers(), "server") == Some("Cairn");
             let reply = read_document(response.into_body()).await?;
             let parts = reply

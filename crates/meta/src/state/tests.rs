@@ -48,6 +48,7 @@ fn command(index: u64) -> Command {
                 checksum: None,
                 headers: ObjectHeaders::default(),
                 content: Content::Inline(content),
+                announced_id: None,
             },
             condition: WriteCondition::Always,
         }

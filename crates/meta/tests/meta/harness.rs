@@ -342,6 +342,7 @@ pub(crate) fn put_request(name: &str, content: &str) -> MutationRequest {
             checksum: None,
             headers: ObjectHeaders::default(),
             content: Content::Inline(Bytes::from(content.to_owned())),
+            announced_id: None,
         },
         condition: WriteCondition::Always,
     })

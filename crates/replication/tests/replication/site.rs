@@ -158,6 +158,7 @@ impl Site {
                 ..ObjectSettings::default()
             },
             content: Content::Inline(Bytes::from(body.to_owned())),
+            announced_id: None,
         };
         let key = key(name);
         let always = WriteCondition::Always;

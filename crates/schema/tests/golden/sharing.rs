@@ -26,6 +26,7 @@ pub(super) fn fixtures() -> [(&'static str, DataMutation); 6] {
         headers: ObjectHeaders::default(),
         settings: ObjectSettings::default(),
         condition: WriteCondition::IfAbsent,
+        announced_id: None,
     };
     let part = SharedPart {
         upload: upload(),

@@ -171,6 +171,7 @@ fn replica_fixtures() -> [(&'static str, DataMutation); 2] {
             headers: ObjectHeaders::default(),
             settings: settings.clone(),
             content: Content::Inline(Bytes::new()),
+            announced_id: None,
         },
         condition: WriteCondition::Always,
     };

@@ -249,6 +249,7 @@ fn upload_mutation() -> BoxedStrategy<DataMutation> {
                     checksum,
                     declared_len,
                     slices,
+                    announced_id: None,
                 }
             }
         ),

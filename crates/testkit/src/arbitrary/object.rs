@@ -233,6 +233,7 @@ pub fn new_object() -> impl Strategy<Value = NewObject> {
             headers,
             settings,
             content,
+            announced_id: None,
         })
 }
 

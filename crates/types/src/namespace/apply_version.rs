@@ -163,6 +163,12 @@ pub const ANONYMOUS_OWNER_VERSION: u32 = 10;
 /// Apply version from which all gateways read a bucket policy that grants actions which only MinIO has there.
 pub const MINIO_ACTIONS_VERSION: u32 = 10;
 
+/// Apply version from which a version can have an id that was announced before its commit.
+pub const ANNOUNCED_ID_VERSION: u32 = 11;
+
+/// Apply version from which shared parts count like slices toward the whole of a held source.
+pub const MIXED_COPY_VERSION: u32 = 11;
+
 /// Apply version from which a version can keep its id or its ETag from a backup.
 const RESTORED_VERSION: u32 = 10;
 
@@ -242,6 +248,7 @@ impl Mutation {
 
 fn version_above_9(mutation: &Mutation) -> Option<u32> {
     match mutation {
+        _ if has_announced_id(mutation) => Some(ANNOUNCED_ID_VERSION),
         Mutation::Data(DataMutation::Import(_, ImportMutation::Prove { .. })) => {
             Some(IMPORT_PROOF_VERSION)
         }
@@ -258,6 +265,18 @@ fn version_above_9(mutation: &Mutation) -> Option<u32> {
         }
         _ if is_restored(mutation) => Some(RESTORED_VERSION),
         _ => has_disk_sites(mutation).then_some(DISK_SITE_VERSION),
+    }
+}
+
+fn has_announced_id(mutation: &Mutation) -> bool {
+    let Mutation::Data(mutation) = mutation else {
+        return false;
+    };
+    match mutation {
+        DataMutation::PutObject { object, .. } => object.announced_id.is_some(),
+        DataMutation::CompleteUpload { announced_id, .. } => announced_id.is_some(),
+        DataMutation::Sharing(SharingMutation::Copy(_, copy)) => copy.announced_id.is_some(),
+        _ => false,
     }
 }
 

@@ -143,6 +143,7 @@ async fn shared_blob_leaves_a_retiring_group_and_stays_shared() {
         headers: source.headers.clone(),
         settings: source.settings.clone(),
         condition: WriteCondition::Always,
+        announced_id: None,
     };
     engine.objects().copy(&cluster.bucket, &copy).await.unwrap();
     cluster.replace_first_group(12).await;

@@ -101,6 +101,40 @@ fn move_with_any_part_size_writes_no_shards_and_looks_like_a_copy_of_the_bytes()
 }
 
 #[test]
+fn move_of_which_only_some_parts_equal_those_of_the_source_writes_no_shards() {
+    const MIDDLE: u64 = 10 * MIB;
+    const END: u64 = 16 * MIB;
+    let content = Pattern::of("source", 0, END + 100);
+    let (_scratch, server) = start("slices-mixed", &[]);
+    let source = Upload::create(&server, "source", &[]);
+    let parts = [0..5 * MIB, 5 * MIB..MIDDLE, MIDDLE..END, END..END + 100];
+    for (number, range) in (1..).zip(parts) {
+        source.put(number, content.range(range));
+    }
+    source.complete();
+    let before = written(&server);
+    let cut = MIDDLE + MIB;
+    let ranges = [0..5 * MIB, 5 * MIB..cut, cut..END, END..END + 100];
+    let uploads = [[1, 2, 3, 4], [3, 4, 2, 1]].map(|order| {
+        let upload = Upload::create(&server, "target", &[]);
+        for number in order {
+            upload.copy(number, &ranges[number as usize - 1]);
+        }
+        upload
+    });
+    delete(&server, "source");
+
+    for upload in uploads {
+        assert!(upload.complete().body == content.bytes());
+    }
+
+    let second = Request::key("GET", BUCKET, "target").query("partNumber", "2");
+    assert!(server.root().send(second).ok().body == content.range(5 * MIB..cut));
+    let added = written(&server) - before;
+    assert!(added < 200 * KIB, "{added}");
+}
+
+#[test]
 fn slices_that_are_not_the_whole_source_are_written_at_the_completion() {
     let (_scratch, server) = start("slices-written", &[]);
     let kms = [(SSE, "aws:kms")];

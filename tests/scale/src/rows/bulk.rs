@@ -211,6 +211,7 @@ impl Plan {
                 headers: version.headers,
                 settings: version.settings,
                 content: Content::Extents(extents),
+                announced_id: None,
             };
             templates.push(Template {
                 object,

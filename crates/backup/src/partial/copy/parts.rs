@@ -66,6 +66,7 @@ impl Copier<'_> {
                 Content::Parts { slices, .. } => slices.clone(),
                 _ => Vec::new(),
             },
+            announced_id: None,
         };
         let uploads = self.destination.engine.uploads();
         let completing = uploads.complete(&target.bucket, &upload.key, completion);

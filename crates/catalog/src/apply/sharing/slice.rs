@@ -2,14 +2,16 @@
 //!
 //! Encrypted bytes are bound to the part that they were written for, so a range cannot become a part of its own.
 //! Instead the upload holds the whole source, in rows behind its own parts, and a slice only names a range. If the
-//! slices of a completion are the whole source in order, the new version gets the stored parts of the source and
-//! shows the slices. In any other completion, the slices have to be written first.
+//! parts of a completion are the whole source in order, the new version gets the stored parts of the source and
+//! shows the listed ones. In any other completion, the slices have to be written first.
+
+use std::collections::BTreeMap;
 
 use cairn_types::checksum::{ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use cairn_types::namespace::data::{
     HELD_PART_OFFSET, HeldSource, Hold, MAX_SHARERS, Slice, UploadKey, extents,
 };
-use cairn_types::namespace::{DataReply, Refusal};
+use cairn_types::namespace::{DataReply, MIXED_COPY_VERSION, Refusal};
 use cairn_types::object::Content;
 
 use super::part::{adopt_key, can_share};
@@ -125,26 +127,60 @@ pub(super) fn put<S: Store>(
     })
 }
 
-/// Takes the parts of the held source out of `unused`, if the listed parts are slices that cover it in order.
-/// Returns no parts if no slice is listed.
-pub(in crate::apply) fn covered_source(
+/// Takes the parts of the held source out of `unused`, if the listed parts cover it in order. Each of them is a slice,
+/// or shares the bytes of the source's part with its number. Returns no parts if no slice is listed.
+pub(in crate::apply) fn covered_source<S: Store>(
+    context: &CommandContext<'_, S>,
+    target: &UploadKey,
     listed: &[StoredPart],
     unused: &mut Vec<StoredPart>,
-) -> Result<Vec<StoredPart>, Refusal> {
+) -> Result<Vec<StoredPart>, Error> {
     if listed.iter().all(|part| part.row.slice_start.is_none()) {
         return Ok(Vec::new());
     }
     let held = unused.split_off(unused.partition_point(|part| part.number < HELD_PART_OFFSET));
-    let covered_len = listed.iter().try_fold(0, |end, part| {
-        (part.row.slice_start == Some(end)).then_some(end + part.row.len)
-    });
-    if held.is_empty() || covered_len != Some(held.iter().map(|part| part.row.len).sum()) {
-        return Err(Refusal::UnwrittenSlices);
+    let mut held_len = 0;
+    let mut held_starts = BTreeMap::new();
+    for part in &held {
+        held_starts.insert(part.number - HELD_PART_OFFSET, held_len);
+        held_len += part.row.len;
+    }
+    let mut end = 0;
+    for part in listed {
+        let is_next = match part.row.slice_start {
+            Some(start) => start == end,
+            None => {
+                context.apply_version() >= MIXED_COPY_VERSION
+                    && held_starts.get(&part.number) == Some(&end)
+                    && shares_held_part(context, target, part.number)?
+            }
+        };
+        if !is_next {
+            return Err(Refusal::UnwrittenSlices.into());
+        }
+        end += part.row.len;
+    }
+    if held.is_empty() || end != held_len {
+        return Err(Refusal::UnwrittenSlices.into());
     }
     Ok(held)
 }
 
-/// Replaces the slices of a completed upload by the result of `covered_source`, under the numbers that their bytes
+/// Whether a part of an upload has the same stored bytes as the part `number` of the held source.
+fn shares_held_part<S: Store>(
+    context: &CommandContext<'_, S>,
+    target: &UploadKey,
+    number: u16,
+) -> Result<bool, StoreError> {
+    // `StoredPart` lacks the inline bytes.
+    let own = context.get(&key::data::part(target, number))?;
+    let held = context.get(&key::data::part(target, HELD_PART_OFFSET + number))?;
+    Ok(own
+        .zip(held)
+        .is_some_and(|(own, held)| own.len == held.len && own.content == held.content))
+}
+
+/// Replaces the listed parts of a completed upload by the result of `covered_source`, under the numbers that their bytes
 /// were written for. The unused parts must be gone. `checksum` is that of the new version.
 pub(in crate::apply) fn take_over<S: Store>(
     context: &mut CommandContext<'_, S>,
@@ -153,8 +189,11 @@ pub(in crate::apply) fn take_over<S: Store>(
     held: &[StoredPart],
     checksum: Option<&ObjectChecksum>,
 ) -> Result<(), Error> {
-    for slice in listed.iter().filter(|part| part.row.slice_start.is_some()) {
-        upload::remove_part(context, target, slice)?;
+    if held.is_empty() {
+        return Ok(());
+    }
+    for part in listed {
+        upload::remove_part(context, target, part)?;
     }
     for part in held {
         // `StoredPart` lacks the inline bytes.

@@ -87,8 +87,8 @@ replication: None,
             settings: version.settings,
             content: version.content,
             archive: version.archive,
-            restore_attempt: random,
-        }));
+            restore_attempt: random, announced_id: None,
+}));
         assert_round_trip(&PartRow {
             len: part.len,
             etag: part.etag,

@@ -60,6 +60,7 @@ fn object_rows(golden: &mut Golden) {
             content,
             archive: None,
             restore_attempt: 0,
+            announced_id: None,
         })
     };
     let at = key::data::version(BUCKET, &key, ORDER);

@@ -181,5 +181,6 @@ fn empty_object() -> ObjectRow {
         content: Content::Inline(Bytes::new()),
         archive: None,
         restore_attempt: 0,
+        announced_id: None,
     }
 }

@@ -104,6 +104,7 @@ impl Model {
                 parts: spans.collect(),
                 slices: Vec::new(),
             },
+            announced_id: None,
         };
         self.bucket(upload.bucket)?.uploads.remove(&name);
         self.commit(random, (upload.bucket, &upload.key), new, parts)

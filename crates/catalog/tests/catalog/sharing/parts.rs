@@ -19,7 +19,7 @@ use crate::upload::{complete, complete_object, create, create_with, etag, put_pa
 
 const PART_LEN: u64 = 5 << 20;
 
-fn sharing(source: &ObjectVersion, upload: &UploadKey, number: u16) -> SharedPart {
+pub(super) fn sharing(source: &ObjectVersion, upload: &UploadKey, number: u16) -> SharedPart {
     SharedPart {
         upload: upload.clone(),
         number,
@@ -30,7 +30,7 @@ fn sharing(source: &ObjectVersion, upload: &UploadKey, number: u16) -> SharedPar
     }
 }
 
-fn share(group: &mut Group, part: SharedPart) -> MutationResult {
+pub(super) fn share(group: &mut Group, part: SharedPart) -> MutationResult {
     change(group, SharingMutation::CopyPart(Box::new(part)))
 }
 

@@ -9,6 +9,7 @@ use cairn_types::object::{Content, NewPart, NewUpload, ObjectVersion, PartSpan};
 use cairn_types::replication::ReplicationState;
 use cairn_types::settings::{Quota, SettingChange};
 
+use super::parts::{share, sharing};
 use super::{change, copy, entries, holders, replace};
 use crate::apply_versions::adapted;
 use crate::group::{Dice, Group, MutationResult, extent, malformed, object};
@@ -108,6 +109,7 @@ fn restoring(upload: &UploadKey, numbers: &[u16], slices: &[(u16, u64)]) -> Data
         checksum: None,
         declared_len: None,
         slices: spans(slices),
+        announced_id: None,
     }
 }
 
@@ -209,6 +211,57 @@ fn slices_that_cover_their_source_take_over_its_stored_parts() {
         group.delete(&["b"]).unwrap();
         assert_eq!(entries(&group), []);
     }
+}
+
+/// Returns an upload to `b` that covers a new object `a` with a shared part and two slices.
+pub(crate) fn mixed_upload(group: &mut Group) -> UploadKey {
+    complete_object(group, "a", 3);
+    let source = group.newest("a");
+    let upload = create(group, "b");
+    share(group, sharing(&source, &upload, 1)).unwrap();
+    change(group, holding(&source, &upload)).unwrap();
+    change(group, slicing(&upload, 2, 5 * MIB, 6 * MIB)).unwrap();
+    change(group, slicing(&upload, 3, 11 * MIB, 4 * MIB)).unwrap();
+    upload
+}
+
+#[test]
+fn shared_parts_and_slices_cover_a_source_together_from_version_11() {
+    let mut group = Group::with_bucket();
+    let upload = mixed_upload(&mut group);
+    group.delete(&["a"]).unwrap();
+    group.apply_version = 10;
+    let early = complete(&mut group, &upload, 1..=3);
+    assert_eq!(early, Err(Refusal::UnwrittenSlices));
+    group.apply_version = 11;
+
+    complete(&mut group, &upload, 1..=3).unwrap();
+
+    group.audit();
+    let expected = Content::Parts {
+        upload: upload.upload,
+        parts: spans(&[(1, 5 * MIB), (2, 5 * MIB), (3, 5 * MIB)]),
+        slices: spans(&[(1, 5 * MIB), (2, 6 * MIB), (3, 4 * MIB)]),
+    };
+    assert_eq!(group.newest("b").content, expected);
+    assert_eq!(holders(&group), ["b"; 3]);
+    group.delete(&["b"]).unwrap();
+    assert_eq!(entries(&group), []);
+}
+
+#[test]
+fn part_with_other_bytes_or_at_another_offset_does_not_cover_the_source() {
+    let mut group = Group::with_bucket();
+    let upload = mixed_upload(&mut group);
+    let source = group.newest("a");
+    put_part(&mut group, &upload, 1, 5 * MIB).unwrap();
+    let with_other_bytes = complete(&mut group, &upload, 1..=3);
+    assert_eq!(with_other_bytes, Err(Refusal::UnwrittenSlices));
+
+    share(&mut group, sharing(&source, &upload, 2)).unwrap();
+    change(&mut group, slicing(&upload, 3, 5 * MIB, 10 * MIB)).unwrap();
+    let at_other_offset = complete(&mut group, &upload, 2..=3);
+    assert_eq!(at_other_offset, Err(Refusal::UnwrittenSlices));
 }
 
 #[test]

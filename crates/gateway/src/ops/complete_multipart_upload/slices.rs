@@ -22,76 +22,99 @@ const PAGE_LEN: u32 = 1000;
 /// Number of slices that are written at the same time.
 const PARALLEL_SLICES: usize = 4;
 
-/// Gives the listed slices bytes of their own. Each is committed alone, so a repeated request continues the work.
-///
-/// # Errors
-/// Those of a part whose bytes are copied.
-pub(super) async fn write(
-    keys: &Keys,
-    access: &BucketAccess,
-    recheck: &mut Recheck,
-    input: &CompleteUploadInput,
-) -> Result<(), ApiError> {
-    let engine = access.engine();
-    let bucket = access.entry();
-    let upload = upload_key(&bucket, &input.target);
-    let held = &engine.held_parts(&bucket, &upload).await?;
-    let (info, slices) = listed_slices(access, &upload, input).await?;
-    let mut options = StageOptions {
-        storage_class: info.headers.storage_class,
-        ..StageOptions::default()
-    };
-    if let Some(encryption) = info.headers.encryption {
-        let key = keys.open(&encryption, None).await;
-        let key = key.map_err(|error| key_failure(access.caller().region(), error))?;
-        options.encryption = Some((key, *encryption));
-    }
-    let stage = |slice: ListedPart| {
-        let options = StageOptions {
-            part: slice.number,
-            ..options.clone()
-        };
-        async move {
-            let staged = engine.stage_slice(held, &slice, &options).await?;
-            Ok::<_, ApiError>((slice.number, staged))
-        }
-    };
-    let mut staging = stream::iter(slices)
-        .map(stage)
-        .buffer_unordered(PARALLEL_SLICES);
-    while let Some((number, staged)) = recheck.during(staging.try_next()).await? {
-        commit(access, &upload, number, staged).await?;
-    }
-    Ok(())
+/// Slices among the parts that a completion lists.
+pub(super) struct ListedSlices {
+    upload: UploadKey,
+    /// State of the upload after its slices were committed.
+    info: UploadInfo,
+    slices: Vec<ListedPart>,
+    /// Length in bytes of all listed parts, also those that are no slices.
+    pub(super) object_len: u64,
 }
 
-/// Returns the present state of the upload, and its slices that the request lists.
-async fn listed_slices(
-    access: &BucketAccess,
-    upload: &UploadKey,
-    input: &CompleteUploadInput,
-) -> Result<(UploadInfo, Vec<ListedPart>), ApiError> {
-    let is_wanted = |part: &ListedPart| {
-        let listed = input
-            .parts
-            .binary_search_by_key(&part.number, |listed| listed.number);
-        part.slice_start.is_some() && listed.is_ok()
-    };
-    let mut slices = Vec::new();
-    let mut after = 0;
-    loop {
-        let list = |engine: Engine, bucket: Arc<BucketEntry>| async move {
-            Ok(engine
-                .uploads()
-                .parts(&bucket, upload, after, PAGE_LEN)
-                .await?)
+impl ListedSlices {
+    /// Reads the parts of the upload that `input` completes.
+    ///
+    /// # Errors
+    /// The upload is gone, or the metadata is unavailable.
+    pub(super) async fn look_up(
+        access: &BucketAccess,
+        input: &CompleteUploadInput,
+    ) -> Result<Self, ApiError> {
+        let upload = &upload_key(&access.entry(), &input.target);
+        let is_listed = |part: &ListedPart| {
+            let listed = input
+                .parts
+                .binary_search_by_key(&part.number, |listed| listed.number);
+            listed.is_ok()
         };
-        let page = access.retry_on_settings_change(list).await?.value;
-        after = page.parts.last().map_or(after, |part| part.number);
-        slices.extend(page.parts.into_iter().filter(is_wanted));
-        if !page.truncated {
-            return Ok((page.info, slices));
+        let mut slices = Vec::new();
+        let mut object_len = 0;
+        let mut after = 0;
+        loop {
+            let list = |engine: Engine, bucket: Arc<BucketEntry>| async move {
+                Ok(engine
+                    .uploads()
+                    .parts(&bucket, upload, after, PAGE_LEN)
+                    .await?)
+            };
+            let page = access.retry_on_settings_change(list).await?.value;
+            after = page.parts.last().map_or(after, |part| part.number);
+            for part in page.parts.into_iter().filter(is_listed) {
+                object_len += part.len;
+                if part.slice_start.is_some() {
+                    slices.push(part);
+                }
+            }
+            if !page.truncated {
+                return Ok(Self {
+                    upload: upload.clone(),
+                    info: page.info,
+                    slices,
+                    object_len,
+                });
+            }
         }
+    }
+
+    /// Gives the slices bytes of their own. Each is committed alone, so a repeated request continues the work.
+    ///
+    /// # Errors
+    /// Those of a part whose bytes are copied.
+    pub(super) async fn write(
+        self,
+        keys: &Keys,
+        access: &BucketAccess,
+        recheck: &mut Recheck,
+    ) -> Result<(), ApiError> {
+        let engine = access.engine();
+        let held = &engine.held_parts(&access.entry(), &self.upload).await?;
+        let mut options = StageOptions {
+            storage_class: self.info.headers.storage_class,
+            ..StageOptions::default()
+        };
+        if let Some(encryption) = self.info.headers.encryption {
+            let key = keys.open(&encryption, None).await;
+            let key = key.map_err(|error| key_failure(access.caller().region(), error))?;
+            options.encryption = Some((key, *encryption));
+        }
+        let stage = |slice: ListedPart| {
+            let options = StageOptions {
+                part: slice.number,
+                ..options.clone()
+            };
+            async move {
+                let staged = engine.stage_slice(held, &slice, &options).await?;
+                Ok::<_, ApiError>((slice.number, staged))
+            }
+        };
+        let mut staging = stream::iter(self.slices)
+            .map(stage)
+            .buffer_unordered(PARALLEL_SLICES);
+        while let Some((number, staged)) = recheck.during(staging.try_next()).await? {
+            commit(access, &self.upload, number, staged).await?;
+        }
+        Ok(())
     }
 }
 

@@ -82,6 +82,7 @@ impl SealedRequest<'_> {
         let mut metadata = ObjectMetadata {
             headers: input.headers,
             settings: self.settings(&input.settings).await?,
+            announced_id: None,
         };
         let target = context.target(&input.key)?;
         let class = metadata.headers.storage_class;
@@ -178,6 +179,7 @@ impl SealedRequest<'_> {
                 checksum: input.checksum.clone(),
                 declared_len: input.declared_len,
                 slices: Vec::new(),
+                announced_id: None,
             };
             let upload = upload_key(&bucket, &input.target);
             Ok(engine

@@ -14,6 +14,7 @@ use cairn_types::time::Timestamp;
 
 use super::blob_id;
 use crate::field::{DecodeError, Field, bits_128, decode_all, encode_all};
+use crate::object::{announced_id, announced_id_text};
 use crate::object::{named_version, named_version_bytes};
 use crate::proto;
 use crate::proto::data_mutation::{
@@ -93,6 +94,7 @@ impl From<&DataMutation> for proto::DataMutation {
                 checksum,
                 declared_len,
                 slices,
+                announced_id,
             } => Kind::CompleteUpload(CompleteUpload {
                 upload: Some(upload.into()),
                 parts: encode_all(parts),
@@ -100,6 +102,7 @@ impl From<&DataMutation> for proto::DataMutation {
                 checksum: checksum.as_ref().map(Into::into),
                 declared_len: *declared_len,
                 slices: encode_all(slices),
+                announced_id: announced_id_text(*announced_id),
             }),
             DataMutation::AbortUpload { upload } => Kind::AbortUpload(upload.into()),
             DataMutation::CondemnBlobs { blobs } => Kind::CondemnBlobs(blobs.as_slice().into()),
@@ -386,5 +389,6 @@ fn complete_upload(message: CompleteUpload) -> Result<DataMutation, DecodeError>
         checksum: message.checksum.map(TryInto::try_into).transpose()?,
         declared_len: message.declared_len,
         slices: decode_all(message.slices)?,
+        announced_id: announced_id(at("announced_id"), message.announced_id.as_deref())?,
     })
 }

@@ -7,7 +7,7 @@ use crate::archive::RestoreState;
 use crate::checksum::{Checksum, ObjectChecksum};
 use crate::etag::ETag;
 use crate::id::{BlobId, BucketId, Epoch, UploadId, VersionId};
-use crate::import::ImportMutation;
+use crate::import::{ForeignId, ImportMutation};
 use crate::lock::{LegalHold, Retention};
 use crate::name::{BucketName, ObjectKey};
 use crate::namespace::feed::FeedMutation;
@@ -306,6 +306,8 @@ pub enum DataMutation {
         declared_len: Option<u64>,
         /// Slices of a version that comes from a backup; otherwise empty. `parts` may then be part 0 alone.
         slices: Vec<PartSpan>,
+        /// See [`NewObject::announced_id`]. A repetition returns the id that the version has.
+        announced_id: Option<ForeignId>,
     },
     /// Removes an upload and frees the blobs of its parts.
     AbortUpload {

@@ -7,6 +7,7 @@ use crate::checksum::Checksum;
 use crate::encryption::KeyFingerprint;
 use crate::etag::ETag;
 use crate::id::{BlobId, BucketId, VersionId};
+use crate::import::ForeignId;
 use crate::name::ObjectKey;
 use crate::object::{Extent, ObjectHeaders};
 use crate::settings::ObjectSettings;
@@ -76,6 +77,8 @@ pub struct SharedCopy {
     pub settings: ObjectSettings,
     /// Condition on the current object of `to`.
     pub condition: WriteCondition,
+    /// See [`NewObject::announced_id`](crate::object::NewObject::announced_id).
+    pub announced_id: Option<ForeignId>,
 }
 
 /// New part that refers to the bytes of a part of an existing version.

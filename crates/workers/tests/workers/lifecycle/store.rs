@@ -243,6 +243,7 @@ pub(super) fn object(body: &'static str) -> NewObject {
         headers: ObjectHeaders::default(),
         settings: ObjectSettings::default(),
         content: Content::Inline(Bytes::from(body)),
+        announced_id: None,
     }
 }
 

@@ -9,7 +9,10 @@ use cairn_types::namespace::data::{
 };
 
 use crate::field::{DecodeError, Field, bits_128, decode_all, encode_all};
-use crate::object::{storage_class, storage_class_number, version_id, version_id_bytes};
+use crate::object::{
+    announced_id, announced_id_text, storage_class, storage_class_number, version_id,
+    version_id_bytes,
+};
 use crate::proto::sharing_mutation::{self, Kind, replace};
 use crate::{object_settings, object_settings_message, proto};
 
@@ -24,6 +27,7 @@ impl From<&SharingMutation> for proto::SharingMutation {
                 headers: Some((&copy.headers).into()),
                 settings: object_settings_message(&copy.settings),
                 condition: Some((&copy.condition).into()),
+                announced_id: announced_id_text(copy.announced_id),
             }),
             SharingMutation::CopyPart(part) => Kind::SharedPart(part.as_ref().into()),
             SharingMutation::HoldSource(hold) => Kind::Hold(hold.as_ref().into()),
@@ -77,6 +81,7 @@ impl TryFrom<proto::SharingMutation> for SharingMutation {
                     headers: at("headers").decode(copy.headers)?,
                     settings: object_settings(copy.settings)?,
                     condition: at("condition").decode(copy.condition)?,
+                    announced_id: announced_id(at("announced_id"), copy.announced_id.as_deref())?,
                 }),
             ),
             Kind::SharedPart(part) => Self::CopyPart(Box::new(part.try_into()?)),
