@@ -174,7 +174,7 @@ fn lock_text(backup: &Backup) -> String {
     match backup.locked_until_ms {
         Some(until_ms) if until_ms > backup.now_ms => format!("until {}", Time(until_ms)),
         Some(_) => "no longer".to_owned(),
-        None => "no, so whoever can write there can also delete it".to_owned(),
+        None => "no, so whoever can write there can also delete it, unless the place has locks of its own".to_owned(),
     }
 }
 

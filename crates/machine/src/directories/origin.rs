@@ -152,22 +152,33 @@ fn is_deleted(listed: &Directory) -> bool {
     let Some(inode) = listed.inode.filter(|inode| inode.file_system.is_some()) else {
         return false;
     };
-    let is_renamed_to = |entry: fs::DirEntry| {
-        let sibling = Directory {
-            path: entry.path(),
-            ..listed.clone()
-        };
-        Inode::of(&sibling).is_some_and(|found| found.is_same_as(inode))
-    };
-    let is_renamed = |parent| {
-        let entries = fs::read_dir(parent).into_iter().flatten().flatten();
-        entries.take(SEARCHED_ENTRIES_MAX).any(is_renamed_to)
-    };
     let former = Contents::at(&listed.path, listed.is_for_metadata).directory;
     former.presence == Presence::Missing
         && !former.has_label()
         && listed.path.ancestors().find_map(file_system_of) == inode.file_system
-        && !listed.path.parent().is_some_and(is_renamed)
+        && !is_renamed(listed, inode)
+}
+
+/// Whether a directory still exists, because it or one of the directories above it has another name. Blocks.
+fn is_renamed(listed: &Directory, inode: Inode) -> bool {
+    let has_original = |path| {
+        let candidate = Directory {
+            path,
+            ..listed.clone()
+        };
+        Inode::of(&candidate).is_some_and(|found| found.is_same_as(inode))
+    };
+    let is_renamed_ancestor = |ancestor: &Path| {
+        let below = listed.path.strip_prefix(ancestor).ok()?;
+        // A rename cannot lead to another file system.
+        let is_on_same_file_system = |parent: &&Path| file_system_of(parent) == inode.file_system;
+        let parent = ancestor.parent().filter(is_on_same_file_system)?;
+        let siblings = fs::read_dir(parent).ok()?.flatten();
+        let mut searched = siblings.take(SEARCHED_ENTRIES_MAX);
+        Some(searched.any(|sibling| has_original(sibling.path().join(below))))
+    };
+    let mut ancestors = listed.path.ancestors();
+    ancestors.any(|ancestor| is_renamed_ancestor(ancestor) == Some(true))
 }
 
 /// Returns the id of the file system of an existing path, if it has one. Blocks.

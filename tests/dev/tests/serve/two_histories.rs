@@ -173,6 +173,18 @@ fn move_to_another_file_system_is_no_copy() {
 }
 
 #[test]
+fn copy_is_quiet_if_a_directory_above_the_original_was_renamed() {
+    let (scratch, mut options) = serve(1);
+    let parent = scratch.path().join("store");
+    options.disks = vec![parent.join("disk")];
+    fs::create_dir_all(&options.disks[0]).unwrap();
+    assert!(start_with_objects(&options).terminate(TIMEOUT).success());
+    let clone = copied(&scratch, &options);
+    fs::rename(&parent, parent.with_extension("kept")).unwrap();
+    assert_quiet(&clone, "from copied directories", true);
+}
+
+#[test]
 fn move_to_a_larger_disk_is_no_copy_and_the_old_disk_is_quiet() {
     let (scratch, options) = with_backup(1);
     let disk = &options.disks[0];

@@ -35,7 +35,7 @@ pub(crate) fn add(findings: &mut Vec<Finding>, history: &History, is_quiet: bool
                 quote(name)
             )
         } else {
-            format!("stop the other copy, and only on the real one, run `{PROMOTE_COMMAND}`")
+            format!("run `{PROMOTE_COMMAND}` only on the real copy, and stop the one that is not")
         };
         findings.push(kind.about(name, message).repeat_cure(action));
     }
@@ -104,7 +104,9 @@ fn reason(history: &History) -> String {
         Some(Cause::Salvaged) => "its metadata was salvaged",
         Some(Cause::AcceptedOutdated) => "it was started with --accept-outdated",
         Some(Cause::Copied) => "it was started from copied directories",
-        Some(Cause::PutBack) => "it was started from directories that were put back",
+        Some(Cause::PutBack) => {
+            "it was started from directories that were put back, or copied without an orderly stop,"
+        }
         Some(Cause::Forked) => "it noticed another copy of itself",
         None => return "it may be a copy".to_owned(),
     };
