@@ -57,7 +57,9 @@ pub(super) fn versions<S: Store>(store: &S, query: &ListVersions) -> Result<Data
             let row: VersionRow = record::decode(Bytes::copy_from_slice(value))?;
             copies_len += row.copies_len();
             let listed = listed(key.clone(), order, &row, newest.matches(&key, order));
-            next_version = Some(NamedVersion::of(listed.version, listed.is_null));
+            // Only the own id has the order, by which the next page begins even if the version is deleted meanwhile.
+            let own_id = listed.version.with_foreign(None);
+            next_version = Some(NamedVersion::of(own_id, listed.is_null));
             page.add(key.as_str(), listed);
             page.end_if_over_budget(cursor.next())?;
         }

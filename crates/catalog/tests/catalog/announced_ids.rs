@@ -52,17 +52,20 @@ pub(crate) fn commits(group: &mut Group) -> [DataMutation; 3] {
     [completion, DataMutation::Sharing(copy), write]
 }
 
-fn count_versions_after(group: &Group, after: NamedVersion) -> usize {
+/// Returns the number of versions of the key `b` in a page, and the marker for the next page.
+fn page_after(group: &Group, after: NamedVersion, limit: u32) -> (usize, Option<NamedVersion>) {
     let query = DataQuery::ListVersions(ListVersions {
         bucket: BUCKET,
         prefix: "b".to_owned(),
         delimiter: String::new(),
         after_key: "b".to_owned(),
         after_version: Some(after),
-        limit: 100,
+        limit,
     });
     match group.query(query) {
-        Ok(DataView::Versions { versions, .. }) => versions.len(),
+        Ok(DataView::Versions { versions, next, .. }) => {
+            (versions.len(), next.and_then(|(_, marker)| marker))
+        }
         other => panic!("{other:?}"),
     }
 }
@@ -92,14 +95,18 @@ fn announced_id_deletes_its_version_and_continues_a_listing_without_a_gap() {
     for commit in commits(&mut group) {
         group.mutate(commit).unwrap();
     }
-    assert_eq!(count_versions_after(&group, name(1)), 1);
+    assert_eq!(page_after(&group, name(1), 100), (1, None));
+    let (_, marker) = page_after(&group, name(2), 1);
+    // A client sends the marker back as text.
+    let marker = NamedVersion::parse(&marker.unwrap().to_string()).unwrap();
 
     let deleted = delete(&mut group, "b", Some(name(1)));
 
     group.audit();
     assert_eq!(deleted, Deleted::Removed { is_marker: false });
     assert_eq!(delete(&mut group, "b", Some(name(1))), Deleted::Missing);
-    assert_eq!(count_versions_after(&group, name(1)), 2);
+    assert_eq!(page_after(&group, name(1), 100), (2, None));
+    assert_eq!(page_after(&group, marker, 100), (1, None));
 }
 
 #[test]
