@@ -4,6 +4,7 @@ use std::fmt;
 
 use cairn_identity::{DEFAULT_ACCOUNT, Directory, Group, ManagedPolicy, Permissions};
 use cairn_policy::authorization::AllowReason;
+use cairn_policy::grants::inline::POLICY_NAME;
 use serde::{Deserialize, Serialize};
 
 use super::shared::SharedGrants;
@@ -66,6 +67,15 @@ impl Source {
             }
             _ => Vec::new(),
         }
+    }
+
+    /// Whether this is the policy that IAM also shows the holder's grants in, so that its deletion would end them.
+    pub(super) fn comes_with_grants(&self, holder: Holder<'_>) -> bool {
+        let is_policy_of_grants = matches!(
+            self,
+            Self::InlinePolicy { name, group: None } if name.eq_ignore_ascii_case(POLICY_NAME)
+        );
+        is_policy_of_grants && !holder.permissions().grants.is_empty()
     }
 
     /// Whether the policy, or another policy of its group, has a `Deny`.
@@ -171,11 +181,12 @@ fn of_policy(reported: &str, holder: Holder<'_>, directory: &Directory) -> Vec<S
         .collect()
 }
 
-/// Returns the command that ends an access. `is_whole_policy` is set if the bucket policy has nothing else.
+/// Returns the command that ends an access. Unless `may_delete_policy` is set, a bucket policy or an inline policy
+/// has more that must stay, and is edited.
 pub(super) fn removal(
     access: &OtherAccess,
     is_operator: bool,
-    is_whole_policy: bool,
+    may_delete_policy: bool,
 ) -> Option<String> {
     let OtherAccess { who, bucket, .. } = access;
     let name = quote(&who.name);
@@ -205,6 +216,13 @@ pub(super) fn removal(
                 quote(group)
             )
         }
+        Source::InlinePolicy { name: policy, .. } if !may_delete_policy => {
+            let target = format!("--{kind}-name {name} --policy-name {}", quote(policy));
+            format!(
+                "{AWS_CLI} iam get-{kind}-policy {target} --query PolicyDocument --output json > policy.json && \
+                 ${{EDITOR:-vi}} policy.json && {AWS_CLI} iam put-{kind}-policy {target} --policy-document file://policy.json"
+            )
+        }
         Source::InlinePolicy { name: policy, .. } => {
             format!(
                 "{iam} delete-{kind}-policy --{kind}-name {name} --policy-name {}",
@@ -217,7 +235,7 @@ pub(super) fn removal(
                 quote(arn)
             )
         }
-        Source::BucketPolicy { .. } if is_whole_policy => {
+        Source::BucketPolicy { .. } if may_delete_policy => {
             format!("{AWS_CLI} s3api delete-bucket-policy --bucket {bucket}")
         }
         // A statement can name others too, and its position changes with each edit, so a person has to look.

@@ -383,8 +383,12 @@ impl Survey<'_> {
         let is_whole_policy = site.shared.statement_count() == 1
             && policy.is_some_and(|policy| policy.principals().count() == 1);
         for ((source, is_conditional), reach) in by_source {
-            let removal_lifts_denial =
-                holder.is_some_and(|holder| source.comes_with_denial(holder, self.directory));
+            let may_delete_policy = match source {
+                Source::BucketPolicy { .. } => is_whole_policy,
+                _ => !holder.is_some_and(|holder| source.comes_with_grants(holder)),
+            };
+            let removal_lifts_denial = may_delete_policy
+                && holder.is_some_and(|holder| source.comes_with_denial(holder, self.directory));
             for (mut can, paths) in by_rights(&reach) {
                 if can.contains(&Right::Delete) {
                     can.retain(|right| *right != Right::DeleteVersions);
@@ -400,7 +404,7 @@ impl Survey<'_> {
                     removal_lifts_denial,
                 };
                 other.removal =
-                    source::removal(&other, self.caller.identity().is_none(), is_whole_policy);
+                    source::removal(&other, self.caller.identity().is_none(), may_delete_policy);
                 access.others.push(other);
             }
         }

@@ -209,6 +209,9 @@ fn iam_shows_edits_and_ends_grants_as_one_policy() {
             "eve b/* write inline_policy"
         ]
     );
+    // Deleting the policy would end the grant too.
+    let removal = run(&server, "access --user eve", 0)["others"][0]["removal"].to_string();
+    assert!(removal.contains("put-user-policy"), "{removal}");
     iam("delete-user-policy --user-name eve --policy-name cairn-grants");
     assert_eq!(puts(), [403, 403]);
     assert_eq!(names(), json!([]));
