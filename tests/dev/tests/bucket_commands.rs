@@ -44,6 +44,8 @@ fn link_opens_one_object_without_the_root_key_until_the_sessions_end() {
 
     assert_refused(&server, &["bucket", "publish", BUCKET], "website.address");
     assert_refused(&server, &["bucket", "link", "bucket/new"], "no object");
+    let climbing = ["bucket", "link", "bucket/../new", "--upload"];
+    assert_refused(&server, &climbing, "out of the bucket");
     let upload = link(&["bucket/new", "--upload"]);
     follow(&server, "PUT", &upload, "sent").ok();
     assert_eq!(root.send(Request::key("GET", BUCKET, "new")).text(), "sent");

@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use cairn_policy::grants::escape;
+use cairn_s3::new_key;
 use cairn_s3_client::{Object, Presigner};
 use cairn_types::name::{BucketName, ObjectKey};
 use http::{StatusCode, Uri};
@@ -78,6 +79,9 @@ pub(crate) async fn create(admin: &Admin, request: LinkRequest) -> Result<Link, 
         Err(ChangeError::NoSuch(_) | ChangeError::Refused(_)) if request.is_upload => None,
         size => Some(size?),
     };
+    if bytes.is_none() {
+        new_key::check(&request.key).map_err(|error| ChangeError::refused(error.message()))?;
+    }
     let lifetime = Duration::from_secs(request.seconds);
     let now = admin.buckets.client().meta().clock().now();
     let policy = policy(&bucket, &request);

@@ -7,6 +7,7 @@ use cairn_admin::partial_restore::{Cursor, Plan, Position, Restore, Step, Totals
 use cairn_admin::units::Time;
 use cairn_import::{Job, Phase};
 use cairn_runtime::random;
+use cairn_s3::new_key;
 use cairn_types::settings::{BucketSettings, DocumentKind};
 use cairn_types::version::Versioning;
 
@@ -39,6 +40,9 @@ pub(super) async fn first_step(
     };
     let to = restore.to.as_deref().unwrap_or(&restore.bucket);
     let (to_bucket, to_path) = new_name(to, &selection.path, selection.is_file);
+    if to_path != selection.path {
+        new_key::check(&to_path).map_err(|error| ChangeError::refused(error.message()))?;
+    }
     let name = bucket_name(to_bucket)?;
     let present = store.bucket(&name).await?;
     let counters = selection.bucket.counters().await?;

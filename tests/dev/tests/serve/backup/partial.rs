@@ -148,6 +148,7 @@ fn present_objects_are_lost_only_with_consent_and_the_preview_changes_nothing() 
     assert_refused(&server, "files/ab", &format!("add --point {point}"));
     assert_refused(&server, "files --point 7", "has no point");
     assert_refused(&server, "files --to Bad_Name", "Bad_Name");
+    assert_refused(&server, "files --to files/../up/", "out of the bucket");
     run(
         &server,
         &format!("backup restore files/ab --point {point} --to files/b/"),
