@@ -4,12 +4,13 @@ use std::process::Command;
 use std::time::Duration;
 
 use cairn_conformance::endpoint;
-use cairn_dev_tests::tool;
+use cairn_dev_tests::{skip, tool};
 
 #[test]
 fn every_member_of_a_request_has_an_effect_or_is_refused() {
     let endpoint = endpoint();
     if endpoint.server().is_none() {
+        skip::report("the test needs a server of its own");
         return;
     }
     let configure = |command: &mut Command| {
