@@ -39,6 +39,10 @@ has_all_copies() { command cairn admin status | grep 'copies of the metadata: 4 
 # The page promotes only later, but the accidents in between need backups.
 promote() { command cairn admin promote >/dev/null; }
 
+# A new history begins a backup by itself. If a stop came between its point and the record of it in the metadata, the
+# next history would not continue that point, and `cairn restore` would ask for --point.
+back_up() { command cairn admin backup now --wait >/dev/null 2>&1; }
+
 check_store() {
     s3 kept | cmp - report
     wait_until has_all_copies
@@ -52,7 +56,7 @@ damage_all_metadata() {
 }
 
 lose_machine() {
-    command cairn admin backup now --wait >/dev/null 2>&1
+    back_up
     stop
     mv "$key" master.key
     rm -r /mnt/disk?/* ~/.local/state/cairn/stores
@@ -62,7 +66,7 @@ lose_machine() {
 delete_files() {
     s3 reports/march.pdf --upload-file report
     s3 reports/april.pdf --upload-file report
-    command cairn admin backup now --wait >/dev/null 2>&1
+    back_up
     POINT=$(command cairn restore --from /mnt/backup/cairn --master-key-file "$key" --list | awk 'END { print $1 }')
     BEFORE=$(date --iso-8601=seconds)
     sleep 1
@@ -74,7 +78,7 @@ cairn() {
     command cairn "$@"
     case "$*" in
     'admin repair'*) check_store; damage_all_metadata ;;
-    'admin restore-metadata'*) start; check_store; promote; stop ;;
+    'admin restore-metadata'*) start; check_store; promote; back_up; stop ;;
     salvage*) start; check_store; promote; lose_machine ;;
     restore*/mnt/disk4/cairn) start; check_store; promote; delete_files ;;
     esac
@@ -84,6 +88,7 @@ start
 command cairn admin bucket create files --versioning
 s3 kept --upload-file report
 s3 other --upload-file report
+back_up
 stop
 rm -r /mnt/disk2/cairn
 start
