@@ -40,7 +40,7 @@ has_all_copies() { command cairn admin status | grep 'copies of the metadata: 4 
 promote() { command cairn admin promote >/dev/null; }
 
 # A new history begins a backup by itself. If a stop came between its point and the record of it in the metadata, the
-# next history would not continue that point, and `cairn restore` would ask for --point.
+# next history would not continue that point, and `cairn restore` would require --point.
 back_up() { command cairn admin backup now --wait >/dev/null 2>&1; }
 
 check_store() {
