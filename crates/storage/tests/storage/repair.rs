@@ -408,8 +408,9 @@ async fn failed_rebuild_reports_its_cause_and_stores_nothing() {
     }
     cluster.damage(&coded.shards[3], 2).await;
     assert_eq!(kind(|_| {}).await, ShardErrorKind::Damaged);
-    let fencing = (cluster.client).advance_epoch(cluster.disk(0), GROUP, Epoch::new(2));
-    assert_eq!(fencing.await, Ok(0));
+    // The write of the failed rebuild may count as open for a moment after the reply.
+    let fence = || (cluster.client).advance_epoch(cluster.disk(0), GROUP, Epoch::new(2));
+    until(async || fence().await == Ok(0)).await;
     assert_eq!(kind(|_| {}).await, ShardErrorKind::Stale);
     assert_eq!(cluster.list(0).await, []);
     assert!(cluster.client.is_writable(cluster.disk(0)));
