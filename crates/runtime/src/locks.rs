@@ -1,46 +1,68 @@
 //! Locks of the standard library, without poisoning: after a panic under a lock, other threads still get the value.
 
+mod holder;
+
 use std::sync::{self, MutexGuard, PoisonError, RwLockReadGuard, RwLockWriteGuard};
+
+use holder::Holder;
 
 /// [`std::sync::Mutex`] that ignores poisoning. A guard must not be held across an `await`.
 #[derive(Debug, Default)]
-pub struct Mutex<T>(sync::Mutex<T>);
+pub struct Mutex<T> {
+    lock: sync::Mutex<T>,
+    holder: Holder,
+}
 
 /// [`std::sync::RwLock`] that ignores poisoning. A guard must not be held across an `await`.
 #[derive(Debug, Default)]
-pub struct RwLock<T>(sync::RwLock<T>);
+pub struct RwLock<T> {
+    lock: sync::RwLock<T>,
+    writer: Holder,
+}
 
 impl<T> Mutex<T> {
     /// Creates an unlocked mutex.
     pub const fn new(value: T) -> Self {
-        Self(sync::Mutex::new(value))
+        Self {
+            lock: sync::Mutex::new(value),
+            holder: Holder::new(),
+        }
     }
 
     /// Blocks until the mutex is free.
     pub fn lock(&self) -> MutexGuard<'_, T> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        let guard = self.lock.lock().unwrap_or_else(PoisonError::into_inner);
+        self.holder.acquired(&self.lock);
+        guard
     }
 
     /// Consumes the mutex and returns its value.
     pub fn into_inner(self) -> T {
-        self.0.into_inner().unwrap_or_else(PoisonError::into_inner)
+        self.lock
+            .into_inner()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl<T> RwLock<T> {
     /// Creates an unlocked lock.
     pub const fn new(value: T) -> Self {
-        Self(sync::RwLock::new(value))
+        Self {
+            lock: sync::RwLock::new(value),
+            writer: Holder::new(),
+        }
     }
 
     /// Blocks until no writer holds the lock.
     pub fn read(&self) -> RwLockReadGuard<'_, T> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner)
+        self.lock.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Blocks until nobody holds the lock.
     pub fn write(&self) -> RwLockWriteGuard<'_, T> {
-        self.0.write().unwrap_or_else(PoisonError::into_inner)
+        let guard = self.lock.write().unwrap_or_else(PoisonError::into_inner);
+        self.writer.acquired(&self.lock);
+        guard
     }
 }
 
