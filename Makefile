@@ -150,9 +150,13 @@ profile: $(BUILD_UNLESS_GIVEN) ## print where a server spends its CPU time (WORK
 	$(if $(findstring --warp,$(ARGS)),,$(CARGO) build --release $$LOCKED --workspace --bin cairn-bench)
 	$(TEST_AS_ROOT) tests/bench/tools/profile $(or $(WORK),put-64m) $(ARGS)
 
-scale: setup $(BUILD_UNLESS_GIVEN) ## measure hard disks (as root), a large cluster and a large bucket; takes hours (ARGS='disks|cluster|bucket|rows --help')
+scale: setup $(BUILD_UNLESS_GIVEN) ## as root, measure distances, limits on many cores, hard disks, a large cluster and a large bucket; takes hours (ARGS='ceilings|disks|cluster|bucket|rows --help')
 ifeq ($(ARGS),)
-	code=0; for name in disks cluster rows bucket; do $(MAKE) scale ARGS=$$name || code=1; done; exit $$code
+	code=0; for name in ceilings disks cluster rows bucket; do $(MAKE) scale ARGS=$$name || code=1; done; exit $$code
+else ifeq ($(firstword $(ARGS)),ceilings)
+	@.ci/setup ceilings
+	$(if $(findstring --bench,$(ARGS)),,$(CARGO) build --release $$LOCKED --workspace --bin cairn-bench)
+	$(TEST_AS_ROOT) "$$CAIRN_TEST_PYTHON" tests/scale/$(ARGS)
 else ifeq ($(firstword $(ARGS)),disks)
 	@.ci/setup scale
 	$(TEST_AS_ROOT) tests/scale/$(ARGS)

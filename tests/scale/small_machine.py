@@ -3,7 +3,6 @@
 Needs root for the control group, and about 10 GiB in $CAIRN_CACHE.
 """
 
-import contextlib
 import os
 import re
 import shlex
@@ -11,11 +10,12 @@ import shutil
 import subprocess
 import tempfile
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from xml.etree import ElementTree
 
+from control_groups import memory_limit
 from dev_server import DevServer
 from paths import BINARY, CACHE
 from s3 import KIB, MIB, Gateway, body
@@ -34,27 +34,6 @@ PART_BYTES = 6 * MIB
 TIMEOUT_SECONDS = 900
 # Errors of a request that is sent just as the server closes the connection for being idle.
 CLOSED = ("RemoteDisconnected", "ConnectionResetError", "BrokenPipeError")
-
-
-@contextlib.contextmanager
-def control_group() -> Iterator[Path]:
-    """Creates a control group with the memory limit and without swap."""
-    if own := re.search(r":memory:(.*)", Path("/proc/self/cgroup").read_text()):
-        parent = Path(f"/sys/fs/cgroup/memory{own[1]}")
-        memory, swap, swap_bytes = "memory.limit_in_bytes", "memory.memsw.limit_in_bytes", LIMIT_BYTES
-    else:
-        # In version 2, a group with processes cannot limit the memory of its children.
-        parent = Path("/sys/fs/cgroup")
-        memory, swap, swap_bytes = "memory.max", "memory.swap.max", 0
-    group = parent / f"cairn-small-{os.getpid()}"
-    group.mkdir()
-    try:
-        (group / memory).write_text(str(LIMIT_BYTES))
-        if Path("/proc/swaps").read_text().splitlines()[1:]:
-            (group / swap).write_text(str(swap_bytes))
-        yield group
-    finally:
-        group.rmdir()
 
 
 def confined_server(home: Path, group: Path) -> DevServer:
@@ -211,7 +190,7 @@ def run(server: DevServer) -> None:
 def main() -> None:
     with (
         tempfile.TemporaryDirectory(prefix="small-machine-", dir=CACHE) as home,
-        control_group() as group,
+        memory_limit(LIMIT_BYTES) as group,
         confined_server(Path(home), group) as server,
     ):
         try:

@@ -60,10 +60,12 @@ SCALED = {
 }
 OTHER = {
     "put-4k-alone": Workload("put", 4 * KIB, 1),
+    "put-4k-512": Workload("put", 4 * KIB, 512),
     "put-128k": Workload("put", 128 * KIB, 32),
     "get-128k": Workload("get", 128 * KIB, 32, 1_000),
     "put-1m": Workload("put", MIB, 16),
     "get-1m": Workload("get", MIB, 16, 200),
+    "put-4m": Workload("put", 4 * MIB, 4),
     # These need a measurement of about a minute.
     "put-5g": Workload("put", 5 * GIB, 1),
     "get-5g": Workload("get", 5 * GIB, 1, 1),

@@ -89,6 +89,12 @@ def program(name: str) -> Path:
     raise argparse.ArgumentTypeError(f"no program {name} was found")
 
 
+def positive(text: str) -> int:
+    if not text.isdigit() or int(text) == 0:
+        raise argparse.ArgumentTypeError(f"{text} is not a positive number")
+    return int(text)
+
+
 @contextlib.contextmanager
 def fresh(starter: Starter, parent: Path) -> Iterator[Server]:
     """Runs a server in a new directory below `parent`, and removes the directory afterwards."""
@@ -120,9 +126,9 @@ def cairn_serve(binary: Path, directories: int = DIRECTORIES, **settings: str) -
     return start
 
 
-def cairn_cluster(binary: Path, *, tls: bool, **settings: str) -> Starter:
-    """Three metadata nodes, six storage nodes at 4+2 and two gateways."""
-    options = ["--profile", "4+2", *([] if tls else ["--no-tls"])]
+def cairn_cluster(binary: Path, *, tls: bool, shape: str = "--profile 4+2", **settings: str) -> Starter:
+    """Three metadata nodes, six storage nodes and two gateways, unless `shape` has other options of `cluster up`."""
+    options = [*shape.split(), *([] if tls else ["--no-tls"])]
 
     @contextlib.contextmanager
     def start(directory: Path) -> Iterator[Server]:
