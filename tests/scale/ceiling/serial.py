@@ -15,9 +15,9 @@ from .sampler import COMPILER_FLAGS, Sample, Sampler, task_id_position
 
 # Lowest ceiling of each load, in requests or MiB per second. Batches are largest with many clients, as at the ceiling.
 GOALS = {"put-4k-clients": 50_000, "get-4k-clients": 200_000, "list": 1_000, "put-64m": 1_024, "get-64m": 1_024}
-# Functions that show that a thread belongs to a pool, and that a task accepts or serves connections of S3 clients.
-POOL = re.compile(r"cairn_runtime::(pool|low_priority)::|rocksdb::ThreadPoolImpl")
+# Names of the threads of pools, except tokio's. Every other thread counts as serial.
 POOL_NAME = re.compile(r"cpu|disk-read|rocksdb:.*")
+# Functions that accept or serve the connections of S3 clients. The roles speak HTTP/2 with each other.
 CLIENT_CONNECTION = re.compile(r"hyper::proto::h1::|cairn_gateway::(listen|pipeline)::")
 # Functions that only wrap a task, and so do not name it.
 WRAPPER = re.compile(r"^<?&?(mut )?(core|std|alloc|tokio\w*|futures\w*|tracing\w*|cairn_runtime|F|T)(::| as )|^__rust")
@@ -48,6 +48,10 @@ def measure(run: Run, title: str, starter: Callable[[dict[str, str]], servers.St
     sampler = Sampler(run.compile("sampler", *COMPILER_FLAGS), BINARY)
     print(f"{title + ': the busiest serial task and lock':<53}{'ceiling':>15}{'samples':>10}")
     with run.start(starter(sampler.environment)) as server:
+        # This load warms the server up, and has enough kinds of tasks to show where their ids are.
+        with sampler.sampling(server.pids):
+            result = run.load(server, "put-4k", seconds=1)
+        id_position = task_id_position(sampler.samples(result.start, result.end))
         for workload in run.options.work:
             plain = run.load(server, workload)
             with sampler.sampling(server.pids) as thread_names:
@@ -59,33 +63,33 @@ def measure(run: Run, title: str, starter: Callable[[dict[str, str]], servers.St
                 f"for {plain.cost(plain.server_cpu_seconds):,.2f} {cost_unit} of CPU time without the sampler;",
                 f"the samples add up to {result.cost(Consumer('', samples).cpu_seconds):,.2f}",
             )
-            tasks = serial_tasks(samples, thread_names, result.end - result.start)
+            tasks = serial_tasks(samples, id_position, thread_names, result.end - result.start)
             print_busiest(run, "task", tasks, result, GOALS[workload])
             print_busiest(run, "lock", locks(samples), result, GOALS[workload])
     unseen = "" if sampler.sees_own_locks else "Cairn's own (this binary does not record them), "
     print(f"  Locks that are not seen: {unseen}async locks, those inside Rust libraries, the allocator and the kernel.")
 
 
-def serial_tasks(samples: list[Sample], thread_names: dict[int, str], seconds: float) -> list[Consumer]:
+def serial_tasks(
+    samples: list[Sample], id_position: int, thread_names: dict[int, str], seconds: float
+) -> list[Consumer]:
     """Returns the threads outside of pools, and the lasting tasks that do not belong to one client."""
-    position = task_id_position(samples)
     by_thread: dict[int, list[Sample]] = defaultdict(list)
     by_task: dict[tuple[int, int], list[Sample]] = defaultdict(list)
     for sample in samples:
         by_thread[sample.thread].append(sample)
-        by_task[sample.process, sample.context[position]].append(sample)
+        by_task[sample.process, sample.context[id_position]].append(sample)
     threads = [
         Consumer(f"thread {thread_names[thread]}", own)
         for thread, own in by_thread.items()
         if not POOL_NAME.fullmatch(thread_names[thread])
-        and not passes(own, POOL)
         # Only the threads of tokio's pools have the id of a task.
-        and not any(sample.context[position] for sample in own)
+        and not any(sample.context[id_position] for sample in own)
     ]
     tasks = [
         Consumer(task_name(own), own)
         for own in by_task.values()
-        if own[-1].time - own[0].time > seconds / 2 and is_async_task(own) and not passes(own, CLIENT_CONNECTION)
+        if own[-1].time - own[0].time > seconds / 2 and is_async_task(own) and not serves_clients(own)
     ]
     return threads + tasks
 
@@ -98,8 +102,8 @@ def locks(samples: list[Sample]) -> list[Consumer]:
     return [Consumer(lock_name(name, own), own) for (_, _, name), own in by_lock.items()]
 
 
-def passes(samples: list[Sample], pattern: re.Pattern[str]) -> bool:
-    return any(map(pattern.search, {function for sample in samples for function in sample.functions}))
+def serves_clients(samples: list[Sample]) -> bool:
+    return sum(any(map(CLIENT_CONNECTION.search, sample.functions)) for sample in samples) > len(samples) / 2
 
 
 def is_async_task(samples: list[Sample]) -> bool:
