@@ -38,7 +38,7 @@ mod transition;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use cairn_runtime::Mutex;
+use cairn_runtime::RwLock;
 use cairn_types::id::{BucketId, GroupId};
 use cairn_types::name::BucketName;
 use cairn_types::namespace::data::Counters;
@@ -71,7 +71,7 @@ pub struct Buckets {
     /// Origin that is sent with the same requests as the guard.
     origin: Option<Arc<Origin>>,
     /// Cached directory entries of active buckets. The absence of a bucket is never cached.
-    cache: Arc<Mutex<HashMap<BucketName, Arc<BucketEntry>>>>,
+    cache: Arc<RwLock<HashMap<BucketName, Arc<BucketEntry>>>>,
 }
 
 /// Page of a bucket listing.
@@ -146,7 +146,7 @@ impl Buckets {
     /// # Errors
     /// `NoSuchBucket`, or no node replies.
     pub async fn lookup(&self, name: &BucketName) -> Result<Arc<BucketEntry>, QueryError> {
-        let cached = self.cache.lock().get(name).cloned();
+        let cached = self.cache.read().get(name).cloned();
         match cached {
             Some(entry) => Ok(entry),
             None => self.fetch(name).await.map(|fetched| fetched.value),
@@ -401,7 +401,7 @@ impl Buckets {
 
     /// Removes a bucket from the cache.
     pub fn forget(&self, name: &BucketName) {
-        self.cache.lock().remove(name);
+        self.cache.write().remove(name);
     }
 
     /// Runs `request` on the bucket. If the data group returns `NoSuchBucket`, looks up the name again and
@@ -471,7 +471,7 @@ impl Buckets {
 
     fn store(&self, entry: BucketEntry) -> Arc<BucketEntry> {
         let entry = Arc::new(entry);
-        let mut cache = self.cache.lock();
+        let mut cache = self.cache.write();
         if cache.len() >= CACHE_LEN {
             cache.clear();
         }

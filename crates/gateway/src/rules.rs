@@ -4,7 +4,7 @@
 //! wrongly.
 
 use std::collections::HashMap;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
 use cairn_import::{Job, Phase, SourceTraits};
 use cairn_lifecycle::Configuration;
@@ -15,7 +15,7 @@ use cairn_policy::policy::{Attachment, Policy};
 use cairn_policy::public_access::PublicAccessBlock;
 use cairn_policy::{AccountNumber, CanonicalId};
 use cairn_request_log::BucketLog;
-use cairn_runtime::Mutex;
+use cairn_runtime::RwLock;
 use cairn_types::id::{BucketId, Epoch};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::settings::{BucketSettings, DocumentKind};
@@ -209,7 +209,7 @@ fn lifecycle(settings: &BucketSettings) -> Result<Option<Configuration>, ApiErro
 /// Cache of parsed rules. Cloning shares the cache.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RulesCache {
-    cached: Arc<Mutex<CachedRules>>,
+    cached: Arc<RwLock<CachedRules>>,
 }
 
 #[derive(Debug, Default)]
@@ -221,12 +221,12 @@ struct CachedRules {
 impl RulesCache {
     /// Returns the cached rules of a bucket, which may be outdated.
     pub(crate) fn get(&self, bucket: BucketId) -> Option<Arc<BucketRules>> {
-        self.lock().rules.get(&bucket).cloned()
+        self.cached.read().rules.get(&bucket).cloned()
     }
 
     /// Caches the rules of a bucket unless the cache has newer ones.
     pub(crate) fn insert(&self, bucket: BucketId, rules: &Arc<BucketRules>) {
-        let mut cached = self.lock();
+        let mut cached = self.cached.write();
         let known = cached.rules.get(&bucket);
         if known.is_some_and(|known| known.epoch() > rules.epoch()) {
             return;
@@ -238,10 +238,6 @@ impl RulesCache {
         if let Some(replaced) = cached.rules.insert(bucket, Arc::clone(rules)) {
             cached.bytes -= replaced.bytes();
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, CachedRules> {
-        self.cached.lock()
     }
 }
 
@@ -348,6 +344,6 @@ mod tests {
             cache.insert(id, &rules(epoch));
             assert_eq!(cache.get(id).unwrap().epoch(), Epoch::new(expected));
         }
-        assert_eq!(cache.lock().bytes, rules(3).bytes());
+        assert_eq!(cache.cached.read().bytes, rules(3).bytes());
     }
 }

@@ -1,11 +1,11 @@
 //! Copies of the cluster keys that a process has used. The key material in them stays sealed.
 
 use std::collections::HashMap;
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_client::SealedKeys;
-use cairn_runtime::{Mutex, SharedClock};
+use cairn_runtime::{RwLock, SharedClock};
 use cairn_types::encryption::ClusterKey;
 use cairn_types::key_names::{DEFAULT_KEY, IDENTITY_KEY, is_key_name};
 
@@ -21,7 +21,7 @@ const REFRESH_TIMEOUT: Duration = Duration::from_millis(100);
 pub(super) struct KeyCache {
     stored: SealedKeys,
     clock: SharedClock,
-    entries: Mutex<HashMap<String, CachedKey>>,
+    entries: RwLock<HashMap<String, CachedKey>>,
     /// Held while the built-in key is refreshed, so that concurrent writes wait for one query.
     refreshing: tokio::sync::Mutex<()>,
 }
@@ -37,7 +37,7 @@ impl KeyCache {
         Self {
             stored,
             clock,
-            entries: Mutex::default(),
+            entries: RwLock::default(),
             refreshing: tokio::sync::Mutex::default(),
         }
     }
@@ -45,7 +45,7 @@ impl KeyCache {
     /// Returns a copy that may open data keys. That of the built-in key does not expire, because the key
     /// cannot be disabled.
     pub(super) fn for_opening(&self, name: &str) -> Option<Arc<ClusterKey>> {
-        let entries = self.lock();
+        let entries = self.entries.read();
         let cached = entries.get(name)?;
         (name == DEFAULT_KEY || self.clock.monotonic() < cached.expires_at)
             .then(|| Arc::clone(&cached.key))
@@ -60,7 +60,8 @@ impl KeyCache {
                 let fetched = tokio::time::timeout(REFRESH_TIMEOUT, self.fetch(name)).await;
                 if !matches!(fetched, Ok(Ok(_))) {
                     // The old version stays in use, which is safe because no version is ever removed.
-                    self.lock().get_mut(name)?.expires_at = self.clock.monotonic() + LEASE_TIMEOUT;
+                    self.entries.write().get_mut(name)?.expires_at =
+                        self.clock.monotonic() + LEASE_TIMEOUT;
                 }
             }
         }
@@ -79,24 +80,21 @@ impl KeyCache {
         let page = Box::pin(self.stored.cluster_keys(name, 1)).await?;
         let Some(key) = page.into_iter().find(|key| key.name == name).map(Arc::new) else {
             // A restore of the metadata can remove a key.
-            self.lock().remove(name);
+            self.entries.write().remove(name);
             return Err(not_found());
         };
         let cached = CachedKey {
             key: Arc::clone(&key),
             expires_at,
         };
-        self.lock().insert(name.to_owned(), cached);
+        self.entries.write().insert(name.to_owned(), cached);
         Ok(key)
     }
 
     fn is_expired(&self, name: &str) -> bool {
-        self.lock()
+        self.entries
+            .read()
             .get(name)
             .is_some_and(|cached| cached.expires_at <= self.clock.monotonic())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<String, CachedKey>> {
-        self.entries.lock()
     }
 }

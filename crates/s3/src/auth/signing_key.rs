@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::fmt;
-use std::sync::Mutex;
+use std::sync::RwLock;
 
 use cairn_policy::SecretKey;
 use hmac::{Hmac, KeyInit, Mac};
@@ -42,22 +42,14 @@ impl fmt::Debug for SigningKey {
 /// Cache of the signing keys of verified requests.
 #[derive(Debug, Default)]
 pub(super) struct SigningKeyCache {
-    known: Mutex<HashMap<(String, Scope), (SecretKey, SigningKey)>>,
+    known: RwLock<HashMap<(String, Scope), (SecretKey, SigningKey)>>,
 }
 
 impl SigningKeyCache {
     /// Returns the signing key for a secret. A cached key is used only if it was derived from this secret.
     pub(super) fn get(&self, access_key: &str, secret: &SecretKey, scope: &Scope) -> SigningKey {
-        let known = self.known.lock().expect("nothing panics under this lock");
-        let cached = known.get(&(access_key.to_owned(), scope.clone()));
-        if let Some((known_secret, key)) = cached {
-            let known_secret = known_secret.expose().as_bytes();
-            if bool::from(known_secret.ct_eq(secret.expose().as_bytes())) {
-                return key.clone();
-            }
-        }
-        drop(known);
-        SigningKey::derive(secret, scope)
+        self.cached(&(access_key.to_owned(), scope.clone()), secret)
+            .unwrap_or_else(|| SigningKey::derive(secret, scope))
     }
 
     /// Caches a signing key. Call this only after the key has verified a signature; otherwise unauthenticated
@@ -69,12 +61,22 @@ impl SigningKeyCache {
         scope: &Scope,
         key: &SigningKey,
     ) {
-        let mut known = self.known.lock().expect("nothing panics under this lock");
         let name = (access_key.to_owned(), scope.clone());
+        if self.cached(&name, secret).is_some() {
+            return;
+        }
+        let mut known = self.known.write().expect("nothing panics under this lock");
         if known.len() >= CACHE_LEN_MAX && !known.contains_key(&name) {
             known.clear();
         }
         known.insert(name, (secret.clone(), key.clone()));
+    }
+
+    fn cached(&self, name: &(String, Scope), secret: &SecretKey) -> Option<SigningKey> {
+        let known = self.known.read().expect("nothing panics under this lock");
+        let (known_secret, key) = known.get(name)?;
+        let known_secret = known_secret.expose().as_bytes();
+        bool::from(known_secret.ct_eq(secret.expose().as_bytes())).then(|| key.clone())
     }
 }
 
@@ -128,6 +130,6 @@ mod tests {
         for number in 0..=CACHE_LEN_MAX {
             keys.insert("k", &secret, &scope(&number.to_string()), &key);
         }
-        assert!(keys.known.lock().unwrap().len() <= CACHE_LEN_MAX);
+        assert!(keys.known.read().unwrap().len() <= CACHE_LEN_MAX);
     }
 }
