@@ -16,6 +16,7 @@ import servers
 from control_groups import memory_limit
 from loads import GIB, KIB, MIB
 from paths import BINARY
+from waiting import wait_until
 
 from .run import Run
 from .transfers import Bucket, random_file
@@ -109,6 +110,8 @@ def slow_cluster(run: Run) -> Iterator[servers.Server]:
 
 
 def measure(run: Run, cluster: servers.Server, urls: list[str], count: int) -> Rates:
+    # The reads of the previous downloads stay queued after their clients have left.
+    wait_until(lambda: are_disks_idle(run), "the disks are idle")
     seconds = run.options.seconds * max(1, count / DOWNLOADS_PER_PERIOD)
     with contextlib.ExitStack() as stack:
         selector = stack.enter_context(selectors.DefaultSelector())
@@ -134,6 +137,12 @@ def receive_for(selector: selectors.BaseSelector, seconds: float) -> None:
     while (left := end - time.monotonic()) > 0:
         for key, _ in selector.select(left):
             key.data.receive()
+
+
+def are_disks_idle(run: Run) -> bool:
+    reads = disk_reads(run.scratch)
+    time.sleep(20 * run.options.read_ms / 1000)
+    return disk_reads(run.scratch) == reads
 
 
 def disk_reads(scratch: Path) -> int:
