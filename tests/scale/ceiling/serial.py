@@ -21,6 +21,7 @@ POOL_NAME = re.compile(r"cpu|disk-read|rocksdb:.*")
 CLIENT_CONNECTION = re.compile(r"hyper::proto::h1::|cairn_gateway::(listen|pipeline)::")
 # Functions that only wrap a task, and so do not name it.
 WRAPPER = re.compile(r"^<?&?(mut )?(core|std|alloc|tokio\w*|futures\w*|tracing\w*|cairn_runtime|F|T)(::| as )|^__rust")
+ALLOCATOR = re.compile(r"^(_?mi_|operator )")
 OWN_FUNCTION = re.compile(r"cairn_(?!runtime)")
 
 
@@ -58,10 +59,12 @@ def measure(run: Run, title: str, starter: Callable[[dict[str, str]], servers.St
                 result = run.load(server, workload)
             samples = sampler.samples(result.start, result.end)
             rate_unit, cost_unit = loads.units(result.workload)
+            plain_cost = plain.cost(plain.server_cpu_seconds)
+            sampled_cost = result.cost(sum(sample.cpu_seconds for sample in samples))
             print(
                 f"  {workload}: {plain.rate:,.0f} {rate_unit}",
-                f"for {plain.cost(plain.server_cpu_seconds):,.2f} {cost_unit} of CPU time without the sampler;",
-                f"the samples add up to {result.cost(Consumer('', samples).cpu_seconds):,.2f}",
+                f"for {plain_cost:,.2f} {cost_unit} of CPU time without the sampler;",
+                f"the samples add up to {sampled_cost:,.2f} ({sampled_cost / plain_cost - 1:+.0%})",
             )
             tasks = serial_tasks(samples, id_position, thread_names, result.end - result.start)
             print_busiest(run, "task", tasks, result, GOALS[workload])
@@ -128,11 +131,10 @@ def lock_name(type_name: str, samples: list[Sample]) -> str:
     if "::" in name:
         return name
     # The type of the lock does not show its owner.
-    callers = Counter(
-        function
-        for sample in samples
-        for function in [function for function in sample.functions if not WRAPPER.search(function)][-1:]
-    )
+    callers: Counter[str] = Counter()
+    for sample in samples:
+        functions = [function for function in sample.functions if not WRAPPER.search(function)]
+        callers.update([function for function in functions if not ALLOCATOR.search(function)][-1:])
     return " in ".join([name, *(shortened(function) for function, _ in callers.most_common(1))])
 
 
