@@ -4,7 +4,7 @@
 #   global.storageClass           storage class of all volumes
 #   storage.size                  size of each volume for objects (40Gi)
 #   storage.replicas              number of storage pods (4)
-#   storage.profile               data and parity shards of each object (2+2)
+#   storage.profile               data and parity shards of each object (2+2; 4+2 on three pods with several volumes)
 #   meta.size                     size of each volume for metadata (10Gi)
 #   dev.enabled                   one pod in place of a cluster
 #   service.type                  LoadBalancer or NodePort to reach S3 from outside
@@ -33,11 +33,12 @@ storage:
   # Size of each volume. "" is 40Gi for a new group, and leaves an existing one as it is. To enlarge its volumes, set
   # a larger size: their storage class must allow that.
   size: ""
-  # Number of pods: at least 3, and at least data+parity. An upgrade that lowers it first moves the data to the
-  # remaining pods.
+  # Number of pods: at least 3, and so many that none holds more shards of an object than there are parity shards. An
+  # upgrade that lowers it first moves the data to the remaining pods.
   replicas: 4
   # Erasure profile of new objects, as data+parity: 1+1, 2+1, 2+2, 4+2 or 8+4. It also determines the disruption budget.
-  profile: 2+2
+  # "" is 4+2 for three pods with at least two volumes each, and otherwise 2+2.
+  profile: ""
   # Volumes per pod, and their class in place of global.storageClass. Both are fixed after the installation.
   drives: 1
   storageClass: ""

@@ -46,27 +46,29 @@ cairnadmin minioadmin rustfsadmin test minio123 password changeme
 {{- end }}
 
 {{- define "cairn.checkStorage" -}}
-{{- $profile := .Values.storage.profile -}}
+{{- $profile := include "cairn.profile" . -}}
 {{- if eq $profile "1+0" -}}
   {{- fail "storage.profile 1+0 has no parity: every restart of a pod would make objects unreadable, and a lost volume would lose them. Use 2+2, or dev.enabled for a store without redundancy." -}}
 {{- end -}}
-{{- $replicas := 0 -}}
 {{- $names := list -}}
 {{- $remark := "" -}}
 {{- range include "cairn.groups" . | fromJsonArray -}}
   {{- if has .name $names }}{{ fail (printf "storage.groups has two entries with the name %s." .name) }}{{ end -}}
   {{- $names = append $names .name -}}
-  {{- if eq (.diskClass | default "default") "default" -}}
-    {{- $replicas = add $replicas .replicas -}}
-  {{- else -}}
+  {{- if ne (.diskClass | default "default") "default" -}}
     {{- $remark = " Groups with a diskClass do not count." -}}
   {{- end -}}
 {{- end -}}
-{{- $width := add (splitList "+" $profile | first) (splitList "+" $profile | last) -}}
+{{- $parity := splitList "+" $profile | last | int -}}
+{{- $width := add (splitList "+" $profile | first) $parity -}}
+{{- $drives := include "cairn.drivesOfPods" . | fromJsonArray -}}
+{{- $replicas := len $drives -}}
+{{- $places := 0 -}}
+{{- range $drives }}{{ $places = add $places (min . $parity) }}{{ end -}}
 {{- if lt (int $replicas) 3 -}}
   {{- fail (printf "The storage has %d replicas in all, but needs at least 3: a write needs two storage nodes, so writes would fail whenever a pod restarts. Add replicas, or use dev.enabled.%s" $replicas $remark) -}}
-{{- else if lt (int $replicas) (int $width) -}}
-  {{- fail (printf "storage.profile %s needs at least %d storage replicas, but the values have %d: a pod would hold several shards of an object, and its restart would cost more than the disruption budget assumes. Raise storage.replicas or those of a group, or choose a narrower profile.%s" $profile $width $replicas $remark) -}}
+{{- else if lt (int $places) (int $width) -}}
+  {{- fail (printf "storage.profile %s needs %d volumes, of which at most %d in each pod count, but the values have %d: objects would be unreadable while a pod restarts. Raise storage.replicas or those of a group, or choose a narrower profile.%s" $profile $width $parity $places $remark) -}}
 {{- end -}}
 {{- end }}
 

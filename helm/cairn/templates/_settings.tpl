@@ -145,7 +145,7 @@ node:
 meta:
   directory: /var/lib/cairn/data
 pool:
-  profile: {{ quote $values.storage.profile }}
+  profile: {{ include "cairn.profile" $root | quote }}
 {{- else if eq $role "storage" }}
 storage:
   directories: /var/lib/cairn/{{ join ",/var/lib/cairn/" $workload.claims }}

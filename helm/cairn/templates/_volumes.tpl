@@ -15,6 +15,25 @@ lacks the values that the installed chart does not have, so their defaults are r
 {{- toJson $groups -}}
 {{- end }}
 
+{{/* Number of volumes of each storage pod that counts for the profile, as a JSON list. */}}
+{{- define "cairn.drivesOfPods" -}}
+{{- $drives := list -}}
+{{- range $group := include "cairn.groups" . | fromJsonArray -}}
+  {{- if eq ($group.diskClass | default "default") "default" -}}
+    {{- range until (int $group.replicas) }}{{ $drives = append $drives $group.drives }}{{ end -}}
+  {{- end -}}
+{{- end -}}
+{{- toJson $drives -}}
+{{- end }}
+
+{{/* Erasure profile of new objects. The default depends only on the values, so an upgrade with the same ones keeps it. */}}
+{{- define "cairn.profile" -}}
+{{- $drives := include "cairn.drivesOfPods" . | fromJsonArray -}}
+{{- $default := eq (len $drives) 3 | ternary "4+2" "2+2" -}}
+{{- range $drives }}{{ if lt (int .) 2 }}{{ $default = "2+2" }}{{ end }}{{ end -}}
+{{- .Values.storage.profile | default $default -}}
+{{- end }}
+
 {{/*
 Sizes of a workload's volumes, as the fields size, templateSize, isResizable and needsClaims. The claim templates of
 a StatefulSet that exists keep their size. Argo CD has no `lookup`, and then files/volumes.sh names the value that
@@ -86,7 +105,7 @@ volume that is too large to be filled, because it takes only one shard of each o
 up to 2.5 %, and Cairn reserves 1/32, but at most 256 MiB.
 */}}
 {{- define "cairn.usableSpace" -}}
-{{- $profile := ternary "1+0" .Values.storage.profile .Values.dev.enabled | splitList "+" -}}
+{{- $profile := ternary "1+0" (include "cairn.profile" .) .Values.dev.enabled | splitList "+" -}}
 {{- $groups := list -}}
 {{- range include "cairn.workloads" . | fromJsonArray -}}
   {{- if and (has .role (list "storage" "dev")) (eq (.diskClass | default "default") "default") -}}

@@ -67,9 +67,12 @@ tlsSecret       Secret with its certificates, unless the CSI driver provides the
 Number of storage pods that may be stopped at once. A write needs data+1 shards, so it survives parity-1 stopped
 pods. But the shards that it leaves out are rebuilt only later, and the object must be readable while as many other
 pods are stopped: this allows half the parity. With one parity shard, writes go to other pods and leave out nothing.
+Pods with several shards of an object stop one at a time.
 */}}
 {{- define "cairn.storageDisruptions" -}}
-{{ max 1 (div (splitList "+" .Values.storage.profile | last | int) 2) }}
+{{- $profile := include "cairn.profile" . | splitList "+" -}}
+{{- $pods := include "cairn.drivesOfPods" . | fromJsonArray | len -}}
+{{- lt $pods (add (first $profile) (last $profile)) | ternary 1 (max 1 (div (last $profile) 2)) -}}
 {{- end }}
 
 {{/* Content of the provisioning file. */}}

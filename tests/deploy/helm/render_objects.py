@@ -103,6 +103,22 @@ class Objects(Case):
             ]
             self.assertEqual(covered, ["cairn-storage-a", "cairn-storage-b"])
 
+    def test_three_pods_with_several_volumes_get_double_parity_and_stop_one_at_a_time(self) -> None:
+        for values, expected in (
+            ({}, "2+2"),
+            ({"storage": {"replicas": 3, "drives": 2}}, "4+2"),
+            ({"storage": {"replicas": 3, "drives": 2, "profile": "2+1"}}, "2+1"),
+            ({"storage": {"replicas": 3, "drives": 4, "profile": "8+4"}}, "8+4"),
+            ({"storage": {"replicas": 6, "drives": 2}}, "2+2"),
+            (storage("", a={"replicas": 3, "drives": 6}, cold={"diskClass": "hdd"}), "4+2"),
+            (storage("", a={"replicas": 2, "drives": 6}, b=1), "2+2"),
+        ):
+            with self.subTest(values=values):
+                release = render(values)
+                pod = pod_of(release.get("StatefulSet", "cairn-meta"))
+                self.assertEqual(variables(pod["spec"]["containers"][0])["CAIRN_POOL_PROFILE"], expected)
+                self.assertEqual(release.get("PodDisruptionBudget", "cairn-storage")["spec"]["maxUnavailable"], 1)
+
     def test_recipes_render_the_same_pods_for_each_revision_of_the_chart(self) -> None:
         # Flux appends the commit to the chart's version.
         directory = self.directory()
