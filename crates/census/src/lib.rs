@@ -3,9 +3,10 @@
 //! A [`Surveyor`] finds the state of each shard, a [`Tally`] adds these states up to a [`Census`], and
 //! [`reports`] has the records in which the coordinator publishes its results. Nothing here changes a disk.
 //!
-//! The plans that the workers share with the admin API are here too: [`planning`] of pools, [`placement`] of
-//! members that move, [`filling`] and [`retirement`] of groups, [`conversion`] of blobs, and the mapping of
-//! [`storage_classes`]. So are the records of the store's [`history`], and those of its [`restore`].
+//! The plans that the workers share with the admin API are here too: [`planning`] and [`profiles`] of pools,
+//! [`placement`] of members that move, [`filling`] and [`retirement`] of groups, [`conversion`] of blobs,
+//! and the mapping of [`storage_classes`]. So are the records of the store's [`history`], and those of its
+//! [`restore`].
 
 mod comparison;
 pub mod conversion;
@@ -16,6 +17,7 @@ mod pass;
 pub mod placement;
 pub mod planning;
 mod presence;
+pub mod profiles;
 pub mod reports;
 pub mod restore;
 pub mod retirement;

@@ -11,7 +11,9 @@ use cairn_client::topology::pools::{self, TopologyConflicts};
 use cairn_client::{MetaClient, MutateError, QueryError, ShardClient, TopologyCache};
 use cairn_erasure::geometry::DEFAULT_CELL_LEN;
 pub use cairn_erasure::placement::default_profile;
-use cairn_erasure::placement::{Candidate, PlacementError, plan, plan_with_salt};
+use cairn_erasure::placement::{
+    Candidate, FailureDomains, PlacementError, Protection, plan, plan_with_salt,
+};
 use cairn_types::cluster::{DiskHealth, Pool, Profile};
 use cairn_types::id::{DiskId, PlacementGroupId, PoolId};
 use cairn_types::namespace::RootMutation;
@@ -54,8 +56,8 @@ impl From<PlacementError> for PlanningError {
 }
 
 /// Makes a pool with this profile and cell length the write pool, creating it if necessary, and returns its
-/// id. Adds placement groups if none of the existing ones consists entirely of `present` disks.
-/// Only disks of the default class count.
+/// id. Adds placement groups if none of the existing ones consists entirely of `present` disks, and
+/// survives the loss of a node if a new group would. Only disks of the default class count.
 ///
 /// If fewer disks are present than the profile needs, a pool that already has groups is used unchanged. New
 /// objects can be written if enough disks for a write quorum are present.
@@ -88,9 +90,7 @@ pub fn ensure_pool<'a>(
             };
             let groups = layout.active_groups(pool.id);
             let usable = of_class(&layout, present, "");
-            let is_present = |disk: &DiskId| usable.contains(disk);
-            let is_usable =
-                (layout.groups(groups)).any(|group| group.members.iter().all(is_present));
+            let is_usable = has_usable_group(&layout, pool, &usable);
             if !is_usable && (usable.len() >= profile.width() || groups.is_empty()) {
                 // Disks that other pools use little get more of the new groups.
                 let all = layout.topology().pools.iter();
@@ -113,6 +113,20 @@ pub fn ensure_pool<'a>(
             pools::change_topology(meta, select).await?;
         }
         Err(TopologyConflicts.into())
+    })
+}
+
+/// Whether a group of a pool has only `present` disks, and does not depend on one node without need. A pool from the
+/// time of fewer nodes may have no such group.
+fn has_usable_group(layout: &Layout, pool: &Pool, present: &[DiskId]) -> bool {
+    let candidates = candidates(layout, present, &[]);
+    let domains = FailureDomains::new(&candidates);
+    let can_survive_node =
+        Protection::of(pool.profile, &candidates).is_some_and(|rated| rated.nodes > 0);
+    layout.groups(layout.active_groups(pool.id)).any(|group| {
+        let [on_node, ..] = domains.most_members(&group.members);
+        group.members.iter().all(|disk| present.contains(disk))
+            && (on_node <= pool.profile.m() || !can_survive_node)
     })
 }
 

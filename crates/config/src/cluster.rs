@@ -68,8 +68,8 @@ impl Default for ClusterSection {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct PoolSection {
-    /// Erasure profile such as `4+2` (data+parity). Empty selects a profile by the number of storage nodes. A
-    /// changed profile applies to new objects only.
+    /// Erasure profile such as `4+2` (data+parity). Empty selects a profile by the storage nodes and their
+    /// disks. A changed profile applies to new objects only.
     pub profile: String,
     /// Length of a cell for new objects: a multiple of 64, from 64 to 1,048,576. Small cells are slow, and
     /// meant for tests.

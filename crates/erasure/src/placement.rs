@@ -1,5 +1,6 @@
 //! Chooses the disks that form each placement group.
 
+mod choice;
 mod spread;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,6 +9,7 @@ use cairn_types::cluster::{Location, Profile};
 use cairn_types::id::{DiskId, NodeId};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+pub use choice::{Protection, fitting_profile};
 pub use spread::{Crowding, FailureDomains};
 
 /// Disk that may become a member of placement groups.
@@ -42,7 +44,8 @@ pub enum PlacementError {
     Duplicate(DiskId),
 }
 
-/// Returns the default erasure profile for a new pool.
+/// Returns the erasure profile with one shard on each node, or on each disk of a single node. A cluster uses
+/// [`fitting_profile`].
 ///
 /// The profile depends on the number of nodes, or on the number of disks if there is only one node: 1 → 1+0,
 /// 2 → 1+1, 3 → 2+1, 4–5 → 2+2, 6–11 → 4+2, 12 and more → 8+4.

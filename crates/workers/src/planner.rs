@@ -7,12 +7,12 @@ use std::time::Duration;
 use cairn_census::planning::{
     PlanningError, ensure_pool, extend_pool, lacks_groups, of_class, present_disks,
 };
+use cairn_census::profiles;
 use cairn_client::topology::Layout;
 use cairn_client::{Changes, MetaClient, ShardClient, TopologyCache};
-use cairn_erasure::placement::default_profile;
 use cairn_runtime::polling;
 use cairn_types::cluster::Profile;
-use cairn_types::id::{DiskId, GroupId, NodeId, PoolId};
+use cairn_types::id::{DiskId, GroupId, PoolId};
 use futures::future::BoxFuture;
 
 use crate::IsResponsible;
@@ -66,6 +66,9 @@ struct RoundHistory {
     complete_pools: BTreeSet<PoolId>,
     /// Number of groups that get new blobs. When it falls, there is room for new ones.
     written_groups: usize,
+    /// Number of nodes for which the profile was chosen; `None` while there is no write pool. A new planner counts
+    /// the nodes that the pool uses.
+    known_nodes: Option<usize>,
 }
 
 impl Planner {
@@ -118,19 +121,16 @@ impl Planner {
         history.record(&layout, &present);
         let default_disks = of_class(&layout, &present, "");
         let pool = layout.pool(layout.topology().write_pool);
-        let wanted = match (self.profile, pool) {
-            (Some(profile), _) => profile,
-            (None, _) if !history.is_stable() => return Ok(RoundResult::Unfinished),
-            // Switch to a wider profile if the cluster has grown. Never switch to a narrower one, because
-            // unavailable nodes are expected to come back.
-            (None, pool) => {
-                let fitting = fitting_profile(&layout, &default_disks);
-                pool.map(|pool| pool.profile)
-                    .filter(|profile| profile.width() >= fitting.width())
-                    .unwrap_or(fitting)
-            }
+        let wanted = match self.profile {
+            Some(profile) => profiles::configured(&layout, &default_disks, profile),
+            None if !history.is_stable() => return Ok(RoundResult::Unfinished),
+            None => profiles::automatic(&layout, &default_disks, history.known_nodes.unwrap_or(0)),
         };
         if pool.is_some_and(|pool| pool.profile == wanted && pool.cell_len == self.cell_len) {
+            if history.is_stable() {
+                let nodes = profiles::count_nodes(&layout, &default_disks);
+                history.known_nodes = history.known_nodes.max(Some(nodes));
+            }
             return self.extend_pools(&layout, &present, history).await;
         }
         ensure_pool(&self.meta, &self.topology, wanted, self.cell_len, &present).await?;
@@ -174,6 +174,13 @@ impl RoundHistory {
         if std::mem::replace(&mut self.written_groups, written_groups) > written_groups {
             self.complete_pools.clear();
         }
+        if layout.pool(layout.topology().write_pool).is_some() {
+            let known = self
+                .known_nodes
+                .unwrap_or_else(|| profiles::count_used_nodes(layout));
+            let registered = layout.topology().disks.iter().map(|disk| &disk.id);
+            self.known_nodes = Some(known.min(profiles::count_nodes(layout, registered)));
+        }
         if self.disks == disks {
             self.stable_rounds += 1;
         } else {
@@ -186,13 +193,4 @@ impl RoundHistory {
     fn is_stable(&self) -> bool {
         self.stable_rounds >= STABLE_ROUNDS
     }
-}
-
-fn fitting_profile(layout: &Layout, present: &[DiskId]) -> Profile {
-    let nodes: BTreeSet<NodeId> = present
-        .iter()
-        .filter_map(|disk| layout.disk(*disk))
-        .map(|disk| disk.node)
-        .collect();
-    default_profile(present.len(), nodes.len())
 }

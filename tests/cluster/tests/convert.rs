@@ -1,5 +1,7 @@
 //! Objects get the profile of the write pool: by `cairn admin convert`, or by themselves from a fallback pool.
 
+use std::fs;
+
 use cairn_cluster_tests::cluster::Cluster;
 use cairn_cluster_tests::description::Role;
 use cairn_dev_tests::body::Pattern;
@@ -10,6 +12,7 @@ use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 use crate::fixture::{KIB, MIB, TIMEOUT, create_buckets, first_client, runtime, start_cluster};
+use crate::prepare_stop::{assert_exit, prepare_stop};
 
 const OBJECTS: u64 = 8;
 
@@ -114,6 +117,82 @@ fn objects_of_a_fallback_pool_move_to_the_write_pool_once_it_is_whole() {
     cluster.kill(&holders);
     check_all(&runtime, &client, &bucket);
     cluster.finish(&[]);
+}
+
+#[test]
+fn three_nodes_with_second_disks_keep_their_profile_until_the_hint_is_followed() {
+    let runtime = runtime();
+    let arguments = [
+        "--meta=3",
+        "--storage=3",
+        "--zones=3",
+        "--gateways=1",
+        "--set=meta.data_groups=1",
+    ];
+    let cluster = start_cluster("second-disks", &arguments);
+    wait_for_profile(&cluster, "2+1");
+    let client = first_client(&cluster);
+    let bucket = create_buckets(&runtime, &cluster, "second-disks", 1).remove(0);
+    put_all(&runtime, &client, &bucket);
+    for node in ["storage-1", "storage-2", "storage-3"] {
+        let disk = cluster.directory().join(node).join("added");
+        fs::create_dir(&disk).unwrap();
+        cluster.admin_stdout(&["add-disk", node, disk.to_str().unwrap()]);
+    }
+    // The planner adds groups only after it has chosen the profile.
+    let has_grown = wait::until(TIMEOUT, || {
+        let status = cluster.admin(&["status", "--json"]).stdout;
+        let status: Value = serde_json::from_slice(&status).unwrap_or_default();
+        let mut pools = status["pools"].as_array().into_iter().flatten();
+        pools.any(|pool| pool["profile"] == "2+1" && pool["placement_groups"].as_u64() >= Some(16))
+    });
+    assert!(has_grown);
+    let status = await_status(&cluster, "hint: the profile 4+2 would survive");
+    assert!(status.contains("\nthe metadata survives the loss of 1 zone\n"));
+    assert_eq!(cluster.admin(&["status"]).status.code(), Some(0));
+    let other = cluster.admin(&["convert", "--all", "--profile=2+2"]);
+    assert!(String::from_utf8_lossy(&other.stderr).contains("does not offer 2+2 in place of 2+1"));
+
+    let (_, hint) = status.split_once("hint: the profile").unwrap();
+    let command = hint.split('`').nth(1).unwrap().split(' ').skip(2);
+    cluster.admin_stdout(
+        &command
+            .chain(["--wait", "--timeout=2m"])
+            .collect::<Vec<_>>(),
+    );
+    assert_eq!(convert(&cluster, &[])[0]["converted"]["blobs"], OBJECTS);
+    let losses = "survives the loss of 1 disk, or 1 node, or 2 storage disks, or 1 storage zone";
+    assert!(!await_status(&cluster, losses).contains("hint: the profile"));
+    let forecast = cluster.admin_stdout(&["what-if", "lose", "zone-3", "--json"]);
+    let forecast: Value = serde_json::from_str(&forecast).unwrap();
+    assert_eq!(forecast["lost_meta_nodes"], json!(["meta-3"]));
+    cluster.kill(&["storage-3"]);
+    check_all(&runtime, &client, &bucket);
+
+    // With one of its two disks, the node is back, but no other node can be spared.
+    let added = cluster.directory().join("storage-3/added");
+    fs::rename(&added, added.with_file_name("pulled")).unwrap();
+    cluster.control("start", &["storage-3"]);
+    await_status(&cluster, "survives the loss of 1 disk, or 0 nodes");
+    let is_recorded = wait::until(TIMEOUT, || {
+        let disks = cluster.admin_stdout(&["disks", "--json"]);
+        disks.matches(r#""condition": "in""#).count() == 5
+    });
+    assert!(is_recorded);
+    let prepared = prepare_stop(&cluster, "storage-1", &[]).output();
+    assert_exit(&prepared.unwrap(), 2, "disks of other nodes are lost");
+    cluster.finish(&["failed to open a disk"]);
+}
+
+/// Waits until the text of the status contains `part`, and returns that text.
+fn await_status(cluster: &Cluster, part: &str) -> String {
+    let mut text = String::new();
+    let is_shown = wait::until(TIMEOUT, || {
+        text = String::from_utf8(cluster.admin(&["status"]).stdout).unwrap();
+        text.contains(part)
+    });
+    assert!(is_shown, "no {part:?} in:\n{text}");
+    text
 }
 
 fn assert_all_nodes_have_copied(cluster: &Cluster) {

@@ -140,7 +140,7 @@ fn race<'a>(cluster: &Cluster, names: [&'a str; 2]) -> (&'a str, (&'a str, Child
     (first, (second, waiting))
 }
 
-fn prepare_stop(cluster: &Cluster, name: &str, arguments: &[&str]) -> Command {
+pub(crate) fn prepare_stop(cluster: &Cluster, name: &str, arguments: &[&str]) -> Command {
     let description = cluster.description();
     let mut command = Command::new(binary().unwrap());
     command
@@ -164,7 +164,7 @@ fn readiness(cluster: &Cluster, name: &str) -> String {
 }
 
 #[track_caller]
-fn assert_exit(output: &Output, code: i32, part: &str) {
+pub(crate) fn assert_exit(output: &Output, code: i32, part: &str) {
     let text = [output.stderr.as_slice(), &output.stdout].concat();
     let text = String::from_utf8_lossy(&text);
     assert_eq!(output.status.code(), Some(code), "{text}");

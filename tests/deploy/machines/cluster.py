@@ -53,7 +53,8 @@ class Cluster(MachineTest):
 
     def wait_for_profile(self, profile: str) -> None:
         def is_used() -> bool:
-            return any(pool["profile"] == profile and pool["placement_groups"] for pool in self.status()["pools"])
+            pools = [pool for pool in self.status()["pools"] if not pool["is_superseded"]]
+            return any(pool["profile"] == profile and pool["placement_groups"] for pool in pools)
 
         wait_until(is_used, f"new objects get the profile {profile}")
 
@@ -77,7 +78,7 @@ class Cluster(MachineTest):
         load.assert_nothing_lost()
 
     def test_01_every_machine_serves_the_same_objects(self) -> None:
-        self.wait_for_profile("2+1")
+        self.wait_for_profile("4+2")
         self.assertEqual(len(self.status()["disks"]), 6)
         content = self.put("large")
         for s3 in self.s3:

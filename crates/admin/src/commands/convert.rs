@@ -5,15 +5,21 @@ use std::time::Duration;
 
 use cairn_census::conversion::{self, Conversions};
 pub use cairn_census::conversion::{Amount, Conversion, ConversionState};
-use cairn_client::{Blobs, Buckets, QueryError, WorkRecords};
+use cairn_census::planning::{self, PlanningError};
+use cairn_census::profiles;
+use cairn_client::reports::Role;
+use cairn_client::{Blobs, Buckets, QueryError, Reports, WorkRecords};
 use cairn_runtime::random;
+use cairn_types::cluster::Profile;
 use cairn_types::id::BlobId;
 use cairn_types::name::BucketName;
 use cairn_types::namespace::Refusal;
 use serde::{Deserialize, Serialize};
 
 use super::Admin;
+use crate::inspect::redundancy::profile::ProfileOrigin;
 use crate::manage::ClusterManager;
+use crate::master_key::reports_of;
 use crate::model::error::ChangeError;
 
 /// Path that returns a [`ConvertReport`] with all conversions.
@@ -36,6 +42,10 @@ pub struct ConvertRequest {
     pub bucket: Option<String>,
     /// Action to take.
     pub action: ConvertAction,
+    /// Profile that the write pool gets before a conversion of all buckets starts. Left out if `None`, because
+    /// earlier releases refuse the field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub profile: Option<String>,
 }
 
 /// Action of a [`ConvertRequest`].
@@ -78,6 +88,15 @@ pub(crate) async fn run(
 ) -> Result<ConvertReport, ChangeError> {
     let manager = &admin.manager;
     manager.require_maintenance().await?;
+    if let Some(profile) = &request.profile {
+        if request.action != ConvertAction::Start || request.bucket.is_some() {
+            return Err(ChangeError::refused(
+                "a profile can be given only to start the conversion of all buckets",
+            ));
+        }
+        let profile = Profile::parse(profile).map_err(ChangeError::refused)?;
+        Box::pin(select_profile(admin, profile)).await?;
+    }
     let conversions = match request.action {
         ConvertAction::Start => {
             vec![start(manager, describe(manager, request.bucket).await?).await?]
@@ -88,6 +107,58 @@ pub(crate) async fn run(
         ConvertAction::Cancel => cancel(manager, request.bucket).await?,
     };
     report(manager, conversions).await
+}
+
+/// Gives the write pool the profile that the status offers. The planner keeps that one, but might undo any other.
+async fn select_profile(admin: &Admin, profile: Profile) -> Result<(), ChangeError> {
+    let manager = &admin.manager;
+    let layout = manager.layout().await?;
+    let Some(pool) = layout.pool(layout.topology().write_pool) else {
+        return Err(ChangeError::refused("no pool accepts writes yet"));
+    };
+    if pool.profile == profile {
+        return Ok(());
+    }
+    if manager.server.is_some() {
+        return Err(ChangeError::refused(
+            "the profile of a single server follows its disks: to choose another, start the server with --profile",
+        ));
+    }
+    let list = Reports::new(manager.meta.clone()).list().await;
+    match ProfileOrigin::of(&reports_of(&list.unwrap_or_default(), Role::Meta)) {
+        Some(ProfileOrigin::Automatic) => {}
+        Some(ProfileOrigin::Setting) => {
+            return Err(ChangeError::Refused(format!(
+                "the setting pool.profile determines the profile: set it to {profile} on all metadata nodes, and restart them"
+            )));
+        }
+        None => {
+            return Err(ChangeError::refused(
+                "a metadata node has not reported its settings: finish the upgrade, or repeat the command in 10 seconds",
+            ));
+        }
+    }
+    manager.shards.recheck_unwritable().await;
+    let present = planning::present_disks(&layout, &manager.shards);
+    if profiles::improvement(&layout, &present).is_none_or(|found| found.better.profile != profile)
+    {
+        return Err(ChangeError::Refused(format!(
+            "the status does not offer {profile} in place of {}: it offers a better profile only while all disks \
+             accept writes. To choose freely, set pool.profile on all metadata nodes",
+            pool.profile
+        )));
+    }
+    let meta = &manager.meta;
+    match planning::ensure_pool(meta, &manager.topology, profile, pool.cell_len, &present).await {
+        Ok(_) => {
+            tracing::info!(%profile, "selected the profile for new objects");
+            Ok(())
+        }
+        Err(PlanningError::Change(error)) => Err(error.into()),
+        Err(error) => Err(ChangeError::Incomplete(format!(
+            "the profile may not have changed: {error}; repeat the command"
+        ))),
+    }
 }
 
 /// Returns a conversion without id or progress for a bucket that must exist, or for all buckets.

@@ -14,6 +14,7 @@ use super::disks::report::StorageReport;
 use super::metadata::query::{all_groups, chosen_voters, query_meta_nodes};
 use super::metadata::report::MetadataReport;
 use super::processes::own_findings;
+use super::redundancy::profile;
 use super::writes::prediction;
 use super::{
     Inspector, alerts, backup, buckets, disks, keys, metadata, processes, unchecked, writes,
@@ -84,7 +85,7 @@ impl Inspector {
             groups,
             blobs_on_unavailable_disks: counts.values().copied().sum(),
             unreadable_blobs: storage.unreadable_blobs(),
-            nodes: processes::list::nodes(report, storage.nodes, list),
+            nodes: processes::list::nodes(report, storage.nodes, list, &topology.nodes),
             gateways: processes::list::gateways(list),
             format: active_format.map(|active| processes::format::status(active, list)),
             master_keys,
@@ -207,7 +208,7 @@ impl Inspector {
     }
 
     /// Adds the state of encryption, and the findings about what all processes must have in common: the metadata
-    /// format, the contact to the leader, and some settings.
+    /// format, the contact to the leader, and some settings. Also adds the hint at a better profile.
     fn add_agreement(
         &self,
         status: &mut ClusterStatus,
@@ -230,6 +231,8 @@ impl Inspector {
         status
             .findings
             .extend(processes::tiers::check(layout, &meta_nodes));
+        let of_profile = profile::hint(status, layout, &meta_nodes);
+        status.hints.extend(of_profile);
     }
 
     /// Adds the findings about gateways, and those of the processes' own checks.

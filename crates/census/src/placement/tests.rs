@@ -383,6 +383,33 @@ fn members_of_a_lost_disk_go_to_many_disks_of_other_nodes() {
 }
 
 #[test]
+fn three_nodes_keep_two_members_each_through_losses_drains_and_balancing() {
+    for seed in 0..5 {
+        let mut cluster = Simulation::new("4+2", seed);
+        let large = cluster.add_node("a", &[100 * GIB; 6]);
+        cluster.add_node("a", &[400 * GIB; 6]);
+        let small = cluster.add_node("b", &[100 * GIB; 2]);
+        cluster.add_groups();
+        cluster.write(100 * GIB);
+        assert_eq!(cluster.most_per_node(), 2);
+        for leaving in [&small[..1], &small, &large[..5]] {
+            assert!(matches!(cluster.drain(leaving), Err(NoPlace::Nodes { .. })));
+            let mut usage = cluster.usage();
+            usage.disks.retain(|disk, _| !leaving.contains(disk));
+            let rebuilds = drain_plan(&cluster.layout(), &usage, leaving, |_| true);
+            assert!(matches!(rebuilds, Err(NoPlace::Nodes { .. })));
+        }
+        for planned in cluster.drain(&large[..4]).unwrap() {
+            cluster.apply(&planned);
+        }
+        assert_eq!(cluster.most_per_node(), 2);
+        while !cluster.step(1).is_empty() {
+            assert_eq!(cluster.most_per_node(), 2);
+        }
+    }
+}
+
+#[test]
 fn open_move_takes_room_and_its_source_is_a_place_for_its_own_index_only() {
     let mut cluster = Simulation::filled("1+1", (2, 1), 8 * GIB, 1);
     let new = cluster.add_node("", &[100 * GIB])[0];

@@ -24,6 +24,9 @@ pub(crate) struct ConvertArguments {
     /// All buckets.
     #[arg(long)]
     all: bool,
+    /// First switch the cluster to the better profile that the status names, such as 4+2.
+    #[arg(long, requires = "all", conflicts_with_all = ["bucket", "dry_run", "cancel"])]
+    profile: Option<String>,
     /// Only count the data that would be converted.
     #[arg(long, requires = "buckets", conflicts_with_all = ["cancel", "wait"])]
     dry_run: bool,
@@ -42,8 +45,11 @@ pub(super) fn run(cli: &Cli, arguments: &ConvertArguments) -> Result<ExitCode> {
         _ => ConvertAction::Start,
     };
     let mut report: ConvertReport = if arguments.all || arguments.bucket.is_some() {
-        let bucket = arguments.bucket.clone();
-        let body = ConvertRequest { bucket, action };
+        let body = ConvertRequest {
+            bucket: arguments.bucket.clone(),
+            action,
+            profile: arguments.profile.clone(),
+        };
         request(cli.api.post(PATH, &body))?
     } else {
         request(cli.api.get(LIST_PATH))?

@@ -97,7 +97,15 @@ impl HealthPage<'_> {
         let mut sentences = vec![text::health::survives_disks(survives.disks)];
         sentences.extend(survives.physical_disks.map(text::health::physical_disks));
         sentences.extend(survives.nodes.map(text::health::survives_nodes));
+        sentences.extend(survives.storage_disks.map(text::health::storage_disks));
         sentences.extend(survives.zones.map(text::health::survives_zones));
+        sentences.extend(match survives.metadata_zones {
+            Some(0) => Some(text::health::metadata_needs_zone().to_owned()),
+            Some(count) => Some(text::health::metadata_zones(count)),
+            None => survives
+                .zones
+                .map(|_| text::health::metadata_zones_unknown().to_owned()),
+        });
         sentences.push(text::health::storable(format::size(
             survives.storable_bytes,
         )));

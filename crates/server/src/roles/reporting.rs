@@ -24,6 +24,9 @@ use super::{Process, SharedProbe};
 /// process after ten seconds.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 
+/// Maximum length in bytes of a zone or host that is reported. A report that is too long would be refused.
+const LOCATION_LEN_MAX: usize = 255;
+
 /// The cluster has activated a format that this release lacks.
 #[derive(Debug, thiserror::Error)]
 #[error(
@@ -143,6 +146,13 @@ async fn describe(process: &Process, role: Role) -> Result<ProcessReport> {
         release: env!("CARGO_PKG_VERSION").to_owned(),
         ..MonitoredProcess::new(role, config).report(config)
     };
+    if role == Role::Meta {
+        let limited =
+            |name: &String| Some(name.clone()).filter(|name| name.len() <= LOCATION_LEN_MAX);
+        report.has_fixed_profile = Some(config.pool_profile()?.is_some());
+        report.zone = limited(&config.node.zone).unwrap_or_default();
+        report.host = limited(&config.node.host).unwrap_or_default();
+    }
     if role == Role::Gateway {
         let members = config.members()?.into_iter();
         let peers: Vec<String> = members.map(|member| member.address).collect();

@@ -91,7 +91,7 @@ pub(crate) async fn outlook(admin: &Admin, names: Vec<String>) -> Result<Outlook
     let (present, status) = futures::join!(manager.outlook(), admin.monitor.status());
     let present = present?;
     let layout = &present.layout;
-    let lost = resolve(manager, layout, &names).await?;
+    let lost = resolve(manager, layout, &with_meta_nodes_of_zones(&status, names)).await?;
     let remains = |disk| present.usage.disks.contains_key(&disk) && !lost.disks.contains(&disk);
     let mut usage = present.usage.clone();
     usage.disks.retain(|disk, _| remains(*disk));
@@ -155,6 +155,23 @@ pub(crate) async fn outlook(admin: &Admin, names: Vec<String>) -> Result<Outlook
         no_place: plan.err().map(|no_place| no_place.to_string()),
         repair_bytes_per_second: Some(present.report.bytes_per_second).filter(|rate| *rate > 0),
     })
+}
+
+/// Adds the ids of the metadata nodes in the named zones, which the topology does not have. Leaves out the zones that
+/// have no other nodes.
+fn with_meta_nodes_of_zones(status: &ClusterStatus, names: Vec<String>) -> Vec<String> {
+    let mut all = Vec::new();
+    for name in names {
+        let nodes = status.nodes.iter();
+        let in_zone = nodes.filter(|node| !name.is_empty() && node.zone == name);
+        let (meta_nodes, others): (Vec<_>, Vec<_>) =
+            in_zone.partition(|node| node.role == NodeRole::Meta);
+        all.extend(meta_nodes.iter().map(|node| node.id.get().to_string()));
+        if meta_nodes.is_empty() || !others.is_empty() {
+            all.push(name);
+        }
+    }
+    all
 }
 
 /// Returns the further directories that the failure of the physical disks below the `lost` ones would affect.

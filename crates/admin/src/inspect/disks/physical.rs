@@ -48,10 +48,12 @@ pub(crate) fn copies(server: &ServerStatus) -> impl Iterator<Item = usize> {
 /// Reports the storage nodes with shared disks, if the cluster therefore survives fewer losses. Usually it does not,
 /// because the shards of an object are on different nodes.
 pub(crate) fn check_nodes(status: &ClusterStatus) -> Vec<Finding> {
-    if status
-        .survives
-        .is_none_or(|survives| survives.physical_disks.is_none())
-    {
+    let survives_fewer = status.survives.is_some_and(|survives| {
+        survives
+            .physical_disks
+            .is_some_and(|physical| physical < survives.disks)
+    });
+    if !survives_fewer {
         return Vec::new();
     }
     let mut paths: BTreeMap<&str, Vec<&str>> = BTreeMap::new();

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use cairn_client::reports::{ListedProcess, ProcessList, ProcessReport, Role};
+use cairn_types::cluster::StorageNode;
+use cairn_types::id::NodeId;
 use cairn_types::namespace::APPLY_VERSION;
 
 use crate::inspect::metadata::report::{MetaNodeReport, MetadataReport};
@@ -12,13 +14,18 @@ use crate::model::units::name_order;
 /// Time after the start of a metadata node within which waiting gateways find the cluster.
 const GATEWAY_GRACE: Duration = Duration::from_secs(5);
 
-/// Returns the metadata nodes and then the storage nodes, with their releases.
+/// Returns the metadata nodes and then the storage nodes, with their releases and zones.
 pub(crate) fn nodes(
     metadata: &MetadataReport,
     storage_nodes: Vec<NodeStatus>,
     list: Option<&ProcessList>,
+    registered: &[StorageNode],
 ) -> Vec<NodeStatus> {
-    let meta_nodes = metadata.nodes().iter().map(meta_node);
+    let meta_nodes = metadata.nodes().iter().map(|report| {
+        let node = meta_node(report);
+        let zone = meta_zone(&node.name, report_of(list, node.id), registered);
+        NodeStatus { zone, ..node }
+    });
     let mut nodes: Vec<NodeStatus> = meta_nodes.chain(storage_nodes).collect();
     add_releases(&mut nodes, list);
     nodes.sort_by_key(|node| (node.role, name_order(&node.name)));
@@ -46,17 +53,38 @@ fn meta_node(report: &MetaNodeReport) -> NodeStatus {
     }
 }
 
+/// Returns the zone that a metadata node reports, or else that of a storage node on the same machine. Without a host
+/// name on both sides, that is the storage node with the same name.
+fn meta_zone(name: &str, report: Option<&ProcessReport>, registered: &[StorageNode]) -> String {
+    if let Some(report) = report.filter(|report| !report.zone.is_empty()) {
+        return report.zone.clone();
+    }
+    let host = report.map_or("", |report| report.host.as_str());
+    let neighbors = registered.iter().filter(|node| {
+        if host.is_empty() || node.location.host.is_empty() {
+            node.name == name
+        } else {
+            node.location.host == host
+        }
+    });
+    let newest = neighbors.max_by_key(|node| node.incarnation);
+    newest.map_or_else(String::new, |node| node.location.zone.clone())
+}
+
+fn report_of(list: Option<&ProcessList>, node: NodeId) -> Option<&ProcessReport> {
+    let process = list?.processes.iter().find(|process| process.node == node);
+    process?.report.as_ref()
+}
+
 /// Adds their releases to the nodes that are up. `list` is `None` if this process runs all roles.
 fn add_releases(nodes: &mut [NodeStatus], list: Option<&ProcessList>) {
     for node in nodes.iter_mut().filter(|node| node.state == NodeState::Up) {
-        let Some(list) = list else {
+        if list.is_none() {
             node.release = Some(env!("CARGO_PKG_VERSION").to_owned());
             node.format = Some(APPLY_VERSION);
             continue;
-        };
-        let mut processes = list.processes.iter();
-        let process = processes.find(|process| process.node == node.id);
-        let report = process.and_then(|process| process.report.as_ref());
+        }
+        let report = report_of(list, node.id);
         node.release = report.map(|report| report.release.clone());
         node.format = report.map(|report| report.apply_version);
     }
@@ -138,9 +166,41 @@ fn gateway(process: &ListedProcess) -> NodeStatus {
 
 #[cfg(test)]
 mod tests {
-    use cairn_types::id::NodeId;
+    use cairn_types::cluster::Location;
 
     use super::*;
+
+    #[test]
+    fn metadata_node_has_its_own_zone_or_that_of_a_storage_node_on_its_machine() {
+        let registered =
+            [("cairn1", "", "a"), ("storage-0", "worker", "b")].map(|(name, host, zone)| {
+                StorageNode {
+                    id: NodeId::new(1),
+                    name: name.to_owned(),
+                    address: String::new(),
+                    admin_address: String::new(),
+                    incarnation: 1,
+                    location: Location {
+                        zone: zone.to_owned(),
+                        host: host.to_owned(),
+                    },
+                }
+            });
+        for (name, host, zone, expected) in [
+            ("cairn1", "", "c", "c"),
+            ("cairn1", "", "", "a"),
+            ("meta-0", "worker", "", "b"),
+            ("storage-0", "other", "", ""),
+            ("meta-0", "", "", ""),
+        ] {
+            let report = ProcessReport {
+                host: host.to_owned(),
+                zone: zone.to_owned(),
+                ..ProcessReport::default()
+            };
+            assert_eq!(meta_zone(name, Some(&report), &registered), expected);
+        }
+    }
 
     #[test]
     fn missing_gateway_is_a_problem_only_when_every_process_could_have_called() {

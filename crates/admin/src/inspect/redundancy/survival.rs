@@ -6,7 +6,7 @@
 //! - those of the placement groups that take new objects;
 //! - those of all other placement groups, unless they are empty.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_census::Census;
 use cairn_client::Blobs;
@@ -19,7 +19,8 @@ use super::margin::{Losses, Margin, domains_within};
 use super::placement_groups::{GroupMargins, MarginInputs, MarginMemo, holders_by_shard};
 use crate::inspect::disks::{capacity, physical};
 use crate::model::status::{
-    ClusterStatus, GroupStatus, NodeState, STATUS_TIMEOUT, ServerStatus, Survival,
+    ClusterStatus, GroupStatus, NodeRole, NodeState, NodeStatus, STATUS_TIMEOUT, ServerStatus,
+    Survival,
 };
 
 /// Returns the survival of a cluster whose status is otherwise complete; `None` if no pool takes writes. Takes a
@@ -35,8 +36,9 @@ pub(crate) async fn count(
     let profile = layout.pool(topology.write_pool)?.profile;
     let inputs = MarginInputs::new(status, census);
     let groups = memo.get(layout, inputs, |inputs| GroupMargins::new(layout, inputs));
-    let certain = metadata_margin(status).weakest(groups.written);
-    let margin = with_doubtful_groups(certain, groups.doubtful.clone(), layout, blobs).await;
+    let of_data =
+        with_doubtful_groups(groups.written, groups.doubtful.clone(), layout, blobs).await;
+    let margin = metadata_margin(status).weakest(of_data);
 
     let losses = margin.losses();
     let zones: BTreeSet<_> = topology
@@ -44,11 +46,20 @@ pub(crate) async fn count(
         .iter()
         .map(|node| &node.location.zone)
         .collect();
+    let storage_disks = of_data.losses().disks;
+    let has_spare_storage = status.server.is_none()
+        && margin != Margin::Exceeded
+        && of_data != Margin::UNLIMITED
+        && storage_disks > losses.disks;
+    let is_limited_by_sharing = losses.physical_disks < losses.disks
+        || (has_spare_storage && of_data.losses().physical_disks == losses.physical_disks);
     Some(Survival {
         disks: losses.disks,
         nodes: status.server.is_none().then_some(losses.nodes),
         zones: (zones.len() > 1).then(|| losses.zones.min(zones.len() - 1)),
-        physical_disks: (losses.physical_disks < losses.disks).then_some(losses.physical_disks),
+        metadata_zones: metadata_zones(status),
+        storage_disks: has_spare_storage.then_some(storage_disks),
+        physical_disks: is_limited_by_sharing.then_some(losses.physical_disks),
         is_exceeded: margin == Margin::Exceeded,
         storable_bytes: capacity::large_bytes(status, profile),
         storable_objects: capacity::small_objects(status, profile),
@@ -111,7 +122,7 @@ async fn is_empty(blobs: &Blobs, layout: &Layout, group: PlacementGroupId) -> bo
     counts.iter().all(|count| matches!(count, Ok((0, None))))
 }
 
-/// Returns the margin of the metadata. Metadata nodes have no zones, so they do not limit that number.
+/// Returns the margin of the metadata, without its zones, which `metadata_zones` counts.
 fn metadata_margin(status: &ClusterStatus) -> Margin {
     if let Some(server) = &status.server {
         return server_margin(server);
@@ -143,25 +154,83 @@ fn server_margin(server: &ServerStatus) -> Margin {
     })
 }
 
+/// Returns the number of zones without which every group keeps its majority; `None` if there is only one zone, or a
+/// running voter has none.
+fn metadata_zones(status: &ClusterStatus) -> Option<usize> {
+    let nodes = status.nodes.iter();
+    // As in the placement of shards, the storage nodes without a zone are one zone.
+    let located = nodes.filter(|node| node.role == NodeRole::Storage || !node.zone.is_empty());
+    let zones: BTreeSet<&String> = located.map(|node| &node.zone).collect();
+    if zones.len() < 2 {
+        return None;
+    }
+    let of_groups = status.groups.iter().map(|group| {
+        let mut voters_by_zone: BTreeMap<&str, usize> = BTreeMap::new();
+        for voter in running_voters(status, group) {
+            *voters_by_zone.entry(&voter.zone).or_default() += 1;
+        }
+        let is_known = !voters_by_zone.contains_key("");
+        let spare = spare_voters(status, group).unwrap_or(0);
+        is_known.then(|| domains_within(voters_by_zone.into_values(), spare))
+    });
+    // `None` is the smallest value.
+    of_groups.min().flatten()
+}
+
 /// Returns the number of running voters beyond a majority; `None` if the group has no majority.
 fn spare_voters(status: &ClusterStatus, group: &GroupStatus) -> Option<usize> {
-    let is_up = |voter: &&String| {
-        let node = status.nodes.iter().find(|node| node.name == **voter);
-        node.is_some_and(|node| node.state == NodeState::Up)
-    };
     let majority = group.voters.len() / 2 + 1;
-    group
-        .voters
-        .iter()
-        .filter(is_up)
-        .count()
-        .checked_sub(majority)
+    running_voters(status, group).count().checked_sub(majority)
+}
+
+fn running_voters<'a>(
+    status: &'a ClusterStatus,
+    group: &'a GroupStatus,
+) -> impl Iterator<Item = &'a NodeStatus> {
+    let voters = group.voters.iter().filter_map(|voter| {
+        let mut nodes = status.nodes.iter();
+        nodes.find(|node| node.role == NodeRole::Meta && node.name == *voter)
+    });
+    voters.filter(|node| node.state == NodeState::Up)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::model::status::{DirectoryStatus, example};
+
+    #[test]
+    fn metadata_survives_the_zones_without_which_a_majority_runs() {
+        // One letter for each voter: its zone, in capitals if the voter is down, or `-` for none.
+        for (voters, expected) in [
+            ("abc", Some(1)),
+            ("aab", Some(0)),
+            ("abC", Some(0)),
+            ("aBC", Some(0)),
+            ("aabbc", Some(1)),
+            ("abcde", Some(2)),
+            ("ab-", None),
+            ("aaa", None),
+        ] {
+            let mut status = example();
+            let voter = |(number, zone): (usize, char)| NodeStatus {
+                name: number.to_string(),
+                role: NodeRole::Meta,
+                zone: zone.to_lowercase().filter(|zone| *zone != '-').collect(),
+                state: if zone.is_uppercase() {
+                    NodeState::Down
+                } else {
+                    NodeState::Up
+                },
+                ..example().nodes.remove(0)
+            };
+            status.nodes = voters.chars().enumerate().map(voter).collect();
+            for group in &mut status.groups {
+                group.voters = status.nodes.iter().map(|node| node.name.clone()).collect();
+            }
+            assert_eq!(metadata_zones(&status), expected, "{voters}");
+        }
+    }
 
     #[test]
     fn copies_of_the_metadata_on_one_physical_disk_are_lost_together() {

@@ -21,7 +21,7 @@ pub struct NodeStatus {
     pub address: String,
     /// Console address with health and metrics; empty if the node has no console of its own.
     pub admin: String,
-    /// Zone of a storage node, if configured; empty for metadata nodes.
+    /// Zone, if configured. A metadata node without one has that of a storage node on its machine.
     pub zone: String,
     /// Whether the node is reachable.
     pub state: NodeState,

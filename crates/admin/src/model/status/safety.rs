@@ -21,7 +21,13 @@ pub struct Survival {
     pub nodes: Option<usize>,
     /// Number of zones of the storage nodes; `None` if there is only one.
     pub zones: Option<usize>,
-    /// Number of physical disks, if it is below `disks`, which counts each directory as a disk.
+    /// Number of zones whose loss the metadata survives; `None` if there is only one zone, or a running voter has none.
+    #[serde(default)]
+    pub metadata_zones: Option<usize>,
+    /// Number of the storage nodes' disks, if it is above `disks`, which counts those of the metadata too.
+    #[serde(default)]
+    pub storage_disks: Option<usize>,
+    /// Number of physical disks, if it is below `disks` or `storage_disks`, which count each directory as a disk.
     #[serde(default)]
     pub physical_disks: Option<usize>,
     /// Whether some objects are unreadable already.

@@ -9,15 +9,32 @@ use super::tables::disk_state;
 use crate::operator::backup::time_left;
 use crate::text::Table;
 
-/// Returns the lines on the losses that all objects survive, and on the space for more.
+/// Returns the lines on the losses that all objects survive, on the space for more, and on the metadata's zones.
 pub fn safety_lines(status: &ClusterStatus) -> Vec<String> {
-    status.survives.iter().flat_map(survival_lines).collect()
+    let lines = status.survives.iter().flat_map(survival_lines);
+    let of_zones = status.survives.as_ref().and_then(metadata_zones_line);
+    lines.chain(of_zones).collect()
+}
+
+/// Returns `None` if the cluster has no zones.
+fn metadata_zones_line(survives: &Survival) -> Option<String> {
+    match survives.metadata_zones {
+        Some(0) => Some("the metadata does not survive the loss of the zone with the most metadata nodes".to_owned()),
+        Some(count) => Some(format!(
+            "the metadata survives the loss of {}",
+            counted(count as u64, "zone")
+        )),
+        None => survives.zones.map(|_| {
+            "unknown whether the metadata survives the loss of a zone: a metadata node has no node.zone".to_owned()
+        }),
+    }
 }
 
 pub(crate) fn survival_lines(survives: &Survival) -> [String; 2] {
     let counts = [
         (Some(survives.disks), "disk"),
         (survives.nodes, "node"),
+        (survives.storage_disks, "storage disk"),
         (survives.zones, "storage zone"),
     ];
     let counts = counts

@@ -59,8 +59,7 @@ pub(super) async fn check_mutation<F: Future<Output = Result<Option<Topology>, S
         Mutation::Root(
             RootMutation::Genesis { .. }
             | RootMutation::ActivateApplyVersion { .. }
-            | RootMutation::Maintenance(MaintenanceMutation::OpenDataGroups { .. })
-            | RootMutation::SetWritePool { .. },
+            | RootMutation::Maintenance(MaintenanceMutation::OpenDataGroups { .. }),
         )
         | Mutation::Data(DataMutation::Lifecycle(
             LifecycleMutation::Decide { .. }

@@ -12,8 +12,8 @@ use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::socket::Dialer;
 use cairn_rpc::turns::{Absence, GetTurnResponse, Phase, get_turn};
 use cairn_runtime::polling;
-use cairn_types::cluster::ReplicaState;
-use cairn_types::id::NodeId;
+use cairn_types::cluster::{DiskHealth, PlacementGroup, ReplicaState};
+use cairn_types::id::{DiskId, NodeId};
 use futures::future::join_all;
 
 use super::TurnsService;
@@ -138,6 +138,22 @@ impl Neighbors {
             // Blobs that were written during an earlier restart may have only one shard to spare.
             Neighborhood::PlacementGroups => false,
         }
+    }
+
+    /// Whether objects become unreadable without this storage node, because disks of running neighbors are lost.
+    pub(super) async fn is_needed_for_lost_disks(&self) -> bool {
+        let is_needed = || {
+            let layout = self.topology.current();
+            let lost = lost_disks_of_running_nodes(&layout);
+            let mut groups = layout.topology().placement_groups.iter();
+            groups.any(|group| needs_node(&layout, group, self.me, &lost))
+        };
+        if !matches!(self.neighborhood, Neighborhood::PlacementGroups) || !is_needed() {
+            return false;
+        }
+        // The topology may be from the time at which a neighbor was opening its disks.
+        self.refresh().await;
+        is_needed()
     }
 
     /// Loads the current topology, because the cached one may lack the newest nodes and placement groups. Keeps
@@ -313,6 +329,47 @@ fn other_voters(layout: &Layout, me: NodeId) -> Vec<Registration> {
             address: node.address.clone(),
         })
         .collect()
+}
+
+/// Returns the failed disks, and the vanished ones of nodes that have others. The surveys cover a node that is down.
+fn lost_disks_of_running_nodes(layout: &Layout) -> BTreeSet<DiskId> {
+    let disks = &layout.topology().disks;
+    let health = |disk: DiskId| layout.condition(disk).health;
+    let responding = disks
+        .iter()
+        .filter(|disk| !matches!(health(disk.id), DiskHealth::Failed | DiskHealth::Gone));
+    let running: BTreeSet<NodeId> = responding.map(|disk| disk.node).collect();
+    let lost = disks.iter().filter(|disk| match health(disk.id) {
+        DiskHealth::Failed => true,
+        DiskHealth::Gone => running.contains(&disk.node),
+        DiskHealth::In | DiskHealth::Slow | DiskHealth::Full | DiskHealth::ReadOnly => false,
+    });
+    lost.map(|disk| disk.id).collect()
+}
+
+/// Whether a group can do without `node`, and without the `lost` disks, but not without both. Until a move has ended,
+/// its shard depends on its source too.
+fn needs_node(
+    layout: &Layout,
+    group: &PlacementGroup,
+    node: NodeId,
+    lost: &BTreeSet<DiskId>,
+) -> bool {
+    let parity = layout.pool(group.pool).map_or(0, |pool| pool.profile.m());
+    let is_readable_without = |is_away: &dyn Fn(&DiskId) -> bool| {
+        let away = group
+            .members
+            .iter()
+            .zip(0..=u8::MAX)
+            .filter(|(member, shard)| {
+                is_away(member) || layout.sources(group.id, *shard).iter().any(is_away)
+            });
+        away.count() <= parity
+    };
+    let is_own = |disk: &DiskId| layout.disk(*disk).is_some_and(|disk| disk.node == node);
+    is_readable_without(&is_own)
+        && is_readable_without(&|disk| lost.contains(disk))
+        && !is_readable_without(&|disk| is_own(disk) || lost.contains(disk))
 }
 
 /// Returns the nodes that share a placement group with `me`, except those that were replaced and never return.

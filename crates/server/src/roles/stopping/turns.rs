@@ -43,6 +43,11 @@ pub(super) async fn wait(reporter: &Reporter<'_>, neighbors: &mut Neighbors) {
             let (absent, reasons): (Vec<NodeId>, Vec<String>) = absences.unzip();
             if !neighbors.can_spare(&absent).await {
                 reporter.add_risk(reasons.join(", "));
+            } else if neighbors.is_needed_for_lost_disks().await {
+                reporter.add_risk(
+                    "disks of other nodes are lost and not rebuilt yet, so objects are unreadable without this node"
+                        .to_owned(),
+                );
             }
             return;
         };
