@@ -6,6 +6,7 @@ A copy of a cluster would need its addresses, so these claims are cashed on the 
 import itertools
 import json
 import os
+import random
 import subprocess
 import sys
 import time
@@ -51,6 +52,9 @@ class ClusterOperator(Operator):
     def set_up(self) -> None:
         self.shell.heading("set up")
         size = ["--meta", self.random.choice((1, 3)), "--storage", 3, "--gateways", self.random.choice((1, 2))]
+        # Dice of their own, so that the layout changes no other draw of a seed.
+        layout = random.Random(f"{self.seed} layout")
+        size += ["--disks", layout.choice((1, 2, 2, 3)), "--zones", layout.choice((0, 2, 3))]
         self.shell.run(f"mkdir -p {self.backup}")
         backup = ["--set", f"backup.destination={self.backup}"] if self.random.random() < 0.6 else []
         self.script("up", *size, "--no-tls", "--set", "meta.data_groups=1", *backup)
@@ -177,7 +181,7 @@ def replace_metadata_nodes(operator: ClusterOperator) -> None:
         if operator.has_outdated_members():
             # The new node could not find the cluster.
             operator.correct_members()
-        operator.script("add", "meta")
+        operator.script("add", "meta", "--zone", operator.process(old)["zone"])
         operator.recover()
         if operator.admin("remove-node", old).returncode:
             raise Violation("command", f"remove-node fails\nstatus: {operator.status()}")

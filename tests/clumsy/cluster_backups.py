@@ -16,8 +16,8 @@ from play import AREAS, RECOVERY_SECONDS, Claim, Mistake
 from shell import last_lines, quoted
 from violation import Violation
 
-# Numbers of storage nodes, with profiles that survive the loss of one.
-LAYOUTS = ((3, "2+1"), (3, "1+1"), (4, "2+2"), (4, "2+1"))
+# Numbers of storage nodes and of their disks, with profiles that survive the loss of one node.
+LAYOUTS = ((3, 1, "2+1"), (3, 1, "1+1"), (4, 1, "2+2"), (3, 2, "4+2"))
 SOME_NODES = "only some metadata nodes have backup.destination"
 
 
@@ -122,8 +122,9 @@ def get_new_machines(operator: ClusterOperator) -> None:
     operator.shell.run(f"mv {operator.directory} {scrap}; mkdir {operator.directory}")
     operator.shell.run(f"cp -p {scrap}/master.key {operator.directory}")
     operator.removed.clear()
-    nodes, profile = operator.random.choice(LAYOUTS)
+    nodes, disks, profile = operator.random.choice(LAYOUTS)
     size = ["--meta", operator.random.choice((1, 3)), "--storage", nodes, "--gateways", 1, "--profile", profile]
+    size += ["--disks", disks]
     operator.script("up", *size, "--no-tls", "--no-start", "--set", f"backup.destination={operator.backup}")
 
 

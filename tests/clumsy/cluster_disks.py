@@ -1,0 +1,114 @@
+"""The disks and zones of a cluster: pulled and added disks, the hint at a better profile, and the claims on both.
+
+Importing this module adds its actions and claims to those of `cluster`.
+"""
+
+import re
+from collections.abc import Callable
+
+from cluster import CLAIMS, ClusterOperator, action
+from play import AREAS, RECOVERY_SECONDS, Claim, Mistake
+from shell import last_lines
+from status import Status
+from violation import Violation
+
+
+def must(operator: ClusterOperator, *arguments: str) -> None:
+    if (result := operator.admin(*arguments)).returncode:
+        raise Violation("command", f"exit {result.returncode}: {last_lines(result.stdout + result.stderr)}")
+
+
+def disks_in_service(operator: ClusterOperator) -> list[tuple[str, str]]:
+    """Returns the node and the path of each disk."""
+    disks = operator.status().field("disks") or []
+    return sorted((disk["node"], disk["path"]) for disk in disks if disk["state"] == "in service")
+
+
+def pull(operator: ClusterOperator, disks: list[tuple[str, str]]) -> Callable[[], None]:
+    """Restarts nodes without these disks, and returns the function that puts them back.
+
+    A node stays down if it loses all disks of its settings, from which it would learn of those that were added.
+    """
+    nodes = sorted({node for node, _ in disks})
+    paths = [path for _, path in disks]
+    operator.halt(*nodes)
+    operator.shell.run("; ".join(f"mv {path} {path}.pulled" for path in paths))
+    if left := [node for node in nodes if set(operator.process(node)["data"]) - set(paths)]:
+        operator.start(*left)
+
+    def put_back() -> None:
+        operator.halt(*nodes)
+        operator.shell.run("; ".join(f"mv -T {path}.pulled {path}" for path in paths))
+        operator.start(*nodes)
+
+    return put_back
+
+
+def may_get_second_disks(operator: ClusterOperator) -> bool:
+    is_free = not operator.mistakes and not operator.state()["profile"]
+    return is_free and len(disks_in_service(operator)) == len(operator.running("storage"))
+
+
+@action(2, AREAS, when=lambda operator: not operator.mistakes)
+def pull_a_disk(operator: ClusterOperator) -> None:
+    disk = operator.random.choice(disks_in_service(operator))
+    operator.mistakes.append(Mistake(f"{disk[1]} pulled", pull(operator, [disk])))
+
+
+@action(3, AREAS, when=may_get_second_disks)
+def add_disks_and_follow_the_hint(operator: ClusterOperator) -> None:
+    def read_command(status: Status) -> list[str]:
+        return re.findall(r"`cairn admin (convert --all --profile [^`]+)`", " ".join(status.field("hints") or []))
+
+    for node in operator.running("storage"):
+        path = operator.directory / node / "added"
+        operator.shell.run(f"mkdir {path}")
+        must(operator, "add-disk", node, str(path))
+    operator.expect(read_command, "unnoticed", "each node has two disks, but no hint names a better profile")
+    must(operator, *read_command(operator.status())[0].split(), "--wait", "--timeout", f"{RECOVERY_SECONDS}s")
+    operator.expect(
+        lambda status: status.field("survives", "storage_disks") == 2,
+        "command",
+        "the hint was followed, but the cluster does not survive two storage disks",
+        RECOVERY_SECONDS,
+    )
+
+
+def compare_and_undo(operator: ClusterOperator, lost: object, undo: Callable[[], None]) -> str | None:
+    difference = operator.ledger.compare(operator.client())
+    undo()
+    if not operator.mistakes:
+        operator.recover()
+    return difference and f"without {lost}, {difference.description}"
+
+
+def read_storage_disks(operator: ClusterOperator, status: Status) -> int | None:
+    return status.field("survives", "storage_disks") if operator.running("gateway") else None
+
+
+def lose_storage_disks(operator: ClusterOperator, count: int) -> str | None:
+    disks = operator.random.sample(disks_in_service(operator), count)
+    return compare_and_undo(operator, disks, pull(operator, disks))
+
+
+def read_zones(operator: ClusterOperator, status: Status) -> tuple[str, ...] | None:
+    """Returns the roles that survive the loss of a zone."""
+    fields = {"meta": "metadata_zones", "storage": "zones"}
+    roles = tuple(role for role, field in fields.items() if status.field("survives", field))
+    return (roles or None) if operator.running("gateway") else None
+
+
+def lose_a_zone(operator: ClusterOperator, roles: tuple[str, ...]) -> str | None:
+    zones = {name: operator.process(name)["zone"] for role in roles for name in operator.running(role)}
+    # A zone is drawn as often as it has nodes.
+    zone = operator.random.choice(list(zones.values()))
+    names = [name for name in zones if zones[name] == zone]
+    operator.halt(*names)
+    return compare_and_undo(operator, names, lambda: operator.start(*names))
+
+
+CLAIMS += [
+    # Only a new promise is cashed, because each attempt restarts nodes.
+    Claim("survives-disks", read_storage_disks, lose_storage_disks, []),
+    Claim("survives-zone", read_zones, lose_a_zone, []),
+]
