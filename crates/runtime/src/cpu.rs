@@ -35,6 +35,11 @@ impl CpuPool {
         self.thread_count
     }
 
+    /// Whether one more job would occupy at least half of the threads. The async threads need the other cores.
+    pub fn is_busy(&self) -> bool {
+        2 * (self.threads.job_count() + 1) >= self.thread_count
+    }
+
     /// Runs `job` on the pool and returns its result. Once the job is queued, it is completed even if the
     /// caller is cancelled.
     ///

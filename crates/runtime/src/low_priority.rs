@@ -77,7 +77,7 @@ impl LowPriorityPool {
     /// Creates a pool of at most `threads` threads per priority, with this name; 0 means one per CPU.
     pub fn new(name: &'static str, threads: usize) -> Self {
         let count_max = match threads {
-            0 => std::thread::available_parallelism().map_or(1, std::num::NonZero::get),
+            0 => crate::process::cores(),
             threads => threads,
         };
         let threads = |priority| {

@@ -1,5 +1,7 @@
 //! TCP sockets of the roles: those of tokio, or those of the [`simulator`].
 
+mod send_buffer;
+
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
@@ -141,6 +143,14 @@ impl TcpStream {
         }
         Ok(())
     }
+
+    /// Passes on the result of a write. If the write has to wait, enlarges the send buffer where that is possible.
+    fn after_write(&self, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+        if let (Poll::Pending, Provider::System(stream)) = (&written, &self.0) {
+            send_buffer::enlarge(stream);
+        }
+        written
+    }
 }
 
 impl AsyncRead for TcpStream {
@@ -161,7 +171,8 @@ impl AsyncWrite for TcpStream {
         cx: &mut Context<'_>,
         data: &[u8],
     ) -> Poll<io::Result<usize>> {
-        with_socket!(&mut self.0, socket => Pin::new(socket).poll_write(cx, data))
+        let written = with_socket!(&mut self.0, socket => Pin::new(socket).poll_write(cx, data));
+        self.after_write(written)
     }
 
     #[inline]
@@ -170,7 +181,9 @@ impl AsyncWrite for TcpStream {
         cx: &mut Context<'_>,
         pieces: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        with_socket!(&mut self.0, socket => Pin::new(socket).poll_write_vectored(cx, pieces))
+        let written =
+            with_socket!(&mut self.0, socket => Pin::new(socket).poll_write_vectored(cx, pieces));
+        self.after_write(written)
     }
 
     fn is_write_vectored(&self) -> bool {

@@ -1,4 +1,4 @@
-//! Pool with a fixed number of threads and a bounded queue.
+//! Pool of threads with a bounded queue.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -17,9 +17,11 @@ type Job = Box<dyn FnOnce() + Send>;
 /// Threads with their job queue.
 #[derive(Debug)]
 pub struct ThreadPool {
+    name: String,
     /// Queue of jobs, limited by `permits`: each job holds a permit until it is finished.
     jobs: Arc<JobQueue>,
     permits: Arc<Semaphore>,
+    jobs_max: usize,
     finished: Arc<AtomicU64>,
     threads: Mutex<Vec<JoinHandle<()>>>,
 }
@@ -53,20 +55,32 @@ impl ThreadPool {
     /// # Errors
     /// The system cannot start more threads.
     pub fn new(name: &str, threads: usize, jobs_max: usize) -> std::io::Result<Self> {
-        let jobs = Arc::new(JobQueue::default());
-        let threads = (0..threads)
-            .map(|number| {
-                let jobs = Arc::clone(&jobs);
-                threads::spawn(name, move || jobs.work(number))
-            })
-            .collect::<Result<_, _>>()
-            .inspect_err(|_| jobs.close())?;
-        Ok(Self {
-            jobs,
+        let pool = Self {
+            name: name.to_owned(),
+            jobs: Arc::default(),
             permits: Arc::new(Semaphore::new(jobs_max)),
+            jobs_max,
             finished: Arc::default(),
-            threads: Mutex::new(threads),
-        })
+            threads: Mutex::default(),
+        };
+        pool.grow_to(threads)?;
+        Ok(pool)
+    }
+
+    /// Starts threads until there are at least `count`. Has no effect on a closed pool.
+    ///
+    /// # Errors
+    /// The system cannot start more threads. The pool keeps those that have started.
+    pub fn grow_to(&self, count: usize) -> std::io::Result<()> {
+        let mut threads = self.threads.lock();
+        if self.permits.is_closed() {
+            return Ok(());
+        }
+        for number in threads.len()..count {
+            let jobs = Arc::clone(&self.jobs);
+            threads.push(threads::spawn(&self.name, move || jobs.work(number))?);
+        }
+        Ok(())
     }
 
     /// Runs a job on one of the threads and returns its result. The job runs even if the caller is cancelled.
@@ -90,6 +104,16 @@ impl ThreadPool {
         });
         self.jobs.push(job)?;
         answer.await.map_err(|_| ThreadsClosed)
+    }
+
+    /// Returns the number of jobs that are queued or running.
+    pub fn job_count(&self) -> usize {
+        self.jobs_max - self.permits.available_permits()
+    }
+
+    /// Returns the number of threads.
+    pub fn thread_count(&self) -> usize {
+        self.threads.lock().len()
     }
 
     /// Returns the number of jobs that have finished so far.
@@ -185,7 +209,10 @@ mod tests {
 
     #[tokio::test]
     async fn jobs_that_block_get_a_thread_each() {
-        let pool = ThreadPool::new("test", 4, 8).unwrap();
+        let pool = ThreadPool::new("test", 2, 8).unwrap();
+        pool.grow_to(4).unwrap();
+        pool.grow_to(3).unwrap();
+        assert_eq!(pool.thread_count(), 4);
         let barrier = Arc::new(std::sync::Barrier::new(4));
         for _ in 0..100 {
             let jobs = (0..4).map(|_| {
@@ -196,6 +223,8 @@ mod tests {
         }
         assert_eq!(pool.finished_jobs(), 400);
         pool.close();
+        pool.grow_to(4).unwrap();
+        assert_eq!((pool.thread_count(), pool.job_count()), (0, 0));
     }
 
     #[tokio::test]

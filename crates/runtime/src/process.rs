@@ -1,8 +1,14 @@
-//! Resource usage of the process, from `/proc/self`.
+//! Cores and memory that the process can use, and its resource usage. Every size that follows the machine starts here.
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::time::Duration;
+
+use crate::simulator;
+
+/// Memory of every simulated process, so that a seed runs alike on all machines.
+const SIMULATED_MEMORY_BYTES: u64 = 4 << 30;
 
 /// Resources that this process uses or has used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -35,6 +41,9 @@ impl ProcessUsage {
 /// Returns the memory limit of this process in bytes: the lowest limit of its control group and of all groups
 /// above it. `None` if there is no limit.
 pub fn memory_limit_bytes() -> Option<u64> {
+    if simulator::installed().is_some() {
+        return None;
+    }
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     limit_files(&groups)
         .iter()
@@ -48,6 +57,9 @@ pub fn memory_limit_bytes() -> Option<u64> {
 /// Returns the memory that this process can use in bytes: that of the machine, or the limit of its control group
 /// if that is lower. Assumes 1 GiB if neither is known.
 pub fn memory_bytes() -> u64 {
+    if simulator::installed().is_some() {
+        return SIMULATED_MEMORY_BYTES;
+    }
     let machine = fs::read_to_string("/proc/meminfo").unwrap_or_default();
     let machine = Some(kib_line(&machine, "MemTotal:") * 1024).filter(|bytes| *bytes > 0);
     let limits = machine.into_iter().chain(memory_limit_bytes());
@@ -57,6 +69,19 @@ pub fn memory_bytes() -> u64 {
 /// Returns the number of cores that this process can use, within the quota of its control group.
 pub fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
+}
+
+/// Multiplies a concurrency or a size that suits a small machine by up to 8, as far as cores and memory allow. Only
+/// the first call reads the system's files.
+pub fn scaled(count: usize) -> usize {
+    static FACTOR: OnceLock<usize> = OnceLock::new();
+    count * FACTOR.get_or_init(|| scale_factor(cores(), memory_bytes()))
+}
+
+/// Returns the number of times that a machine has 4 cores and 4 GiB, from 1 to 8.
+fn scale_factor(cores: usize, memory_bytes: u64) -> usize {
+    let by_memory = usize::try_from(memory_bytes / (4 << 30)).unwrap_or(usize::MAX);
+    by_memory.min(cores / 4).clamp(1, 8)
 }
 
 /// Returns the files that contain the memory limits of a process. `groups` is the content of its
@@ -121,6 +146,20 @@ mod tests {
         assert!(usage.resident_bytes > 100_000);
         assert!(usage.peak_resident_bytes >= usage.resident_bytes / 2);
         assert!(usage.open_files >= 3);
+    }
+
+    #[test]
+    fn scale_follows_the_scarcer_of_cores_and_memory() {
+        for (cores, memory_mib, factor) in [
+            (1, 512, 1),
+            (2, 1024, 1),
+            (64, 1024, 1),
+            (2, 512 << 10, 1),
+            (16, 64 << 10, 4),
+            (64, 512 << 10, 8),
+        ] {
+            assert_eq!(scale_factor(cores, memory_mib << 20), factor);
+        }
     }
 
     #[test]
