@@ -11,50 +11,46 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use cairn_runtime::Tasks;
 use http_body::{Body, Frame, SizeHint};
-use http_body_util::{BodyExt, Either};
+use http_body_util::BodyExt;
 use hyper::body::Incoming;
 
+use crate::http2::ReceivedBody;
 use crate::listen::{DRAIN_IDLE_TIMEOUT, DRAIN_LEN_MAX, DRAIN_TIMEOUT};
 use crate::local_call::LocalBody;
 
 /// Request body that, when dropped, starts a background task to read and discard any remaining bytes.
 #[derive(Debug)]
-pub(crate) struct DrainedBody {
-    body: Either<Incoming, LocalBody>,
-    /// Spawner for the draining task; `None` if the connection drains the body itself.
-    tasks: Option<Tasks>,
+pub(crate) struct DrainedBody(Transport);
+
+#[derive(Debug)]
+enum Transport {
+    Http1(Incoming),
+    /// Body, and the spawner for the task that drains it.
+    Http2(ReceivedBody, Tasks),
+    Local(LocalBody),
 }
 
 impl DrainedBody {
     /// Creates a body that is drained in the background (HTTP/2).
-    pub(crate) const fn new(body: Incoming, tasks: Tasks) -> Self {
-        Self {
-            body: Either::Left(body),
-            tasks: Some(tasks),
-        }
+    pub(crate) const fn new(body: ReceivedBody, tasks: Tasks) -> Self {
+        Self(Transport::Http2(body, tasks))
     }
 
     /// Creates a body for HTTP/1.1. It is not drained here, because the connection does that.
     pub(crate) const fn without_drain(body: Incoming) -> Self {
-        Self {
-            body: Either::Left(body),
-            tasks: None,
-        }
+        Self(Transport::Http1(body))
     }
 
     /// Creates a body that has no connection.
     pub(crate) const fn local(body: LocalBody) -> Self {
-        Self {
-            body: Either::Right(body),
-            tasks: None,
-        }
+        Self(Transport::Local(body))
     }
 }
 
 impl Drop for DrainedBody {
     fn drop(&mut self) {
-        let body = std::mem::replace(&mut self.body, Either::Right(LocalBody::default()));
-        if let (Either::Left(body), Some(tasks)) = (body, &self.tasks)
+        let transport = std::mem::replace(&mut self.0, Transport::Local(LocalBody::default()));
+        if let Transport::Http2(body, tasks) = transport
             && !body.is_end_stream()
         {
             tasks.spawn_until_done("drain request body", drain(body));
@@ -63,7 +59,8 @@ impl Drop for DrainedBody {
 }
 
 /// Reads and discards the rest of a body. Gives up after `DRAIN_LEN_MAX` bytes or a timeout.
-async fn drain(mut body: Incoming) {
+async fn drain(mut body: ReceivedBody) {
+    body.stop_counting();
     let read = async {
         let mut left = DRAIN_LEN_MAX;
         while left > 0 {
@@ -87,14 +84,26 @@ impl Body for DrainedBody {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
-        Pin::new(&mut self.body).poll_frame(cx)
+        match &mut self.0 {
+            Transport::Http1(body) => Pin::new(body).poll_frame(cx).map_err(Into::into),
+            Transport::Http2(body, _) => Pin::new(body).poll_frame(cx).map_err(Into::into),
+            Transport::Local(body) => Pin::new(body).poll_frame(cx).map_err(Into::into),
+        }
     }
 
     fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
+        match &self.0 {
+            Transport::Http1(body) => body.is_end_stream(),
+            Transport::Http2(body, _) => body.is_end_stream(),
+            Transport::Local(body) => body.is_end_stream(),
+        }
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
+        match &self.0 {
+            Transport::Http1(body) => body.size_hint(),
+            Transport::Http2(body, _) => body.size_hint(),
+            Transport::Local(body) => body.size_hint(),
+        }
     }
 }

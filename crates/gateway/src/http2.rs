@@ -1,5 +1,12 @@
 //! HTTP/2 connections, which serve many requests at a time.
+//!
+//! They use the crate `h2` directly, because hyper cannot limit the growth of windows: see `windows`.
 
+mod received_body;
+mod response;
+mod windows;
+
+use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -7,17 +14,14 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use cairn_runtime::{Mutex, Tasks, timer_now};
+use h2::server::SendResponse;
+use h2::{Ping, PingPong, Reason};
 use http::header::{CONTENT_LENGTH, TRANSFER_ENCODING};
 use http::{HeaderValue, Method, Request};
 use http_body::{Body, Frame, SizeHint};
-use hyper::body::Incoming;
-use hyper::rt::Executor;
-use hyper::server::conn::http2;
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Notify;
-use tokio::time::Instant;
+use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::Gateway;
 use crate::body_drain::DrainedBody;
@@ -27,6 +31,9 @@ use crate::proxies::ConnectionSource;
 use crate::request_body::UnreadFlag;
 use crate::response_body::{ResponseBody, StreamError};
 use crate::slow_reader::PROGRESS_TIMEOUT;
+pub(crate) use received_body::ReceivedBody;
+pub(crate) use windows::WindowMemory;
+use windows::{UploadMeter, Windows};
 
 /// First bytes of every HTTP/2 connection. Without TLS, they are the only sign of the version.
 ///
@@ -36,29 +43,8 @@ pub(crate) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// Maximum number of concurrent requests per connection. Clients queue further requests.
 const MAX_STREAMS: u32 = 100;
 
-/// Flow control window: the number of bytes of a request body that a client can send before the gateway reads
-/// them.
-const STREAM_WINDOW: u32 = 256 * 1024;
-
-/// Flow control window in bytes that all request bodies on one connection share.
-const CONNECTION_WINDOW: u32 = 1024 * 1024;
-
-/// Shared window for a trusted proxy. Its requests come from different clients, so uploads that wait for the
-/// gateway must not use up the window of the others.
-const PROXY_CONNECTION_WINDOW: u32 = MAX_STREAMS * STREAM_WINDOW;
-
-/// Size in bytes of a response's send buffer.
+/// Size in bytes of a response's send buffer. It empties into the socket, so it need not grow with the delay.
 const SEND_BUFFER: usize = 256 * 1024;
-
-/// Executor for the background tasks of connections.
-#[derive(Clone)]
-struct StreamExecutor(Tasks);
-
-impl<F: Future<Output = ()> + Send + 'static> Executor<F> for StreamExecutor {
-    fn execute(&self, stream: F) {
-        self.0.spawn_until_done("stream", stream);
-    }
-}
 
 /// Requests in progress on a connection, and the responses that it is sending.
 #[derive(Debug, Default)]
@@ -68,6 +54,7 @@ struct ConnectionActivity {
     responses: Mutex<Vec<Weak<ReadProgress>>>,
     /// Signal that a response was produced while the gateway is draining.
     last_response: Notify,
+    uploads: Arc<UploadMeter>,
 }
 
 impl ConnectionActivity {
@@ -78,6 +65,11 @@ impl ConnectionActivity {
         let is_idle =
             started == self.finished.load(Ordering::Relaxed) && self.responses().is_empty();
         is_idle.then_some(started)
+    }
+
+    /// Returns a number that grows with each request, and with each byte that is read from a body.
+    fn received_count(&self) -> u64 {
+        self.started.load(Ordering::Relaxed) + self.uploads.read_len()
     }
 
     /// Whether the client has stopped reading one of the responses.
@@ -170,18 +162,14 @@ pub(crate) async fn drive<S>(
     gateway: Arc<Gateway>,
     source: ConnectionSource,
     tasks: &Tasks,
-    mut shutdown: ShutdownSignal,
-) -> hyper::Result<()>
+    shutdown: ShutdownSignal,
+) -> Result<(), h2::Error>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let activity = Arc::new(ConnectionActivity::default());
-    let connection_window = if source.is_proxy() {
-        PROXY_CONNECTION_WINDOW
-    } else {
-        CONNECTION_WINDOW
-    };
-    let service = service_fn(|mut request: Request<Incoming>| {
+    let windows = Windows::new(source.is_proxy(), gateway.window_memory.clone());
+    let start = |mut request: Request<ReceivedBody>, mut reply: SendResponse<Bytes>| {
         declare_body_length(&mut request);
         let gateway = Arc::clone(&gateway);
         let activity = Arc::clone(&activity);
@@ -191,39 +179,66 @@ where
             gateway.request_body(body, UnreadFlag::default())
         });
         let source = source.clone();
-        async move {
-            let response = gateway.serve(request, &source).await?;
+        tasks.spawn_until_done("stream", async move {
+            let served = tokio::select! {
+                biased;
+                served = gateway.serve(request, &source) => served,
+                _ = poll_fn(|cx| reply.poll_reset(cx)) => return,
+            };
+            let response = match served {
+                Ok(response) => response.map(|body| activity.watch(body)),
+                Err(Disconnect) => return reply.send_reset(Reason::INTERNAL_ERROR),
+            };
             if gateway.is_draining() {
                 activity.last_response.notify_one();
             }
-            let response = response.map(|body| activity.watch(body));
             drop(active);
-            Ok::<_, Disconnect>(response)
-        }
-    });
-    let connection = http2::Builder::new(StreamExecutor(tasks.clone()))
-        .timer(TokioTimer::new())
-        .keep_alive_interval(HEAD_TIMEOUT)
-        .max_concurrent_streams(MAX_STREAMS)
-        // Lets a client or proxy cancel many requests at once. Exceeding this limit closes the connection,
-        // which also aborts the requests that were not cancelled.
-        .max_pending_accept_reset_streams(MAX_STREAMS as usize)
-        .max_header_list_size(MAX_HEAD_LEN)
-        .initial_stream_window_size(STREAM_WINDOW)
-        .initial_connection_window_size(connection_window)
-        .max_send_buf_size(SEND_BUFFER)
-        .serve_connection(TokioIo::new(stream), service);
-    let mut connection = pin!(connection);
+            if let Err(error) = response::send(reply, response, gateway.clock.now()).await {
+                tracing::debug!(%error, "failed to send a response");
+            }
+        });
+    };
+    accept_requests(stream, windows, &activity, shutdown, start).await
+}
+
+/// Runs the protocol, and calls `start` for each request.
+async fn accept_requests(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    mut windows: Windows,
+    activity: &ConnectionActivity,
+    mut shutdown: ShutdownSignal,
+    mut start: impl FnMut(Request<ReceivedBody>, SendResponse<Bytes>),
+) -> Result<(), h2::Error> {
+    let handshake = settings(&windows).handshake(stream);
+    let Ok(connection) = tokio::time::timeout(HEAD_TIMEOUT, handshake).await else {
+        return Ok(());
+    };
+    let mut connection = connection?;
+    let pings = connection.ping_pong().expect("this is the first call");
+    let mut silence = pin!(ping_until_silent(pings, activity));
+    let mut checks = tokio::time::interval_at(timer_now() + HEAD_TIMEOUT, HEAD_TIMEOUT);
+    checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut is_closing = false;
     let mut last_idle_count = None;
     // Counts the checks that found the connection idle after its graceful shutdown began.
     let mut idle_checks = 0;
     loop {
         tokio::select! {
-            served = connection.as_mut() => return served,
+            // Reading a third of a window wakes this task, because `h2` then reopens the window.
+            accepted = poll_fn(|cx| {
+                windows.adjust(&activity.uploads, &mut connection);
+                pin!(connection.accept()).poll(cx)
+            }) => {
+                let Some((request, reply)) = accepted.transpose()? else {
+                    return Ok(());
+                };
+                start(ReceivedBody::of_request(request, &activity.uploads), reply);
+                continue;
+            }
+            () = &mut silence => return Ok(()),
             _ = shutdown.changed(), if !is_closing => {}
             () = activity.last_response.notified(), if !is_closing => {}
-            () = tokio::time::sleep(HEAD_TIMEOUT) => {
+            _ = checks.tick() => {
                 let idle_count = activity.idle_request_count();
                 // Whether the connection was idle at the last check too, and has had no request since.
                 let was_idle = idle_count.is_some() && idle_count == last_idle_count;
@@ -232,20 +247,56 @@ where
                 if activity.is_stalled() || idle_checks * HEAD_TIMEOUT > PROGRESS_TIMEOUT {
                     return Ok(());
                 }
-                if is_closing || !was_idle {
+                let wastes_memory = windows.check_waste(&activity.uploads);
+                if is_closing || !(was_idle || wastes_memory) {
                     continue;
                 }
             }
         }
         is_closing = true;
-        connection.as_mut().graceful_shutdown();
+        connection.graceful_shutdown();
+    }
+}
+
+fn settings(windows: &Windows) -> h2::server::Builder {
+    let mut builder = h2::server::Builder::new();
+    builder
+        .max_concurrent_streams(MAX_STREAMS)
+        // Lets a client or proxy cancel many requests at once. Exceeding this limit closes the connection,
+        // which also aborts the requests that were not cancelled.
+        .max_pending_accept_reset_streams(MAX_STREAMS as usize)
+        .max_header_list_size(MAX_HEAD_LEN)
+        .initial_window_size(windows.stream_len())
+        .initial_connection_window_size(windows.connection_len())
+        .max_send_buffer_size(SEND_BUFFER);
+    builder
+}
+
+/// Measures the round trip now and after each `HEAD_TIMEOUT`. Returns once the client has sent neither the reply nor
+/// a part of a request for that long.
+async fn ping_until_silent(mut pings: PingPong, activity: &ConnectionActivity) {
+    loop {
+        let sent_at = timer_now();
+        let mut pong = pin!(pings.ping(Ping::opaque()));
+        let mut received_count = activity.received_count();
+        while tokio::time::timeout(HEAD_TIMEOUT, &mut pong).await.is_err() {
+            // The reply may wait behind the bytes of an upload.
+            let earlier_count = std::mem::replace(&mut received_count, activity.received_count());
+            if received_count == earlier_count {
+                return;
+            }
+        }
+        // A ping fails only together with its connection, which reports the error.
+        let round_trip = timer_now().saturating_duration_since(sent_at);
+        activity.uploads.record_round_trip(round_trip);
+        tokio::time::sleep(HEAD_TIMEOUT).await;
     }
 }
 
 /// Adds the header that declares the length of the body in HTTP/1.1, because later code reads it. HTTP/2 has
 /// no `Transfer-Encoding`, and a client may omit `Content-Length`, because the frames show where the body
 /// ends.
-fn declare_body_length(request: &mut Request<Incoming>) {
+fn declare_body_length(request: &mut Request<ReceivedBody>) {
     let is_empty = request.body().is_end_stream();
     let headers = request.headers_mut();
     if headers.contains_key(CONTENT_LENGTH) {
@@ -260,36 +311,4 @@ fn declare_body_length(request: &mut Request<Incoming>) {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::future::poll_fn;
-    use std::time::Duration;
-
-    use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn unread_response_is_detected_but_not_a_waiting_client() {
-        let activity = ConnectionActivity::default();
-        assert_eq!(activity.idle_request_count(), Some(0));
-        let chunks = futures::stream::iter([Ok(Bytes::from_static(b"chunk"))]);
-        let chunks = futures::StreamExt::chain(chunks, futures::stream::pending());
-        let mut body = activity.watch(ResponseBody::of_unknown_len(chunks));
-        let late = PROGRESS_TIMEOUT + Duration::from_secs(1);
-        tokio::time::advance(late).await;
-        assert!(!activity.is_stalled(), "no chunk was sent yet");
-        let chunk = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await;
-        assert!(chunk.is_some());
-        assert!(!activity.is_stalled());
-        tokio::time::advance(late).await;
-        assert!(activity.is_stalled());
-        assert_eq!(activity.idle_request_count(), None);
-        let next = futures::poll!(poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)));
-        assert!(next.is_pending());
-        tokio::time::advance(late).await;
-        assert!(
-            !activity.is_stalled(),
-            "the client waits for the next chunk"
-        );
-        drop(body);
-        assert_eq!(activity.idle_request_count(), Some(0));
-    }
-}
+mod tests;

@@ -78,7 +78,7 @@ use cairn_replication::Remotes;
 use cairn_request_log::{AccessLogConfig, AccessLogs, AuditLog, Recorder};
 use cairn_runtime::metrics::{Counter, Gauge};
 use cairn_runtime::slots::Slots;
-use cairn_runtime::{Metrics, SharedClock, timer_now};
+use cairn_runtime::{Metrics, SharedClock, process, timer_now};
 use cairn_s3::auth::Authenticator;
 use cairn_s3::code::Code;
 use cairn_s3::dialect::Dialect;
@@ -93,6 +93,7 @@ pub use authorize::{BucketRights, StoredRules, explain};
 use body_drain::DrainedBody;
 pub use browser::Browser;
 pub use cors::console::{ConsoleOrigins, ORIGIN_PARAMETER};
+use http2::WindowMemory;
 pub use identities::Identities;
 pub use local_call::{Caller, Continuation};
 pub use minio::MinioAdminCall;
@@ -110,8 +111,8 @@ pub use website::Websites;
 pub use write_observer::WriteObserver;
 
 /// Memory budget that all requests share for buffering and parsing documents, such as XML bodies. When it is
-/// used up, further requests wait for a limited time and then get `SlowDown`.
-const DOCUMENT_BUDGET_BYTES: u64 = 64 * 1024 * 1024;
+/// used up, further requests wait for a limited time and then get `SlowDown`. A large machine multiplies it.
+const DOCUMENT_BUDGET_BYTES: usize = 64 * 1024 * 1024;
 
 /// Memory budget for the bodies of IAM and STS. They are read before their signatures are verified, so they
 /// must not take the memory of S3's documents.
@@ -205,6 +206,7 @@ pub struct Gateway {
     metrics: Metrics,
     documents: Budget,
     query_forms: Budget,
+    window_memory: WindowMemory,
     request_series: RequestSeries,
     received_bytes: Counter,
     sent_bytes: Counter,
@@ -262,7 +264,11 @@ impl Gateway {
             query_authenticators: QueryAuthenticators::new(&config.region),
             addressing,
             query_forms: Budget::new(QUERY_BUDGET_BYTES, Gauge::default()),
-            documents: Budget::new(DOCUMENT_BUDGET_BYTES, Gauge::default()),
+            documents: Budget::new(
+                process::scaled(DOCUMENT_BUDGET_BYTES) as u64,
+                Gauge::default(),
+            ),
+            window_memory: WindowMemory::new(process::memory_bytes()),
             request_series: RequestSeries::default(),
             received_bytes: metrics.counter("cairn_http_received_bytes_total", &[]),
             sent_bytes: metrics.counter("cairn_http_sent_bytes_total", &[]),

@@ -386,16 +386,16 @@ impl ConnectionServer {
         is_http_2: bool,
         source: ConnectionSource,
         shutdown: ShutdownSignal,
-    ) -> hyper::Result<()>
+    ) -> Result<(), Box<dyn std::error::Error + Send + Sync>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let source = source.on_listener(self.kind);
         if is_http_2 {
             let gateway = Arc::clone(&self.gateway);
-            http2::drive(stream, gateway, source, &self.tasks, shutdown).await
+            Ok(http2::drive(stream, gateway, source, &self.tasks, shutdown).await?)
         } else {
-            self.serve_http_1(stream, &source, shutdown).await
+            Ok(self.serve_http_1(stream, &source, shutdown).await?)
         }
     }
 

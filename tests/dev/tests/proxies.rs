@@ -1,5 +1,7 @@
 //! Clients behind proxies, as a bucket policy sees them, and HTTP/2 without TLS. The test plays the proxy.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,8 +14,9 @@ use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http2::{self, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use serde_json::{Value, json};
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::net::TcpStream;
+use tokio::net::tcp::OwnedReadHalf;
 
 use crate::fixture::runtime;
 
@@ -121,6 +124,51 @@ impl Backend {
         tokio::spawn(connection);
         sender
     }
+
+    /// Connects like a distant client. Also returns the latest window that the server has announced for streams.
+    async fn connect_http_2_from_afar(
+        &self,
+        opening: &[u8],
+    ) -> (SendRequest<Full<Bytes>>, Arc<AtomicU32>) {
+        let mut socket = TcpStream::connect(self.server.options().s3).await.unwrap();
+        socket.write_all(opening).await.unwrap();
+        let (from_server, to_server) = socket.into_split();
+        let (delayed, to_client) = tokio::io::duplex(1 << 16);
+        let window = Arc::new(AtomicU32::new(0));
+        tokio::spawn(delay_pings(from_server, to_client, Arc::clone(&window)));
+        let socket = TokioIo::new(tokio::io::join(delayed, to_server));
+        let (sender, connection) = http2::handshake(TokioExecutor::new(), socket)
+            .await
+            .unwrap();
+        tokio::spawn(connection);
+        (sender, window)
+    }
+}
+
+/// Passes on the frames of a server, its pings after 100 ms, and stores each initial window of its settings.
+/// Source: RFC 9113, sections 4.1, 6.5 and 6.7.
+async fn delay_pings(
+    mut from: OwnedReadHalf,
+    mut to: DuplexStream,
+    window: Arc<AtomicU32>,
+) -> std::io::Result<()> {
+    loop {
+        let mut head = [0; 9];
+        from.read_exact(&mut head).await?;
+        let mut payload = vec![0; u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize];
+        from.read_exact(&mut payload).await?;
+        match head[3] {
+            4 => {
+                for setting in payload.chunks(6).filter(|setting| setting[..2] == [0, 4]) {
+                    let len = u32::from_be_bytes(setting[2..].try_into().unwrap());
+                    window.store(len, Ordering::Relaxed);
+                }
+            }
+            6 => tokio::time::sleep(Duration::from_millis(100)).await,
+            _ => {}
+        }
+        to.write_all(&[&head[..], &payload].concat()).await?;
+    }
 }
 
 fn with_headers(request: Request, headers: &[(&str, &str)]) -> Request {
@@ -224,14 +272,16 @@ fn proxy_header_decides_and_is_required() {
 }
 
 #[test]
-fn http_2_works_without_tls() {
+fn http_2_works_without_tls_and_its_window_grows_with_the_distance() {
     let backend = Backend::start("h2c", &[TRUSTED, PROXY_PROTOCOL], LOCAL);
     let signed = |request: Request| request.signed(&backend.server.signer(), "s3.example");
     let body = Bytes::from(vec![7; 3_000_000]);
     runtime().block_on(async {
-        let sender = &mut backend.connect_http_2(TEXT).await;
+        let (mut sender, window) = backend.connect_http_2_from_afar(TEXT).await;
+        let sender = &mut sender;
         let put = Request::key("PUT", "bucket", "large").body(body.clone());
         assert_eq!(send_http_2(sender, signed(put)).await.0, 200);
+        assert!(window.load(Ordering::Relaxed) > 256 * 1024);
         assert!(send_http_2(sender, signed(get("large"))).await == (200, body));
         assert_eq!(send_http_2(sender, get("client")).await.0, 200);
         assert_eq!(send_http_2(sender, get("secure")).await.0, 403);

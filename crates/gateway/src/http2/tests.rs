@@ -1,0 +1,182 @@
+//! Connections over a simulated distance, in paused time.
+
+use std::time::Duration;
+
+use h2::client::SendRequest;
+use http::Response;
+use http_body_util::BodyExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex, split};
+use tokio::sync::{mpsc, watch};
+
+use super::*;
+
+const MIB: usize = 1 << 20;
+const ROUND_TRIP: Duration = Duration::from_millis(100);
+
+/// Passes bytes on after half a round trip, without a limit on their rate.
+async fn delay(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin) {
+    let (sender, mut in_flight) = mpsc::channel(1 << 16);
+    let read = async move {
+        let mut buffer = vec![0; MIB];
+        while let Ok(len @ 1..) = from.read(&mut buffer).await {
+            let piece = (timer_now() + ROUND_TRIP / 2, buffer[..len].to_vec());
+            sender.send(piece).await.unwrap();
+        }
+    };
+    let write = async {
+        while let Some((due, bytes)) = in_flight.recv().await {
+            tokio::time::sleep_until(due).await;
+            // The receiver may have closed the connection.
+            let _ = to.write_all(&bytes).await;
+        }
+        let _ = to.shutdown().await;
+    };
+    tokio::join!(read, write);
+}
+
+/// Serves a connection. The path of a request selects whether its body is read, discarded, or left waiting.
+async fn serve(stream: DuplexStream, windows: Windows, tasks: Tasks) {
+    let activity = Arc::new(ConnectionActivity::default());
+    let (_shutdown_sender, shutdown) = watch::channel(());
+    let start = |request: Request<ReceivedBody>, mut reply: SendResponse<Bytes>| {
+        let active = ActiveRequest::start(&activity);
+        tasks.spawn("stream", async move {
+            let (head, mut body) = request.into_parts();
+            match head.uri.path() {
+                "/wait" => std::future::pending().await,
+                "/discard" => body.stop_counting(),
+                _ => {}
+            }
+            while body.frame().await.transpose().unwrap().is_some() {}
+            reply.send_response(Response::new(()), true).unwrap();
+            drop(active);
+        });
+    };
+    let served = accept_requests(stream, windows, &activity, shutdown, start).await;
+    served.unwrap();
+}
+
+async fn connect(is_proxy: bool, memory: &WindowMemory, tasks: &Tasks) -> SendRequest<Bytes> {
+    let (client, near) = duplex(MIB);
+    let (far, server) = duplex(MIB);
+    let (from_client, to_client) = split(near);
+    let (from_server, to_server) = split(far);
+    tasks.spawn("up", delay(from_client, to_server));
+    tasks.spawn("down", delay(from_server, to_client));
+    let windows = Windows::new(is_proxy, memory.clone());
+    tasks.spawn("server", serve(server, windows, tasks.clone()));
+    let (sender, connection) = h2::client::handshake(client).await.unwrap();
+    tasks.spawn("client", async move { drop(connection.await) });
+    sender
+}
+
+/// Uploads `len` bytes, and returns the number of round trips until the response.
+async fn upload(sender: &SendRequest<Bytes>, path: &str, len: usize) -> u128 {
+    let started_at = timer_now();
+    let request = Request::put(format!("http://host{path}")).body(()).unwrap();
+    let mut sender = sender.clone().ready().await.unwrap();
+    let (response, mut body) = sender.send_request(request, false).unwrap();
+    body.send_data(vec![0; len].into(), true).unwrap();
+    response.await.unwrap();
+    (timer_now() - started_at).as_millis() / ROUND_TRIP.as_millis()
+}
+
+#[tokio::test(start_paused = true)]
+async fn windows_grow_only_for_bytes_that_are_used_and_within_the_memory() {
+    for (memory_bytes, path, trips) in [
+        (64 << 30, "/read", 1..12),
+        (64 << 30, "/discard", 64..130),
+        (512 << 20, "/read", 64..130),
+    ] {
+        let tasks = Tasks::new();
+        let sender = connect(false, &WindowMemory::new(memory_bytes), &tasks).await;
+        let counted = upload(&sender, path, 16 * MIB).await;
+        assert!(trips.contains(&counted), "{path}: {counted}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiting_uploads_do_not_block_others_before_or_after_growth() {
+    for (is_proxy, waiting_count, memory_bytes) in
+        [(false, 3, 0), (false, 3, 1 << 30), (true, 20, 4 << 30)]
+    {
+        let tasks = Tasks::new();
+        let sender = connect(is_proxy, &WindowMemory::new(memory_bytes), &tasks).await;
+        upload(&sender, "/read", 4 * MIB).await;
+        for _ in 0..waiting_count {
+            let sender = sender.clone();
+            tasks.spawn("waiting", async move {
+                upload(&sender, "/wait", 5 * MIB).await;
+            });
+        }
+        tokio::time::sleep(10 * ROUND_TRIP).await;
+        let trips = tokio::time::timeout(HEAD_TIMEOUT, upload(&sender, "/read", 4 * MIB)).await;
+        assert!(trips.is_ok(), "{is_proxy} {memory_bytes}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn connection_without_uploads_ends_once_it_holds_scarce_memory() {
+    let tasks = Tasks::new();
+    let memory = WindowMemory::new(1 << 30);
+    let total_len = memory.free_len();
+    let mut senders = Vec::new();
+    for _ in 0..6 {
+        let sender = connect(false, &memory, &tasks).await;
+        upload(&sender, "/read", 4 * MIB).await;
+        senders.push(sender);
+    }
+    assert!((1..total_len / 2).contains(&memory.free_len()));
+    // Requests without a body keep the connections from becoming idle.
+    for _ in 0..6 {
+        tokio::time::sleep(HEAD_TIMEOUT / 2).await;
+        for sender in &mut senders {
+            let request = Request::get("http://host/read").body(()).unwrap();
+            if let Ok((response, _)) = sender.send_request(request, true) {
+                drop(response.await);
+            }
+        }
+    }
+    assert!((total_len / 2..total_len).contains(&memory.free_len()));
+    tokio::time::sleep(3 * HEAD_TIMEOUT).await;
+    assert_eq!(memory.free_len(), total_len);
+}
+
+#[tokio::test(start_paused = true)]
+async fn connection_of_a_silent_client_ends() {
+    for opening in [&b""[..], &[PREFACE, b"\0\0\0\x04\0\0\0\0\0"].concat()] {
+        let (mut client, server) = duplex(4096);
+        client.write_all(opening).await.unwrap();
+        let windows = Windows::new(false, WindowMemory::new(0));
+        let ended =
+            tokio::time::timeout(2 * HEAD_TIMEOUT, serve(server, windows, Tasks::new())).await;
+        assert!(ended.is_ok());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn unread_response_is_detected_but_not_a_waiting_client() {
+    let activity = ConnectionActivity::default();
+    assert_eq!(activity.idle_request_count(), Some(0));
+    let chunks = futures::stream::iter([Ok(Bytes::from_static(b"chunk"))]);
+    let chunks = futures::StreamExt::chain(chunks, futures::stream::pending());
+    let mut body = activity.watch(ResponseBody::of_unknown_len(chunks));
+    let late = PROGRESS_TIMEOUT + Duration::from_secs(1);
+    tokio::time::advance(late).await;
+    assert!(!activity.is_stalled(), "no chunk was sent yet");
+    let chunk = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await;
+    assert!(chunk.is_some());
+    assert!(!activity.is_stalled());
+    tokio::time::advance(late).await;
+    assert!(activity.is_stalled());
+    assert_eq!(activity.idle_request_count(), None);
+    let next = futures::poll!(poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)));
+    assert!(next.is_pending());
+    tokio::time::advance(late).await;
+    assert!(
+        !activity.is_stalled(),
+        "the client waits for the next chunk"
+    );
+    drop(body);
+    assert_eq!(activity.idle_request_count(), Some(0));
+}
