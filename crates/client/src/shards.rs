@@ -233,14 +233,15 @@ impl ShardClient {
         graces.values().min().copied()
     }
 
-    /// Returns the maximum number of open connections: one for each disk, up to a limit for each node.
+    /// Returns the maximum number of open connections: those of each disk, up to a limit for each node.
     pub fn connection_count(&self) -> usize {
         let layout = self.topology.current();
         let topology = layout.topology();
+        let per_disk = self.peers.connections_per_disk(&layout);
         let nodes = topology.nodes.iter().map(|node| {
             let disks = topology.disks.iter().filter(|disk| disk.node == node.id);
             // A node without disks needs a connection too, because its state is queried.
-            disks.count().clamp(1, CONNECTIONS_MAX)
+            (disks.count() * per_disk).clamp(1, CONNECTIONS_MAX)
         });
         nodes.sum()
     }
@@ -463,7 +464,9 @@ impl ShardClient {
     /// When the topology lacks the disk, or a valid address of its node.
     pub fn route_to(&self, disk: DiskId) -> Result<(Channel, CallerIdentity), ShardError> {
         let layout = self.topology.current();
-        let place = layout.node_of(disk).zip(layout.slot_of(disk));
+        let place = layout
+            .node_of(disk)
+            .zip(self.peers.next_slot(&layout, disk));
         let route = place.and_then(|(node, slot)| self.route(node, slot));
         route.ok_or_else(|| ShardError::unavailable(disk, "the topology has no node address"))
     }

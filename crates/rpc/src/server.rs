@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use cairn_runtime::Metrics;
+use cairn_runtime::{Metrics, process};
 use futures::future::BoxFuture;
 use tonic::Status;
 use tonic::transport::Server;
@@ -14,11 +14,6 @@ pub use crate::boxed::BoxedService;
 pub use crate::certificate_check::{CertificateLayer, CertificateService};
 pub use crate::metrics::{MetricsLayer, MetricsService};
 use crate::socket::Incoming;
-
-/// HTTP/2 flow control windows for requests, in bytes. They allow 400 MiB/s at a round-trip time of 10 ms.
-/// While a disk is busy, up to this many bytes wait in memory, and no memory budget counts them.
-const STREAM_WINDOW: u32 = 2 * 1024 * 1024;
-const CONNECTION_WINDOW: u32 = 4 * 1024 * 1024;
 
 /// Maximum size in bytes of an incoming HTTP/2 frame. A cell fits into one frame, so the receiver uses the
 /// frame's buffer as it is. The pieces of several frames would have to be joined by a copy.
@@ -45,9 +40,10 @@ type Layers = Stack<CertificateLayer, Stack<MetricsLayer, Identity>>;
 /// Creates a server with Cairn's windows, limits and keepalive. It counts and times its requests in
 /// `cairn_rpc_…`, and refuses those that the caller's certificate does not permit.
 pub fn builder(metrics: &Metrics) -> Server<Layers> {
+    let window = connection_window(process::memory_bytes());
     Server::builder()
-        .initial_stream_window_size(STREAM_WINDOW)
-        .initial_connection_window_size(CONNECTION_WINDOW)
+        .initial_stream_window_size(window / 2)
+        .initial_connection_window_size(window)
         .max_frame_size(MAX_FRAME_LEN)
         .max_concurrent_streams(MAX_STREAMS)
         // By default, the HTTP/2 library treats many cancelled calls as an attack and closes the connection,
@@ -59,6 +55,13 @@ pub fn builder(metrics: &Metrics) -> Server<Layers> {
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
         .layer(MetricsLayer::new(metrics))
         .layer(CertificateLayer)
+}
+
+/// Returns the HTTP/2 flow control window in bytes for the requests of one connection. At a round trip of 10 ms, the
+/// smallest allows 400 MiB/s. While a disk is busy, a window waits in memory outside every budget, so a larger one
+/// requires that a thousand of them fit into a quarter of the memory.
+fn connection_window(memory_bytes: u64) -> u32 {
+    1 << (memory_bytes / 4096).clamp(4 << 20, 32 << 20).ilog2()
 }
 
 /// Serves the connections of `incoming` until the future is dropped.
@@ -110,6 +113,13 @@ mod tests {
 
         fn call(&mut self, _: http::Request<Body>) -> Self::Future {
             std::future::ready(Ok(http::Response::new(Body::empty())))
+        }
+    }
+
+    #[test]
+    fn window_follows_the_memory() {
+        for (memory_mib, window_mib) in [(512, 4), (1024, 4), (48 << 10, 8), (512 << 10, 32)] {
+            assert_eq!(connection_window(memory_mib << 20), window_mib << 20);
         }
     }
 

@@ -152,7 +152,8 @@ impl ShardClient {
         }
         let layout = self.topology.current();
         let node = layout.node_of(address.disk)?;
-        self.peers.shared_reads(node, layout.slot_of(address.disk)?)
+        let slot = self.peers.next_slot(&layout, address.disk)?;
+        self.peers.shared_reads(node, slot)
     }
 
     async fn open_read(

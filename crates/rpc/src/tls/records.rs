@@ -2,7 +2,10 @@
 //!
 //! The ordinary API of rustls takes in 4 KiB at a time, and allocates each outgoing record until it is sent.
 //! Here, records are decrypted where the socket put them, and encrypted into one buffer that is reused.
+//!
+//! A connection has buffers only while they hold bytes, because a gateway has connections to thousands of disks.
 
+use std::cell::RefCell;
 use std::ops::Range;
 
 use bytes::{Buf, BytesMut};
@@ -16,6 +19,14 @@ use tokio_rustls::rustls::{CommonState, Error};
 
 /// Size in bytes of the buffer for received records. It exceeds the longest handshake message (64 KiB).
 const INCOMING_LEN: usize = 144 * 1024;
+
+/// Maximum number of unused buffers that a thread keeps.
+const SPARE_BUFFERS_MAX: usize = 4;
+
+thread_local! {
+    /// Unused buffers, with arbitrary content. Reusing them saves clearing new ones.
+    static SPARE_BUFFERS: RefCell<Vec<Vec<u8>>> = const { RefCell::new(Vec::new()) };
+}
 
 /// Client or server side of a connection.
 pub(super) enum Side {
@@ -52,7 +63,7 @@ pub(super) struct Records {
 }
 
 struct Buffers {
-    incoming: Box<[u8]>,
+    incoming: Vec<u8>,
     /// Bytes of `incoming` that rustls has not consumed.
     unprocessed: Range<usize>,
     /// Decrypted bytes for which the reader had no room.
@@ -64,7 +75,6 @@ struct Buffers {
 
 #[derive(Default)]
 struct Outgoing {
-    /// Grows to the longest queue, and is never cleared.
     bytes: Vec<u8>,
     unsent: Range<usize>,
 }
@@ -72,7 +82,7 @@ struct Outgoing {
 impl Records {
     pub(super) fn new(side: Side) -> Self {
         let buffers = Buffers {
-            incoming: vec![0; INCOMING_LEN].into(),
+            incoming: Vec::new(),
             unprocessed: 0..0,
             plaintext: BytesMut::new(),
             is_peer_closed: false,
@@ -142,7 +152,30 @@ impl Records {
             incoming.copy_within(unprocessed.clone(), 0);
             *unprocessed = 0..unprocessed.len();
         }
-        incoming.split_at_mut(unprocessed.end).1
+        provide(incoming, INCOMING_LEN);
+        let room = incoming.get_mut(unprocessed.end..INCOMING_LEN);
+        room.expect("within the buffer")
+    }
+
+    /// Gives up the buffers for received bytes, unless they hold any.
+    pub(super) fn release_room(&mut self) {
+        let buffers = &mut self.buffers;
+        if buffers.unprocessed.is_empty() {
+            buffers.unprocessed = 0..0;
+            release(&mut buffers.incoming);
+        }
+        if buffers.plaintext.is_empty() {
+            buffers.plaintext = BytesMut::new();
+        }
+    }
+
+    /// Returns the size of all buffers in bytes.
+    #[cfg(test)]
+    pub(super) fn buffers_len(&self) -> usize {
+        let buffers = &self.buffers;
+        buffers.incoming.capacity()
+            + buffers.plaintext.capacity()
+            + buffers.outgoing.bytes.capacity()
     }
 
     pub(super) const fn record_received(&mut self, len: usize) {
@@ -161,10 +194,11 @@ impl Records {
     }
 
     pub(super) fn record_sent(&mut self, len: usize) {
-        let unsent = &mut self.buffers.outgoing.unsent;
+        let Outgoing { bytes, unsent } = &mut self.buffers.outgoing;
         unsent.start += len;
         if unsent.start == unsent.end {
             *unsent = 0..0;
+            release(bytes);
         }
     }
 
@@ -273,11 +307,31 @@ impl Outgoing {
                 }
                 Err(refusal) => {
                     let len = self.unsent.end + refusal?.required_size;
-                    self.bytes.resize(len, 0);
+                    provide(&mut self.bytes, len);
                 }
             }
         }
     }
+}
+
+/// Makes `buffer` at least `len` bytes long. An empty one is replaced by a spare buffer first.
+fn provide(buffer: &mut Vec<u8>, len: usize) {
+    if buffer.is_empty() {
+        *buffer = SPARE_BUFFERS.with_borrow_mut(Vec::pop).unwrap_or_default();
+    }
+    if buffer.len() < len {
+        buffer.resize(len, 0);
+    }
+}
+
+/// Empties `buffer`, and keeps its memory as a spare buffer or frees it.
+fn release(buffer: &mut Vec<u8>) {
+    let buffer = std::mem::take(buffer);
+    SPARE_BUFFERS.with_borrow_mut(|spare| {
+        if !buffer.is_empty() && spare.len() < SPARE_BUFFERS_MAX {
+            spare.push(buffer);
+        }
+    });
 }
 
 /// Copies as much of `bytes` as fits into `reader`, and returns the rest.

@@ -104,7 +104,11 @@ impl<Socket: AsyncRead + AsyncWrite + Unpin> TlsStream<Socket> {
             let message = "a TLS message of the peer is too long";
             return Poll::Ready(Err(io::Error::new(io::ErrorKind::InvalidData, message)));
         }
-        ready!(Pin::new(&mut self.socket).poll_read(cx, &mut room))?;
+        let read = Pin::new(&mut self.socket).poll_read(cx, &mut room)?;
+        if read.is_pending() {
+            self.records.release_room();
+            return Poll::Pending;
+        }
         let len = room.filled().len();
         if len == 0 {
             let message = "the peer closed the connection without ending TLS";

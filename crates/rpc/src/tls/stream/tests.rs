@@ -130,6 +130,20 @@ async fn short_writes_are_sent_together_by_the_flush() {
 }
 
 #[tokio::test]
+async fn idle_connection_has_no_buffers() {
+    let (mut stream, mut peer) = connect(1 << 20).await;
+    let mut data = vec![7; 300_000];
+    stream.write_all(&data).await.unwrap();
+    stream.flush().await.unwrap();
+    peer.write_all(&data).await.unwrap();
+    peer.flush().await.unwrap();
+    stream.read_exact(&mut data).await.unwrap();
+    assert!(stream.records.buffers_len() > 0);
+    assert!(stream.read(&mut data).now_or_never().is_none());
+    assert_eq!(stream.records.buffers_len(), 0);
+}
+
+#[tokio::test]
 async fn truncation_is_an_error() {
     let (mut stream, peer) = connect(1 << 16).await;
     drop(peer);
