@@ -60,7 +60,7 @@ pub struct StorageSection {
     pub index_cache_bytes: u64,
     /// Maximum number of open files per disk, 160 or more. 0 means as many as the limit of open files allows.
     pub open_files: usize,
-    /// Threads that read each disk, 3 to 64. 0 means the cores per disk, but 3 to 8.
+    /// Threads that read each disk, 3 to 64. 0 derives the number from cores, memory and device.
     pub disk_threads: usize,
 }
 

@@ -79,7 +79,7 @@ pub struct StorageConfig {
     pub index_cache_bytes: u64,
     /// Maximum number of open segments and tables per disk; 0 for as many as the process can spare.
     pub open_files: usize,
-    /// Number of threads per disk for reads; 0 to follow the number of cores.
+    /// Number of threads per disk for reads; 0 to follow cores, memory and device.
     pub disk_threads: usize,
     /// [`MOUNT_FILES`], except in a simulation.
     pub mount: Mount,

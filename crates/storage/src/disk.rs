@@ -14,6 +14,8 @@ pub(crate) mod index_location;
 pub(crate) mod memory;
 pub mod posix;
 
+pub(crate) use direct::HUGE_PAGE_LEN;
+
 /// Name of the small file that probes overwrite. It holds no data.
 const PROBE_FILE: &str = "probe";
 

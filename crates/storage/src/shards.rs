@@ -71,7 +71,7 @@ const JOBS_MAX: usize = 256;
 
 /// Number of segment writers per disk. Each has its own segment and thread, so that one can accept cells
 /// while the other syncs.
-const WRITERS: usize = 2;
+pub(crate) const WRITERS: usize = 2;
 
 /// Maximum number of blobs that a writer removes in one step. All tombstones of a step must fit into one
 /// segment. These take 1 MiB, and the smallest segment has 4 MiB.
@@ -135,6 +135,8 @@ pub struct Shards {
     writers: Vec<SegmentWriter>,
     /// Threads for blocking calls. Each disk has its own, so that a slow disk does not delay the others.
     threads: ThreadPool,
+    /// Number to which `threads` grow once a probe shows that the disk does not seek.
+    solid_state_threads: usize,
     range_readers: RangeReaders,
     compaction: Arc<tokio::sync::Mutex<Compaction>>,
     batch_reads: batches::BatchReads,
@@ -251,7 +253,8 @@ impl Shards {
                 core,
                 writers,
                 threads,
-                range_readers: RangeReaders::default(),
+                solid_state_threads: resources.solid_state_threads,
+                range_readers: RangeReaders::new(resources.threads),
                 compaction: Arc::default(),
                 batch_reads: batches::BatchReads::default(),
                 drop_step: tokio::sync::Mutex::default(),

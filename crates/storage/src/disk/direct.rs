@@ -14,6 +14,7 @@ use rustix::io::Errno;
 
 use super::posix::{read_at, write_parts};
 pub(super) use buffers::Buffers;
+pub(crate) use buffers::HUGE_PAGE_LEN;
 
 /// Alignment in bytes of the offset, the length and the buffer.
 pub(super) const BLOCK_LEN: usize = 4096;
@@ -106,10 +107,10 @@ impl DirectAppender {
 pub(super) fn read(buffers: &Buffers, path: &Path, offset: u64, len: usize) -> io::Result<Vec<u8>> {
     let skip = offset_within(offset, BLOCK_LEN);
     let blocks_len = (skip + len).next_multiple_of(BLOCK_LEN);
-    let read = buffers.with(blocks_len.min(buffers::HUGE_PAGE_LEN), |buffer| {
+    let read = buffers.with(blocks_len.min(HUGE_PAGE_LEN), |buffer| {
         let file = open(path, OFlags::RDONLY)?;
         let mut bytes = Vec::with_capacity(len);
-        for done in (0..blocks_len).step_by(buffers::HUGE_PAGE_LEN) {
+        for done in (0..blocks_len).step_by(HUGE_PAGE_LEN) {
             let part_len = buffer.len().min(blocks_len - done);
             let part = buffer.split_at_mut(part_len).0;
             let at = offset - skip as u64 + done as u64;
@@ -165,7 +166,7 @@ mod tests {
         let content = (0..=250).collect::<Vec<u8>>().repeat(20_000);
         std::fs::write(file.path(), &content).unwrap();
         for (from, len) in [(0, 4 << 20), (4160, 2 << 20), (64, content.len() - 64)] {
-            let bytes = read(&Buffers::default(), file.path(), from as u64, len).unwrap();
+            let bytes = read(&Buffers::new(1), file.path(), from as u64, len).unwrap();
             assert!(bytes == content[from..from + len]);
         }
     }
@@ -180,7 +181,7 @@ mod tests {
             let path = directory.path().join("segment");
             let cached = File::create(&path).unwrap();
             // On a file system without `O_DIRECT`, the test still covers the arithmetic.
-            let buffers = Buffers::default();
+            let buffers = Buffers::new(1);
             let mut appender = DirectAppender::open(&path, buffers.clone()).unwrap_or_else(|| DirectAppender {
                 direct: cached.try_clone().unwrap(),
                 buffers: buffers.clone(),

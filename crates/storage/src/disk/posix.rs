@@ -31,6 +31,7 @@ use rustix::io::Errno;
 use super::direct::{self, BLOCK_LEN, Buffers, DirectAppender};
 use super::index_location::{Folder, INDEX, IndexLocation};
 use super::{Disk, PROBE_FILE, SegmentFile, Space, is_full};
+use crate::resources::{BUFFERS_MIN, DiskResources};
 
 /// Default number of segment files that are kept open, not counting the files that the segment writers hold.
 const OPEN_FILES_MAX: usize = 128;
@@ -67,7 +68,7 @@ pub struct PosixDisk {
     has_direct_io: bool,
     buffers: Buffers,
     open_files: Mutex<OpenFiles>,
-    pub(crate) open_files_max: usize,
+    open_files_max: usize,
     /// Whether the last attempt to create a file found no room. A file system without free inodes has free bytes.
     refuses_files: AtomicBool,
     /// Holds the lock on the directory while the disk is open.
@@ -137,11 +138,17 @@ impl PosixDisk {
             open_files_max: OPEN_FILES_MAX,
             preallocates: !is_on_tmpfs(dir),
             has_direct_io: direct::is_suitable(dir),
-            buffers: Buffers::default(),
+            buffers: Buffers::new(BUFFERS_MIN),
             open_files: Mutex::default(),
             refuses_files: AtomicBool::default(),
             handle,
         }
+    }
+
+    /// Sets the numbers of open files and of buffers that the disk keeps.
+    pub(crate) fn set_limits(&mut self, resources: &DiskResources) {
+        self.open_files_max = resources.open_segments();
+        self.buffers = Buffers::new(resources.buffers);
     }
 
     /// Creates the directory for segments durably, if it does not exist.

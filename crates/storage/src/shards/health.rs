@@ -111,6 +111,7 @@ impl Shards {
             }
         };
         silent_intervals.store(0, Ordering::Relaxed);
+        self.follow_device();
         checked?
     }
 }

@@ -62,6 +62,17 @@ impl Probes {
 }
 
 impl Shards {
+    /// Starts more threads if the disk syncs faster than a hard disk can. Such a device gains from a long queue.
+    pub(super) fn follow_device(&self) {
+        let fastest_sync = self.core.probes.lock().fastest_sync;
+        if fastest_sync.is_some_and(|time| time < HARD_DISK_SYNC.start)
+            && let Err(error) = self.threads.grow_to(self.solid_state_threads)
+        {
+            // The disk works with the threads that it has, and the next check tries again.
+            tracing::debug!(%error, "failed to start more threads for a disk");
+        }
+    }
+
     /// Returns the latency in the last probes, or `None` before the first. Does not block.
     pub(crate) fn latency(&self) -> Option<DiskLatency> {
         let history = self.core.probes.lock();
@@ -151,5 +162,26 @@ impl Core {
             shortest = shortest.min(time);
         }
         Ok((elapsed / done, shortest))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::resources::THREADS_MIN;
+    use crate::shards::tests::open;
+
+    #[tokio::test]
+    async fn only_a_disk_that_does_not_seek_gets_more_threads() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut shards = std::sync::Arc::into_inner(open(dir.path())).unwrap();
+        let label = shards.core.label.encode();
+        std::fs::write(dir.path().join(crate::label::FILE_NAME), label).unwrap();
+        shards.solid_state_threads = 10;
+        for (sync_ms, threads) in [(None, THREADS_MIN), (Some(8), THREADS_MIN), (Some(1), 10)] {
+            shards.core.probes.lock().fastest_sync = sync_ms.map(Duration::from_millis);
+            shards.check().await.unwrap();
+            assert_eq!(shards.threads.thread_count(), threads);
+        }
     }
 }

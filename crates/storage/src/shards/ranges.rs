@@ -12,11 +12,11 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::{CellSlice, Core, LocatedShard, ReadError, Shards, reader};
 
-/// Maximum number of threads per disk.
-const THREADS: usize = 4;
+/// Number of threads that a disk may have on any machine.
+const THREADS_MIN: usize = 4;
 
-/// Maximum number of steps per disk whose bytes are in memory.
-const STEPS_MAX: usize = 8;
+/// Maximum number of steps per thread whose bytes are in memory.
+const STEPS_PER_THREAD: usize = 2;
 
 /// Bytes after which a step reads no further range. So a step has less than 2 MiB.
 const STEP_LEN: usize = 1 << 20;
@@ -41,11 +41,13 @@ pub(crate) struct RangeBytes {
     pub(crate) read_len: usize,
 }
 
-impl Default for RangeReaders {
-    fn default() -> Self {
+impl RangeReaders {
+    /// Creates the readers of a disk that has `threads` threads for other reads.
+    pub(super) fn new(threads: usize) -> Self {
+        let threads = threads.max(THREADS_MIN);
         Self {
-            threads: LowPriorityPool::new("disk-reduce", THREADS),
-            steps: Semaphore::new(STEPS_MAX),
+            threads: LowPriorityPool::new("disk-reduce", threads),
+            steps: Semaphore::new(STEPS_PER_THREAD * threads),
         }
     }
 }

@@ -7,7 +7,7 @@ use super::*;
 use crate::disk::posix::PosixDisk;
 
 /// Opens the disk in `dir`.
-fn open(dir: &std::path::Path) -> Arc<Shards> {
+pub(super) fn open(dir: &std::path::Path) -> Arc<Shards> {
     let label = Label {
         cluster: ClusterId::new(1),
         node: NodeId::new(2),

@@ -271,7 +271,7 @@ impl DiskOpener {
             }
             other => unusable(other),
         })?;
-        disk.open_files_max = self.resources.open_segments();
+        disk.set_limits(&self.resources);
         let wanted = self.index_directory.as_deref();
         if let Some(wanted) = wanted
             && path
