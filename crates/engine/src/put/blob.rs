@@ -281,8 +281,8 @@ async fn hash_rest_during<T>(
     futures::join!(finish, hash).0
 }
 
-/// Waits for a flag while at least `others_min` other bodies are being hashed and memory is not scarce, for a limited
-/// time. Returns whether the flag is set.
+/// Waits for a flag while at least `others_min` other bodies are being hashed, the CPU pool is busy and memory is
+/// not scarce, for a limited time. Returns whether the flag is set.
 async fn await_in_company(
     shared: &SharedEngine,
     digest: &Md5Digest,
@@ -291,6 +291,7 @@ async fn await_in_company(
 ) -> bool {
     for _ in 0..HASHING_INTERVALS_MAX {
         if digest.other_count() < others_min
+            || !shared.cpu.is_busy()
             || shared.stripe_budget.common().is_scarce()
             || is_set_within(flag, HASHING_INTERVAL).await
         {

@@ -2,7 +2,8 @@
 //!
 //! Hashing eight streams costs little more than hashing one, but only if their bytes are there at the same time. So a
 //! stripe waits in a queue until the body's next stripe has arrived. Whichever body first needs its result then
-//! hashes the queued stripes of the others too.
+//! hashes the queued stripes of the others too. A lane is slower than a thread of its own, so bodies share a thread
+//! only while the pool is busy.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -94,8 +95,9 @@ impl Md5Digest {
         };
         let id = Arc::clone(&queued.id);
         let jobs = Arc::clone(&queued.jobs);
+        let lane_count = if cpu.is_busy() { Md5::lane_count() } else { 1 };
         // The jobs are taken on the pool, so that none is lost if this future is dropped.
-        let hashing = cpu.run(move || hash(take_batch(&jobs, &id)));
+        let hashing = cpu.run(move || hash(take_batch(&jobs, &id, lane_count)));
         let result = tokio::select! {
             biased;
             result = &mut queued.result => result,
@@ -119,13 +121,13 @@ impl Drop for QueuedJob {
 }
 
 /// Takes the job `id` and the oldest others, one for each lane. Takes nothing if that job has been taken already.
-fn take_batch(jobs: &Mutex<VecDeque<Job>>, id: &Arc<()>) -> Vec<Job> {
+fn take_batch(jobs: &Mutex<VecDeque<Job>>, id: &Arc<()>, lane_count: usize) -> Vec<Job> {
     let mut jobs = jobs.lock();
     let position = jobs.iter().position(|job| Arc::ptr_eq(&job.id, id));
     let Some(own) = position.and_then(|position| jobs.remove(position)) else {
         return Vec::new();
     };
-    let others = jobs.len().min(Md5::lane_count() - 1);
+    let others = jobs.len().min(lane_count - 1);
     jobs.drain(..others).chain([own]).collect()
 }
 
@@ -178,6 +180,17 @@ mod tests {
             assert_eq!(digest.finish(), expected, "{seed}");
         };
         futures::future::join_all((0..40).map(body)).await;
+    }
+
+    #[tokio::test]
+    async fn bodies_get_a_thread_each_while_the_pool_is_idle() {
+        let queue = HashQueue::default();
+        let cpu = CpuPool::new(8).unwrap();
+        let [mut first, mut second] = std::array::from_fn(|_| Md5Digest::default());
+        first.push(&queue, &cpu, stripe(1, 2)).await;
+        second.push(&queue, &cpu, stripe(2, 2)).await;
+        first.flush(&cpu).await;
+        assert_eq!(queue.jobs.lock().len(), 1);
     }
 
     #[tokio::test]
