@@ -23,7 +23,8 @@ use crate::{ImportError, Importer, Job, Server, StoredSource, Throttle, secret};
 
 /// Number of cached clients at which all are forgotten.
 const CLIENTS_MAX: usize = 4_096;
-/// Number of long bodies that a link transfers at once. They share their memory with the requests of clients.
+/// Number of long bodies that a link transfers at once on a small machine. They share their memory with the
+/// requests of clients.
 const LONG_BODIES_MAX: usize = 8;
 
 /// Result of a copy that requests wait for; `None` while it runs.
@@ -104,7 +105,9 @@ impl Importer {
                 encryption,
                 has_lock: settings.lock.is_some(),
                 is_keeping: job.keeps_copies,
-                long_bodies: Arc::new(Semaphore::new(LONG_BODIES_MAX)),
+                long_bodies: Arc::new(Semaphore::new(cairn_runtime::process::scaled(
+                    LONG_BODIES_MAX,
+                ))),
                 local: None,
             })
         })

@@ -18,7 +18,7 @@ use futures::{StreamExt, TryStreamExt, future, stream};
 use crate::page::{PAGE_LEN, Page, Window};
 use crate::source::SHORT_PAGE_LEN;
 use crate::version::SourceVersion;
-use crate::walk::PARALLEL_KEYS;
+use crate::walk::parallel_keys;
 use crate::{ImportError, Link};
 
 type Listed<'a, T> = BoxFuture<'a, Result<T, ImportError>>;
@@ -246,7 +246,7 @@ impl Link {
         Box::pin(
             stream::iter(prefixes)
                 .map(check)
-                .buffer_unordered(PARALLEL_KEYS)
+                .buffer_unordered(parallel_keys())
                 .try_filter_map(future::ok)
                 .try_collect(),
         )

@@ -18,7 +18,7 @@ use crate::error::{is_temporary, status_of};
 use crate::page::{PAGE_LEN, Page, Window};
 use crate::throttle::Pacers;
 use crate::version::{SourceVersion, sort};
-use crate::walk::PARALLEL_KEYS;
+use crate::walk::parallel_keys;
 use crate::{ImportError, Skips};
 
 /// `User-Agent` of all requests to a source.
@@ -198,7 +198,7 @@ impl Source {
             }
         }
         stream::iter(corrections)
-            .buffer_unordered(PARALLEL_KEYS)
+            .buffer_unordered(parallel_keys())
             .try_collect()
             .boxed()
             .await

@@ -16,7 +16,7 @@ use crate::page::Window;
 use crate::proof::allow_mismatch;
 use crate::source::Source;
 use crate::version::SourceVersion;
-use crate::walk::PARALLEL_KEYS;
+use crate::walk::parallel_keys;
 use crate::{ImportError, Problem, Server, Skip, Tally};
 
 const TAGS_PERMISSION: &str = "s3:GetObjectTagging";
@@ -82,7 +82,7 @@ impl Server {
             };
             async move { (examine(source, &version, depth).await, version) }.boxed()
         });
-        let mut checks = stream::iter(checks).buffered(PARALLEL_KEYS);
+        let mut checks = stream::iter(checks).buffered(parallel_keys());
         while let Some((result, version)) = checks.next().await {
             survey.total += Tally::one(version.len);
             survey.newest_ms = survey.newest_ms.max(version.time().as_millis());

@@ -19,8 +19,10 @@ use crate::sync::{Depth, Histories};
 use crate::version::fingerprint;
 use crate::{ImportError, Link, Pass, Problem, Tally};
 
-/// Number of keys of a bucket that are handled at once.
-pub(crate) const PARALLEL_KEYS: usize = 48;
+/// Returns the number of keys of a bucket that are handled at once.
+pub(crate) fn parallel_keys() -> usize {
+    cairn_runtime::process::scaled(48)
+}
 /// Time after which a step begins no further key, so that its progress is saved.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Number of steps that fail at the same key, although both sides can be listed, before the key counts as a problem.
@@ -101,7 +103,7 @@ impl Link {
         let mut results: Vec<_> = stream::iter(visits)
             .take_while(goes_on)
             .map(visit)
-            .buffer_unordered(PARALLEL_KEYS)
+            .buffer_unordered(parallel_keys())
             .collect()
             .boxed()
             .await;

@@ -28,7 +28,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time after which an idle connection is not used again. Firewalls drop old connections without notice.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Maximum number of idle connections.
+/// Maximum number of idle connections on a small machine.
 const IDLE_CONNECTIONS_MAX: usize = 64;
 
 /// Body of a request or response that is produced while it is sent.
@@ -259,7 +259,7 @@ impl HttpClient {
         let expiry = tokio::time::sleep(IDLE_TIMEOUT).boxed();
         let mut new = IdleConnection { connection, expiry };
         let mut idle = self.idle.lock();
-        if idle.len() < IDLE_CONNECTIONS_MAX && new.is_usable() {
+        if idle.len() < cairn_runtime::process::scaled(IDLE_CONNECTIONS_MAX) && new.is_usable() {
             idle.push(new);
         }
     }

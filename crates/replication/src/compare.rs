@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::CopyError;
 use crate::link::Link;
 use crate::status::destinations;
-use crate::{Omission, PARALLEL_KEYS, Replication, ReplicationError};
+use crate::{Omission, Replication, ReplicationError, parallel_keys};
 
 /// Time after which a page starts no further listing.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -376,7 +376,7 @@ impl Comparison<'_> {
 async fn run_checks(
     checks: Vec<BoxFuture<'_, Result<Verdict, CopyError>>>,
 ) -> Result<Vec<Verdict>, CopyError> {
-    let results = futures::stream::iter(checks).buffered(PARALLEL_KEYS);
+    let results = futures::stream::iter(checks).buffered(parallel_keys());
     let verdicts = results.map(|result| match result {
         Err(CopyError::Refused(reason) | CopyError::Doubtful(reason)) => {
             Ok(Verdict::Differs(DifferenceKind::Unreadable, reason))

@@ -41,8 +41,10 @@ pub use status::{
 };
 pub use version_status::Rules;
 
-/// Number of keys that are copied or compared at the same time, per destination.
-const PARALLEL_KEYS: usize = 16;
+/// Returns the number of keys that are copied or compared at the same time, per destination.
+fn parallel_keys() -> usize {
+    cairn_runtime::process::scaled(16)
+}
 
 /// Rights of the senders, as the gateway of this process decides about them.
 pub trait SenderRights: Send + Sync {

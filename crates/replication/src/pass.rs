@@ -31,7 +31,7 @@ use crate::error::CopyError;
 use crate::link::Link;
 use crate::rules::RuleSet;
 use crate::state::{SavedState, Walk};
-use crate::{Omission, PARALLEL_KEYS, Replication};
+use crate::{Omission, Replication, parallel_keys};
 
 /// Time after which a phase of a step starts no further transfer, so that the step ends and saves its progress.
 const PHASE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -167,7 +167,7 @@ impl Pass {
 
     /// Returns `Unfinished` if no further transfer should start in this step.
     fn check_may_start(&self) -> Result<(), CopyError> {
-        if timer_now() >= self.deadline || self.results().errors.len() >= PARALLEL_KEYS {
+        if timer_now() >= self.deadline || self.results().errors.len() >= parallel_keys() {
             return Err(CopyError::Unfinished);
         }
         Ok(())

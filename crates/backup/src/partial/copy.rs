@@ -29,8 +29,10 @@ use crate::points::PointReader;
 /// Length from which a body counts as long.
 const LONG_BODY_LEN: u64 = 1 << 20;
 
-/// Number of long bodies that travel at the same time. Each holds a pack of the backup and a few stripes.
-const LONG_BODIES_MAX: usize = 4;
+/// Returns the number of long bodies that travel at the same time. Each holds a pack of the backup and a few stripes.
+fn long_bodies_max() -> usize {
+    cairn_runtime::process::scaled(4)
+}
 
 /// Both ends of the copies of a step.
 pub(super) struct Copier<'a> {
@@ -80,7 +82,7 @@ impl<'a> Copier<'a> {
             saved,
             destination,
             copied_bytes,
-            long_bodies: Semaphore::new(LONG_BODIES_MAX),
+            long_bodies: Semaphore::new(long_bodies_max()),
         }
     }
 

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use cairn_client::Blobs;
 use cairn_engine::{Engine, ReadError};
 use cairn_meta::FrozenMetadata;
+use cairn_runtime::process;
 use cairn_types::cluster::Topology;
 use cairn_types::id::BlobId;
 use cairn_types::namespace::{DataQuery, DataView, Query, View};
@@ -26,7 +27,7 @@ use crate::error::Error;
 /// Number of blobs per query.
 const PAGE_LEN: u32 = 500;
 
-/// Number of lanes. Each takes up to 12 MiB of memory.
+/// Number of lanes on a machine of ordinary size. Each takes up to 12 MiB of memory.
 const LANES: usize = 6;
 
 /// Number of lanes in a process that has at most `SMALL_MEMORY_BYTES`.
@@ -35,6 +36,9 @@ const SMALL_MEMORY_BYTES: u64 = 1 << 30;
 
 /// Bytes of work for each lane that is started. Each lane leaves a volume that all later backups have to list.
 const BYTES_PER_LANE_MIN: u64 = 8 * 1024 * 1024;
+
+/// Like `BYTES_PER_LANE_MIN`, for a large machine to start more than `LANES`.
+const BYTES_PER_FURTHER_LANE_MIN: u64 = 1 << 30;
 
 /// Bytes from which a batch of small blobs takes no further one.
 const BATCH_BYTES: u64 = 2 * 1024 * 1024;
@@ -198,8 +202,11 @@ impl BlobCopier<'_> {
             plan,
             listed: VecDeque::new(),
         });
-        let lanes = if cairn_runtime::process::memory_bytes() > SMALL_MEMORY_BYTES {
-            LANES
+        let lanes = if process::memory_bytes() > SMALL_MEMORY_BYTES {
+            let filled = usize::try_from(plan.remaining_bytes() / BYTES_PER_FURTHER_LANE_MIN);
+            filled
+                .unwrap_or(usize::MAX)
+                .clamp(LANES, process::scaled(LANES))
         } else {
             LANES_IN_SMALL_MEMORY
         };
@@ -223,7 +230,7 @@ impl BlobCopier<'_> {
         loop {
             if self.progress.is_resumed {
                 // The unfinished volumes of all lanes hold at most half of the work so far.
-                let share = self.progress.done_bytes() / (2 * LANES as u64);
+                let share = self.progress.done_bytes() / (2 * process::scaled(LANES) as u64);
                 writer.end_early_at(share.max(BATCH_BYTES));
             }
             let batch = backlog.lock().await.next_batch().await?;

@@ -21,7 +21,7 @@ use super::Pieces;
 /// Maximum number of bytes in a block, which is stored as one package.
 pub(super) const BLOCK_LEN: usize = PACKAGE_PLAIN_LEN;
 
-/// Maximum number of threads that use the file at a time.
+/// Maximum number of threads that use the file at a time, on a small machine.
 const THREADS: usize = 4;
 
 /// Bytes that the spool leaves free on its file system. On file systems under 10 GiB, it leaves a tenth free.
@@ -71,7 +71,7 @@ impl Spool {
         Arc::new(Self {
             directory,
             file: Mutex::default(),
-            threads: Semaphore::new(THREADS),
+            threads: Semaphore::new(cairn_runtime::process::scaled(THREADS)),
             written_bytes,
             warned_at: Mutex::default(),
         })

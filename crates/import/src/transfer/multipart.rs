@@ -30,6 +30,7 @@ use crate::{ImportError, Link, Skip};
 
 /// Number of unused part numbers after which the source is taken not to serve single parts.
 const GAPS_MAX: usize = 100;
+/// Number of parts of one object that are copied at once on a small machine.
 const PARALLEL_PARTS: usize = 4;
 /// Default lengths of parts in common clients, in MiB, starting with that of AWS's command line.
 const USUAL_PART_MIBS: [u64; 10] = [8, 5, 16, 15, 10, 32, 50, 64, 100, 128];
@@ -132,7 +133,7 @@ impl Link {
         } = *transfer;
         let parts: Vec<_> = stream::iter(layout)
             .map(|part| self.copy_part(transfer, part).boxed())
-            .buffered(PARALLEL_PARTS)
+            .buffered(cairn_runtime::process::scaled(PARALLEL_PARTS))
             .try_collect()
             .await?;
         let etag = version.stored_etag();

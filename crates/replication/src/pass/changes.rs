@@ -9,7 +9,7 @@ use futures::{FutureExt, StreamExt};
 use super::Pass;
 use crate::error::CopyError;
 use crate::rules::creates_version;
-use crate::{Omission, PARALLEL_KEYS};
+use crate::{Omission, parallel_keys};
 
 /// Changes of one key, each with its index in the batch.
 type KeyChanges<'a> = Vec<(usize, &'a Change)>;
@@ -30,7 +30,7 @@ impl Pass {
             .map(|changes| self.follow_key(changes))
             .collect();
         let (stops, found): (Vec<_>, Vec<_>) = futures::stream::iter(keys)
-            .buffer_unordered(PARALLEL_KEYS)
+            .buffer_unordered(parallel_keys())
             .unzip()
             .await;
         let finished = stops.into_iter().flatten().min().unwrap_or(entries.len());

@@ -6,8 +6,8 @@ use cairn_types::namespace::data::ListedVersion;
 use futures::{FutureExt, StreamExt};
 
 use super::Pass;
-use crate::PARALLEL_KEYS;
 use crate::error::CopyError;
+use crate::parallel_keys;
 use crate::state::Walk;
 
 /// Number of versions that a step lists.
@@ -47,7 +47,7 @@ impl Pass {
             keys.push(key.as_str());
         }
         let stops: Vec<_> = futures::stream::iter(visits)
-            .buffer_unordered(PARALLEL_KEYS)
+            .buffer_unordered(parallel_keys())
             .collect()
             .await;
         let after = match stops.into_iter().flatten().min() {

@@ -16,7 +16,7 @@ use cairn_types::namespace::data::{
 use cairn_types::object::{Content, NewUpload};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 
-use super::{Copier, LONG_BODIES_MAX, Original, Placement};
+use super::{Copier, Original, Placement, long_bodies_max};
 use crate::partial::failure::Failure;
 use crate::partial::saved::PAGE_LEN_MAX;
 
@@ -55,7 +55,7 @@ impl Copier<'_> {
         let bodies = original.bodies.iter();
         let copies = bodies.map(|body| self.write_part(original, body, target, upload).boxed());
         let copies: Vec<_> = copies.collect();
-        let parts = stream::iter(copies).buffered(LONG_BODIES_MAX);
+        let parts = stream::iter(copies).buffered(long_bodies_max());
         let version = original.version;
         let completion = Completion {
             parts: parts.try_collect().await?,

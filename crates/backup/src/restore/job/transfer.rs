@@ -318,5 +318,5 @@ fn lane_count() -> usize {
     let fitting = usize::try_from(process::memory_bytes() / MEMORY_PER_LANE_BYTES);
     fitting
         .unwrap_or(usize::MAX)
-        .clamp(1, process::cores().clamp(4, 8))
+        .clamp(1, process::cores().clamp(4, 32))
 }
