@@ -180,9 +180,12 @@ fn connections_per_disk(cores: usize, disks: usize) -> usize {
 }
 
 /// Hashes the number of a call. The disks of a stripe are called in turn, so plain numbers could select the same
-/// connection for a disk each time. Source: Knuth, The Art of Computer Programming, volume 3, section 6.4.
+/// connection for a disk each time.
 const fn scatter(call: u32) -> usize {
-    (call.wrapping_mul(0x9e37_79b9) >> 16) as usize
+    /// 2³² divided by the golden ratio.
+    const FACTOR: u32 = 0x9e37_79b9;
+    let mixed = call.wrapping_mul(FACTOR);
+    ((mixed ^ (mixed >> 16)).wrapping_mul(FACTOR) >> 16) as usize
 }
 
 #[cfg(test)]
