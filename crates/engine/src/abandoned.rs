@@ -89,6 +89,14 @@ impl UncommittedBlobs {
         last.blobs.extend(self.blobs.pop());
     }
 
+    /// Queues the blob `old` for removal, and guards the blobs of `new` instead.
+    pub(crate) fn replace(&mut self, old: BlobId, mut new: Self) {
+        let mut replaced = self.queue.guard(self.group);
+        let removed = self.blobs.extract_if(.., |(blob, _)| *blob == old);
+        replaced.blobs.extend(removed);
+        self.blobs.append(&mut new.blobs);
+    }
+
     /// Disarms the guard, so that the blobs are kept. Call this once a committed version refers to them.
     pub(crate) fn keep(mut self) {
         self.blobs.clear();

@@ -134,8 +134,7 @@ pub(crate) struct SharedEngine {
     /// cannot deadlock, because transfers to and from disks always release this memory within a limited time.
     pub(crate) transfer_budget: Budget,
     pub(crate) spool: Arc<Spool>,
-    /// Held while a fallback group is created, so that concurrent writes create only one.
-    pub(crate) fallback_lock: tokio::sync::Mutex<()>,
+    pub(crate) fallback_creation: crate::fallback::FallbackCreation,
     pub(crate) rankings: Rankings,
     pub(crate) narrow_format: FormatGate,
     /// Notified when a write fails for a reason that may affect all writes.
@@ -188,7 +187,7 @@ impl Engine {
                 stripe_budget: StripeBudget::new(config.budget_bytes / 2, used.clone()),
                 transfer_budget: Budget::new(config.budget_bytes / 2, used),
                 spool: Spool::new(config.spool_directory.clone(), spooled),
-                fallback_lock: tokio::sync::Mutex::default(),
+                fallback_creation: crate::fallback::FallbackCreation::default(),
                 rankings: Rankings::default(),
                 narrow_format: FormatGate::default(),
                 write_failed: tokio::sync::Notify::new(),

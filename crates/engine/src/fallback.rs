@@ -8,18 +8,32 @@ use std::time::Duration;
 use cairn_client::topology::Layout;
 use cairn_client::topology::pools::{self, TopologyConflicts};
 use cairn_client::{MutateError, QueryError};
-use cairn_erasure::placement::{PlacementError, plan};
 use cairn_runtime::phases::{self, Phase};
-use cairn_runtime::random;
-use cairn_types::cluster::Pool;
+use cairn_runtime::{Mutex, random};
 use cairn_types::namespace::RootMutation;
 use cairn_types::storage_class::StorageClass;
+use tokio::time::timeout;
 
 use crate::engine::SharedEngine;
-use crate::placement::{Choice, FallbackDisks, NoPlacement, Placement, choose, default_disks};
+use crate::placement::{Choice, NewFallback, NoPlacement, Placement, choose, default_disks};
 
 /// Interval at which the search for a placement is repeated while too few nodes are live.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Time for which a write waits for further fallback groups, if existing ones could take it.
+const SPREADING_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Time after such a wait has failed in which writes use the existing groups at once.
+const SPREADING_RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// State of the creation of fallback groups, which all writes of a process share.
+#[derive(Default)]
+pub(crate) struct FallbackCreation {
+    /// Held while groups are created, so that concurrent writes create them only once.
+    lock: tokio::sync::Mutex<()>,
+    /// End of the `SPREADING_RETRY_INTERVAL`, on the monotonic clock.
+    retry_at: Mutex<Duration>,
+}
 
 /// Reason why no placement group was found for a blob.
 #[derive(Debug, thiserror::Error)]
@@ -30,15 +44,13 @@ pub(crate) enum FindPlacementError {
     ReadTopology(#[from] QueryError),
     #[error("create a fallback group: {0}")]
     CreateGroup(#[from] MutateError),
-    #[error("create a fallback group: {0}")]
-    PlanGroup(#[from] PlacementError),
     #[error(transparent)]
     Conflicts(#[from] TopologyConflicts),
 }
 
 /// Finds a placement group for the next blob.
 ///
-/// If the cached topology has no usable group, fetches the newest topology and creates a fallback group if
+/// If the cached topology has no usable group, fetches the newest topology and creates fallback groups if
 /// necessary. While too few nodes are live, waits up to `disk_timeout` for nodes to restart. Full
 /// disks are not waited for.
 ///
@@ -67,12 +79,12 @@ pub(crate) async fn find_placement(
 /// Returns whether an existing group has a write quorum for a blob of `class`, by the cached state of the disks.
 pub(crate) fn has_placement(shared: &SharedEngine, class: StorageClass) -> bool {
     let choice = choose_in(shared, &shared.topology.current(), class);
-    let Ok(Choice::Placement(placement)) = choice else {
+    let Ok(Some(placement)) = choice.map(Choice::existing) else {
         return false;
     };
     let members = placement.group.members.iter();
     let writable = members.filter(|disk| shared.shards.is_writable(**disk));
-    writable.count() >= placement.profile.write_quorum()
+    writable.count() >= placement.profile.k() + placement.spare_shards
 }
 
 /// Returns whether lack of space is the main reason why disks reject writes: some are full, and no more than
@@ -90,24 +102,51 @@ async fn search_once(
     shared: &SharedEngine,
     class: StorageClass,
 ) -> Result<Placement, FindPlacementError> {
-    if let Ok(Choice::Placement(placement)) = choose_in(shared, &shared.topology.current(), class) {
+    let meanwhile = match choose_in(shared, &shared.topology.current(), class) {
+        Ok(Choice::Placement(placement)) => return Ok(placement),
+        Ok(Choice::Fallback(new)) => new.meanwhile,
+        Err(_) => None,
+    };
+    // Boxed because few writes need this large future.
+    let Some(meanwhile) = meanwhile else {
+        return Box::pin(search_newest(shared, class)).await;
+    };
+    // Further groups would only spread the load, so the write must not depend on the root group.
+    let retry_at = &shared.fallback_creation.retry_at;
+    if shared.clock.monotonic() < *retry_at.lock() {
+        return Ok(meanwhile);
+    }
+    let found = timeout(SPREADING_TIMEOUT, Box::pin(search_newest(shared, class))).await;
+    if let Ok(Ok(placement)) = found {
         return Ok(placement);
     }
+    *retry_at.lock() = shared.clock.monotonic() + SPREADING_RETRY_INTERVAL;
+    Ok(meanwhile)
+}
+
+/// Chooses in the newest topology, and creates the fallback groups that it lacks.
+async fn search_newest(
+    shared: &SharedEngine,
+    class: StorageClass,
+) -> Result<Placement, FindPlacementError> {
+    let lock = &shared.fallback_creation.lock;
+    let mut meanwhile = None;
     for _ in 0..pools::ATTEMPTS {
         // Concurrent writes share one topology request. So if the root group does not reply, they all fail
         // together instead of timing out one after the other.
         let newest = shared.topology.refresh().await?;
-        let disks = match choose_in(shared, &newest, class)? {
+        let mut new = match choose_in(shared, &newest, class)? {
             Choice::Placement(placement) => return Ok(placement),
-            Choice::Fallback(disks) => disks,
+            Choice::Fallback(new) => new,
         };
-        match shared.fallback_lock.try_lock() {
-            Ok(_locked) => prepare_fallback_group(shared, &newest, &disks).await?,
-            // Another write is creating the group: search again when it is done.
-            Err(_) => drop(shared.fallback_lock.lock().await),
+        meanwhile = new.meanwhile.take();
+        match lock.try_lock() {
+            Ok(_locked) => create_fallback(shared, &newest, new).await?,
+            // Another write is creating the groups: search again when it is done.
+            Err(_) => drop(lock.lock().await),
         }
     }
-    Err(TopologyConflicts.into())
+    Ok(meanwhile.ok_or(TopologyConflicts)?)
 }
 
 pub(crate) fn choose_in(
@@ -124,41 +163,38 @@ pub(crate) fn choose_in(
     )
 }
 
-/// Creates the fallback pool, or a placement group in it if the pool already exists. A conflict with another
+/// Creates the fallback pool, or the placement groups in it if the pool already exists. A conflict with another
 /// process is not an error, because the caller searches again.
-async fn prepare_fallback_group(
+async fn create_fallback(
     shared: &SharedEngine,
     layout: &Layout,
-    live: &FallbackDisks,
+    new: NewFallback,
 ) -> Result<(), FindPlacementError> {
-    let pools = &layout.topology().pools;
-    let is_wanted = |pool: &&Pool| pool.is_fallback && pool.profile == live.profile;
-    let change = if let Some(pool) = pools.iter().find(is_wanted) {
-        // The number of groups that each disk is already in is ignored, because only one temporary group is
-        // created.
-        let candidates = pools::candidates(layout, &live.disks, |_| 0);
-        RootMutation::CreatePlacementGroups {
+    let profile = new.profile;
+    let groups = new.members.len();
+    let pool = pools::fallback_pool(layout, profile);
+    let change = match pool {
+        Some(pool) => RootMutation::CreatePlacementGroups {
             pool: pool.id,
             topology_epoch: layout.topology().epoch,
-            members: plan(live.profile, &candidates, 1)?,
-        }
-    } else {
-        RootMutation::CreatePool {
+            members: new.members,
+        },
+        None => RootMutation::CreatePool {
             id: pools::next_pool_id(layout),
-            name: format!("fallback {}", live.profile),
-            profile: live.profile,
-            cell_len: live.cell_len,
+            name: format!("fallback {profile}"),
+            profile,
+            cell_len: new.cell_len,
             is_fallback: true,
             disk_class: None,
-        }
+        },
     };
     match pools::change_topology(&shared.meta, change).await {
-        Ok(true) => {
-            tracing::info!(profile = %live.profile, disks = ?live.disks, "too many disks are unavailable, so new objects use a fallback on the others");
+        Ok(true) if pool.is_some() => {
+            tracing::info!(%profile, groups, "too many disks are unavailable, so new objects use a fallback on the others");
             Ok(())
         }
         // After an unknown outcome the change may have been applied: the next search will show it.
-        Ok(false) | Err(MutateError::Unknown { .. }) => Ok(()),
+        Ok(_) | Err(MutateError::Unknown { .. }) => Ok(()),
         Err(error) => Err(error.into()),
     }
 }

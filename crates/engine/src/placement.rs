@@ -1,16 +1,18 @@
 //! Chooses the placement group for a new blob.
 
+mod fallback_plan;
 mod ranking;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use cairn_client::topology::Layout;
 use cairn_types::cluster::{Disk, PlacementGroup, Pool, Profile};
 use cairn_types::id::{DiskId, NodeId, PoolId};
 use cairn_types::storage_class::StorageClass;
 
+use fallback_plan::TooFewLive;
 pub(crate) use ranking::Rankings;
-use ranking::{Candidates, Rank};
+use ranking::{Candidates, Impairment, impairment};
 
 /// Disks and layout of a new blob.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,24 +24,45 @@ pub(crate) struct Placement {
     /// For each shard, whether its disk is known to be unavailable, or slow and not needed for a write quorum.
     /// Nothing is sent to such a disk.
     pub(crate) unavailable: Vec<bool>,
+    /// Number of shards beyond `k` that must be durable, in a narrow blob too: see `Layout::write_quorum`.
+    pub(crate) spare_shards: usize,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Choice {
     Placement(Placement),
-    /// No existing group can take the blob: a fallback group must be created over these disks.
-    Fallback(FallbackDisks),
+    /// The pool cannot take the blob, and fallback groups should be created first.
+    Fallback(NewFallback),
 }
 
-/// Live disks for a new fallback group.
+/// Fallback groups that the live disks lack.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct FallbackDisks {
+pub(crate) struct NewFallback {
     pub(crate) profile: Profile,
     /// Maximum length of a cell in bytes.
     pub(crate) cell_len: u32,
-    /// Live disks to choose from, at least as many as the profile needs. In a cluster with several nodes, the
-    /// list has one disk per live node.
-    pub(crate) disks: Vec<DiskId>,
+    /// Members of each new group.
+    pub(crate) members: Vec<Vec<DiskId>>,
+    /// Placement in one of the existing fallback groups, which are as safe but load the disks unevenly.
+    pub(crate) meanwhile: Option<Placement>,
+}
+
+impl Placement {
+    /// Lowers the write quorum to that of the profile, whatever the failure domains of the members.
+    pub(crate) fn ignoring_domains(mut self) -> Self {
+        self.spare_shards = self.profile.write_quorum() - self.profile.k();
+        self
+    }
+}
+
+impl Choice {
+    /// Returns the placement that needs no change of the topology, if there is one.
+    pub(crate) fn existing(self) -> Option<Placement> {
+        match self {
+            Self::Placement(placement) => Some(placement),
+            Self::Fallback(new) => new.meanwhile,
+        }
+    }
 }
 
 /// Reason why no group can take a blob and no fallback group can be created.
@@ -91,8 +114,11 @@ impl DiskStates for cairn_client::ShardClient {
 /// chosen. That spreads the load, fills disks in proportion to their sizes and weights, and keeps gateways from
 /// all making the same choice. `draw` returns a random index below its argument.
 ///
-/// If no group has a write quorum of live members, the result is an existing fallback group over live disks,
-/// or the disks for a new one. If too few nodes are live for that, crowded groups become candidates too.
+/// If no group has a write quorum of live members, the result is a fallback group over live disks, or the
+/// groups to create. If too few nodes are live for that, crowded groups become candidates too.
+///
+/// Fallback groups have disks of the default class. If those are not live on two nodes, a pool on another class of
+/// disks goes on while a group has the write quorum of its profile.
 ///
 /// On a single node with fewer than two live disks, there may be no fallback group. Then a group of the
 /// pool is chosen anyway, because the known state of its disks may be outdated.
@@ -116,104 +142,56 @@ pub(crate) fn choose(
         };
         let drawn = rankings.draw_two(&candidates, disks, &mut draw);
         let (rank, [first, second]) = drawn.ok_or(NoPlacement::Empty(pool.id))?;
-        if !rank.has_quorum
-            && let Some(choice) = choose_fallback(layout, pool, disks, &mut draw)?
-        {
-            return Ok(choice);
-        }
         let is_emptier = fullness(second, layout, disks) < fullness(first, layout, disks);
         let group = if is_emptier { second } else { first };
-        Ok(Choice::Placement(placement(group, layout, pool, disks)))
+        let own = |quorum| placement(group, pool, quorum, disks);
+        let quorum = layout.write_quorum(pool.profile, &group.members);
+        if rank.has_quorum {
+            return Ok(Choice::Placement(own(quorum)));
+        }
+        let is_single = default_node_count(layout) <= 1;
+        let fallback = choose_fallback(layout, pool, disks, rankings, &mut draw);
+        let is_last_resort = rank.has_profile_quorum
+            && !layout.disk_class_of(id).is_empty()
+            && (fallback.is_err() || (is_single && quorum > pool.profile.write_quorum()));
+        match fallback {
+            _ if is_last_resort => Ok(Choice::Placement(own(pool.profile.write_quorum()))),
+            Ok(choice) => Ok(choice),
+            Err(_) if is_single => Ok(Choice::Placement(own(quorum))),
+            Err(TooFewLive(live)) => Err(NoPlacement::Nodes {
+                live,
+                nodes: default_node_count(layout),
+            }),
+        }
     };
     choose_among(layout.preferred_groups(id))
         .or_else(|_: NoPlacement| choose_among(layout.active_groups(id)))
 }
 
-/// Chooses a fallback group. Its profile is 2+2 if at least four nodes are live, and 1+1 otherwise. A
-/// single-node cluster counts live disks instead of nodes, and gets `None` if it has fewer than two. But a
-/// single server whose other disks are all away goes on with 1+0.
+/// Chooses a fallback group for a blob that `pool` cannot take.
 fn choose_fallback(
     layout: &Layout,
     pool: &Pool,
     disks: &impl DiskStates,
+    rankings: &Rankings,
     draw: &mut impl FnMut(usize) -> usize,
-) -> Result<Option<Choice>, NoPlacement> {
-    let nodes: BTreeSet<NodeId> = default_disks(layout).map(|disk| disk.node).collect();
-    let is_single = nodes.len() <= 1;
-    let mut live = fallback_disks(layout, disks, is_single, |disk| {
-        !layout.condition(disk).is_draining()
+) -> Result<Choice, TooFewLive> {
+    let plan = rankings.fallbacks.current(layout, pool, disks)?;
+    let drawn = plan.draws.get(draw(plan.draws.len().max(1)));
+    let existing = drawn.and_then(|id| {
+        let group = layout.placement_group(*id)?;
+        let quorum = layout.write_quorum(plan.profile, &group.members);
+        Some(placement(group, layout.pool(group.pool)?, quorum, disks))
     });
-    if live.len() < 2 {
-        // A draining disk is better than a refused write.
-        live = fallback_disks(layout, disks, is_single, |_| true);
-    }
-    let is_last = || {
-        default_disks(layout)
-            .filter(|disk| !disks.is_away(disk.id))
-            .count()
-            == 1
-    };
-    let (k, m) = match live.len() {
-        1 if layout.is_one_server() && is_last() => (1, 0),
-        0 | 1 if is_single => return Ok(None),
-        0 | 1 => {
-            return Err(NoPlacement::Nodes {
-                live: live.len(),
-                nodes: nodes.len(),
-            });
-        }
-        2 | 3 => (1, 1),
-        _ => (2, 2),
-    };
-    let profile = Profile::new(k, m).expect("1+0, 1+1 and 2+2 are valid profiles");
-    let is_usable = |group: &&PlacementGroup| {
-        let members = || group.members.iter();
-        let member_nodes: BTreeSet<_> = members()
-            .filter_map(|disk| layout.disk(*disk))
-            .map(|disk| disk.node)
-            .collect();
-        let is_spread = is_single || member_nodes.len() == profile.width();
-        is_spread && members().all(|disk| disks.is_writable(*disk))
-    };
-    let fallbacks = layout.topology().pools.iter();
-    let usable: Vec<_> = fallbacks
-        .filter(|fallback| fallback.is_fallback && fallback.profile == profile)
-        .flat_map(|fallback| {
-            let groups = layout.groups(layout.active_groups(fallback.id));
-            groups.map(move |group| (fallback, group))
-        })
-        .filter(|(_, group)| is_usable(group))
-        .collect();
-    Ok(Some(match usable.get(draw(usable.len())) {
-        Some((fallback, group)) => Choice::Placement(placement(group, layout, fallback, disks)),
-        None => Choice::Fallback(FallbackDisks {
-            profile,
+    Ok(match existing {
+        Some(placement) if plan.lacking.is_empty() => Choice::Placement(placement),
+        meanwhile => Choice::Fallback(NewFallback {
+            profile: plan.profile,
             cell_len: pool.cell_len,
-            disks: live,
+            members: plan.lacking.clone(),
+            meanwhile,
         }),
-    }))
-}
-
-/// Returns the live disks that `is_wanted` accepts: all of them on a single node, otherwise the one with the
-/// most free space on each node.
-fn fallback_disks(
-    layout: &Layout,
-    disks: &impl DiskStates,
-    is_single: bool,
-    is_wanted: impl Fn(DiskId) -> bool,
-) -> Vec<DiskId> {
-    let all = default_disks(layout);
-    let live = all.filter(|disk| disks.is_writable(disk.id) && is_wanted(disk.id));
-    if is_single {
-        return live.map(|disk| disk.id).collect();
-    }
-    let mut emptiest: BTreeMap<NodeId, (u64, DiskId)> = BTreeMap::new();
-    for disk in live {
-        let free = disks.available_bytes(disk.id).unwrap_or(u64::MAX);
-        let best = emptiest.entry(disk.node).or_insert((free, disk.id));
-        *best = (*best).max((free, disk.id));
-    }
-    emptiest.into_values().map(|(_, disk)| disk).collect()
+    })
 }
 
 /// Returns the disks of the default class, which are the only ones for fallback groups.
@@ -221,27 +199,36 @@ pub(crate) fn default_disks(layout: &Layout) -> impl Iterator<Item = &Disk> {
     layout.disks_of_class("")
 }
 
+/// Returns the number of nodes with disks of the default class.
+fn default_node_count(layout: &Layout) -> usize {
+    let nodes: BTreeSet<NodeId> = default_disks(layout).map(|disk| disk.node).collect();
+    nodes.len()
+}
+
 fn placement(
     group: &PlacementGroup,
-    layout: &Layout,
     pool: &Pool,
+    quorum: usize,
     disks: &impl DiskStates,
 ) -> Placement {
-    let rank = Rank::now(group, layout, pool, disks);
-    let needs_slow_disks = rank.prompt < pool.profile.write_quorum();
-    let is_left_out =
-        |disk: DiskId| !disks.is_writable(disk) || (disks.is_slow(disk) && !needs_slow_disks);
+    let members = group.members.iter();
+    let impairments: Vec<_> = members.map(|disk| impairment(disks, *disk)).collect();
+    let leaving_out = |least: Impairment| {
+        let flags = impairments.iter().map(|state| *state >= Some(least));
+        let flags: Vec<bool> = flags.collect();
+        let left = flags.iter().filter(|is_left_out| !**is_left_out).count();
+        (left >= quorum).then_some(flags)
+    };
     Placement {
         group: group.clone(),
         profile: pool.profile,
         cell_len: pool.cell_len,
         // If too few members are live for a write quorum, the write tries every disk, in case the known
         // states are outdated.
-        unavailable: group
-            .members
-            .iter()
-            .map(|disk| rank.has_quorum && is_left_out(*disk))
-            .collect(),
+        unavailable: leaving_out(Impairment::Slow)
+            .or_else(|| leaving_out(Impairment::Unwritable))
+            .unwrap_or_else(|| vec![false; group.members.len()]),
+        spare_shards: quorum - pool.profile.k(),
     }
 }
 
@@ -265,8 +252,10 @@ fn fullness(group: &PlacementGroup, layout: &Layout, disks: &impl DiskStates) ->
 
 #[cfg(test)]
 mod tests {
+    mod outages;
+
     use std::cell::Cell;
-    use std::collections::HashMap;
+    use std::collections::{BTreeMap, HashMap};
 
     use cairn_types::cluster::{DiskCondition, Location, StorageNode, Topology};
     use cairn_types::id::{ClusterId, Epoch, PlacementGroupId};
@@ -427,6 +416,12 @@ mod tests {
         );
     }
 
+    /// Returns the disks of new fallback groups, in ascending order.
+    fn disks_of(new: &NewFallback) -> Vec<u128> {
+        let disks: BTreeSet<_> = new.members.iter().flatten().collect();
+        disks.into_iter().map(|disk| disk.get()).collect()
+    }
+
     const WRITE_POOL: (PoolId, &str, bool) = (PoolId::new(1), "4+2", false);
 
     #[test]
@@ -442,18 +437,19 @@ mod tests {
         ));
         let cases = [
             // Two member disks are unavailable, but their nodes each have another live disk.
-            (vec![1, 3], "2+2", vec![2, 4, 6, 8, 10, 12]),
-            (vec![1, 2, 3, 4], "2+2", vec![6, 8, 10, 12]),
-            (vec![1, 2, 3, 4, 5, 6], "1+1", vec![8, 10, 12]),
-            ((1..9).collect(), "1+1", vec![10, 12]),
+            (vec![1, 3], "2+2"),
+            (vec![1, 2, 3, 4], "2+2"),
+            ((1..=8).collect(), "2+2"),
+            (vec![1, 2, 3, 4, 5, 6, 7, 9, 11], "1+1"),
+            ((1..=9).collect(), "1+1"),
         ];
-        for (lost, profile, disks) in cases {
-            let expected = FallbackDisks {
-                profile: Profile::parse(profile).unwrap(),
-                cell_len: 1 << 20,
-                disks: disks.into_iter().map(DiskId::new).collect(),
+        for (lost, profile) in cases {
+            let Ok(Choice::Fallback(new)) = choice(&unavailable(lost.clone())) else {
+                panic!("no fallback without {lost:?}");
             };
-            assert_eq!(choice(&unavailable(lost)), Ok(Choice::Fallback(expected)));
+            assert_eq!(new.profile.to_string(), profile);
+            let live = (1..=12).filter(|disk| !lost.contains(disk));
+            assert_eq!(disks_of(&new), live.collect::<Vec<_>>());
         }
         for (lost, live) in [(10, 1), (12, 0)] {
             let none = NoPlacement::Nodes { live, nodes: 6 };
@@ -466,9 +462,9 @@ mod tests {
         let pools = [WRITE_POOL, (PoolId::new(2), "2+2", true)];
         let groups = [(1, (1..=6).collect()), (2, vec![3, 4, 5, 6])];
         let layout = cluster(&pools, &groups, |disk| u64::try_from(disk).unwrap());
-        let group = |known: &KnownStates| match choose(&layout, Standard, known, |_| 0) {
-            Ok(Choice::Placement(placement)) => Some(placement.group.id.get()),
-            _ => None,
+        let group = |known: &KnownStates| {
+            let choice = choose(&layout, Standard, known, |_| 0).unwrap();
+            Some(choice.existing()?.group.id.get())
         };
         assert_eq!(group(&unavailable([])), Some(1));
         assert_eq!(group(&unavailable([1])), Some(1));
@@ -480,7 +476,7 @@ mod tests {
     fn single_node_uses_a_fallback_group_over_its_live_disks() {
         let layout = cluster(&[WRITE_POOL], &[(1, (1..=6).collect())], |_| 1);
         let choice = |disks| choose(&layout, Standard, &unavailable(disks), |_| 0);
-        assert!(matches!(choice(3..=9), Ok(Choice::Fallback(live)) if live.disks.len() == 5));
+        assert!(matches!(choice(3..=9), Ok(Choice::Fallback(live)) if disks_of(&live).len() == 5));
         assert!(matches!(choice(1..=9), Ok(Choice::Fallback(live)) if live.profile.m() == 1));
         // One live disk is too few for a fallback group, so the write tries the other disks in case they have
         // recovered.
@@ -629,13 +625,13 @@ mod tests {
             (StandardIa, vec![1, 5, 6], vec![2, 3, 4]),
         ] {
             let disks = match choose(&layout, class, &unavailable(down), |_| 0).unwrap() {
-                Choice::Placement(placement) => placement.group.members,
-                Choice::Fallback(fallback) => fallback.disks,
+                Choice::Placement(placement) => {
+                    let members = placement.group.members.iter();
+                    members.map(|disk| disk.get()).collect()
+                }
+                Choice::Fallback(new) => disks_of(&new),
             };
-            assert_eq!(
-                disks,
-                expected.into_iter().map(DiskId::new).collect::<Vec<_>>()
-            );
+            assert_eq!(disks, expected);
         }
     }
 }

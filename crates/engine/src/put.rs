@@ -10,6 +10,7 @@ pub(crate) mod probe;
 pub(crate) mod recode;
 mod reencrypt;
 pub(crate) mod refill;
+mod rewrite;
 mod shard_uploads;
 mod signed_chunks;
 pub(crate) mod slices;
@@ -341,11 +342,21 @@ impl Engine {
         let class = options.storage_class;
         let body = Body::new(source, length);
         let mut writer = BodyWriter::new(&self.shared, group, body, format, class);
-        let content = writer.write(length).await?;
+        writer.weak_blobs = Some(Vec::new());
+        let mut content = writer.write(length).await?;
         let len = writer.body.read_len();
         let declared = writer.body.finish().await?;
         let md5 = writer.digest.finish();
         check_md5(&declared, md5)?;
+        let mut uncommitted = writer.uncommitted;
+        if let Some(weak) = writer.weak_blobs.filter(|weak| !weak.is_empty())
+            && let Content::Extents(extents) = &mut content
+        {
+            let staged = std::mem::take(extents);
+            *extents =
+                Box::pin(self.rewrite_weak::<S::Error>(staged, &weak, class, &mut uncommitted))
+                    .await?;
+        }
         Ok(StagedBody {
             len,
             content,
@@ -355,7 +366,7 @@ impl Engine {
             options: options.clone(),
             sealed: None,
             replaces_slice: None,
-            uncommitted: Some(writer.uncommitted),
+            uncommitted: Some(uncommitted),
         })
     }
 }

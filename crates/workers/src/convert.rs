@@ -482,5 +482,5 @@ impl Converter {
 
 /// Whether the blobs of a group are re-encoded without a request, and before all others.
 fn is_provisional(layout: &Layout, group: &PlacementGroup) -> bool {
-    layout.pool(group.pool).is_some_and(|pool| pool.is_fallback) || layout.is_outgrown(group)
+    layout.is_fallback(group) || layout.is_outgrown(group)
 }

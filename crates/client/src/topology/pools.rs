@@ -5,7 +5,7 @@
 //! planned for. After a conflict the caller plans again with the newest topology, `ATTEMPTS` times at most.
 
 use cairn_erasure::placement::Candidate;
-use cairn_types::cluster::Location;
+use cairn_types::cluster::{Location, Pool, Profile};
 use cairn_types::id::{DiskId, PoolId};
 use cairn_types::namespace::{Refusal, RootMutation};
 
@@ -26,6 +26,12 @@ pub fn next_pool_id(layout: &Layout) -> PoolId {
     let pools = layout.topology().pools.iter();
     let last = pools.map(|pool| pool.id.get()).max();
     PoolId::new(last.unwrap_or(0) + 1)
+}
+
+/// Returns the fallback pool with this profile.
+pub fn fallback_pool(layout: &Layout, profile: Profile) -> Option<&Pool> {
+    let mut pools = layout.topology().pools.iter();
+    pools.find(|pool| pool.is_fallback && pool.profile == profile)
 }
 
 /// Converts `disks` to candidates for new placement groups, skipping disks that are not in the topology.

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use cairn_types::cluster::{ChangedIds, PlacementGroup};
+use cairn_types::cluster::{ChangedIds, PlacementGroup, Profile};
 use cairn_types::id::{DiskId, NodeId, PlacementGroupId, PoolId};
 use cairn_types::storage_class::StorageClass;
 
@@ -18,6 +18,22 @@ struct Crowding {
     depends_on_one: [bool; 3],
     /// Largest number of members on one node.
     members_per_node: usize,
+}
+
+/// Losses that the blobs of a group survive.
+#[derive(Clone, Copy)]
+struct Protection {
+    parity: usize,
+    /// See `Crowding::depends_on_one`.
+    depends_on_one: [bool; 3],
+}
+
+impl Protection {
+    fn is_at_least(self, other: Self) -> bool {
+        let mut risks = self.depends_on_one.into_iter().zip(other.depends_on_one);
+        self.parity >= other.parity
+            && risks.all(|(is_own_risk, is_other_risk)| is_other_risk || !is_own_risk)
+    }
 }
 
 /// Ratings of all groups of a topology.
@@ -131,27 +147,64 @@ impl Layout {
         self.spread.crowded.contains(&id)
     }
 
+    /// Returns the number of shards on `members` that must be durable before a write is acknowledged.
+    ///
+    /// Any that many shards survive the loss of a disk, if the profile has parity. They also survive the loss of a
+    /// node, of a host and of a zone, as far as all members together do. So 4+2 on three nodes needs all six.
+    pub fn write_quorum(&self, profile: Profile, members: &[DiskId]) -> usize {
+        let counts = most_members(self, members).into_iter().flatten();
+        let survived = counts.filter(|count| *count <= profile.m());
+        let quorums = survived.map(|count| profile.k() + count);
+        quorums.fold(profile.write_quorum(), usize::max)
+    }
+
+    /// Whether a placement group is in a fallback pool.
+    pub fn is_fallback(&self, group: &PlacementGroup) -> bool {
+        self.pool(group.pool).is_some_and(|pool| pool.is_fallback)
+    }
+
     /// Whether a blob is at least as safe in the group `new` as in the group `old`: it has as many parity
     /// shards, and survives the loss of a node, of a host or of a zone if it does so in `old`. `false` if a
     /// group is unknown.
     pub fn protects_as_well(&self, new: PlacementGroupId, old: PlacementGroupId) -> bool {
-        let rate = |id| {
-            let group = self.placement_group(id)?;
-            let crowding = crowding(self, group.pool, &group.members)?;
-            Some((self.pool(group.pool)?.profile.m(), crowding.depends_on_one))
-        };
-        let Some(((new_m, new_risks), (old_m, old_risks))) = rate(new).zip(rate(old)) else {
+        let Some((new, old)) = self.protection(new).zip(self.protection(old)) else {
             return false;
         };
-        let mut risks = new_risks.into_iter().zip(old_risks);
-        new_m >= old_m && risks.all(|(is_new_risk, is_old_risk)| is_old_risk || !is_new_risk)
+        new.is_at_least(old)
+    }
+
+    /// Whether the blobs of `old` are in a fallback group, and may return to the group `new`. A fallback can have more
+    /// parity than the pool, or survive a zone where the pool does not. Its blobs need not keep that.
+    fn ends_fallback(&self, new: PlacementGroupId, old: PlacementGroupId) -> bool {
+        let fallback = self
+            .placement_group(old)
+            .filter(|old| self.is_fallback(old));
+        let needed = fallback.and_then(|old| self.protection(old.id));
+        let Some((offered, needed)) = self.protection(new).zip(needed) else {
+            return false;
+        };
+        let [on_node, on_host, _] = needed.depends_on_one;
+        let needed = Protection {
+            parity: needed.parity.min(1),
+            depends_on_one: [on_node, on_host, true],
+        };
+        !self.is_crowded(new) && offered.is_at_least(needed)
+    }
+
+    fn protection(&self, id: PlacementGroupId) -> Option<Protection> {
+        let group = self.placement_group(id)?;
+        Some(Protection {
+            parity: self.pool(group.pool)?.profile.m(),
+            depends_on_one: crowding(self, group.pool, &group.members)?.depends_on_one,
+        })
     }
 
     /// Whether a blob of a storage class may be re-encoded from the group `old` to the group `new`.
     ///
     /// The new group must be in the pool of the class, and protect the blob as well. A mapped pool may protect it
     /// less, because the operator has chosen that pool for the class; but not by a crowded group. So may the
-    /// write pool of a server whose operator gives up a disk of the old group.
+    /// write pool of a server whose operator gives up a disk of the old group. A blob of a fallback group only has to
+    /// keep surviving the loss of a disk, a node and a host.
     pub fn may_recode(
         &self,
         class: StorageClass,
@@ -162,7 +215,8 @@ impl Layout {
         let is_outgrown = self
             .placement_group(old)
             .is_some_and(|old| self.is_outgrown(old));
-        self.is_home(class, new) && (is_chosen || is_outgrown || self.protects_as_well(new, old))
+        let is_safe = || self.protects_as_well(new, old) || self.ends_fallback(new, old);
+        self.is_home(class, new) && (is_chosen || is_outgrown || is_safe())
     }
 
     /// Whether one process runs all roles. Its storage node has no address.
@@ -223,6 +277,16 @@ fn have_domains_changed(old: &Layout, new: &Layout, changed: &ChangedIds) -> boo
 /// Rates the members of a group. Returns `None` if the topology lacks the pool or one of the nodes.
 fn crowding(layout: &Layout, pool: PoolId, members: &[DiskId]) -> Option<Crowding> {
     let parity = layout.pool(pool)?.profile.m();
+    let counts = most_members(layout, members)?;
+    let [members_per_node, ..] = counts;
+    Some(Crowding {
+        depends_on_one: counts.map(|count| count > parity),
+        members_per_node,
+    })
+}
+
+/// Returns the largest number of members in one node, one host and one zone; `None` if the topology lacks a node.
+fn most_members(layout: &Layout, members: &[DiskId]) -> Option<[usize; 3]> {
     let nodes = members.iter().map(|disk| layout.node_of(*disk));
     let nodes: Vec<_> = nodes.collect::<Option<_>>()?;
     let ids: Vec<NodeId> = nodes.iter().map(|node| node.id).collect();
@@ -234,12 +298,7 @@ fn crowding(layout: &Layout, pool: PoolId, members: &[DiskId]) -> Option<Crowdin
     });
     let hosts: Vec<_> = hosts.collect();
     let zones: Vec<_> = nodes.iter().map(|node| &node.location.zone).collect();
-    let members_per_node = most_equal(&ids);
-    let counts = [members_per_node, most_equal(&hosts), most_equal(&zones)];
-    Some(Crowding {
-        depends_on_one: counts.map(|count| count > parity),
-        members_per_node,
-    })
+    Some([most_equal(&ids), most_equal(&hosts), most_equal(&zones)])
 }
 
 /// Returns the number of occurrences of the most frequent value.

@@ -12,6 +12,7 @@ use cairn_types::cluster::{PlacementGroup, Pool};
 use cairn_types::id::{DiskId, Epoch, PlacementGroupId, PoolId};
 
 use super::DiskStates;
+use super::fallback_plan::FallbackPlans;
 
 /// Number of random groups that are tried before a ranking is used.
 const DRAWS_MAX: usize = 8;
@@ -19,9 +20,12 @@ const DRAWS_MAX: usize = 8;
 /// Fitness of a group for a new blob. A greater value is better, and earlier fields take precedence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Rank {
+    /// Whether the live members are a write quorum of the group.
     pub(super) has_quorum: bool,
+    /// Whether they would be one if their failure domains did not matter.
+    pub(super) has_profile_quorum: bool,
     /// Number of live members that are not slow.
-    pub(super) prompt: usize,
+    prompt: usize,
     /// Number of members that can be written to.
     live: usize,
     /// Number of members that are not draining. A draining member still takes its shard.
@@ -36,10 +40,14 @@ pub(super) struct Candidates<'a> {
     pub(super) groups: &'a [PlacementGroupId],
 }
 
-/// Newest rankings, by pool and number of candidates. That number separates the preferred groups from the active
-/// ones, which include them.
+/// Results of passes over all groups, which hold until the topology or the state of a disk changes.
 #[derive(Debug, Default)]
-pub(crate) struct Rankings(Mutex<HashMap<(PoolId, usize), Arc<Ranking>>>);
+pub(crate) struct Rankings {
+    /// Newest rankings, by pool and number of candidates. That number separates the preferred groups from the active
+    /// ones, which include them.
+    newest: Mutex<HashMap<(PoolId, usize), Arc<Ranking>>>,
+    pub(super) fallbacks: FallbackPlans,
+}
 
 #[derive(Debug)]
 struct Ranking {
@@ -52,20 +60,16 @@ struct Ranking {
     best: Vec<PlacementGroupId>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Impairment {
+/// State of a disk that is not well. A greater value is worse.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Impairment {
     Slow,
     Unwritable,
 }
 
 impl Rank {
     /// Ranks a group by the present states of its members.
-    pub(super) fn now(
-        group: &PlacementGroup,
-        layout: &Layout,
-        pool: &Pool,
-        disks: &impl DiskStates,
-    ) -> Self {
+    fn now(group: &PlacementGroup, layout: &Layout, pool: &Pool, disks: &impl DiskStates) -> Self {
         Self::of(group, layout, pool, |disk| impairment(disks, disk))
     }
 
@@ -84,8 +88,12 @@ impl Rank {
             live += usize::from(impairment != Some(Impairment::Unwritable));
             staying += usize::from(!layout.condition(*disk).is_draining());
         }
+        let has_profile_quorum = live >= pool.profile.write_quorum();
+        let has_quorum = live == group.members.len()
+            || (has_profile_quorum && live >= layout.write_quorum(pool.profile, &group.members));
         Self {
-            has_quorum: live >= pool.profile.write_quorum(),
+            has_quorum,
+            has_profile_quorum,
             prompt,
             live,
             staying,
@@ -134,10 +142,8 @@ impl Rankings {
         let pool = candidates.pool;
         let epoch = layout.topology().epoch;
         let key = (pool.id, candidates.groups.len());
-        let impaired: BTreeMap<_, _> = (layout.topology().disks.iter())
-            .filter_map(|disk| Some((disk.id, impairment(disks, disk.id)?)))
-            .collect();
-        let known = self.0.lock().get(&key).cloned();
+        let impaired = impaired_disks(layout, disks);
+        let known = self.newest.lock().get(&key).cloned();
         let known = known.filter(|known| known.epoch == epoch && known.impaired == impaired);
         if known.is_some() {
             return known;
@@ -153,14 +159,24 @@ impl Rankings {
             rank,
             best: best.map(|(_, group)| group).collect(),
         });
-        let mut rankings = self.0.lock();
+        let mut rankings = self.newest.lock();
         rankings.retain(|_, other| other.epoch >= epoch);
         rankings.insert(key, Arc::clone(&ranking));
         Some(ranking)
     }
 }
 
-fn impairment(disks: &impl DiskStates, disk: DiskId) -> Option<Impairment> {
+/// Returns the states of all disks that are not well.
+pub(super) fn impaired_disks(
+    layout: &Layout,
+    disks: &impl DiskStates,
+) -> BTreeMap<DiskId, Impairment> {
+    let all = layout.topology().disks.iter();
+    all.filter_map(|disk| Some((disk.id, impairment(disks, disk.id)?)))
+        .collect()
+}
+
+pub(super) fn impairment(disks: &impl DiskStates, disk: DiskId) -> Option<Impairment> {
     if disks.is_writable(disk) {
         disks.is_slow(disk).then_some(Impairment::Slow)
     } else {

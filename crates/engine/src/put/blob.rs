@@ -84,7 +84,7 @@ impl<E: std::error::Error + Send + Sync + 'static> From<BudgetExhausted> for Fai
 /// `length` if the pool's cells are so small that it would have too many stripes.
 ///
 /// If too many disks fail while all bytes that were read for the blob are still in memory, the blob is
-/// written again to other disks.
+/// written again to other disks. For the failure of a disk after that, see `BodyWriter::weak_blobs`.
 pub(super) async fn write<S: Source>(
     writer: &mut BodyWriter<'_, S>,
     length: BlobLength,
@@ -103,7 +103,15 @@ pub(super) async fn write<S: Source>(
             // A narrow blob meets only some of the group's failed disks, so it may take an attempt more to find all.
             attempts_max = ATTEMPTS + 1;
         }
-        let written = write_to(&placement, writer, length, narrow_len_max, &mut md5);
+        let may_fall_short = writer.weak_blobs.is_some() && attempt < attempts_max;
+        let written = write_to(
+            &placement,
+            writer,
+            length,
+            narrow_len_max,
+            may_fall_short,
+            &mut md5,
+        );
         let failed = match written.await {
             Ok(extent) => {
                 writer.digest = md5;
@@ -129,7 +137,15 @@ pub(super) async fn write_once<S: Source>(
     len: u64,
 ) -> Result<Extent, StageError<S::Error>> {
     let mut md5 = writer.digest.fork();
-    let written = write_to(placement, writer, BlobLength::Exactly(len), 0, &mut md5).await;
+    let written = write_to(
+        placement,
+        writer,
+        BlobLength::Exactly(len),
+        0,
+        false,
+        &mut md5,
+    )
+    .await;
     written.map_err(|failed| failed.error)
 }
 
@@ -144,7 +160,7 @@ fn limit_stripes(length: BlobLength, placement: &Placement) -> BlobLength {
 }
 
 /// Writes the next bytes of the body as one blob with this placement. The blob is narrow if its stored length
-/// is at most `narrow_len_max`.
+/// is at most `narrow_len_max`. See `ShardUploads::start` for `may_fall_short`.
 ///
 /// Four independent steps take most of the time and run concurrently: reading the next stripe; and for the current
 /// one, hashing its signed chunks, encoding and sending it, and adding it to the digest.
@@ -153,6 +169,7 @@ async fn write_to<S: Source>(
     writer: &mut BodyWriter<'_, S>,
     length: BlobLength,
     narrow_len_max: u64,
+    may_fall_short: bool,
     digest: &mut Md5Digest,
 ) -> Result<Extent, FailedAttempt<S::Error>> {
     let shared = writer.shared;
@@ -173,7 +190,7 @@ async fn write_to<S: Source>(
     let whole_blob = first.is_last.then(|| first.received.clone());
     let profile = stripes.profile();
     let blob = new_blob(shared, placement, profile, &mut writer.uncommitted);
-    let mut uploads = ShardUploads::start(shared, placement, &blob);
+    let mut uploads = ShardUploads::start(shared, placement, &blob, may_fall_short);
     if whole_blob.is_none()
         && let Err(error) = uploads.await_accepted().await
     {
@@ -217,11 +234,31 @@ async fn write_to<S: Source>(
         }
         current = following;
     }
-    let durable = match hash_rest_during(shared, digest, uploads.finish()).await {
-        Ok(durable) => durable,
-        Err(error) => return Err(without_quorum(shared, error, whole_blob.as_ref()).await),
-    };
+    let finished = hash_rest_during(shared, digest, uploads.finish()).await;
+    let durable = check_durable(writer, blob.id, finished, whole_blob.as_ref()).await?;
     Ok(extent(placement, &blob, &writer.format, blob_len, durable))
+}
+
+/// Fails an attempt that lacks its write quorum, unless the blob is readable and can only be rewritten from the disks.
+/// `whole_blob` holds its bytes, if they are still in memory.
+async fn check_durable<S: Source>(
+    writer: &mut BodyWriter<'_, S>,
+    blob: BlobId,
+    finished: Result<DurableShards, NoQuorum>,
+    whole_blob: Option<&Vec<Bytes>>,
+) -> Result<DurableShards, FailedAttempt<S::Error>> {
+    let mut durable = match finished {
+        Ok(durable) => durable,
+        Err(error) => return Err(without_quorum(writer.shared, error, whole_blob).await),
+    };
+    if let Some(error) = durable.shortfall.take() {
+        let failed = without_quorum(writer.shared, error, whole_blob).await;
+        match &mut writer.weak_blobs {
+            Some(weak) if whole_blob.is_none() => weak.push(blob),
+            Some(_) | None => return Err(failed),
+        }
+    }
+    Ok(durable)
 }
 
 /// Chooses the id and the shards of a blob, and puts it under the drop guard, as it must be before the first side

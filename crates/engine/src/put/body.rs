@@ -4,7 +4,7 @@ use bytes::Bytes;
 use cairn_crypto::body::{BodyKey, PackageId};
 use cairn_erasure::BLOB_LEN_MAX;
 use cairn_types::encryption::{AES_256_GCM, decrypted_len, encrypted_len};
-use cairn_types::id::GroupId;
+use cairn_types::id::{BlobId, GroupId};
 use cairn_types::object::{Content, Extent};
 use cairn_types::storage_class::StorageClass;
 
@@ -44,6 +44,9 @@ pub(crate) struct BodyWriter<'a, S> {
     pub(super) digest: Md5Digest,
     pub(super) chunks: ChunkHasher,
     pub(super) uncommitted: UncommittedBlobs,
+    /// Blobs with `k+1` durable shards but without their write quorum, which the caller must rewrite before it commits.
+    /// With `None`, no such blob is returned: the write waits for all disks that the quorum needs, or fails.
+    pub(super) weak_blobs: Option<Vec<BlobId>>,
 }
 
 impl BodyFormat {
@@ -104,6 +107,7 @@ impl<'a, S: Source> BodyWriter<'a, S> {
             chunks: ChunkHasher::default(),
             // The drop guard must exist before the first side effect.
             uncommitted: shared.abandoned.guard(group),
+            weak_blobs: None,
         }
     }
 

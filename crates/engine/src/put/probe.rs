@@ -173,10 +173,12 @@ impl WriteProbe {
             }
             shared.shards.adopt_states(&self.observed.shared.shards);
             let layout = shared.topology.current();
-            let placement = match choose_in(shared, &layout, StorageClass::Standard) {
-                Ok(Choice::Placement(placement)) => placement,
+            let choice = choose_in(shared, &layout, StorageClass::Standard);
+            let placement = match choice.map(Choice::existing) {
+                // The write of a client would go on to other disks after falling short of the group's quorum.
+                Ok(Some(placement)) => placement.ignoring_domains(),
                 // Only the write of a client may create a fallback group, because users see it.
-                Ok(Choice::Fallback(_)) | Err(NoPlacement::NoPool) => return Ok(Outcome::Skipped),
+                Ok(None) | Err(NoPlacement::NoPool) => return Ok(Outcome::Skipped),
                 Err(error) => return Err(error.into()),
             };
             let extent = self.write_and_read(&placement).await?;

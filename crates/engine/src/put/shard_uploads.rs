@@ -58,13 +58,15 @@ pub(super) struct EncodedStripe {
     pub(super) is_last: bool,
 }
 
-/// Result of uploading a blob, once a write quorum of disks has confirmed that their shards are durable.
+/// Result of uploading a blob, once enough disks have confirmed that their shards are durable.
 #[derive(Debug)]
 pub(super) struct DurableShards {
     /// Root hash of every shard, including the missing ones, by cell index.
     pub(super) roots: Vec<[u8; 16]>,
     /// Numbers of the shards that are not durable, in ascending order.
     pub(super) missing: Vec<u8>,
+    /// Reason why the durable shards are no write quorum, so that the blob must not be committed.
+    pub(super) shortfall: Option<NoQuorum>,
 }
 
 /// Error returned when fewer than a write quorum of disks accept or confirm their shards.
@@ -82,6 +84,9 @@ pub(super) struct NoQuorum {
 pub(super) struct ShardUploads<'a> {
     shared: &'a SharedEngine,
     uploads: Vec<ShardUpload>,
+    /// Number of shards that a committed blob must have.
+    write_quorum: usize,
+    /// Number of shards with which the uploads go on. It may be below `write_quorum`.
     quorum: usize,
     last_error: Option<ShardError>,
     /// `EncodedStripe::cell_memory` of the last stripe, held until the shards are durable. A slow client cannot
@@ -110,7 +115,16 @@ struct UploadStream {
 
 impl<'a> ShardUploads<'a> {
     /// Starts the upload of every shard whose disk `placement` does not mark as unavailable.
-    pub(super) fn start(shared: &'a SharedEngine, placement: &Placement, blob: &NewBlob) -> Self {
+    ///
+    /// With `may_fall_short`, failed and late disks are left out while `k+1` shards remain, even if the write quorum
+    /// needs them. The caller then writes the blob again, which is faster than waiting for a disk that hangs.
+    pub(super) fn start(
+        shared: &'a SharedEngine,
+        placement: &Placement,
+        blob: &NewBlob,
+        may_fall_short: bool,
+    ) -> Self {
+        let write_quorum = blob.profile.k() + placement.spare_shards;
         let members = blob.members(placement);
         let uploads = members.map(|(shard, disk, is_unavailable)| {
             let header = ShardHeader {
@@ -130,13 +144,19 @@ impl<'a> ShardUploads<'a> {
         Self {
             shared,
             uploads: uploads.collect(),
-            quorum: blob.profile.write_quorum(),
+            write_quorum,
+            quorum: if may_fall_short {
+                blob.profile.write_quorum()
+            } else {
+                write_quorum
+            },
             last_error: None,
             last_cell_memory: Vec::new(),
         }
     }
 
-    /// Waits until the disks have agreed to take their shards. Leaves out the others, and stragglers.
+    /// Waits until the disks have agreed to take their shards. Leaves out the others, and stragglers. Fails
+    /// unless a write quorum remains.
     pub(super) async fn await_accepted(&mut self) -> Result<(), NoQuorum> {
         let expected: Vec<u8> = self.remaining_shards().collect();
         let suspects = self.suspects();
@@ -164,7 +184,9 @@ impl<'a> ShardUploads<'a> {
         if let Some((_, error)) = accepted.failed.into_iter().next() {
             self.last_error = Some(error);
         }
-        self.check_quorum()
+        self.check_quorum()?;
+        let remaining: Vec<u8> = self.remaining_shards().collect();
+        self.shortfall(&remaining).map_or(Ok(()), Err)
     }
 
     /// Queues the next stripe for every disk. Waits while disks are behind, and leaves out stragglers.
@@ -218,8 +240,8 @@ impl<'a> ShardUploads<'a> {
         self.check_quorum()
     }
 
-    /// Leaves out the disks that have not received the newest stripe, provided that the remaining disks form
-    /// a write quorum.
+    /// Leaves out the disks that have not received the newest stripe, provided that the uploads can go on
+    /// without them.
     ///
     /// Call this while the next stripe cannot be sent, because memory is short or the client is slow.
     /// Otherwise late disks would be detected only by the next `send`, and their cells may be holding the
@@ -258,7 +280,7 @@ impl<'a> ShardUploads<'a> {
         let clock = &self.shared.clock;
         let durable = await_shards(pending, self.quorum, &suspects, limits, clock).await;
         self.report_stragglers(&expected, &durable);
-        let durable_count = durable.succeeded.len();
+        let succeeded: Vec<u8> = durable.succeeded.iter().map(|(shard, ())| *shard).collect();
         let mut missing: Vec<u8> = self
             .uploads
             .iter()
@@ -269,7 +291,7 @@ impl<'a> ShardUploads<'a> {
         if let Some((_, error)) = durable.failed.into_iter().next() {
             self.last_error = Some(error);
         }
-        if durable_count < self.quorum {
+        if succeeded.len() < self.quorum {
             return Err(self.no_quorum());
         }
         let left_out = u64::try_from(missing.len()).expect("at most 12 shards");
@@ -278,7 +300,24 @@ impl<'a> ShardUploads<'a> {
         Ok(DurableShards {
             roots: roots.collect(),
             missing,
+            shortfall: self.shortfall(&succeeded),
         })
+    }
+
+    /// Returns an error if the shards in `succeeded` are no write quorum. The next attempt must then avoid the other
+    /// disks, even after a failure that the shard client does not hold against a disk.
+    fn shortfall(&self, succeeded: &[u8]) -> Option<NoQuorum> {
+        if succeeded.len() >= self.write_quorum {
+            return None;
+        }
+        let error = self.no_quorum();
+        let shards = &self.shared.shards;
+        for upload in self.uploads.iter().filter(|_| !error.is_stale) {
+            if !succeeded.contains(&upload.shard) && shards.is_writable(upload.disk) {
+                shards.report_late_write(upload.disk);
+            }
+        }
+        Some(error)
     }
 
     /// Returns the shards that are not left out.
@@ -287,8 +326,12 @@ impl<'a> ShardUploads<'a> {
         rest.map(|upload| upload.shard)
     }
 
-    /// Returns the remaining shards whose disks were late recently.
+    /// Returns the remaining shards whose disks were late recently. Returns none if the write quorum needs all shards,
+    /// because a short delay does not justify writing the blob again.
     fn suspects(&self) -> Vec<u8> {
+        if self.remaining_shards().count() <= self.write_quorum {
+            return Vec::new();
+        }
         let rest = self.uploads.iter().filter(|upload| upload.stream.is_some());
         rest.filter(|upload| self.shared.shards.is_suspect(upload.disk))
             .map(|upload| upload.shard)
@@ -320,7 +363,7 @@ impl<'a> ShardUploads<'a> {
 
     fn no_quorum(&self) -> NoQuorum {
         NoQuorum {
-            quorum: self.quorum,
+            quorum: self.write_quorum,
             reason: self.last_error.as_ref().map_or_else(
                 || "the disks do not reply in time".to_owned(),
                 ToString::to_string,

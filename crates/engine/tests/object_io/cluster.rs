@@ -46,6 +46,8 @@ pub(crate) struct Setup {
     pub(crate) config: Config,
     /// Number of disks besides the members of the placement group.
     pub(crate) spare_disks: usize,
+    /// Number of storage nodes in the topology, which get the disks in turn. One service stands for all.
+    pub(crate) node_count: u64,
     /// Whether the disks are reached over a socket, like those of another process. They then serve no reductions.
     pub(crate) has_remote_disks: bool,
     /// Time for which the disks report that they keep removed data. If it is set, the engine's shard client
@@ -67,6 +69,7 @@ impl Default for Setup {
             cell_len: 64 * 1024,
             config,
             spare_disks: 0,
+            node_count: 1,
             has_remote_disks: false,
             read_grace: None,
             encryption: None,
@@ -148,7 +151,8 @@ impl Cluster {
         } else {
             connection.channel()
         };
-        let peers = Peers::new(caller, Dialer::new(&metrics), [(NODE, channel)]);
+        let channels = (1..=setup.node_count).map(|node| (NodeId::new(node), channel.clone()));
+        let peers = Peers::new(caller, Dialer::new(&metrics), channels);
         let shards = ShardClient::new(peers, topology.clone(), clock.clone());
         if let Some(read_grace) = setup.read_grace {
             disks.set_read_grace(read_grace);
@@ -340,32 +344,35 @@ pub(crate) fn disk(shard: u8) -> DiskId {
 
 async fn create_topology(meta: &MetaClient, setup: &Setup, profile: Profile, disks: &[DiskId]) {
     let pool = PoolId::new(1);
+    let register = |node: u64| {
+        let id = NodeId::new(node);
+        let owners = (1..=setup.node_count).cycle();
+        let own = disks.iter().zip(owners).filter(|(_, owner)| *owner == node);
+        let own = own.map(|(disk, _)| Disk {
+            id: *disk,
+            node: id,
+            capacity_bytes: 1 << 40,
+            class: String::new(),
+            site: None,
+        });
+        RootMutation::RegisterStorage {
+            node: StorageNode {
+                id,
+                name: format!("storage-{node}"),
+                address: String::new(),
+                admin_address: String::new(),
+                incarnation: 0,
+                location: Location::default(),
+            },
+            disks: own.collect(),
+        }
+    };
     let mutations = [
         RootMutation::Genesis {
             cluster: CLUSTER,
             data_group_count: 2,
             region: "test".to_owned(),
             members: Vec::new(),
-        },
-        RootMutation::RegisterStorage {
-            node: StorageNode {
-                id: NODE,
-                name: "storage".to_owned(),
-                address: String::new(),
-                admin_address: String::new(),
-                incarnation: 0,
-                location: Location::default(),
-            },
-            disks: disks
-                .iter()
-                .map(|disk| Disk {
-                    id: *disk,
-                    node: NODE,
-                    capacity_bytes: 1 << 40,
-                    class: String::new(),
-                    site: None,
-                })
-                .collect(),
         },
         RootMutation::CreatePool {
             id: pool,
@@ -377,7 +384,10 @@ async fn create_topology(meta: &MetaClient, setup: &Setup, profile: Profile, dis
         },
         RootMutation::SetWritePool { pool },
     ];
-    for mutation in mutations {
+    for mutation in mutations
+        .into_iter()
+        .chain((1..=setup.node_count).map(register))
+    {
         let mutation = Mutation::Root(mutation);
         meta.mutate(GroupId::ROOT, mutation).await.unwrap();
     }

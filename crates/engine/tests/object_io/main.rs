@@ -13,6 +13,7 @@ mod copies;
 mod disks;
 mod encryption;
 mod gets;
+mod machines;
 mod memory;
 mod metadata_node;
 mod moves;

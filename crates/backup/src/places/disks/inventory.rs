@@ -134,7 +134,7 @@ impl Inventory {
         let stored: Holders = replies
             .filter_map(|(index, disk, reply)| reply.map(|_| (index, disk)))
             .collect();
-        if stored.len() < profile.write_quorum() {
+        if stored.len() < target.quorum {
             self.remove_pieces(file, edition, &stored).await;
             return Ok(false);
         }

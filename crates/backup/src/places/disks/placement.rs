@@ -16,6 +16,8 @@ use super::service::Disks;
 pub(crate) struct Target {
     pub(crate) profile: Profile,
     pub(crate) holders: Holders,
+    /// Number of pieces that must be stored: see `Layout::write_quorum`.
+    pub(crate) quorum: usize,
 }
 
 /// Placement in one topology.
@@ -69,25 +71,32 @@ impl Placement {
     pub(crate) fn target(&self, working: &BTreeSet<DiskId>, disks: &dyn Disks) -> Option<Target> {
         let is_good =
             |disk: DiskId| disks.is_preferred(disk) && !self.0.condition(disk).is_draining();
-        let mut best: Option<((usize, usize), Holders)> = None;
+        let mut best: Option<((usize, usize), Target)> = None;
         for group in self.groups() {
             let members = group.members.iter().copied().enumerate();
             let holders: Holders = members.filter(|(_, disk)| working.contains(disk)).collect();
             let good = holders.values().filter(|disk| is_good(**disk)).count();
             let rank = (holders.len(), good);
             if best.as_ref().is_none_or(|(highest, _)| rank > *highest) {
-                best = Some((rank, holders));
+                let profile = self.profile()?;
+                let quorum = self.0.write_quorum(profile, &group.members);
+                if holders.len() >= quorum {
+                    best = Some((
+                        rank,
+                        Target {
+                            profile,
+                            holders,
+                            quorum,
+                        },
+                    ));
+                }
             }
             if good == group.members.len() {
                 break;
             }
         }
-        match self.profile().zip(best) {
-            Some((profile, (_, holders))) if holders.len() >= profile.write_quorum() => {
-                Some(Target { profile, holders })
-            }
-            _ => self.makeshift(working, &is_good),
-        }
+        best.map(|(_, target)| target)
+            .or_else(|| self.makeshift(working, &is_good))
     }
 
     /// Selects disks of as many nodes as possible, for the time in which no group has a write quorum.
@@ -108,9 +117,11 @@ impl Placement {
             .iter()
             .map(|(_, _, disk)| *disk)
             .take(profile.width());
+        let chosen: Vec<_> = chosen.collect();
         (!ranked.is_empty()).then(|| Target {
             profile,
-            holders: chosen.enumerate().collect(),
+            quorum: self.0.write_quorum(profile, &chosen),
+            holders: chosen.into_iter().enumerate().collect(),
         })
     }
 

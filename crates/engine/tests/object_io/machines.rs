@@ -1,0 +1,78 @@
+//! Writes to three nodes with two disks each, where 4+2 survives the loss of a node only with all six shards.
+
+use std::time::Duration;
+
+use cairn_types::namespace::data::extents;
+
+use super::cluster::{Cluster, Setup, disk, pattern, until};
+use super::disks::DiskFault;
+
+/// Lengths of a narrow blob, of a wide blob with one stripe, and of a blob with many stripes.
+const LENS: [usize; 3] = [20_000, 200_000, 3_000_000];
+
+async fn start(mut setup: Setup) -> Cluster {
+    setup.node_count = 3;
+    // A write that waited for a hanging disk would not end.
+    setup.config.stragglers.quorum_timeout = Duration::from_hours(1);
+    Cluster::start(setup).await
+}
+
+/// Asserts that the object has these bytes, and that the loss of any node leaves enough shards.
+async fn assert_survives_each_node(cluster: &Cluster, bytes: &[u8]) {
+    assert!(cluster.get("key").await.unwrap() == bytes);
+    let layout = cluster.topology.current();
+    for extent in extents(&cluster.record("key").await.content) {
+        let holders = cluster.disks.holders(extent.blob);
+        for lost in &layout.topology().nodes {
+            let is_left = |disk: &&_| layout.disk(**disk).unwrap().node != lost.id;
+            let left = holders.iter().filter(is_left).count();
+            assert!(left >= extent.profile.k(), "{extent:?} on {holders:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn write_goes_around_a_dead_or_hanging_disk_and_survives_each_node() {
+    let dead = DiskFault {
+        is_unavailable: true,
+        ..DiskFault::default()
+    };
+    let hanging = DiskFault {
+        never_syncs: true,
+        ..DiskFault::default()
+    };
+    let cases = [dead, hanging].into_iter().flat_map(|fault| {
+        LENS.map(|len| {
+            let fault = fault.clone();
+            async move {
+                let cluster = start(Setup::default()).await;
+                cluster.disks.set_fault(disk(0), fault);
+                let bytes = pattern(len);
+                cluster.put("key", &bytes).await.unwrap();
+                assert_survives_each_node(&cluster, &bytes).await;
+            }
+        })
+    });
+    futures::future::join_all(cases).await;
+}
+
+#[tokio::test]
+async fn long_write_that_loses_a_disk_midway_is_rewritten_before_its_commit() {
+    for setup in [Setup::default(), Setup::encrypted()] {
+        let cluster = start(setup).await;
+        let failing = DiskFault {
+            fails_after: Some(2),
+            ..DiskFault::default()
+        };
+        cluster.disks.set_fault(disk(0), failing);
+        let bytes = pattern(2_000_000);
+        cluster.put("key", &bytes).await.unwrap();
+        assert_survives_each_node(&cluster, &bytes).await;
+        cluster.disks.set_fault(disk(0), DiskFault::default());
+        until("only the copy in 2+2 is left", async || {
+            cluster.disks.live_count() == 4
+        })
+        .await;
+        assert!(cluster.get("key").await.unwrap() == bytes);
+    }
+}
