@@ -34,7 +34,7 @@ const MOVES_MAX: usize = 1024;
 ///
 /// Each move is also safe without the others. A group with a member that is draining, not working or of
 /// another class is left alone, and so is a member that is moving already. An outgrown group stays too, because
-/// its blobs would depend on more disks until they are re-encoded.
+/// its blobs would depend on more disks until they are re-encoded. A fallback group is about to be emptied.
 ///
 /// Cost: linear in the number of groups, and per move usually in the members of one disk.
 pub fn balance(
@@ -309,7 +309,8 @@ impl<'a> Balancer<'a> {
         layout.placement_group(id).is_some_and(|group| {
             let class = layout.disk_class_of(group.pool);
             let fits = |member| disks.get(member).is_some_and(|disk| disk.class == class);
-            !layout.is_outgrown(group) && group.members.iter().all(fits)
+            let is_provisional = layout.is_outgrown(group) || layout.is_fallback(group);
+            !is_provisional && group.members.iter().all(fits)
         })
     }
 

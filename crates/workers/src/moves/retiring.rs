@@ -1,4 +1,5 @@
-//! Retires surplus placement groups, and removes them once they are empty.
+//! Retires surplus placement groups, and removes them once they are empty. Also removes the fallback groups that
+//! `convert` has emptied. Those are never marked as retiring, so that another outage can use them until then.
 //!
 //! A retiring group gets no new blobs, and `convert` moves its blobs to other groups. It is read and repaired
 //! like any other group. Unlike `empty`, this module condemns nothing, so that no write in flight fails:
@@ -9,9 +10,10 @@
 //! 3. The disks are fenced, have no write open, and still have nothing. So no blob can be committed any more.
 //! 4. The group is removed, if it still has the epoch at which all this was found.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
+use cairn_census::conversion;
 use cairn_census::retirement::{is_allowed, surplus};
 use cairn_client::topology::Layout;
 use cairn_types::cluster::PlacementGroup;
@@ -41,7 +43,7 @@ const BATCH_LEN: usize = 16;
 struct Retirer {
     /// Disks that were available in the last round.
     disks: Vec<DiskId>,
-    /// Times at which retiring groups were found empty, on the monotonic clock.
+    /// Times at which groups were found empty, on the monotonic clock.
     empty_since: HashMap<PlacementGroupId, Duration>,
 }
 
@@ -66,8 +68,10 @@ impl Retirer {
     async fn run_round(&mut self, term: &Term<'_>) -> Result<(), StepError> {
         retire_surplus(term).await?;
         let layout = term.topology.current();
-        self.empty_since.retain(|id, _| layout.is_retiring(*id));
-        for batch in layout.retiring_groups().chunks(BATCH_LEN) {
+        let groups = [layout.retiring_groups(), &unused_fallbacks(term, &layout)].concat();
+        let ids: HashSet<_> = groups.iter().copied().collect();
+        self.empty_since.retain(|id, _| ids.contains(id));
+        for batch in groups.chunks(BATCH_LEN) {
             // A disk that returns may have shards that no member has. The grace leaves time to find them.
             let disks = term.disks.readable_ids();
             if self.disks != disks {
@@ -123,7 +127,7 @@ impl Retirer {
         match result {
             // A refused change or a failing disk must not hold up the other groups.
             Err(error @ (StepError::Change(_) | StepError::Disk(_))) => {
-                tracing::debug!(%error, "failed to remove a retiring placement group");
+                tracing::debug!(%error, "failed to remove an emptied placement group");
                 Ok(())
             }
             result => result,
@@ -157,6 +161,19 @@ async fn retire_surplus(term: &Term<'_>) -> Result<(), StepError> {
         tracing::info!(count = groups.len(), "retiring surplus placement groups");
     }
     Ok(())
+}
+
+/// Returns the active fallback groups, unless new blobs may need them.
+fn unused_fallbacks(term: &Term<'_>, layout: &Layout) -> Vec<PlacementGroupId> {
+    let pools = layout.topology().pools.iter();
+    let fallbacks = pools.filter(|pool| pool.is_fallback);
+    let groups = fallbacks.flat_map(|pool| layout.active_groups(pool.id));
+    let groups: Vec<_> = groups.copied().collect();
+    let is_writable = |pool| conversion::pool_obstacle(layout, term.shards, pool).is_none();
+    let is_unused = !groups.is_empty()
+        && is_settled(term, layout)
+        && layout.written_pools().into_iter().all(is_writable);
+    if is_unused { groups } else { Vec::new() }
 }
 
 /// Returns whether all disks of all placement groups are available and stay, and no lost shard waits.
@@ -219,7 +236,11 @@ async fn remove(term: &Term<'_>, group: &PlacementGroup) -> Result<(), StepError
             epoch: group.epoch,
         };
         term.meta.maintain(removal).await?;
-        tracing::info!(group = %group.id, "removed a retiring placement group");
+        if group.is_retiring {
+            tracing::info!(group = %group.id, "removed a retiring placement group");
+        } else {
+            tracing::info!(group = %group.id, "removed an unused fallback group");
+        }
     }
     Ok(())
 }
