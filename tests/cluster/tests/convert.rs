@@ -16,6 +16,9 @@ use crate::prepare_stop::{assert_exit, prepare_stop};
 
 const OBJECTS: u64 = 8;
 
+/// Number of objects with which chance cannot make the load of the disks look uneven.
+const SPREAD_OBJECTS: u64 = 120;
+
 const LOCKED: &str = "locked";
 
 #[test]
@@ -86,36 +89,57 @@ fn bucket_of_a_grown_cluster_is_converted_by_the_next_leader_and_survives_two_lo
 }
 
 #[test]
-fn objects_of_a_fallback_pool_move_to_the_write_pool_once_it_is_whole() {
+fn writes_without_one_of_three_machines_use_all_live_disks_and_return_to_the_write_pool() {
     let runtime = runtime();
     let arguments = [
         "--meta=1",
-        "--storage=4",
-        "--gateways=1",
-        "--profile=2+2",
+        "--storage=3",
+        "--disks=3",
+        "--gateways=2",
+        "--profile=4+2",
         "--set=meta.data_groups=2",
     ];
     let cluster = start_cluster("fallback", &arguments);
-    let client = first_client(&cluster);
+    let clients = cluster.clients();
     let bucket = create_buckets(&runtime, &cluster, "fallback", 1).remove(0);
-    let away = ["storage-1", "storage-2"];
-    let holders = ["storage-3", "storage-4"];
-    cluster.kill(&away);
-    cluster.wait_for_status("two nodes are down", |status| status.nodes_in("down") == 2);
-    put_all(&runtime, &client, &bucket);
-    assert_eq!(due_blobs(&cluster, &bucket), OBJECTS);
-
-    cluster.control("start", &away);
-    let bytes: u64 = (0..OBJECTS).map(|number| object(number).len_bytes()).sum();
-    let converted = || cluster.metric_sum(Role::Meta, "cairn_converted_bytes_total", &[]);
+    cluster.kill(&["storage-1"]);
+    cluster.wait_for_status("a node is down", |status| status.nodes_in("down") == 1);
+    let body = |number: u64| Pattern::of(&number.to_string(), 0, 20 * KIB);
+    let numbers = || 0..SPREAD_OBJECTS;
+    let puts = numbers()
+        .zip(clients.iter().cycle())
+        .map(|(number, client)| {
+            let put = Request::key("PUT", &bucket, &number.to_string());
+            let client = client.clone();
+            let put = put.body(body(number).bytes());
+            runtime.spawn(async move { client.send(put).await })
+        });
+    let puts: Vec<_> = puts.collect();
+    for put in puts {
+        let response = runtime.block_on(put).unwrap().unwrap();
+        assert_eq!(response.status, 200, "{}", response.text());
+    }
+    let written = written_bytes_by_disk(&cluster, &["storage-2", "storage-3"]);
+    // Each disk should have two thirds of the objects, and would have all of them in a single group.
+    let mean = written.iter().sum::<u64>() / 6;
+    let is_even = |bytes: &u64| (mean / 2..mean * 29 / 20).contains(bytes);
     assert!(
-        wait::until(TIMEOUT, || converted() == bytes),
-        "{}",
-        converted()
+        written.len() == 6 && written.iter().all(is_even),
+        "{written:?}"
     );
+    assert_eq!(due_blobs(&cluster, &bucket), SPREAD_OBJECTS);
+
+    cluster.control("start", &["storage-1"]);
+    let groups = || cluster.admin_stdout(&["placement-groups"]);
+    let has_returned = wait::until(TIMEOUT, || !groups().contains("fallback"));
+    assert!(has_returned, "{}", groups());
     assert_eq!(due_blobs(&cluster, &bucket), 0);
-    cluster.kill(&holders);
-    check_all(&runtime, &client, &bucket);
+    cluster.wait_for_status("all is well", |status| status.problems.is_empty());
+    cluster.kill(&["storage-2"]);
+    for number in numbers() {
+        let get = Request::key("GET", &bucket, &number.to_string());
+        assert!(send(&runtime, &clients[0], get) == body(number).bytes());
+    }
     cluster.finish(&[]);
 }
 
@@ -227,6 +251,19 @@ fn start_while_paused(cluster: &Cluster, other: &str) -> Value {
 fn convert(cluster: &Cluster, arguments: &[&str]) -> Value {
     let output = cluster.admin_stdout(&[&["convert", "--json"], arguments].concat());
     serde_json::from_str::<Value>(&output).unwrap()["conversions"].take()
+}
+
+/// Returns the bytes that each disk of these storage nodes has written.
+fn written_bytes_by_disk(cluster: &Cluster, nodes: &[&str]) -> Vec<u64> {
+    let metric = "cairn_disk_written_bytes_total";
+    let mut written = Vec::new();
+    for node in nodes {
+        let scrape = cluster.description().process(node).scrape().unwrap();
+        for disk in scrape.label_values(metric, "disk") {
+            written.push(scrape.count(metric, &[("disk", &disk)]));
+        }
+    }
+    written
 }
 
 fn due_blobs(cluster: &Cluster, bucket: &str) -> u64 {

@@ -138,6 +138,15 @@ impl Cluster {
             .collect()
     }
 
+    /// Returns a storage node, and the metadata node and the gateway with the same position, as far as they exist.
+    pub(crate) fn any_machine(&self) -> Vec<&'static Node> {
+        let position = fastrand::usize(..self.with_role(Role::Storage).len());
+        [Role::Storage, Role::Meta, Role::Gateway]
+            .into_iter()
+            .filter_map(|role| self.with_role(role).get(position).copied())
+            .collect()
+    }
+
     pub(crate) fn any(&self, role: Role) -> &'static Node {
         pick(&self.with_role(role))
     }

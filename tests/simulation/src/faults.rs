@@ -22,6 +22,8 @@ pub(crate) enum Fault {
     PowerCut,
     /// Power cut of all machines at once.
     Blackout,
+    /// Power cut of a storage node, a metadata node and a gateway at once, as if they shared a machine.
+    MachineCrash,
     Pause,
     /// Partition that separates one machine from all others.
     Isolation,
@@ -44,6 +46,7 @@ pub(crate) enum Fault {
     FlippedBits,
 }
 
+/// Faults among which every seed chooses.
 pub(crate) const FAULTS: [Fault; 20] = [
     Fault::Restart,
     Fault::Kill,
@@ -120,6 +123,7 @@ impl Fault {
         match self {
             Self::Restart | Self::Kill | Self::PowerCut => self.take_down(vec![node]).await?,
             Self::Blackout => self.take_down(cluster.nodes()).await?,
+            Self::MachineCrash => self.take_down(cluster.any_machine()).await?,
             Self::Pause => self.set(node, &machine.is_paused, false, true).await,
             Self::Isolation => self.disturb(links_of(cluster, node), Effect::Block).await,
             Self::MetadataCut => self.disturb(metadata_links(cluster), Effect::Block).await,
@@ -215,12 +219,13 @@ impl Fault {
         self.last(format!("{effect:?} {}", names.join(" "))).await;
     }
 
-    /// Ends the processes, and starts them again later. A blackout spares nodes that are already being restarted.
+    /// Ends the processes, and starts them again later. A fault of several nodes spares those that are already being
+    /// restarted.
     async fn take_down(self, nodes: Vec<&'static Node>) -> Result<()> {
         let mut held = Vec::new();
         for node in nodes {
             match self {
-                Self::Blackout => {
+                Self::Blackout | Self::MachineCrash => {
                     held.extend(node.control.try_lock().map(|control| (node, control)));
                 }
                 _ => held.push((node, node.control.lock().await)),

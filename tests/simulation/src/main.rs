@@ -87,7 +87,7 @@ fn run(arguments: &Arguments) -> Result<()> {
         contracts::run();
     }
     trace::start(printed);
-    let plan = plan::Plan::draw();
+    let plan = plan::Plan::draw(seed);
     world::run(plan.tick, async {
         report::finish(Box::pin(scenario::run(plan)).await)
     })

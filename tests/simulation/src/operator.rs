@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use crate::calls::{admin, eventually};
 use crate::cluster::{Cluster, Node};
 use crate::plan::{moments, pick};
+use crate::workload::Workload;
 use crate::world::disk::Drive;
 use crate::world::{databases, sleep_ms};
 
@@ -28,10 +29,13 @@ pub(crate) enum Change {
     /// Restarts a metadata node with an empty directory.
     WipeMetaNode,
     AddDataGroups,
+    /// Destroys a storage node, and the directory of one of several metadata nodes, right after a write. Then adds
+    /// another storage node.
+    LoseMachine,
 }
 
 /// Makes the change of the plan, and returns when the cluster has accepted all its steps.
-pub(crate) async fn run(cluster: &'static Cluster) -> Result<()> {
+pub(crate) async fn run(cluster: &'static Cluster, workload: &Workload) -> Result<()> {
     let Some(change) = cluster.plan.change else {
         return Ok(());
     };
@@ -61,15 +65,7 @@ pub(crate) async fn run(cluster: &'static Cluster) -> Result<()> {
         Change::RemoveDisk if cluster.plan.disks_per_node > 1 => {
             remove_disk(cluster, node, &drive).await?;
         }
-        Change::RemoveNode | Change::RemoveDisk => {
-            command(
-                cluster,
-                "drain",
-                json!({"targets": [node.name], "action": "start"}),
-            )
-            .await?;
-            remove(cluster, node).await?;
-        }
+        Change::RemoveNode | Change::RemoveDisk => drain_and_remove(cluster, node).await?,
         Change::ExchangeMetaNode => {
             let new = cluster.add(Role::Meta)?;
             new.start()?;
@@ -88,10 +84,12 @@ pub(crate) async fn run(cluster: &'static Cluster) -> Result<()> {
         Change::AddDataGroups => command(cluster, "add-groups", json!({"total": 3})).await?,
         Change::WipeMetaNode => {
             let _control = meta.control.lock().await;
-            meta.kill();
-            databases::settle()?;
-            std::fs::remove_dir_all(meta.meta_directory())?;
-            meta.start()?;
+            wipe(meta)?;
+        }
+        Change::LoseMachine => {
+            lose_machine(cluster, workload, node, meta).await?;
+            cluster.add(Role::Storage)?.start()?;
+            drain_and_remove(cluster, node).await?;
         }
     }
     Ok(())
@@ -162,6 +160,39 @@ async fn wait_for(
     .await
 }
 
+/// Restarts a metadata node with an empty directory.
+fn wipe(meta: &'static Node) -> Result<()> {
+    meta.kill();
+    databases::settle()?;
+    std::fs::remove_dir_all(meta.meta_directory())?;
+    meta.start()
+}
+
+/// Switches a storage node off for good as soon as a write is acknowledged. A disk of another node is full during that
+/// write, so a quorum that only counted disks would depend on the lost node.
+async fn lose_machine(
+    cluster: &Cluster,
+    workload: &Workload,
+    node: &Node,
+    meta: &'static Node,
+) -> Result<()> {
+    let _control = node.control.lock().await;
+    let _meta_control = meta.control.lock().await;
+    let mut others = cluster.with_role(Role::Storage);
+    others.retain(|other| other.name != node.name);
+    let full = pick(&pick(&others).drives.borrow());
+    full.condition.lock().is_full = true;
+    workload.write_until_acknowledged().await?;
+    tracing::info!("operator: {} is lost for good", node.name);
+    node.is_removed.set(true);
+    node.cut_power()?;
+    full.condition.lock().is_full = false;
+    if cluster.plan.meta_nodes > 1 {
+        wipe(meta)?;
+    }
+    Ok(())
+}
+
 async fn replace_disk(cluster: &Cluster, node: &Node, drive: &Drive) -> Result<()> {
     let disk = eventually(async || id_of(cluster, drive).await).await?;
     // The manual has the node keep running.
@@ -199,6 +230,12 @@ async fn remove_disk(cluster: &Cluster, node: &Node, drive: &Drive) -> Result<()
         .borrow_mut()
         .retain(|other| other.dir != drive.dir);
     Ok(())
+}
+
+async fn drain_and_remove(cluster: &Cluster, node: &Node) -> Result<()> {
+    let drain = json!({"targets": [node.name], "action": "start"});
+    command(cluster, "drain", drain).await?;
+    remove(cluster, node).await
 }
 
 /// Removes a node and switches it off. It is not restarted meanwhile, because it would then register again.

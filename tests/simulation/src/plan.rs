@@ -65,7 +65,17 @@ const SETTINGS: &[(&str, &[&str])] = &[
 ];
 
 impl Plan {
-    pub(crate) fn draw() -> Self {
+    /// Draws the plan of a seed. Every fourth seed has three machines with several disks.
+    pub(crate) fn draw(seed: u64) -> Self {
+        let mut plan = Self::draw_for_many_nodes();
+        if seed % 4 == 2 {
+            plan.move_to_three_machines();
+        }
+        plan
+    }
+
+    /// Draws a plan with at least one storage node for each shard.
+    fn draw_for_many_nodes() -> Self {
         // Without a profile, the cluster chooses one, and a wider one when it grows.
         let (profile, width) = pick(&[
             (Some("1+1"), 2),
@@ -131,6 +141,23 @@ impl Plan {
             pauses_repair: !needs_repair && fastrand::bool(),
             change,
             backup_settings: backups::draw_settings(),
+        }
+    }
+
+    /// Gives the plan three storage nodes with several disks, whose machines crash, and of which one may be lost.
+    fn move_to_three_machines(&mut self) {
+        self.storage_nodes = 3;
+        self.disks_per_node = pick(&[2, 2, 3]);
+        self.settings.remove("POOL_PROFILE");
+        let profile = pick(&[Some("4+2"), Some("4+2"), Some("2+1"), None]);
+        self.settings
+            .extend(profile.map(|profile| ("POOL_PROFILE", profile)));
+        self.faults.push(Fault::MachineCrash);
+        let needs_spare = matches!(self.change, Some(Change::RemoveNode | Change::RemoveDisk));
+        if needs_spare || one_in(3) {
+            self.change = Some(Change::LoseMachine);
+            self.faults.retain(|fault| !fault.destroys_data());
+            self.pauses_repair = false;
         }
     }
 

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use crate::backups::{self, Backups};
 use crate::calls::{admin, eventually};
 use crate::cluster::Cluster;
+use crate::faults::Fault;
 use crate::history::Bucket;
 use crate::inspector::Inspector;
 use crate::plan::Plan;
@@ -44,7 +45,11 @@ async fn take_course(cluster: &'static Cluster, backups: &Backups) -> Result<()>
 
     tracing::info!("the storm begins");
     let storm = world::elapsed()..world::elapsed() + cluster.plan.storm;
-    let operating = async { Box::pin(operator::run(cluster)).await.context("operator") };
+    let operating = async {
+        Box::pin(operator::run(cluster, &workload))
+            .await
+            .context("operator")
+    };
     tokio::try_join!(
         Box::pin(workload.run()),
         Box::pin(faults::storm(cluster)),
@@ -84,6 +89,9 @@ async fn take_course(cluster: &'static Cluster, backups: &Backups) -> Result<()>
         let inventory = inspector.inventory().await.context("health")?;
         checks::shards::check(&inventory)?;
         checks::orphans::check(&inventory)?;
+        if cluster.plan.faults.contains(&Fault::MachineCrash) {
+            checks::shards::check_fallbacks_are_gone(&inventory)?;
+        }
         is_healthy().await
     })
     .await?;

@@ -158,6 +158,19 @@ impl Workload {
         Ok(())
     }
 
+    /// Writes objects that are too long to be inline, until one is acknowledged. No other request changes that one.
+    pub(crate) async fn write_until_acknowledged(&self) -> Result<()> {
+        eventually(async || {
+            let len = self.unused_len(fastrand::usize(20_000..60_000));
+            let action = Action::Put { len, lock: None };
+            let request = Request::new(pick(&Bucket::ALL), &format!("kept-{len}"), action);
+            let write = self.perform(request, Duration::from_secs(30)).await?;
+            ensure!(write.outcome == Outcome::Written, "{write}");
+            Ok(())
+        })
+        .await
+    }
+
     /// Lists and reads everything. In a healthy cluster, each request must succeed at once.
     pub(crate) async fn read_everything(&self, bucket: Bucket) -> Result<()> {
         let succeed = async |key: &str, action| {
@@ -302,7 +315,11 @@ impl Workload {
     }
 
     fn draw_len(&self) -> usize {
-        let mut len = fastrand::usize(LEN_MIN..pick(&[1000, 20_000, 60_000]));
+        self.unused_len(fastrand::usize(LEN_MIN..pick(&[1000, 20_000, 60_000])))
+    }
+
+    /// Returns the first length from `len` on that no other body has.
+    fn unused_len(&self, mut len: usize) -> usize {
         while !self.used_lens.borrow_mut().insert(len) {
             len += 1;
         }

@@ -26,6 +26,7 @@ pub(crate) fn check(inventory: &Inventory) -> Result<()> {
 }
 
 /// While repair is paused and cannot hide a loss, some disk has each shard that the commit has counted as durable.
+/// Those shards survive the loss of any node that their group survives.
 pub(crate) fn check_before_repair(inventory: &Inventory) -> Result<()> {
     for (blob, entry) in &inventory.referenced {
         for number in entry.extent.shards() {
@@ -36,6 +37,44 @@ pub(crate) fn check_before_repair(inventory: &Inventory) -> Result<()> {
                 entry.key.as_str()
             );
         }
+        check_loss_of_each_node(inventory, entry)?;
+    }
+    Ok(())
+}
+
+/// In the end, all blobs have returned from the fallback groups, and those groups are removed.
+pub(crate) fn check_fallbacks_are_gone(inventory: &Inventory) -> Result<()> {
+    let layout = &inventory.layout;
+    let groups = layout.topology().placement_groups.iter();
+    let left = groups.filter(|group| layout.is_fallback(group)).count();
+    ensure!(left == 0, "shards: {left} fallback groups are left");
+    Ok(())
+}
+
+fn check_loss_of_each_node(inventory: &Inventory, entry: &BlobEntry) -> Result<()> {
+    let layout = &inventory.layout;
+    let extent = &entry.extent;
+    let group = layout.placement_group(extent.blob.placement_group());
+    let members = &group
+        .context("shards: a placement group is missing")?
+        .members;
+    let nodes: Vec<_> = members
+        .iter()
+        .map(|disk| layout.disk(*disk).map(|disk| disk.node))
+        .collect();
+    let count_on = |node| nodes.iter().filter(|other| *other == node).count();
+    if nodes.iter().any(|node| count_on(node) > extent.profile.m()) {
+        return Ok(());
+    }
+    for lost in &nodes {
+        let left = extent.shards().filter(|number| {
+            !extent.missing_shards.contains(number) && nodes.get(usize::from(*number)) != Some(lost)
+        });
+        ensure!(
+            left.count() >= extent.profile.k(),
+            "shards: {} was committed with shards that depend on one node",
+            entry.key.as_str()
+        );
     }
     Ok(())
 }
