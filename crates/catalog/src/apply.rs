@@ -26,6 +26,7 @@ mod object_settings;
 mod order;
 mod owner_quota;
 mod quota;
+mod read_ahead;
 mod repair;
 mod replication;
 mod request;
@@ -51,6 +52,7 @@ use crate::record::group::{Digested, GroupRow, StateHashRow};
 use crate::store::{Store, StoreError, Txn};
 use crate::{hash, key, query};
 
+pub use self::read_ahead::read_ahead;
 pub use self::version::adapt_to_version;
 pub use cairn_types::namespace::APPLY_VERSION;
 

@@ -25,7 +25,9 @@ mod record;
 mod restore;
 mod store;
 
-pub use apply::{APPLY_VERSION, Applied, ApplyError, adapt_to_version, apply, has_pending_cleanup};
+pub use apply::{
+    APPLY_VERSION, Applied, ApplyError, adapt_to_version, apply, has_pending_cleanup, read_ahead,
+};
 #[cfg(feature = "audit")]
 pub use audit::{Inconsistency, audit};
 pub use clock::{NextClock, next_clock};
