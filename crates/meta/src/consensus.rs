@@ -8,7 +8,10 @@ use cairn_runtime::millis;
 use cairn_types::namespace::{Refusal, Reply};
 use openraft::alias::{
     EntryOf, InstantOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf,
+    WatchReceiverOf,
 };
+use openraft::async_runtime::WatchReceiver;
+use openraft::metrics::RaftDataMetrics;
 use openraft::{BasicNode, Config, ConfigError, SnapshotPolicy};
 
 use crate::state::{SnapshotData, StateMachine};
@@ -39,6 +42,14 @@ pub(crate) type Membership = openraft::Membership<u64, BasicNode>;
 pub(crate) type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
 /// Snapshot that is being sent or received.
 pub(crate) type Snapshot = SnapshotOf<TypeConfig, SnapshotData>;
+
+/// Progress of a group's log. openraft publishes an entry here after it has offered the entry for replication.
+pub(crate) type LogProgress = WatchReceiverOf<TypeConfig, RaftDataMetrics<TypeConfig>>;
+
+/// Waits until the last entry of the log meets a condition, or the group has stopped. Cancel safe.
+pub(crate) async fn wait_for_log(mut log: LogProgress, is_met: impl Fn(Option<LogId>) -> bool) {
+    while !is_met(log.borrow_and_update().last_log) && log.changed().await.is_ok() {}
+}
 
 /// Encoded `Command`, decoded only when it is applied.
 #[derive(Debug, Clone, PartialEq, Eq)]

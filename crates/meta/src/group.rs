@@ -254,6 +254,10 @@ impl Group {
         if encoded.len() > MAX_COMMAND_LEN {
             return Err(ProposeError::TooLong(encoded.len()));
         }
+        // A leader that is cut off gets no results, so its caller would wait in vain.
+        if !self.proposals.has_room(encoded.len()) && !self.has_live_leader() {
+            return Err(ProposeError::NotLeader(None));
+        }
         self.wake_for_write().await;
         let written = self.proposals.write(Proposal(encoded)).await;
         let written = written.map_err(|fatal| ProposeError::Stopped(fatal.to_string()))?;

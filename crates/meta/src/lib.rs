@@ -4,7 +4,7 @@
 //! 1. `service` receives it, and `node` turns it into a command with a time and random bits.
 //! 2. `group` proposes the command to openraft.
 //! 3. `log` makes the log entry durable, with one sync for the entries of all groups.
-//! 4. Once a majority has the entry, `state` applies it through the catalog, in one write without a sync.
+//! 4. Once a majority has the entry, `state` applies it through the catalog, without a sync.
 //! 5. `service` responds.
 //!
 //! Before a query reads the tables, a majority confirms that this node leads.
@@ -50,6 +50,7 @@ mod scrub;
 mod service;
 mod skew;
 mod space;
+mod spacing;
 mod stand_ins;
 mod starter;
 mod state;

@@ -26,7 +26,7 @@ use crate::consensus::{Entry, LogId, TypeConfig, Vote};
 use crate::database::{AccessError, Database, GroupRow};
 use crate::service::messages::{Stored, entry_len};
 
-use tail::Tail;
+use tail::{Tail, TailLimits};
 use writer::Job;
 
 pub(crate) use sizes::{LogSizes, plan_purge};
@@ -68,10 +68,14 @@ impl GroupLog {
         let from = entry_key(group, 0);
         let to = entry_key(group, u64::MAX);
         let len = database.log_len(&from, &to);
-        let tail_len = database.space().resources().log_tail_len();
+        let resources = database.space().resources();
+        let limits = TailLimits {
+            applied_len: resources.log_tail_len(),
+            unapplied_len: resources.unapplied_len(),
+        };
         Ok(Self {
             group,
-            tail: Arc::new(Tail::new(ends, len, tail_len)),
+            tail: Arc::new(Tail::new(ends, len, limits)),
             database,
             writer,
         })
@@ -95,9 +99,10 @@ impl GroupLog {
         end: u64,
         limit: Option<usize>,
     ) -> io::Result<Vec<Entry>> {
-        self.tail.read_consistently(start, end, |range, recent| {
-            self.complete_from_disk(range, recent, limit)
-        })
+        self.tail
+            .read_consistently(start, end, limit, |range, recent| {
+                self.complete_from_disk(range, recent, limit)
+            })
     }
 
     /// Like `read`, for Raft's tasks, which may use a timer next.
@@ -108,11 +113,13 @@ impl GroupLog {
         limit: Option<usize>,
     ) -> io::Result<Vec<Entry>> {
         let has_blocked = AtomicBool::new(false);
-        let entries = self.tail.read_consistently(start, end, |range, recent| {
-            let split = recent.first().map_or(range.end, |entry| entry.log_id.index);
-            has_blocked.fetch_or(range.start < split, Ordering::Relaxed);
-            self.complete_from_disk(range, recent, limit)
-        });
+        let entries = self
+            .tail
+            .read_consistently(start, end, limit, |range, recent| {
+                let split = recent.first().map_or(range.end, |entry| entry.log_id.index);
+                has_blocked.fetch_or(range.start < split, Ordering::Relaxed);
+                self.complete_from_disk(range, recent, limit)
+            });
         if has_blocked.into_inner() {
             return_to_worker().await;
         }
@@ -254,6 +261,8 @@ impl RaftLogReader<TypeConfig> for GroupLog {
             std::future::ready(match step {
                 Ok(entries) => {
                     let last = entries.last().map(|entry| entry.log_id.index);
+                    // openraft streams entries only in order to apply them.
+                    log.tail.set_applied(last.map_or(next, |last| last + 1));
                     last.map(|last| (entries.into_iter().map(Ok).collect::<Vec<_>>(), last + 1))
                 }
                 Err(error) => Some((vec![Err(error)], u64::MAX)),

@@ -32,15 +32,8 @@ const HARMLESS: [&str; 5] = [
     crate::backup::replay::TRIAL_DIRECTORY,
 ];
 
-/// Threads for the long reads of background work, and for snapshots.
-const POOL_THREADS: usize = 2;
-
 /// Threads for the long reads that S3 requests wait for.
 const REQUEST_THREADS: usize = 4;
-
-/// Maximum number of threads in Raft's dedicated runtime. Raft has its own runtime so that load elsewhere does
-/// not cause elections.
-const RAFT_THREADS: usize = 2;
 
 /// Failure to start a metadata node.
 #[derive(Debug, thiserror::Error)]
@@ -179,15 +172,10 @@ pub(crate) struct Opened {
     pub(crate) threads: Vec<JoinHandle<()>>,
 }
 
+/// Starts a runtime for Raft alone, so that load elsewhere does not cause elections.
 fn start_raft_runtime(config: &MetaConfig) -> std::io::Result<DedicatedRuntime> {
     let has_network = config.frontiers.is_none();
-    // Without network work or a spare core, a second thread is mostly woken in vain. Applying entries still
-    // runs on further threads (see `blocking`).
-    let threads = if has_network && cairn_runtime::process::cores() > RAFT_THREADS {
-        RAFT_THREADS
-    } else {
-        1
-    };
+    let threads = config.resources.raft_threads(has_network);
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     // A thread that also waits for sockets costs more to wake.
     if has_network {
@@ -218,10 +206,11 @@ pub(crate) async fn open(
         let reason = "data_groups must be between 1 and 1,000".to_owned();
         return Err(OpenError::Config(reason));
     }
+    let long_reads = config.resources.long_reads();
+    let pool = start_pool(long_reads)?;
     let failure = FailureCell::new();
     let runtime = start_raft_runtime(&config).map_err(OpenError::Threads)?;
     let recovered = recover_on(&runtime.handle(), &config, metrics, &failure).await?;
-    let pool = start_pool(POOL_THREADS)?;
     let request_pool = start_pool(REQUEST_THREADS)?;
     let activated = Arc::new(AtomicU32::new(1));
     let skew = Arc::new(ClockSkew::new(Arc::clone(&clock)));
@@ -246,7 +235,7 @@ pub(crate) async fn open(
         started_without_cluster: recovered.label.cluster.is_none(),
         leases: shared.leases,
         dir: config.dir,
-        peers: Peers::new(config.dial, Arc::clone(&skew), shared.stand_ins),
+        peers: Peers::new(config.dial, Arc::clone(&skew), shared.stand_ins, long_reads),
         clock,
         skew,
         pool,

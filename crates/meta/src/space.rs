@@ -60,6 +60,9 @@ const MIN_BALLAST_LEN: u64 = 2 * MIB;
 /// Share of a disk from which a node can afford the reserve for large files and concurrent compactions.
 const LARGE_DISK_LEN: u64 = 32 * 1024 * MIB;
 
+/// Size of a write buffer on a disk of some gigabytes. The fixed reserve and the sizes of files are made for it.
+pub(crate) const USUAL_WRITE_BUFFER_LEN: u64 = 16 * MIB;
+
 /// Limit on the Raft logs of a node in memory. Such a node has no followers that could need old entries.
 const MEMORY_LOG_LEN: u64 = 4 * MIB;
 
@@ -136,7 +139,7 @@ impl Space {
         let space = Self {
             dir: dir.to_owned(),
             sharers,
-            write_buffer_len: (size / 256 / sharers).clamp(MIB / 4, medium.max_write_buffer_len()),
+            write_buffer_len: medium.write_buffer_len(size / sharers, 1),
             medium,
             resources: Resources::default(),
             state: Mutex::default(),
@@ -151,7 +154,9 @@ impl Space {
 
     /// Replaces the default limits of the database.
     pub(crate) fn within(mut self, resources: Resources) -> Self {
-        self.write_buffer_len = resources.buffer_len.clamp(MIB / 4, self.write_buffer_len);
+        let share = self.state().size / self.sharers;
+        let limit = self.medium.write_buffer_len(share, resources.cores);
+        self.write_buffer_len = resources.buffer_len.clamp(MIB / 4, limit);
         self.resources = resources;
         if !self.is_large() {
             self.resources.threads = 2;
@@ -318,7 +323,8 @@ impl Space {
         if let Ok((size, available)) = measured {
             let freed_len = state.peak_files_len - state.usage.files_len;
             let available = available.saturating_add(self.medium.reusable_len(size, freed_len));
-            let fixed = fixed_reserve(size);
+            let extra_buffer_len = self.write_buffer_len.saturating_sub(USUAL_WRITE_BUFFER_LEN);
+            let fixed = fixed_reserve(size) + 16 * extra_buffer_len;
             let compactions_len = self.resources.compactions() * state.usage.compaction_len;
             // Reserving 1/32 of the total file size lets `reclaim` rewrite all files in a bounded number of
             // steps.

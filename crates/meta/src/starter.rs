@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cairn_runtime::{Metrics, SharedClock, Tasks, error_chain, threads};
@@ -21,13 +21,14 @@ use crate::node::Node;
 use crate::node_heartbeats::NodeHeartbeats;
 use crate::open::OpenError;
 use crate::recovery::check_log;
-use crate::service::peers::{GroupNetwork, Pacing, Peers};
-use crate::state::{ReadCounters, StateMachine, Tables};
+use crate::service::peers::{GroupAppends, GroupNetwork, Pacing, Peers};
+use crate::state::{ApplyThreads, ReadCounters, StateMachine, Tables};
 use crate::watermark::Position;
 
 /// Starts Raft groups, their heartbeats and their supervision.
 pub(crate) struct GroupStarter {
     parts: StarterParts,
+    apply_threads: Option<ApplyThreads>,
 }
 
 /// Dependencies of a `GroupStarter`.
@@ -67,7 +68,12 @@ type RecoveredGroup = (GroupLog, Arc<Tables>);
 impl GroupStarter {
     /// Creates a starter without starting any group.
     pub(crate) fn new(parts: StarterParts) -> Self {
-        Self { parts }
+        let count = parts.storage.database.space().resources().apply_threads();
+        let apply_threads = ApplyThreads::new(parts.runtime.clone(), count);
+        Self {
+            parts,
+            apply_threads,
+        }
     }
 
     /// Returns Raft's dedicated runtime.
@@ -163,20 +169,31 @@ impl GroupStarter {
         let machine = StateMachine::new(Arc::clone(&tables), activated, entries);
         let machine = machine.map_err(|error| OpenError::group(dir, number, &error))?;
         let machine = machine.timed(parts.metrics.seconds("cairn_raft_apply_seconds", &[]));
+        let machine = machine.with_threads(self.apply_threads.clone());
+        let window_len = parts.storage.database.space().resources().window_len();
+        let appends = Arc::new(GroupAppends {
+            pacing: Pacing::of(&tables),
+            window_len,
+            log: OnceLock::new(),
+            pipelined: parts
+                .metrics
+                .counter("cairn_raft_pipelined_appends_total", &[]),
+        });
         let network = GroupNetwork {
             peers: peers.clone(),
             group: number,
-            pacing: Pacing::of(&tables),
+            appends: Arc::clone(&appends),
         };
         let raft_config = Arc::clone(&parts.raft_config);
         let raft = GroupRaft::new(node.get(), raft_config, network, log.clone(), machine)
             .await
             .map_err(|error| OpenError::group(dir, number, &error))?;
+        appends.log.get_or_init(|| raft.data_metrics());
         // `start_heartbeats` sends the heartbeats of all groups together.
         raft.runtime_config().heartbeat(false);
         let group = Group::new(GroupParts {
             id,
-            proposals: Proposals::start(raft.clone(), self.runtime(), &parts.metrics),
+            proposals: Proposals::start(raft.clone(), window_len, self.runtime(), &parts.metrics),
             raft,
             tables,
             log,

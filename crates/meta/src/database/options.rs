@@ -6,7 +6,7 @@ use rocksdb::{
 };
 
 use super::Resources;
-use crate::space::Space;
+use crate::space::{Space, USUAL_WRITE_BUFFER_LEN};
 
 /// Values of at least this length, mostly inline objects, are stored in separate files of RocksDB. Compaction
 /// rarely copies these files.
@@ -114,7 +114,7 @@ impl Tuning {
             options.set_compression_type(DBCompressionType::Lz4);
             options.set_enable_blob_files(true);
             options.set_min_blob_size(MIN_BLOB_LEN);
-            options.set_blob_file_size(2 * self.buffer_len);
+            options.set_blob_file_size(self.files_len(2));
             options.set_enable_blob_gc(true);
         } else {
             // Under load, log entries are deleted after seconds to minutes, so compressing them does not pay off.
@@ -144,11 +144,16 @@ impl Tuning {
         } else {
             ("0", "1")
         };
-        let buffers = |count: u64| (count * self.buffer_len).to_string();
         [
-            ("target_file_size_base", buffers(file)),
-            ("max_bytes_for_level_base", buffers(level)),
-            ("max_compaction_bytes", buffers(compaction)),
+            ("target_file_size_base", self.files_len(file).to_string()),
+            (
+                "max_bytes_for_level_base",
+                self.buffers_len(level).to_string(),
+            ),
+            (
+                "max_compaction_bytes",
+                self.files_len(compaction).to_string(),
+            ),
             (VALUE_AGE_CUTOFF, cutoff.to_owned()),
             // Fraction of garbage in value files that makes RocksDB start a compaction to rewrite them; 1
             // means never.
@@ -161,6 +166,11 @@ impl Tuning {
                 (mode == CompactionMode::Paused).to_string(),
             ),
         ]
+    }
+
+    /// Like `buffers_len`, for the sizes that decide how much space a compaction needs.
+    fn files_len(&self, count: u64) -> u64 {
+        count * self.buffer_len.min(USUAL_WRITE_BUFFER_LEN)
     }
 
     fn buffers_len(&self, count: u64) -> usize {

@@ -28,6 +28,14 @@ impl LogEnds {
     }
 }
 
+/// Total size in bytes of the entries that stay in memory after they are durable.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct TailLimits {
+    pub(crate) applied_len: usize,
+    /// Higher limit, which holds while the oldest entry still has to be applied.
+    pub(crate) unapplied_len: usize,
+}
+
 /// In-memory end of a log.
 #[derive(Debug)]
 pub(crate) struct Tail {
@@ -40,8 +48,9 @@ struct TailState {
     /// Newest entries, consecutive up to `ends.last`. Includes every entry that is not durable yet.
     recent: VecDeque<Entry>,
     recent_len: usize,
-    /// Total size in bytes of the entries that stay in memory after they are durable.
-    recent_len_max: usize,
+    limits: TailLimits,
+    /// Index below which the entries have been read in order to apply them.
+    applied_len: u64,
     /// Index below which all entries are durable.
     durable_len: u64,
     sizes: LogSizes,
@@ -52,14 +61,15 @@ struct TailState {
 
 impl Tail {
     /// Creates the tail for a log loaded from disk. `len` is the log's approximate size in bytes.
-    pub(crate) fn new(ends: LogEnds, len: u64, recent_len_max: usize) -> Self {
+    pub(crate) fn new(ends: LogEnds, len: u64, limits: TailLimits) -> Self {
         let first = ends.purged.map_or(0, |purged| purged.index + 1);
         Self {
             state: Mutex::new(TailState {
                 ends,
                 recent: VecDeque::new(),
                 recent_len: 0,
-                recent_len_max,
+                limits,
+                applied_len: 0,
                 durable_len: ends.log_len(),
                 sizes: LogSizes::estimate(first..ends.log_len(), len),
                 epoch: 0,
@@ -91,11 +101,12 @@ impl Tail {
         &self,
         start: u64,
         end: u64,
+        limit: Option<usize>,
         mut read: impl FnMut(Range<u64>, Vec<Entry>) -> T,
     ) -> T {
         loop {
             let epoch = self.state.lock().epoch;
-            let (range, recent) = self.slice(start, end);
+            let (range, recent) = self.slice(start, end, limit);
             let result = read(range, recent);
             if self.state.lock().epoch == epoch {
                 return result;
@@ -104,8 +115,8 @@ impl Tail {
     }
 
     /// Clamps `start..end` to the bounds of the log. Returns the clamped range and those of its entries that
-    /// are in memory, which are always its last ones.
-    fn slice(&self, start: u64, end: u64) -> (Range<u64>, Vec<Entry>) {
+    /// are in memory, which are always its last ones. They end with the entry that reaches `limit` bytes.
+    fn slice(&self, start: u64, end: u64, limit: Option<usize>) -> (Range<u64>, Vec<Entry>) {
         let state = self.state.lock();
         let first = state.ends.purged.map_or(0, |purged| purged.index + 1);
         let start = start.max(first);
@@ -116,10 +127,16 @@ impl Tail {
         let older = state
             .recent
             .partition_point(|entry| entry.log_id.index < start);
+        let mut remaining = limit.unwrap_or(usize::MAX);
         let recent = state
             .recent
             .range(older..)
             .take_while(|entry| entry.log_id.index < end)
+            .take_while(|entry| {
+                let has_room = remaining > 0;
+                remaining = remaining.saturating_sub(entry_len(entry));
+                has_room
+            })
             .cloned()
             .collect();
         (start..end, recent)
@@ -160,6 +177,13 @@ impl Tail {
             state.durable_len = state.durable_len.max(log_len);
             state.evict_durable();
         }
+    }
+
+    /// Records that the entries below `log_len` have been read in order to apply them.
+    pub(crate) fn set_applied(&self, log_len: u64) {
+        let mut state = self.state.lock();
+        state.applied_len = log_len;
+        state.evict_durable();
     }
 
     /// Truncates the log to `log_len`, with `last` as the last entry. Returns whether anything was removed.
@@ -203,12 +227,16 @@ impl Tail {
 
 impl TailState {
     fn evict_durable(&mut self) {
-        while self.recent_len > self.recent_len_max
-            && self
-                .recent
-                .front()
-                .is_some_and(|entry| entry.log_id.index < self.durable_len)
-        {
+        while let Some(oldest) = self.recent.front() {
+            let index = oldest.log_id.index;
+            let limit = if index < self.applied_len {
+                self.limits.applied_len
+            } else {
+                self.limits.unapplied_len
+            };
+            if self.recent_len <= limit || index >= self.durable_len {
+                break;
+            }
             let evicted = self.recent.pop_front();
             self.recent_len -= evicted.as_ref().map_or(0, entry_len);
         }

@@ -241,7 +241,7 @@ async fn reads_during_truncations_return_one_state_of_the_log() {
     let dir = tempfile::tempdir().unwrap();
     let mut storage = Storage::open(dir.path());
     // The first entry is too large to stay in memory, so every read has to get it from disk.
-    let entries = |term| [entry(term, 0, 2 * READ_LEN), entry(term, 1, 8)];
+    let entries = |term| [entry(term, 0, 3 * READ_LEN), entry(term, 1, 8)];
     storage.log.blocking_append(entries(1)).await.unwrap();
     let reader = storage.log.clone();
     let mut writer = storage.log.clone();
@@ -251,7 +251,7 @@ async fn reads_during_truncations_return_one_state_of_the_log() {
     });
     let runtime = tokio::runtime::Handle::current();
     let reading = tokio::task::spawn_blocking(move || {
-        reader.tail.read_consistently(0, 2, |range, recent| {
+        reader.tail.read_consistently(0, 2, None, |range, recent| {
             if let Some(rewrite) = rewrite.take() {
                 runtime.block_on(rewrite);
             }

@@ -269,6 +269,7 @@ pub(crate) fn append_request(
         previous: request.prev_log_id.as_ref().map(Stored::to_proto),
         entries: request.entries.iter().map(Stored::to_proto).collect(),
         committed: request.leader_commit.as_ref().map(Stored::to_proto),
+        is_pipelined: false,
     }
 }
 
@@ -306,6 +307,7 @@ pub(crate) fn append_response(
         kind: kind.into(),
         matching: matching.map(Stored::to_proto),
         vote: vote.map(Stored::to_proto),
+        accepts_pipelining: true,
     }
 }
 

@@ -7,6 +7,7 @@
 
 mod commits;
 mod pacing;
+mod pipeline;
 mod snapshots;
 
 use std::collections::{BTreeSet, HashMap};
@@ -20,6 +21,7 @@ use cairn_rpc::proto::raft::raft_client::RaftClient;
 use cairn_rpc::proto::raft::{HeartbeatRequest, HoldProposalsRequest};
 use cairn_rpc::server::MAX_MESSAGE_LEN;
 use cairn_runtime::RwLock;
+use cairn_runtime::metrics::Counter;
 use cairn_types::id::{ClusterId, GroupId, NodeId};
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
@@ -38,12 +40,14 @@ use super::bootstrap::{self, Identity};
 use super::heartbeats::HeartbeatBatches;
 use super::messages::{self, MessageError, SnapshotHeader};
 use crate::config::Dial;
-use crate::consensus::{Snapshot, TypeConfig, Vote};
+use crate::consensus::{LogId, LogProgress, Snapshot, TypeConfig, Vote, wait_for_log};
 use crate::group::IdlePosition;
 use crate::skew::ClockSkew;
 use crate::space::PeerRooms;
 use crate::stand_ins::StandIns;
 use crate::state::SnapshotData;
+use commits::{AppendRequest, AppendRequests};
+use pipeline::{AppendWindow, Appended, Follower};
 use snapshots::SnapshotTransfers;
 
 pub(crate) use pacing::Pacing;
@@ -52,6 +56,9 @@ pub(crate) use pacing::Pacing;
 /// about two seconds. Appends get longer than heartbeats because the peer syncs the entries before it
 /// responds.
 const APPEND_TIMEOUT_FACTOR: u32 = 7;
+
+/// Part of the heartbeat timeout that an append may take before fewer bytes are kept in flight.
+const APPEND_LATENCY_DIVISOR: u32 = 4;
 
 /// Timeout for a peer to report its identity.
 const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -105,8 +112,13 @@ struct OpenChannel {
 }
 
 impl Peers {
-    /// Creates an empty set of connections. `dial` opens them on demand.
-    pub(crate) fn new(dial: Dial, skew: Arc<ClockSkew>, stand_ins: StandIns) -> Self {
+    /// Creates an empty set of connections. `dial` opens them on demand. At most `snapshots` snapshots are sent at once.
+    pub(crate) fn new(
+        dial: Dial,
+        skew: Arc<ClockSkew>,
+        stand_ins: StandIns,
+        snapshots: usize,
+    ) -> Self {
         Self {
             shared: Arc::new(SharedPeers {
                 dial,
@@ -115,7 +127,7 @@ impl Peers {
                 caller: OnceLock::new(),
                 channels: RwLock::default(),
                 heartbeats: HeartbeatBatches::default(),
-                transfers: SnapshotTransfers::new(),
+                transfers: SnapshotTransfers::new(snapshots),
                 stand_ins,
             }),
         }
@@ -215,7 +227,7 @@ impl Peers {
             peers: self.clone(),
             group,
             target,
-            pacing: None,
+            appends: Arc::default(),
         }
     }
 
@@ -382,31 +394,76 @@ pub(crate) struct MemberNetwork {
     peers: Peers,
     group: u16,
     target: u64,
-    pacing: Option<Arc<Pacing>>,
+    appends: Arc<GroupAppends>,
 }
 
-impl RaftNetworkV2<TypeConfig> for MemberNetwork {
-    type SnapshotData = SnapshotData;
+/// Settings and state for the appends of one group to all its members.
+#[derive(Default)]
+pub(crate) struct GroupAppends {
+    /// Set if all replicas run in this process.
+    pub(crate) pacing: Option<Arc<Pacing>>,
+    /// Limit on the bytes in flight to one member.
+    pub(crate) window_len: usize,
+    /// The leader's own log; set once the group runs.
+    pub(crate) log: OnceLock<LogProgress>,
+    /// Appends that were sent while an earlier one was in flight.
+    pub(crate) pipelined: Counter,
+}
 
-    async fn append_entries(
-        &mut self,
-        request: AppendEntriesRequest<TypeConfig>,
+/// Connection to a member, with the timeouts of one stream of appends.
+struct TimedMember<'a> {
+    network: &'a MemberNetwork,
+    option: RPCOption,
+}
+
+impl<'a> Follower<'a> for TimedMember<'a> {
+    fn append(
+        &self,
+        request: AppendRequest,
+        is_pipelined: bool,
+    ) -> BoxFuture<'a, Result<Appended, RpcError>> {
+        Box::pin(
+            self.network
+                .append(request, is_pipelined, self.option.clone()),
+        )
+    }
+
+    fn wait_for_entry_after(&self, sent: Option<LogId>) -> BoxFuture<'a, ()> {
+        match self.network.appends.log.get() {
+            Some(log) => Box::pin(wait_for_log(log.clone(), move |last| last > sent)),
+            None => Box::pin(std::future::pending()),
+        }
+    }
+}
+
+impl MemberNetwork {
+    async fn append(
+        &self,
+        request: AppendRequest,
+        is_pipelined: bool,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
+    ) -> Result<Appended, RpcError> {
         let peers = &self.peers;
         let group = self.group;
         let target = self.target;
+        let unpipelined = |response| Appended {
+            response,
+            accepts_pipelining: false,
+        };
         if peers.shared.stand_ins.contains(group, target) {
-            return Ok(AppendEntriesResponse::Success);
+            return Ok(unpipelined(AppendEntriesResponse::Success));
         }
-        if request.entries.is_empty() {
+        if is_pipelined {
+            self.appends.pipelined.inc();
+        } else if request.entries.is_empty() {
             return peers
                 .send_heartbeat((group, target), &request, option.soft_ttl())
-                .await;
+                .await
+                .map(unpipelined);
         }
-        let request = peers
-            .shared
-            .request(messages::append_request(group, &request));
+        let mut message = messages::append_request(group, &request);
+        message.is_pipelined = is_pipelined;
+        let request = peers.shared.request(message);
         let (channel, caller) = peers.connection(group, target).map_err(unreachable)?;
         let call = async {
             match channel.direct_metadata() {
@@ -419,7 +476,23 @@ impl RaftNetworkV2<TypeConfig> for MemberNetwork {
             .shared
             .response((group, target), timeout, call)
             .await?;
-        messages::read_append_response(response).map_err(|error| malformed(&error))
+        Ok(Appended {
+            accepts_pipelining: response.accepts_pipelining,
+            response: messages::read_append_response(response)
+                .map_err(|error| malformed(&error))?,
+        })
+    }
+}
+
+impl RaftNetworkV2<TypeConfig> for MemberNetwork {
+    type SnapshotData = SnapshotData;
+
+    async fn append_entries(
+        &mut self,
+        request: AppendEntriesRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
+        Ok(self.append(request, false, option).await?.response)
     }
 
     fn stream_append<S>(
@@ -431,16 +504,28 @@ impl RaftNetworkV2<TypeConfig> for MemberNetwork {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         // Followers act on their own tables of the root group, so its entries and commits are sent at once.
-        let requests = if self.group == GroupId::ROOT.get() {
-            input.boxed()
+        let is_root = self.group == GroupId::ROOT.get();
+        let filter: fn(AppendRequests) -> AppendRequests = if is_root {
+            std::convert::identity
         } else {
-            let requests = commits::batch_commits(input.boxed());
-            match &self.pacing {
-                Some(pacing) => Arc::clone(pacing).pace(self.target, requests),
-                None => requests,
-            }
+            commits::batch_commits
         };
-        stream_append_sequential::<TypeConfig, _, _>(self, requests, option)
+        // Within a process there is no distance to hide, and a follower syncs one batch at a time anyway.
+        if let Some(pacing) = self.appends.pacing.clone() {
+            let mut requests = filter(input.boxed());
+            if !is_root {
+                requests = pacing.pace(self.target, requests);
+            }
+            return stream_append_sequential::<TypeConfig, _, _>(self, requests, option);
+        }
+        let latency_max = option.hard_ttl() / APPEND_LATENCY_DIVISOR;
+        let window = AppendWindow::new(self.appends.window_len, latency_max);
+        let member = TimedMember {
+            network: self,
+            option,
+        };
+        let results = pipeline::send(member, input.boxed(), filter, window);
+        Box::pin(std::future::ready(Ok(results)))
     }
 
     async fn vote(
@@ -547,7 +632,7 @@ impl RaftNetworkV2<TypeConfig> for MemberNetwork {
 pub(crate) struct GroupNetwork {
     pub(crate) peers: Peers,
     pub(crate) group: u16,
-    pub(crate) pacing: Option<Arc<Pacing>>,
+    pub(crate) appends: Arc<GroupAppends>,
 }
 
 impl RaftNetworkFactory<TypeConfig> for GroupNetwork {
@@ -556,7 +641,7 @@ impl RaftNetworkFactory<TypeConfig> for GroupNetwork {
     async fn new_client(&mut self, target: u64, node: &BasicNode) -> Self::Network {
         self.peers.set_address(self.group, target, &node.addr);
         MemberNetwork {
-            pacing: self.pacing.clone(),
+            appends: Arc::clone(&self.appends),
             ..self.peers.member(self.group, target)
         }
     }

@@ -15,7 +15,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::admit;
 use super::messages::{self, MessageError, SnapshotHeader, Stored};
 use super::slow_appends::SlowAppends;
-use crate::consensus::{Snapshot, TypeConfig, Vote};
+use crate::consensus::{Snapshot, TypeConfig, Vote, wait_for_log};
 use crate::group::Group;
 use crate::node::Node;
 use crate::state::{IncomingSnapshot, SnapshotData, StageError, Staging};
@@ -68,10 +68,18 @@ impl RaftService {
         &self,
         request: raft::AppendEntriesRequest,
     ) -> Result<raft::AppendEntriesResponse, Status> {
+        let is_pipelined = request.is_pipelined;
         let (group, request) = messages::read_append_request(request).map_err(malformed)?;
         let group = self.group(group)?;
+        if is_pipelined {
+            // After the timeout, the response is a conflict, and the leader sends the entries again.
+            let predecessor = wait_for_log(group.raft().data_metrics(), |last| {
+                last >= request.prev_log_id
+            });
+            let _ = tokio::time::timeout(group.election_max(), predecessor).await;
+        }
         let clock = self.node.clock();
-        let is_heartbeat = request.entries.is_empty();
+        let is_heartbeat = request.entries.is_empty() && !is_pipelined;
         let appending = group.raft().append_entries(request);
         let response = if is_heartbeat {
             // Heartbeats arrive in batches, so a group that is waiting for its disk must not hold up the

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use cairn_runtime::file_system;
 
-use super::MIB;
+use super::{MIB, USUAL_WRITE_BUFFER_LEN};
 use crate::config::MeasureMemory;
 
 /// Type number of tmpfs, from statfs(2).
@@ -51,14 +51,18 @@ impl Medium {
         }
     }
 
-    /// Returns the upper limit for the size of one write buffer. The write-ahead log grows to eight times
-    /// this size, so the limit is low if the log uses memory. A start replays that log, so the limit does not
-    /// grow with the machine.
-    pub(super) fn max_write_buffer_len(&self) -> u64 {
-        match self {
-            Self::Disk => 16 * MIB,
+    /// Returns the size of one write buffer for a node with `share` bytes of the medium, if its memory allows that.
+    ///
+    /// The write-ahead log grows to eight times this size, so the size is low if the log uses memory. A start replays
+    /// that log, so the size grows beyond the usual one only where many cores can fill it quickly.
+    pub(super) fn write_buffer_len(&self, share: u64, cores: usize) -> u64 {
+        let limit = match self {
+            Self::Disk => (2 * MIB * cores as u64)
+                .min(share / 8192)
+                .clamp(USUAL_WRITE_BUFFER_LEN, 4 * USUAL_WRITE_BUFFER_LEN),
             Self::Tmpfs | Self::Memory(_) => 2 * MIB,
-        }
+        };
+        (share / 256).clamp(MIB / 4, limit)
     }
 
     /// Returns the upper limit for the size of the ballast. A node in memory needs no ballast, because it
@@ -68,6 +72,26 @@ impl Medium {
             Self::Disk => u64::MAX,
             Self::Tmpfs => 8 * MIB,
             Self::Memory(_) => 0,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn write_buffers_follow_the_disk_and_the_cores() {
+        for (medium, share_gib, cores, buffer_mib) in [
+            (Medium::Disk, 1, 64, 4),
+            (Medium::Disk, 1000, 2, 16),
+            (Medium::Disk, 100, 64, 16),
+            (Medium::Disk, 1000, 16, 32),
+            (Medium::Disk, 1000, 64, 64),
+            (Medium::Tmpfs, 1000, 64, 2),
+        ] {
+            let len = medium.write_buffer_len(share_gib << 30, cores);
+            assert_eq!(len, buffer_mib * MIB, "{share_gib} GiB, {cores} cores");
         }
     }
 }

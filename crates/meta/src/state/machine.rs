@@ -1,19 +1,26 @@
 //! openraft's state machine: applies log entries through the catalog.
+//!
+//! Only the execution of the commands is serial. If the node has `ApplyThreads`, they decode later commands and read
+//! their rows meanwhile (`preparation`), and write the effects of earlier ones. So a read may or may not find the
+//! effects of its own batch in the tables. It makes no difference, because an overlay has all of them.
 
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use cairn_catalog::{Overlay, Txn};
+use cairn_catalog::{Overlay, Store, Txn, Writes};
 use cairn_runtime::metrics::{Counter, Histogram, Timer};
 use cairn_schema::decode_command;
 use cairn_types::id::GroupId;
-use cairn_types::namespace::{Query, RootQuery, RootView, View};
+use cairn_types::namespace::{Command, Query, RootQuery, RootView, View};
 use futures::{FutureExt, Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use tokio::sync::MutexGuard;
 
+use super::apply_threads::{ApplyThreads, Job};
+use super::preparation::{Preparation, PreparationTime};
+use super::row_cache::RowCache;
 use super::shared_effects::{Effects, SharedEffects};
 use super::snapshot::{self, SnapshotData};
 use super::tables::{Applied, Tables};
@@ -21,18 +28,26 @@ use crate::blocking::blocking;
 use crate::consensus::{
     Answer, LogId, Proposal, Snapshot, SnapshotMeta, StoredMembership, TypeConfig,
 };
+use crate::database::AccessError;
 use crate::service::messages::entry_len;
 
-/// Maximum number of entries in one write.
-const BATCH_ENTRIES: usize = 128;
+/// Maximum number of entries in one batch.
+const BATCH_ENTRIES: usize = 256;
 
-/// Maximum length of the entries in one write, in bytes.
+/// Number of entries whose effects another thread writes together, while the next ones are executed.
+const WRITE_ENTRIES: usize = 32;
+
+/// Maximum length of the entries in one batch, in bytes.
 const BATCH_LEN: usize = 1024 * 1024;
 
 /// Number of changed rows after which the current write batch is flushed and a new one begins. This limits
-/// memory, because a single command may remove thousands of rows.
-const WRITE_ROWS: usize = 20_000;
+/// memory, because a single command may remove thousands of rows. Unit tests reach a lower limit often.
+const WRITE_ROWS: usize = if cfg!(test) { 300 } else { 20_000 };
 
+/// Limit on the rows that the executing thread keeps after it has read them, in bytes.
+const CACHE_LEN: usize = 128 * 1024;
+
+type WriteJob = Job<Result<(), AccessError>>;
 type EntryItem = EntryResponder<TypeConfig>;
 
 /// State machine of a group: the catalog over the group's tables.
@@ -44,6 +59,8 @@ pub(crate) struct StateMachine {
     entries: Counter,
     /// Time to apply a batch. Only running groups measure it.
     apply_seconds: Option<Histogram>,
+    threads: Option<ApplyThreads>,
+    preparation_time: Arc<PreparationTime>,
 }
 
 impl StateMachine {
@@ -58,6 +75,8 @@ impl StateMachine {
             activated,
             entries,
             apply_seconds: None,
+            threads: None,
+            preparation_time: Arc::default(),
         };
         machine.load_activated_version()?;
         Ok(machine)
@@ -69,14 +88,21 @@ impl StateMachine {
         self
     }
 
-    /// Applies entries in order and writes their effects as one batch, or as several if they change very many
-    /// rows. Each command sees the effects of earlier commands. Blocks.
+    /// Lets the machine use further threads.
+    pub(crate) fn with_threads(self, threads: Option<ApplyThreads>) -> Self {
+        Self { threads, ..self }
+    }
+
+    /// Applies entries in order. Each command sees the effects of earlier commands, and all effects are in the
+    /// tables when this returns. Blocks.
     pub(crate) fn apply_batch(&self, batch: &[EntryItem]) -> io::Result<Vec<Answer>> {
         let _timer = self.apply_seconds.as_ref().map(Timer::start);
+        let mut preparation = self.prepare(batch);
         let mut answers = Vec::with_capacity(batch.len());
         while answers.len() < batch.len() {
             let rest = batch.get(answers.len()..).unwrap_or_default();
-            answers.extend(self.apply_one_write(rest)?);
+            answers.extend(self.apply_in_one_overlay(rest, &mut preparation)?);
+            preparation.discard_rows();
         }
         self.entries
             .inc_by(u64::try_from(batch.len()).unwrap_or(u64::MAX));
@@ -84,60 +110,131 @@ impl StateMachine {
         Ok(answers)
     }
 
-    /// Applies entries until the write batch is full or no entries are left, and then writes the batch.
-    fn apply_one_write(&self, entries: &[EntryItem]) -> io::Result<Vec<Answer>> {
+    fn prepare(&self, batch: &[EntryItem]) -> Preparation {
+        let Some(threads) = self.threads.as_ref().filter(|_| batch.len() > 1) else {
+            return Preparation::default();
+        };
+        let shared = self.shared_effects();
+        let has_effects = |index| shared.is_some_and(|shared| shared.confirmed(index).is_some());
+        let commands = batch.iter().map(|(entry, responder)| match &entry.payload {
+            EntryPayload::Normal(_) if responder.is_none() && has_effects(entry.log_id.index) => {
+                None
+            }
+            EntryPayload::Normal(Proposal(bytes)) => Some(bytes.clone()),
+            EntryPayload::Blank | EntryPayload::Membership(_) => None,
+        });
+        let commands: Vec<_> = commands.collect();
+        Preparation::start(threads, &self.tables, &self.preparation_time, &commands)
+    }
+
+    /// Applies entries until they have changed `WRITE_ROWS` rows or no entries are left, and writes their effects.
+    fn apply_in_one_overlay(
+        &self,
+        entries: &[EntryItem],
+        preparation: &mut Preparation,
+    ) -> io::Result<Vec<Answer>> {
+        let threads = self.threads.as_ref();
+        let threads = threads.filter(|_| entries.len() >= 2 * WRITE_ENTRIES);
         let view = self.tables.latest();
-        let mut overlay = Overlay::new(&view);
+        let cache = RowCache::new(&view, CACHE_LEN);
+        let mut earlier = Overlay::new(&cache);
         let mut applied = self.tables.applied();
         let mut answers = Vec::with_capacity(entries.len());
-        for (entry, responder) in entries {
-            let answer = match &entry.payload {
-                EntryPayload::Blank => Answer::Nothing,
-                EntryPayload::Membership(membership) => {
-                    applied.membership =
-                        StoredMembership::new(Some(entry.log_id), membership.clone());
-                    Answer::Nothing
+        let mut write = None;
+        for chunk in entries.chunks(threads.map_or(entries.len(), |_| WRITE_ENTRIES)) {
+            let mut overlay = Overlay::new(&earlier);
+            let mut is_full = false;
+            for item in chunk {
+                let command = preparation.next_command(&cache)?;
+                answers.push(self.apply_entry(&mut overlay, item, command, &mut applied)?);
+                is_full = earlier.write_count() + overlay.write_count() >= WRITE_ROWS;
+                if is_full {
+                    break;
                 }
-                EntryPayload::Normal(proposal) => match self.shared_effects() {
-                    None => self.execute(&mut overlay, proposal)?,
-                    Some(shared) => {
-                        let log_id = entry.log_id;
-                        let hash_before =
-                            cairn_catalog::state_hash(&overlay).map_err(io::Error::other)?;
-                        // The effects lack the reply.
-                        if responder.is_none()
-                            && let Some(effects) = shared.get(log_id, hash_before)
-                        {
-                            effects.copy_to(&mut overlay);
-                            Answer::Nothing
-                        } else {
-                            let mut own = Overlay::new(&overlay);
-                            let answer = self.execute(&mut own, proposal)?;
-                            let writes = own.into_writes();
-                            let effects = Effects {
-                                log_id,
-                                hash_before,
-                                writes,
-                            };
-                            effects.copy_to(&mut overlay);
-                            shared.publish(effects);
-                            answer
-                        }
-                    }
-                },
-            };
-            applied.log_id = Some(entry.log_id);
-            answers.push(answer);
-            if overlay.write_count() >= WRITE_ROWS {
+            }
+            let writes = overlay.into_writes();
+            if !is_full && answers.len() < entries.len() {
+                copy_writes(&writes, &mut earlier);
+            }
+            // The writes reach the tables in the order of the log, each with its position.
+            finish_write(write)?;
+            write = self.start_write(threads, writes, applied.clone())?;
+            if is_full {
                 break;
             }
         }
-        self.tables.write(overlay.into_writes(), applied)?;
+        finish_write(write)?;
         Ok(answers)
     }
 
-    fn execute(&self, txn: &mut impl Txn, Proposal(bytes): &Proposal) -> io::Result<Answer> {
-        let command = decode_command(bytes.clone()).map_err(io::Error::other)?;
+    /// Writes effects on one of `threads` if one is idle, and otherwise at once.
+    fn start_write(
+        &self,
+        threads: Option<&ApplyThreads>,
+        writes: Writes,
+        applied: Applied,
+    ) -> io::Result<Option<WriteJob>> {
+        let tables = Arc::clone(&self.tables);
+        let write = move || tables.write(writes, applied);
+        let started = match threads {
+            Some(threads) => threads.try_start(write),
+            None => Err(write),
+        };
+        Ok(match started {
+            Ok(job) => Some(job),
+            Err(write) => write().map(|()| None)?,
+        })
+    }
+
+    /// Applies an entry to `overlay`, and advances `applied`. `command` is the entry's command, if already decoded.
+    fn apply_entry<S: Store>(
+        &self,
+        overlay: &mut Overlay<'_, S>,
+        (entry, responder): &EntryItem,
+        command: Option<Command>,
+        applied: &mut Applied,
+    ) -> io::Result<Answer> {
+        let log_id = entry.log_id;
+        applied.log_id = Some(log_id);
+        let proposal = match &entry.payload {
+            EntryPayload::Blank => return Ok(Answer::Nothing),
+            EntryPayload::Membership(membership) => {
+                applied.membership = StoredMembership::new(Some(log_id), membership.clone());
+                return Ok(Answer::Nothing);
+            }
+            EntryPayload::Normal(proposal) => proposal,
+        };
+        let Some(shared) = self.shared_effects() else {
+            return self.execute(overlay, proposal, command);
+        };
+        let hash_before = cairn_catalog::state_hash(overlay).map_err(io::Error::other)?;
+        // The effects lack the reply.
+        if responder.is_none()
+            && let Some(effects) = shared.get(log_id, hash_before)
+        {
+            copy_writes(&effects.writes, overlay);
+            return Ok(Answer::Nothing);
+        }
+        let mut own = Overlay::new(&*overlay);
+        let answer = self.execute(&mut own, proposal, command)?;
+        let writes = own.into_writes();
+        copy_writes(&writes, overlay);
+        shared.publish(Effects {
+            log_id,
+            hash_before,
+            writes,
+        });
+        Ok(answer)
+    }
+
+    fn execute(
+        &self,
+        txn: &mut impl Txn,
+        Proposal(bytes): &Proposal,
+        command: Option<Command>,
+    ) -> io::Result<Answer> {
+        let command = command.map_or_else(|| decode_command(bytes.clone()), Ok);
+        let command = command.map_err(io::Error::other)?;
         let done = cairn_catalog::apply(txn, GroupId::new(self.tables.group()), &command);
         Ok(Answer::Applied(done.map_err(io::Error::other)?.result))
     }
@@ -169,6 +266,20 @@ impl StateMachine {
         }
         Ok(())
     }
+}
+
+/// Makes the same changes in `txn`.
+fn copy_writes(writes: &Writes, txn: &mut impl Txn) {
+    for (key, value) in writes {
+        match value {
+            Some(value) => txn.put(key.clone(), value.clone()),
+            None => txn.delete(key.clone()),
+        }
+    }
+}
+
+fn finish_write(write: Option<WriteJob>) -> io::Result<()> {
+    write.map_or(Ok(()), |job| Ok(job.join()??))
 }
 
 /// Waits for the next entry, and returns it together with any further entries that are immediately available.

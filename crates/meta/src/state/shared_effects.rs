@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_catalog::{Txn, Writes};
+use cairn_catalog::Writes;
 use cairn_runtime::Mutex;
 
 use crate::blocking::return_to_worker;
@@ -51,16 +51,6 @@ struct Kept {
 }
 
 impl Effects {
-    /// Makes the same changes in `txn`.
-    pub(super) fn copy_to(&self, txn: &mut impl Txn) {
-        for (key, value) in &self.writes {
-            match value {
-                Some(value) => txn.put(key.clone(), value.clone()),
-                None => txn.delete(key.clone()),
-            }
-        }
-    }
-
     fn memory_len(&self) -> usize {
         let rows = self.writes.iter();
         rows.map(|(key, value)| ROW_OVERHEAD_LEN + key.len() + value.as_ref().map_or(0, Bytes::len))
@@ -105,7 +95,8 @@ impl SharedEffects {
         turn.filter(|_| self.confirmed(index).is_none())
     }
 
-    fn confirmed(&self, index: u64) -> Option<Arc<Effects>> {
+    /// Returns the confirmed effects of the entry at `index`, on whatever state they were computed.
+    pub(super) fn confirmed(&self, index: u64) -> Option<Arc<Effects>> {
         let kept = self.kept.lock();
         let (effects, is_confirmed) = kept.by_index.get(&index)?;
         is_confirmed.then(|| Arc::clone(effects))

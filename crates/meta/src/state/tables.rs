@@ -119,7 +119,7 @@ impl Tables {
     }
 
     /// Returns a view for the state machine. It needs no snapshot, because only the state machine changes the
-    /// tables.
+    /// tables, and it hides the rows that it is writing.
     pub(crate) fn latest(&self) -> TableView<'_> {
         TableView::of(self.database.rocks(), self.family(), None)
     }

@@ -6,7 +6,7 @@ use cairn_catalog::{Cursor, Store};
 use cairn_schema::encode_command;
 use cairn_types::id::{BucketId, RequestId};
 use cairn_types::name::{BucketName, ObjectKey};
-use cairn_types::namespace::data::WriteCondition;
+use cairn_types::namespace::data::{DeleteCondition, DeleteTarget, WriteCondition};
 use cairn_types::namespace::{Command, DataMutation, Mutation, MutationRequest};
 use cairn_types::object::{Content, NewObject, ObjectHeaders};
 use cairn_types::settings::InitialSettings;
@@ -19,8 +19,8 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::snapshot::create;
 use super::{
-    Applied, IncomingSnapshot, RESUME_TIMEOUT, SnapshotBatch, SnapshotData, StageError, Staging,
-    Tables, applied_hash, read_rows,
+    Applied, ApplyThreads, IncomingSnapshot, RESUME_TIMEOUT, SnapshotBatch, SnapshotData,
+    StageError, Staging, Tables, applied_hash, read_rows,
 };
 use crate::consensus::{Entry, LogId, Proposal};
 use crate::frontier::Frontiers;
@@ -69,6 +69,10 @@ fn command(index: u64) -> Command {
 }
 
 fn entry(index: u64) -> Entry {
+    entry_with(index, &command(index))
+}
+
+fn entry_with(index: u64, command: &Command) -> Entry {
     let log_id = LogId::new(
         LeaderId {
             term: 1,
@@ -76,7 +80,7 @@ fn entry(index: u64) -> Entry {
         },
         index,
     );
-    let bytes = encode_command(&command(index));
+    let bytes = encode_command(command);
     Entry::new(log_id, EntryPayload::Normal(Proposal(bytes)))
 }
 
@@ -306,6 +310,69 @@ async fn effects_and_log_position_are_written_together() {
     let storage = Storage::open(dir.path());
     assert_eq!(applied_hash(&storage.tables).unwrap(), hash);
     storage.close();
+}
+
+/// Returns commands that depend on each other: overwrites, conditions, deletions and repeated requests for a few keys.
+/// Every minute has a hundred of them, so requests expire too.
+fn entangled_command(index: u64) -> Command {
+    if index % 13 == 12 {
+        return entangled_command(index - 5);
+    }
+    let mut command = command(index);
+    command.proposed = Timestamp::from_millis(1_000_000 + index * 600);
+    command.request.id_created_at = command.proposed;
+    let shared_key = ObjectKey::parse(&format!("key-{}", index % 47)).unwrap();
+    let deletion = |keys: Vec<ObjectKey>| {
+        let target = |key| DeleteTarget {
+            key,
+            version: None,
+            condition: DeleteCondition::default(),
+            bypass_governance: false,
+            marker_owner: None,
+        };
+        Mutation::Data(DataMutation::DeleteObjects {
+            bucket: BUCKET,
+            targets: keys.into_iter().map(target).collect(),
+        })
+    };
+    if let Mutation::Data(DataMutation::PutObject { key, condition, .. }) =
+        &mut command.request.mutation
+    {
+        *key = shared_key.clone();
+        if index.is_multiple_of(3) {
+            *condition = WriteCondition::IfAbsent;
+        } else if index.is_multiple_of(5) {
+            command.request.mutation = deletion(vec![shared_key]);
+        }
+    }
+    command
+}
+
+#[tokio::test]
+async fn further_threads_change_no_result_and_no_row() {
+    let entries = (0..1_300).map(|index| (entry_with(index, &entangled_command(index)), None));
+    let entries: Vec<_> = entries.collect();
+    let outcome = |threads: usize, step: usize| {
+        let dir = tempfile::tempdir().unwrap();
+        let storage = Storage::open(dir.path());
+        let threads = ApplyThreads::new(tokio::runtime::Handle::current(), threads);
+        let machine = storage.machine().with_threads(threads);
+        let batches = entries.chunks(step);
+        let answers: Vec<_> = batches
+            .flat_map(|batch| machine.apply_batch(batch).unwrap())
+            .collect();
+        let outcome = (answers, rows(&storage.tables), storage.tables.applied());
+        drop(machine);
+        storage.close();
+        outcome
+    };
+    let expected = outcome(0, 1);
+    for (threads, step) in [(0, 256), (1, 100), (16, 7), (16, 256)] {
+        assert!(
+            outcome(threads, step) == expected,
+            "{threads} threads, {step} entries"
+        );
+    }
 }
 
 /// Runs `test` with three replicas that share their effects.

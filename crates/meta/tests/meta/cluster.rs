@@ -1,6 +1,7 @@
 //! Clusters of three nodes.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cairn_meta::{ClusterIdentity, Frontiers, GroupStatus, MetaConfig};
@@ -17,7 +18,7 @@ use tempfile::TempDir;
 use tonic::Code;
 
 use crate::harness::{
-    CLUSTER, DATA, HourAhead, Net, RetryingClient, Running, Stopwatch, WeakLink, config,
+    CLUSTER, DATA, Distance, HourAhead, Net, RetryingClient, Running, Stopwatch, WeakLink, config,
     eventually, get, members, mutate, now, put, put_request,
 };
 
@@ -45,8 +46,17 @@ impl Cluster {
         snapshot_entries: u64,
         frontiers: Option<Frontiers>,
     ) -> Self {
+        Self::start_in(Net::default(), third, snapshot_entries, frontiers).await
+    }
+
+    async fn start_in(
+        net: Net,
+        third: &SharedClock,
+        snapshot_entries: u64,
+        frontiers: Option<Frontiers>,
+    ) -> Self {
         let mut cluster = Self {
-            net: Net::default(),
+            net,
             dirs: (0..4).map(|_| tempfile::tempdir().unwrap()).collect(),
             nodes: Vec::new(),
             snapshot_entries,
@@ -590,6 +600,34 @@ async fn batched_writers_in_one_process_get_their_own_results_and_read_them() {
         cluster.restart(leader).await;
     };
     tokio::join!(load(8..24), replace_leader);
+    cluster.check_agreement().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn distant_leader_pipelines_and_its_batches_in_flight_are_replaced_without_a_loss() {
+    let distance = Distance::default();
+    let mut net = Net::default();
+    net.distance = Some(distance.clone());
+    let cluster = Cluster::start_in(net, &SystemClock::shared(), 10_000, None).await;
+    let client = cluster.client();
+    let is_done = AtomicBool::new(false);
+    let writers = (0..24).map(async |number| {
+        for round in (0..).take_while(|_| !is_done.load(Ordering::SeqCst)) {
+            write_and_read(client.clone(), number, round..round + 1).await;
+        }
+    });
+    let replace_leader = async {
+        let pipelined = |node: &Running| node.count("cairn_raft_pipelined_appends_total");
+        let has_pipelined = || cluster.nodes.iter().map(pipelined).sum::<u64>() >= 20;
+        eventually("appends overlap", async || has_pipelined()).await;
+        let old = cluster.leader().await;
+        distance.muted.send_replace(Some(old));
+        eventually("another leader", async || cluster.leader().await != old).await;
+        // The appends of the old leader arrive now.
+        distance.muted.send_replace(None);
+        is_done.store(true, Ordering::SeqCst);
+    };
+    tokio::join!(futures::future::join_all(writers), replace_leader);
     cluster.check_agreement().await;
 }
 

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_meta::{DatabaseError, Meta, MetaConfig, OpenError};
+use cairn_meta::{DatabaseError, Meta, MetaConfig, OpenError, Resources};
 use cairn_rpc::channel::Channel;
 use cairn_rpc::identity::{CallerIdentity, Role};
 use cairn_rpc::proto::meta;
@@ -25,9 +25,9 @@ use cairn_types::object::{Content, NewObject, ObjectHeaders};
 use cairn_types::settings::InitialSettings;
 use cairn_types::time::Timestamp;
 use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncReadExt, DuplexStream};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::runtime::Runtime;
-use tokio::sync::{Notify, Semaphore, mpsc};
+use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 use tonic::service::interceptor::InterceptedService;
@@ -48,6 +48,39 @@ type Listener = mpsc::Sender<io::Result<DuplexStream>>;
 pub(crate) struct Net {
     nodes: Arc<Mutex<BTreeMap<u64, Listener>>>,
     pub(crate) weak_link: Arc<Mutex<Option<WeakLink>>>,
+    pub(crate) distance: Option<Distance>,
+}
+
+/// Delay of the requests between nodes.
+#[derive(Clone, Default)]
+pub(crate) struct Distance {
+    /// Node whose requests are held back, and arrive only when this changes.
+    pub(crate) muted: watch::Sender<Option<u64>>,
+}
+
+impl Distance {
+    /// Returns the far end of a connection from the node `from`.
+    fn relay(&self, from: u64, caller: DuplexStream) -> DuplexStream {
+        let (node, far) = tokio::io::duplex(1024 * 1024);
+        let mut muted = self.muted.subscribe();
+        tokio::runtime::Handle::current().spawn(async move {
+            let (mut requests, mut caller) = tokio::io::split(caller);
+            let (mut responses, mut node) = tokio::io::split(node);
+            let mut buffer = vec![0; 1024 * 1024];
+            tokio::select! {
+                _ = tokio::io::copy(&mut responses, &mut caller) => {}
+                _ = async {
+                    while let len @ 1.. = requests.read(&mut buffer).await? {
+                        tokio::time::sleep(Duration::from_millis(10)).await;
+                        drop(muted.wait_for(|node| *node != Some(from)).await);
+                        node.write_all(buffer.split_at(len).0).await?;
+                    }
+                    io::Result::Ok(())
+                } => {}
+            }
+        });
+        far
+    }
 }
 
 /// Fault of the new connections to one node: each stalls after 3 MiB, and breaks once it gets a permit.
@@ -107,16 +140,25 @@ impl Net {
 
     /// Returns a channel that reconnects after the node restarts.
     pub(crate) fn channel(&self, node: u64) -> Channel {
+        self.channel_from(None, node)
+    }
+
+    /// Like `channel`, for the node `from`, or for a client.
+    fn channel_from(&self, from: Option<u64>, node: u64) -> Channel {
         let net = self.clone();
         let connector = tower::service_fn(move |_: Uri| {
             let listener = net.nodes.lock().unwrap().get(&node).cloned();
             let link = net.weak_link.lock().unwrap().clone();
+            let distance = net.distance.clone().zip(from);
             async move {
                 let down = || io::Error::other("the node is down");
                 let (near, mut far) = tokio::io::duplex(1024 * 1024);
                 let listener = listener.ok_or_else(down)?;
                 if let Some(link) = link.filter(|link| link.node == node) {
                     far = link.relay(far);
+                }
+                if let Some((distance, from)) = distance {
+                    far = distance.relay(from, far);
                 }
                 listener.send(Ok(far)).await.map_err(|_| down())?;
                 Ok::<_, io::Error>(TokioIo::new(near))
@@ -148,6 +190,7 @@ pub(crate) fn config(dir: &Path, id: u64) -> MetaConfig {
     MetaConfig {
         data_groups: 1,
         proposed_node: Some(NodeId::new(id)),
+        resources: Resources::default().on_cores(4),
         ..MetaConfig::new(dir)
     }
 }
@@ -165,7 +208,7 @@ impl Running {
     ) -> Result<Self, OpenError> {
         let id = config.proposed_node.unwrap().get();
         let peers = net.clone();
-        config.dial = Arc::new(move |node, _| Ok(peers.channel(node.get())));
+        config.dial = Arc::new(move |node, _| Ok(peers.channel_from(Some(id), node.get())));
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()

@@ -27,11 +27,17 @@ pub fn meta_resources(config: &Config, default_bytes: u64, replicas: usize) -> R
         );
     }
     let threads = match config.meta.compaction_threads {
-        0 => u16::try_from((process::cores() / 2).min(8)).expect("at most 8"),
+        0 => default_compaction_threads(process::cores()),
         threads => threads,
     };
     let tables = open_files::tables_per_replica(open_files::raise(), replicas);
-    Resources::new(memory_bytes, threads, tables)
+    Resources::new(memory_bytes, threads, tables).on_cores(process::cores())
+}
+
+/// Returns half of the cores, and less of a large machine: each compaction adds to the reserve on the disk.
+fn default_compaction_threads(cores: usize) -> u16 {
+    let threads = (cores / 2).min(8).max(cores / 4).min(16);
+    u16::try_from(threads).expect("at most 16")
 }
 
 /// Copies those settings into `storage` that a single server and a storage node have in common.
@@ -43,4 +49,15 @@ pub fn apply_storage_settings(config: &Config, storage: &mut StorageConfig) {
     storage.index_cache_bytes = section.index_cache_bytes;
     storage.open_files = section.open_files;
     storage.disk_threads = section.disk_threads;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn compaction_threads_follow_the_cores() {
+        let threads = [4, 16, 32, 64, 256].map(default_compaction_threads);
+        assert_eq!(threads, [2, 8, 8, 16, 16]);
+    }
 }

@@ -242,6 +242,10 @@ pub const TABLE: &[MetricRow] = &[
         "Bytes of entries appended to the Raft log, all groups together",
     ),
     counter(
+        "cairn_raft_pipelined_appends_total",
+        "Appends sent to a follower before it responded to the last",
+    ),
+    counter(
         "cairn_raft_entries_applied_total",
         "Raft log entries applied to the metadata tables, by group",
     ),

@@ -23,7 +23,7 @@ const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum number of withheld commits. It is small, so that the follower still finds the entries in memory.
 const WITHHELD_MAX: u64 = 32;
 
-type AppendRequest = AppendEntriesRequest<TypeConfig>;
+pub(super) type AppendRequest = AppendEntriesRequest<TypeConfig>;
 pub(super) type AppendRequests = BoxStream<'static, AppendRequest>;
 
 /// Returns the requests to send in place of `requests`. The first one passes unchanged and at once, and so do

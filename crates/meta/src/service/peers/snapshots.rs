@@ -21,10 +21,6 @@ use crate::state::{RESUME_TIMEOUT, SnapshotBatch, SnapshotRows};
 /// install the snapshot and respond.
 const BATCH_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Maximum number of snapshots sent concurrently. The limit bounds memory use. A node that lost its data
-/// needs snapshots of all groups at once, and each transfer keeps a few batches in memory on both sides.
-const CONCURRENT_SNAPSHOTS_MAX: usize = 2;
-
 /// Maximum number of batches of one snapshot that are queued for the socket.
 const BATCHES_IN_FLIGHT: usize = 2;
 
@@ -39,7 +35,8 @@ type TransferResult = Result<SnapshotResponse<TypeConfig>, StreamingError<TypeCo
 /// Snapshots that are being sent.
 pub(super) struct SnapshotTransfers {
     groups: Mutex<HashMap<u16, GroupTransfers>>,
-    /// Permits for streams. The semaphore is never closed.
+    /// Permits for streams, which bound the memory: a node that lost its data needs snapshots of all groups at once,
+    /// and each transfer keeps a few batches on both sides. The semaphore is never closed.
     permits: Semaphore,
 }
 
@@ -53,10 +50,10 @@ struct GroupTransfers {
 struct TransferGuard<'a>(&'a SharedPeers, u16);
 
 impl SnapshotTransfers {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(concurrent: usize) -> Self {
         Self {
             groups: Mutex::default(),
-            permits: Semaphore::new(CONCURRENT_SNAPSHOTS_MAX),
+            permits: Semaphore::new(concurrent),
         }
     }
 }

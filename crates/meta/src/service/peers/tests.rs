@@ -134,6 +134,7 @@ async fn stalled_snapshots_do_not_delay_heartbeats() {
         dial,
         Arc::new(ClockSkew::new(SystemClock::shared())),
         crate::StandIns::default(),
+        2,
     );
     peers.caller(ClusterId::new(1), NodeId::new(1));
     for group in [1, 2] {

@@ -1,0 +1,233 @@
+//! Keeps several appends to one follower in flight.
+//!
+//! Each append is a call of its own, so calls can overtake each other. A follower holds back an append that is marked
+//! as pipelined until it has the entries before it. Earlier releases do not, so an append overlaps with others only
+//! after a response has announced the ability. Raft's safety depends on no order: the worst case is a conflict.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use futures::stream::{self, FuturesOrdered};
+use futures::{FutureExt, StreamExt};
+use openraft::Instant;
+use openraft::raft::{AppendEntriesResponse, StreamAppendResult};
+
+use super::commits::{AppendRequest, AppendRequests};
+use super::{AppendResults, RpcError};
+use crate::consensus::{LogId, RaftInstant, TypeConfig};
+use crate::service::messages::entry_len;
+use crate::spacing::Spacing;
+
+/// Smallest window, in bytes. The next append may follow one of this length at once, because more are waiting.
+const LARGE_APPEND_LEN: usize = 256 * 1024;
+
+/// Maximum number of appends in flight, however short they are.
+const CALLS_MAX: usize = 64;
+
+/// Connection from a leader to one follower.
+pub(super) trait Follower<'a>: Send + Sync + 'a {
+    /// Sends one request. `is_pipelined` is set if earlier ones have no response yet.
+    fn append(
+        &self,
+        request: AppendRequest,
+        is_pipelined: bool,
+    ) -> BoxFuture<'a, Result<Appended, RpcError>>;
+
+    /// Waits until the leader can send an entry after `sent`. Cancel safe.
+    fn wait_for_entry_after(&self, sent: Option<LogId>) -> BoxFuture<'a, ()>;
+}
+
+/// Response of a follower.
+pub(super) struct Appended {
+    pub(super) response: AppendEntriesResponse<TypeConfig>,
+    pub(super) accepts_pipelining: bool,
+}
+
+/// Limit on the bytes in flight, which the last append may exceed. It grows while it is used and the responses are
+/// quick. A slow link shrinks it, so that appends do not time out or hold up heartbeats.
+pub(super) struct AppendWindow {
+    len: usize,
+    len_max: usize,
+    latency_max: Duration,
+}
+
+impl AppendWindow {
+    pub(super) fn new(len_max: usize, latency_max: Duration) -> Self {
+        Self {
+            len: LARGE_APPEND_LEN,
+            len_max,
+            latency_max,
+        }
+    }
+
+    /// Records a response to `append_len` of the `in_flight_len` bytes.
+    fn record(&mut self, latency: Duration, append_len: usize, in_flight_len: usize) {
+        if latency > self.latency_max {
+            self.len = (self.len / 2).max(LARGE_APPEND_LEN);
+        } else if in_flight_len >= self.len / 2 {
+            self.len = (self.len + append_len).min(self.len_max);
+        }
+    }
+}
+
+/// Append that has been sent.
+#[derive(Clone, Copy)]
+struct SentAppend {
+    previous: Option<LogId>,
+    last: Option<LogId>,
+    entries: usize,
+    len: usize,
+    is_pipelined: bool,
+    at: RaftInstant,
+    /// Value of `Pipeline::empty_requests` when the append was sent.
+    empty_requests: u64,
+}
+
+type EndedCall = (SentAppend, Duration, Result<Appended, RpcError>);
+type AppendResult = Result<StreamAppendResult<TypeConfig>, RpcError>;
+
+struct Pipeline<'a, F> {
+    follower: F,
+    requests: stream::Fuse<AppendRequests>,
+    /// Number of requests without entries that openraft has created, whether or not they were sent.
+    ///
+    /// openraft matches responses by log position. So it takes a response as the response to such a request too, even
+    /// if that was created later, and would confirm a read with it that began after the follower had responded. A
+    /// response is therefore withheld if this number has changed since its append. A later response covers it.
+    empty_requests: Arc<AtomicU64>,
+    calls: FuturesOrdered<BoxFuture<'a, EndedCall>>,
+    newest: Option<SentAppend>,
+    in_flight_len: usize,
+    accepts_pipelining: bool,
+    window: AppendWindow,
+    spacing: Spacing,
+}
+
+/// Sends openraft's `requests` after they have passed `filter`, and returns the results in order. The stream ends after
+/// the first failure, and cancels the later calls.
+pub(super) fn send<'a>(
+    follower: impl Follower<'a>,
+    requests: AppendRequests,
+    filter: fn(AppendRequests) -> AppendRequests,
+    window: AppendWindow,
+) -> AppendResults<'a> {
+    let empty_requests = Arc::new(AtomicU64::new(0));
+    let counter = Arc::clone(&empty_requests);
+    let requests = requests.inspect(move |request| {
+        counter.fetch_add(u64::from(request.entries.is_empty()), Ordering::Relaxed);
+    });
+    let pipeline = Pipeline {
+        follower,
+        requests: filter(requests.boxed()).fuse(),
+        empty_requests,
+        calls: FuturesOrdered::new(),
+        newest: None,
+        in_flight_len: 0,
+        accepts_pipelining: false,
+        window,
+        spacing: Spacing::default(),
+    };
+    Box::pin(stream::unfold(Some(pipeline), |pipeline| async move {
+        let mut pipeline = pipeline?;
+        let (result, is_complete) = pipeline.next_result().await?;
+        Some((result, is_complete.then_some(pipeline)))
+    }))
+}
+
+impl<'a, F: Follower<'a>> Pipeline<'a, F> {
+    /// Returns the next result, and whether the follower has accepted the whole append.
+    async fn next_result(&mut self) -> Option<(AppendResult, bool)> {
+        loop {
+            let (sent, latency, result) = self.next_response().await?;
+            let appended = match result {
+                Ok(appended) => appended,
+                Err(error) => return Some((Err(error), false)),
+            };
+            self.accepts_pipelining |= appended.accepts_pipelining;
+            if sent.entries > 0 {
+                self.spacing.record(latency, sent.entries);
+                self.window.record(latency, sent.len, self.in_flight_len);
+            }
+            self.in_flight_len -= sent.len;
+            let is_current = sent.empty_requests == self.empty_requests.load(Ordering::Relaxed);
+            let is_complete = match &appended.response {
+                AppendEntriesResponse::Success if is_current => true,
+                AppendEntriesResponse::Success => continue,
+                // The append has overtaken another. openraft would conclude that the follower has lost entries. After
+                // the end of the stream, it sends everything again that has no result.
+                AppendEntriesResponse::Conflict if sent.is_pipelined => return None,
+                AppendEntriesResponse::PartialSuccess(_) if !is_current => return None,
+                _ => false,
+            };
+            let result = appended
+                .response
+                .into_stream_result(sent.previous, sent.last);
+            return Some((Ok(result), is_complete));
+        }
+    }
+
+    /// Sends requests until the oldest call ends. Returns `None` when no request and no call is left.
+    async fn next_response(&mut self) -> Option<EndedCall> {
+        if self.calls.is_empty() {
+            let request = self.requests.next().await?;
+            self.start(request);
+        }
+        while let Some((newest, pause)) = self.next_overlap() {
+            let follower = &self.follower;
+            let requests = &mut self.requests;
+            tokio::select! {
+                biased;
+                ended = self.calls.next() => return ended,
+                request = async {
+                    // If polled any sooner, openraft would create a request without entries for each commit.
+                    follower.wait_for_entry_after(newest.last).await;
+                    let rest = pause.saturating_sub(newest.at.elapsed());
+                    if !rest.is_zero() {
+                        tokio::time::sleep(rest).await;
+                    }
+                    requests.next().await
+                } => match request {
+                    Some(request) => self.start(request),
+                    None => break,
+                },
+            }
+        }
+        self.calls.next().await
+    }
+
+    /// Returns the newest append and the pause after it; `None` if the next append must wait for a response.
+    fn next_overlap(&self) -> Option<(SentAppend, Duration)> {
+        let has_room = self.in_flight_len < self.window.len && self.calls.len() < CALLS_MAX;
+        let newest = self
+            .newest
+            .filter(|_| self.accepts_pipelining && has_room)?;
+        if newest.len >= LARGE_APPEND_LEN {
+            return Some((newest, Duration::ZERO));
+        }
+        let has_overlap = self.spacing.has_overlap();
+        has_overlap.then(|| (newest, self.spacing.pause()))
+    }
+
+    fn start(&mut self, request: AppendRequest) {
+        let last = request.entries.last().map(|entry| entry.log_id);
+        let sent = SentAppend {
+            previous: request.prev_log_id,
+            last: last.or(request.prev_log_id),
+            entries: request.entries.len(),
+            len: request.entries.iter().map(entry_len).sum(),
+            is_pipelined: !self.calls.is_empty(),
+            at: RaftInstant::now(),
+            empty_requests: self.empty_requests.load(Ordering::Relaxed),
+        };
+        self.newest = Some(sent);
+        self.in_flight_len += sent.len;
+        let call = self.follower.append(request, sent.is_pipelined);
+        let call = call.map(move |result| (sent, sent.at.elapsed(), result));
+        self.calls.push_back(call.boxed());
+    }
+}
+
+#[cfg(test)]
+mod tests;
