@@ -119,6 +119,12 @@ fn query_data<S: Store>(store: &S, query: &DataQuery) -> Result<DataView, Error>
             key,
             version,
         } => object::object(store, *bucket, key, *version),
+        DataQuery::ObjectWithParts {
+            bucket,
+            key,
+            version,
+            requested,
+        } => object::with_parts(store, *bucket, key, *version, *requested),
         DataQuery::ObjectHead {
             bucket,
             key,

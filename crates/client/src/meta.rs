@@ -10,11 +10,12 @@ mod nodes;
 mod repeated;
 mod tokens;
 mod typed;
+mod votes;
 mod watch;
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -51,6 +52,7 @@ pub(crate) use leases::RegisteredLease;
 pub use nodes::{MetaBackup, MetaDisk, MetaNodeStatus, MetaScrubStatus, NodeError, ReplicaStatus};
 pub use repeated::RepeatedQueries;
 use repeated::Round;
+use votes::VoteReader;
 
 type NodeStub = Stub<InterceptedService<Channel, CallerIdentity>>;
 
@@ -65,6 +67,7 @@ struct Node {
     caller: CallerIdentity,
     stub: NodeStub,
     batching: Arc<BatchingClient>,
+    votes: Arc<VoteReader>,
 }
 
 /// Default time limit of a request, for all its attempts together.
@@ -120,6 +123,8 @@ struct SharedMetaClient {
     known_format: Mutex<u32>,
     /// Last advice of any leader: see `MetaClient::is_crowded`.
     is_crowded: AtomicBool,
+    /// Time until which queries do not check votes, in milliseconds of the monotonic clock.
+    votes_paused_until_ms: AtomicU64,
     watches: LogWatches,
 }
 
@@ -197,6 +202,7 @@ impl MetaClient {
                 unanswered_since: Mutex::default(),
                 known_format: Mutex::default(),
                 is_crowded: AtomicBool::new(false),
+                votes_paused_until_ms: AtomicU64::new(0),
                 watches: LogWatches::default(),
             }),
         }
@@ -447,6 +453,7 @@ impl MetaClient {
         Box::pin(async move {
             let _waiting = phases::wait(Phase::Metadata);
             let message = |resume: &Bytes| QueryRequest {
+                checks_votes: false,
                 resume: Some(resume.clone()),
                 group: group.get().into(),
                 query: Some(query.into()),
@@ -459,7 +466,7 @@ impl MetaClient {
             let mut resume = Bytes::new();
             let mut attempts = Attempts::new(&self.shared, group, self.deadline);
             while let Some(attempt) = attempts.next().await {
-                match attempt.query(message(&resume)).await {
+                match attempt.query(|| message(&resume)).await {
                     Ok(response) => {
                         attempts.record_reply();
                         match &response.get_ref().result {
@@ -558,6 +565,7 @@ fn node(caller: &CallerIdentity, id: NodeId, address: Option<String>, channel: C
         address,
         channel,
         caller: caller.to(id),
+        votes: Arc::new(VoteReader::new(id, stub.clone())),
         stub,
         batching,
     }

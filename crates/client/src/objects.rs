@@ -6,8 +6,8 @@ use std::sync::Arc;
 use cairn_types::id::GroupId;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::data::{
-    Committed, DeleteTarget, Deleted, ListObjects, ListedObject, Rename, SharedCopy,
-    SharingMutation, WriteCondition, extents,
+    Committed, DeleteTarget, Deleted, ListObjects, ListedObject, Rename, RequestedBytes,
+    SharedCopy, SharingMutation, WriteCondition, extents,
 };
 use cairn_types::namespace::feed::Origin;
 use cairn_types::namespace::root::BucketEntry;
@@ -137,6 +137,29 @@ impl Objects {
                 bucket: bucket.bucket,
                 key: key.clone(),
                 version,
+            };
+            query_version(&self.buckets, &bucket, key, query).await
+        };
+        self.buckets.with_current(bucket, read).await
+    }
+
+    /// Like `get`, for a caller that reads the `requested` bytes at once: see `DataQuery::ObjectWithParts`.
+    ///
+    /// # Errors
+    /// See `get`.
+    pub async fn get_with_parts(
+        &self,
+        bucket: &Arc<BucketEntry>,
+        key: &ObjectKey,
+        version: Option<NamedVersion>,
+        requested: RequestedBytes,
+    ) -> Result<Indexed<ObjectVersion>, QueryError> {
+        let read = |bucket: Arc<BucketEntry>| async move {
+            let query = DataQuery::ObjectWithParts {
+                bucket: bucket.bucket,
+                key: key.clone(),
+                version,
+                requested,
             };
             query_version(&self.buckets, &bucket, key, query).await
         };

@@ -225,5 +225,6 @@ fn described(key: &ObjectKey, version: &Version, attributes: Attributes) -> Obje
         settings: attributes.settings,
         content: Content::Archived,
         archive: None,
+        first_parts: Vec::new(),
     }
 }

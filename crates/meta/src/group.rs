@@ -5,6 +5,8 @@ mod idle;
 mod members;
 mod proposals;
 mod quorum_loss;
+mod reads;
+mod rounds;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -25,6 +27,7 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use self::dormancy::Dormancy;
 use self::quorum_loss::QuorumLoss;
+use self::reads::ReadRounds;
 use crate::consensus::{Answer, Entry, GroupRaft, Proposal, RaftInstant, TypeConfig, Vote};
 use crate::log::{GroupLog, LogSizes};
 use crate::service::GroupStatus;
@@ -55,6 +58,7 @@ pub(crate) struct Group {
     /// 0 can mean that no message has arrived.
     last_leader_message: AtomicU64,
     quorum_loss: QuorumLoss,
+    reads: ReadRounds,
     started: RaftInstant,
     /// Locked after the metrics of `raft`.
     dormancy: cairn_runtime::Mutex<Dormancy>,
@@ -104,7 +108,7 @@ impl ProposeError {
 }
 
 /// Failure to confirm leadership before a linearizable read.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, Clone, thiserror::Error)]
 pub(crate) enum ReadError {
     /// This node does not lead the group.
     #[error("this node does not lead the group")]
@@ -129,6 +133,7 @@ impl Group {
             election_max: parts.election_max,
             last_leader_message: AtomicU64::new(0),
             quorum_loss: QuorumLoss::default(),
+            reads: ReadRounds::new(),
             started: RaftInstant::now(),
             dormancy: cairn_runtime::Mutex::new(Dormancy::new(parts.election_max)),
             changing: Mutex::default(),
@@ -274,11 +279,18 @@ impl Group {
         let Some(frontier) = self.tables.frontier() else {
             return self.confirm_leadership().await.map(drop);
         };
-        if !(self.is_leader() && frontier.is_reached_by(self.tables.applied_index())) {
+        if !self.has_reached_frontier() {
             Box::pin(self.confirm_leadership()).await?;
             frontier.confirm(self.tables.applied_index());
         }
         Ok(())
+    }
+
+    /// Whether all replicas run in this process, this one leads, and no other is ahead of it.
+    fn has_reached_frontier(&self) -> bool {
+        self.tables.frontier().is_some_and(|frontier| {
+            self.is_leader() && frontier.is_reached_by(self.tables.applied_index())
+        })
     }
 
     /// Lets a majority confirm that this node leads, and waits until it has applied all committed entries.

@@ -7,7 +7,7 @@
 //! 4. Once a majority has the entry, `state` applies it through the catalog, without a sync.
 //! 5. `service` responds.
 //!
-//! Before a query reads the tables, a majority confirms that this node leads.
+//! The result of a query counts only if a majority confirms that this node leads (`group::reads`).
 //!
 //! Invariants:
 //! - A log entry is durable before it is acknowledged (`log::writer`).
@@ -43,6 +43,7 @@ mod monitor;
 mod node;
 mod node_heartbeats;
 mod open;
+mod read_threads;
 mod recovery;
 mod restore;
 mod salvage;

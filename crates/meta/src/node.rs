@@ -24,6 +24,7 @@ use crate::label::{ClusterIdentity, Label};
 use crate::leases::IdentityLeases;
 use crate::meta::GenesisError;
 use crate::open::OpenError;
+use crate::read_threads::ReadThreads;
 use crate::service::peers::Peers;
 use crate::service::processes::ProcessTable;
 use crate::service::{HostedServices, RecodeHandler, ScrubStatus};
@@ -48,6 +49,7 @@ pub(crate) struct Node {
     processes: Mutex<ProcessTable>,
     gate: Mutex<Gate>,
     hold: ProposalHold,
+    read_threads: ReadThreads,
     backup: OnceLock<Arc<Backup>>,
     /// Unset until the workers of the process run.
     pub(crate) recoding: OnceLock<(RecodeHandler, Tasks)>,
@@ -78,8 +80,6 @@ pub(crate) struct NodeParts {
     pub(crate) skew: Arc<ClockSkew>,
     /// Threads for the long reads of background work, and for snapshots.
     pub(crate) pool: CpuPool,
-    /// Threads for the long reads that S3 requests wait for.
-    pub(crate) request_pool: CpuPool,
     pub(crate) space: Arc<Space>,
     pub(crate) leases: IdentityLeases,
     /// Newest version of the apply rules that the cluster has activated (see `APPLY_VERSION`).
@@ -100,6 +100,7 @@ impl Node {
             processes: Mutex::default(),
             gate: Mutex::default(),
             hold: ProposalHold::default(),
+            read_threads: ReadThreads::new(cairn_runtime::process::cores()),
             backup: OnceLock::new(),
             recoding: OnceLock::new(),
             hosted_services: HostedServices::default(),
@@ -353,9 +354,9 @@ impl Node {
         self.parts.pool.clone()
     }
 
-    /// Returns the thread pool that background work never occupies.
-    pub(crate) fn request_pool(&self) -> CpuPool {
-        self.parts.request_pool.clone()
+    /// Returns the threads that background work never occupies.
+    pub(crate) fn read_threads(&self) -> &ReadThreads {
+        &self.read_threads
     }
 
     pub(crate) fn clock(&self) -> &SharedClock {

@@ -32,9 +32,6 @@ const HARMLESS: [&str; 5] = [
     crate::backup::replay::TRIAL_DIRECTORY,
 ];
 
-/// Threads for the long reads that S3 requests wait for.
-const REQUEST_THREADS: usize = 4;
-
 /// Failure to start a metadata node.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
@@ -211,7 +208,6 @@ pub(crate) async fn open(
     let failure = FailureCell::new();
     let runtime = start_raft_runtime(&config).map_err(OpenError::Threads)?;
     let recovered = recover_on(&runtime.handle(), &config, metrics, &failure).await?;
-    let request_pool = start_pool(REQUEST_THREADS)?;
     let activated = Arc::new(AtomicU32::new(1));
     let skew = Arc::new(ClockSkew::new(Arc::clone(&clock)));
     let shared = config.frontiers.clone().unwrap_or_default();
@@ -239,7 +235,6 @@ pub(crate) async fn open(
         clock,
         skew,
         pool,
-        request_pool,
         space: Arc::clone(database.space()),
         activated,
         failure,

@@ -37,6 +37,8 @@ pub use cairn_rpc::proto::meta::GroupStatus;
 pub(crate) use cairn_rpc::proto::meta::{BackupStatus, ScrubStatus};
 /// Protobuf messages with the status of this node's disk.
 pub(crate) use cairn_rpc::proto::meta::{DiskStatus, RowSpace};
+/// Protobuf messages with a leader's term and voters.
+pub(crate) use cairn_rpc::proto::meta::{Leadership, VoterSet};
 /// Protobuf messages in the files of a backup.
 pub(crate) use cairn_rpc::proto::raft::{
     BackupEntries, BackupPlace, BackupRows, BackupSegment, BackupSnapshot, BackupTables,

@@ -15,7 +15,7 @@ use cairn_types::version::{NamedVersion, Versioning};
 
 use bytes::Bytes;
 
-use crate::field::{DecodeError, Field, bits_128};
+use crate::field::{DecodeError, Field, bits_128, decode_all, encode_all};
 use crate::proto;
 use crate::settings::{
     canonical_id_text, object_settings, object_settings_message, optional_canonical_id,
@@ -40,6 +40,7 @@ impl From<&ObjectVersion> for proto::ObjectVersion {
             content: Some((&object.content).into()),
             settings: object_settings_message(&object.settings),
             archive: object.archive.as_deref().map(Into::into),
+            first_parts: encode_all(&object.first_parts),
         }
     }
 }
@@ -62,6 +63,7 @@ impl TryFrom<proto::ObjectVersion> for ObjectVersion {
             settings: object_settings(message.settings)?,
             content: at("content").decode(message.content)?,
             archive: archive.map(Box::new),
+            first_parts: decode_all(message.first_parts)?,
         })
     }
 }

@@ -9,9 +9,9 @@ use cairn_rpc::proto::meta::{
     IdentityBarrierResponse, IdentityLease, InviteRequest, InviteResponse, LeaseIdentitiesResponse,
     MutateRequest, MutateResponse, QueryRequest, QueryResponse, RecodeRequest, RecodeResponse,
     RequestBackupRequest, RequestBackupResponse, StatusRequest, StatusResponse, TakeTokensRequest,
-    TakeTokensResponse, TransferLeaderRequest, TransferLeaderResponse, WatchFeedsRequest,
-    WatchFeedsResponse, WatchIdentitiesRequest, WatchIdentitiesResponse, WatchLogRequest,
-    WatchLogResponse, mutate_response, query_response,
+    TakeTokensResponse, TransferLeaderRequest, TransferLeaderResponse, VotesRequest, VotesResponse,
+    WatchFeedsRequest, WatchFeedsResponse, WatchIdentitiesRequest, WatchIdentitiesResponse,
+    WatchLogRequest, WatchLogResponse, mutate_response, query_response,
 };
 use cairn_types::id::GroupId;
 use cairn_types::namespace::{MutationRequest, Query, Refusal, Reply, View};
@@ -99,12 +99,17 @@ impl<N: MetadataNode> Meta for MetadataService<N> {
         let query = Query::try_from(query).map_err(|error| malformed(&error))?;
         let reply = self.0.query(group(message.group)?, query).await?;
         Ok(Response::new(QueryResponse {
+            unconfirmed: None,
             index: reply.index,
             result: Some(match reply.result {
                 Ok(view) => query_response::Result::View((&view).into()),
                 Err(refusal) => query_response::Result::Refusal((&refusal).into()),
             }),
         }))
+    }
+
+    async fn votes(&self, _: Request<VotesRequest>) -> Result<Response<VotesResponse>, Status> {
+        Err(unimplemented())
     }
 
     async fn batch(

@@ -13,7 +13,7 @@ use crate::etag::ETag;
 use crate::id::{BlobId, UploadId, VersionId};
 use crate::import::ForeignId;
 use crate::name::ObjectKey;
-use crate::namespace::data::WriteCondition;
+use crate::namespace::data::{PartContent, WriteCondition};
 use crate::settings::ObjectSettings;
 use crate::storage_class::StorageClass;
 use crate::time::Timestamp;
@@ -159,6 +159,21 @@ impl Content {
         }
     }
 
+    /// Returns the bytes of the shown part that a request's `partNumber` selects. That is a position from 1, or a
+    /// part's own number if it exceeds the number of parts.
+    pub fn shown_range(&self, number: u16) -> Option<Range<u64>> {
+        let parts = self.shown_parts()?;
+        let is_position = usize::from(number) <= parts.len();
+        let mut start = 0;
+        for (part, position) in parts.iter().zip(1..) {
+            if number == if is_position { position } else { part.number } {
+                return Some(start..start + part.len);
+            }
+            start += part.len;
+        }
+        None
+    }
+
     /// Returns the bytes of the version that the stored part `number` has, if there is such a part.
     pub fn stored_range(&self, number: u16) -> Option<Range<u64>> {
         let Self::Parts { parts, .. } = self else {
@@ -215,6 +230,9 @@ pub struct ObjectVersion {
     pub content: Content,
     /// State in a cold tier; `None` if the version was never moved to one.
     pub archive: Option<Box<Archive>>,
+    /// Consecutive rows of stored parts that `DataQuery::ObjectWithParts` has read together with the version.
+    /// Readers must look up any other part.
+    pub first_parts: Vec<PartContent>,
 }
 
 /// Version to be committed.

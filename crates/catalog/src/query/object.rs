@@ -2,11 +2,12 @@
 
 use cairn_types::id::{BucketId, Order, VersionId};
 use cairn_types::name::ObjectKey;
+use cairn_types::namespace::data::RequestedBytes;
 use cairn_types::namespace::{DataView, Refusal};
 use cairn_types::object::Content;
 use cairn_types::version::NamedVersion;
 
-use super::bucket;
+use super::{bucket, upload};
 use crate::error::Error;
 use crate::record::import::ForeignIdRow;
 use crate::record::object::{ObjectRow, VersionRow};
@@ -22,6 +23,20 @@ pub(super) fn object<S: Store>(
 ) -> Result<DataView, Error> {
     let (order, object) = find(store, bucket, key, version)?;
     let version = object.into_version(key.clone(), order);
+    Ok(DataView::Object(Box::new(version)))
+}
+
+/// Like `object`, with the first parts that have the requested bytes.
+pub(super) fn with_parts<S: Store>(
+    store: &S,
+    bucket: BucketId,
+    key: &ObjectKey,
+    version: Option<NamedVersion>,
+    requested: RequestedBytes,
+) -> Result<DataView, Error> {
+    let (order, object) = find(store, bucket, key, version)?;
+    let mut version = object.into_version(key.clone(), order);
+    version.first_parts = upload::first_parts(store, bucket, &version, requested)?;
     Ok(DataView::Object(Box::new(version)))
 }
 

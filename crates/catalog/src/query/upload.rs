@@ -1,9 +1,11 @@
 //! Queries for uploads and their parts.
 
+use cairn_types::id::BucketId;
 use cairn_types::namespace::data::{
-    HELD_PART_OFFSET, ListedPart, PartContent, UploadInfo, UploadKey,
+    HELD_PART_OFFSET, ListedPart, PartContent, RequestedBytes, UploadInfo, UploadKey, extents,
 };
 use cairn_types::namespace::{DataView, Refusal};
+use cairn_types::object::{Content, ObjectVersion};
 
 use super::{bucket, check_limit};
 use crate::error::Error;
@@ -13,6 +15,12 @@ use crate::{key, record};
 
 /// Maximum number of parts per page.
 const MAX_PAGE_LEN: u32 = 1_000;
+
+/// Approximate limit on the parts that come with a version, in bytes. The version needs room in the same message.
+const FIRST_PARTS_LEN: usize = 1024 * 1024;
+
+/// Generous estimate of the length of an encoded extent, in bytes.
+const EXTENT_LEN: usize = 512;
 
 pub(super) fn upload<S: Store>(store: &S, upload: &UploadKey) -> Result<DataView, Error> {
     open(store, upload).map(DataView::Upload)
@@ -67,6 +75,58 @@ pub(super) fn part_contents<S: Store>(
         Some(UploadRow::Open(_)) if from >= HELD_PART_OFFSET => {}
         Some(UploadRow::Open(_)) | None => return Err(Refusal::NoSuchUpload.into()),
     }
+    let parts = contents(store, upload, from, limit)?;
+    Ok(DataView::PartContents(parts))
+}
+
+/// Returns at most one page of the stored parts that have the requested bytes of a version.
+pub(super) fn first_parts<S: Store>(
+    store: &S,
+    bucket: BucketId,
+    version: &ObjectVersion,
+    requested: RequestedBytes,
+) -> Result<Vec<PartContent>, StoreError> {
+    let Content::Parts { upload, parts, .. } = &version.content else {
+        return Ok(Vec::new());
+    };
+    let range = match requested {
+        RequestedBytes::Range(first, last) => first..last.saturating_add(1),
+        RequestedBytes::Suffix(len) => version.len.saturating_sub(len)..version.len,
+        RequestedBytes::Part(number) => version.content.shown_range(number).unwrap_or_default(),
+    };
+    let mut end = 0;
+    let mut spans = parts.iter().filter(|span| {
+        let start = end;
+        end += span.len;
+        start < range.end && end > range.start
+    });
+    let Some(first) = spans.next() else {
+        return Ok(Vec::new());
+    };
+    let upload = UploadKey {
+        bucket,
+        key: version.key.clone(),
+        upload: *upload,
+    };
+    let count = (1 + spans.count()).min(MAX_PAGE_LEN as usize);
+    let mut parts = contents(store, &upload, first.number, count)?;
+    let mut len = 0;
+    parts.retain(|part| {
+        len += match &part.content {
+            Content::Inline(bytes) => bytes.len(),
+            content => extents(content).len() * EXTENT_LEN,
+        };
+        len <= FIRST_PARTS_LEN
+    });
+    Ok(parts)
+}
+
+fn contents<S: Store>(
+    store: &S,
+    upload: &UploadKey,
+    from: u16,
+    limit: usize,
+) -> Result<Vec<PartContent>, StoreError> {
     let rows = stored_parts(store, upload, from, limit)?;
     let parts = rows
         .into_iter()
@@ -78,7 +138,7 @@ pub(super) fn part_contents<S: Store>(
             content: row.content,
         })
         .collect();
-    Ok(DataView::PartContents(parts))
+    Ok(parts)
 }
 
 fn open<S: Store>(store: &S, upload: &UploadKey) -> Result<UploadInfo, Error> {

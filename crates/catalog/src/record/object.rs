@@ -269,6 +269,7 @@ impl ObjectRow {
             settings: self.settings,
             content: self.content,
             archive: self.archive,
+            first_parts: Vec::new(),
         }
     }
 }

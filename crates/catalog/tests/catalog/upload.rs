@@ -4,7 +4,7 @@ use cairn_catalog::has_pending_cleanup;
 use cairn_types::etag::ETag;
 use cairn_types::id::{Epoch, UploadId};
 use cairn_types::namespace::data::{
-    CompletedPart, Counters, ListUploads, UploadKey, WriteCondition,
+    CompletedPart, Counters, ListUploads, RequestedBytes, UploadKey, WriteCondition,
 };
 use cairn_types::namespace::{DataMutation, DataQuery, DataReply, DataView, Refusal};
 use cairn_types::object::{Content, NewPart, NewUpload, ObjectHeaders};
@@ -111,6 +111,66 @@ fn contents(upload: &UploadKey) -> DataQuery {
         from: 1,
         limit: 1_000,
     }
+}
+
+/// Returns the numbers of the parts that come with the version of a key.
+fn first_parts(group: &Group, key: &str, requested: RequestedBytes) -> Vec<u16> {
+    let view = group.query(DataQuery::ObjectWithParts {
+        bucket: BUCKET,
+        key: object_key(key),
+        version: None,
+        requested,
+    });
+    let Ok(DataView::Object(version)) = view else {
+        panic!("{view:?}");
+    };
+    version.first_parts.iter().map(|part| part.number).collect()
+}
+
+#[test]
+fn version_comes_with_the_parts_that_have_the_requested_bytes() {
+    let mut group = Group::with_bucket();
+    let upload = create(&mut group, "a");
+    for number in [2, 4, 9] {
+        assert!(put_part(&mut group, &upload, number, 5 * MIB).is_ok());
+    }
+    assert!(complete(&mut group, &upload, [2, 4, 9].into_iter()).is_ok());
+    for (requested, numbers) in [
+        (RequestedBytes::ALL, [2, 4, 9].as_slice()),
+        (RequestedBytes::Range(0, 5 * MIB - 1), &[2]),
+        (RequestedBytes::Range(5 * MIB, 10 * MIB), &[4, 9]),
+        (RequestedBytes::Range(15 * MIB, u64::MAX), &[]),
+        (RequestedBytes::Suffix(1), &[9]),
+        (RequestedBytes::Suffix(0), &[]),
+        (RequestedBytes::Suffix(u64::MAX), &[2, 4, 9]),
+        (RequestedBytes::Part(2), &[4]),
+        (RequestedBytes::Part(9), &[9]),
+        (RequestedBytes::Part(5), &[]),
+    ] {
+        assert_eq!(
+            first_parts(&group, "a", requested),
+            numbers,
+            "{requested:?}"
+        );
+    }
+    assert!(group.put("a", inline(b"x")).is_ok());
+    assert!(first_parts(&group, "a", RequestedBytes::ALL).is_empty());
+}
+
+#[test]
+fn parts_that_come_with_a_version_are_limited_in_number_and_size() {
+    let mut group = Group::with_bucket();
+    complete_object(&mut group, "many", 1_001);
+    assert_eq!(
+        first_parts(&group, "many", RequestedBytes::ALL).len(),
+        1_000
+    );
+    let upload = create(&mut group, "large");
+    for number in 1..=500 {
+        assert!(put_part(&mut group, &upload, number, 5 * GIB).is_ok());
+    }
+    assert!(complete(&mut group, &upload, 1..=500).is_ok());
+    assert_eq!(first_parts(&group, "large", RequestedBytes::ALL).len(), 409);
 }
 
 #[test]

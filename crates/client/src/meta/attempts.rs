@@ -1,14 +1,16 @@
 //! Retry logic of a metadata request: choice of the next node, backoff, timeouts and the deadline.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use cairn_rpc::proto::meta::{MutateRequest, MutateResponse, QueryRequest, QueryResponse};
 use cairn_rpc::status;
-use cairn_runtime::{Backoff, random};
+use cairn_runtime::{Backoff, millis, random};
 use cairn_types::id::{GroupId, NodeId};
 use tonic::{Code, Request, Response, Status};
 
+use super::votes::PendingVotes;
 use super::{Node, NodeStub, QueryError, SharedMetaClient};
 
 /// Timeout of the first attempt. It is short, so that a paused leader does not delay a request for long. It
@@ -18,6 +20,9 @@ const FIRST_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Pauses between rounds of attempts; a round has as many attempts as there are nodes. For comparison, an
 /// election takes about 600 ms.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(200));
+
+/// Time for which leaders confirm all reads themselves after votes have failed to confirm one.
+const VOTES_PAUSE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// State of all attempts of one request.
 pub(super) struct Attempts<'a> {
@@ -39,6 +44,7 @@ pub(super) struct Attempts<'a> {
 
 /// One attempt at one node.
 pub(super) struct Attempt<'a> {
+    attempts: &'a Attempts<'a>,
     node: &'a Node,
     timeout: Duration,
 }
@@ -87,6 +93,7 @@ impl<'a> Attempts<'a> {
         }
         self.count += 1;
         Some(Attempt {
+            attempts: self,
             node: self.node(),
             timeout: self.timeout.min(remaining),
         })
@@ -168,15 +175,53 @@ impl<'a> Attempts<'a> {
 
 // The calls over gRPC are boxed, because their futures are large, and would be part of every caller's future.
 impl Attempt<'_> {
+    /// Returns a linearizable response to the query that `message` creates.
     pub(super) async fn query(
         self,
-        message: QueryRequest,
+        message: impl Fn() -> QueryRequest,
     ) -> Result<Response<QueryResponse>, Status> {
         if let Some(direct) = self.node.channel.direct_metadata() {
-            return self.reply(direct.query(&self.node.caller, message)).await;
+            return self.reply(direct.query(&self.node.caller, message())).await;
         }
-        let call = self.node.batching.query(message, self.timeout);
-        self.reply(call).await
+        let batching = &self.node.batching;
+        let shared = self.attempts.shared;
+        self.reply(async {
+            if let Some(votes) = self.request_votes() {
+                let message = QueryRequest {
+                    checks_votes: true,
+                    ..message()
+                };
+                let response = batching.query(message, self.timeout).await?;
+                let Some(leadership) = &response.get_ref().unconfirmed else {
+                    return Ok(response);
+                };
+                if votes.confirm(self.node.id, leadership).await {
+                    return Ok(response);
+                }
+                let until = millis(shared.clock.monotonic() + VOTES_PAUSE_INTERVAL);
+                shared.votes_paused_until_ms.store(until, Ordering::Relaxed);
+            }
+            batching.query(message(), self.timeout).await
+        })
+        .await
+    }
+
+    /// Requests the votes of the other nodes. Returns `None` if the leader is to confirm the read, as it always does
+    /// for the root group: requests of clients rarely wait for that group.
+    fn request_votes(&self) -> Option<PendingVotes> {
+        let Attempts {
+            shared,
+            nodes,
+            group,
+            ..
+        } = self.attempts;
+        let paused_until = shared.votes_paused_until_ms.load(Ordering::Relaxed);
+        if *group == GroupId::ROOT || millis(shared.clock.monotonic()) < paused_until {
+            return None;
+        }
+        let others = nodes.iter().filter(|node| node.id != self.node.id);
+        let readers = others.map(|node| &*node.votes);
+        Some(PendingVotes::request(*group, readers))
     }
 
     pub(super) async fn mutate(

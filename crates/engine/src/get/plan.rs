@@ -12,7 +12,7 @@ use cairn_erasure::{Geometry, codec};
 use cairn_types::encryption::{AES_256_GCM, decrypted_len, encrypted_len};
 use cairn_types::id::UploadId;
 use cairn_types::name::ObjectKey;
-use cairn_types::namespace::data::UploadKey;
+use cairn_types::namespace::data::{PartContent, UploadKey};
 use cairn_types::object::{Content, Extent, ObjectVersion, PartSpan};
 
 use super::blob::{BlobLocation, BlobRead, ReadSize};
@@ -154,8 +154,9 @@ impl ReadPlan {
             Content::Extents(extents) => builder.push_extents(extents, 0).await?,
             Content::Archived => return Err(ReadError::Archived),
             Content::Parts { upload, parts, .. } => {
+                let known = &version.first_parts;
                 // Boxed because this future is large, and most objects have no parts.
-                Box::pin(builder.push_parts(rows, &version.key, *upload, parts)).await?;
+                Box::pin(builder.push_parts(rows, &version.key, *upload, parts, known)).await?;
             }
         }
         builder.finish(len)
@@ -172,7 +173,7 @@ impl ReadPlan {
     ) -> Result<Self, ReadError> {
         let mut builder = PlanBuilder::new(shared, range, form);
         builder
-            .push_parts(rows, &upload.key, upload.upload, spans)
+            .push_parts(rows, &upload.key, upload.upload, spans, &[])
             .await?;
         builder.finish(spans.iter().map(|span| span.len).sum())
     }
@@ -359,12 +360,14 @@ impl<'a> PlanBuilder<'a> {
         Ok(())
     }
 
+    /// Pushes the parts `spans`, and looks up the requested ones whose rows are not in `known`.
     async fn push_parts(
         &mut self,
         rows: PartRows<'_>,
         key: &ObjectKey,
         upload: UploadId,
         spans: &[PartSpan],
+        known: &[PartContent],
     ) -> Result<(), ReadError> {
         let mut page = VecDeque::new();
         for (index, span) in spans.iter().enumerate() {
@@ -374,6 +377,10 @@ impl<'a> PlanBuilder<'a> {
             if !is_requested {
                 self.push_len(len);
                 continue;
+            }
+            if page.is_empty() {
+                let from_here = known.iter().skip_while(|part| part.number != span.number);
+                page.extend(from_here.cloned());
             }
             if page.is_empty() {
                 let limit = self.page_len(spans.iter().skip(index));

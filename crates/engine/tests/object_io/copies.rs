@@ -7,7 +7,7 @@ use cairn_engine::{CopyFrom, ObjectMetadata, ReadError, Source, StageOptions, Ta
 use cairn_types::checksum::{Checksum, ChecksumAlgorithm, ChecksumKind, ObjectChecksum};
 use cairn_types::id::UploadId;
 use cairn_types::name::ObjectKey;
-use cairn_types::namespace::data::{CompletedPart, UploadKey, WriteCondition};
+use cairn_types::namespace::data::{CompletedPart, RequestedBytes, UploadKey, WriteCondition};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::{Content, NewUpload, ObjectHeaders};
 
@@ -124,6 +124,32 @@ async fn range_may_span_the_parts_of_a_multipart_object() {
         let range = usize::try_from(start).unwrap()..usize::try_from(end).unwrap();
         let got = cluster.get_range("key", start, end).await.unwrap();
         assert!(got == bytes[range], "{start}..{end}");
+    }
+}
+
+#[tokio::test]
+async fn parts_that_came_with_the_version_are_not_looked_up_again() {
+    let cluster = Cluster::start(Setup {
+        cell_len: 1 << 20,
+        ..Setup::default()
+    })
+    .await;
+    upload(&cluster, "key", &[5 * MIB, 10]).await;
+    let bytes = pattern(5 * MIB + 10);
+    let key = ObjectKey::parse("key").unwrap();
+    let objects = cluster.engine.objects();
+    let start = 5 * MIB - 10;
+    for (requested, is_complete) in [
+        (RequestedBytes::Part(1), false),
+        (RequestedBytes::Part(2), false),
+        (RequestedBytes::Suffix(20), true),
+    ] {
+        let record = objects.get_with_parts(&cluster.bucket, &key, None, requested);
+        let record = record.await.unwrap().value;
+        cluster.metadata.set_unavailable(is_complete);
+        let range = start as u64..record.len;
+        let download = cluster.engine.get(&cluster.bucket, &record, range, None);
+        assert_eq!(read(download.await.unwrap()).await.unwrap(), bytes[start..]);
     }
 }
 

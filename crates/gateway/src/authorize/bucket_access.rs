@@ -28,7 +28,7 @@ use cairn_s3::xml::switches::Payer;
 use cairn_types::id::BucketId;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::SettingsGuard;
-use cairn_types::namespace::data::UploadKey;
+use cairn_types::namespace::data::{RequestedBytes, UploadKey};
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::ObjectVersion;
 use cairn_types::settings::ObjectSettings;
@@ -73,6 +73,8 @@ pub(crate) struct BucketAccess {
     write: OnceLock<Write>,
     /// Id that the bucket must have, if a later bucket of the same name must not get the request.
     expected: OnceLock<BucketId>,
+    /// Bytes of an object that the request reads. Their parts are looked up together with the version.
+    requested: OnceLock<RequestedBytes>,
     /// Whether the request has been counted toward the bucket's rate.
     is_charged: AtomicBool,
     /// Whether the upload was authorized without its ACL, which therefore must not take effect.
@@ -128,6 +130,7 @@ impl BucketAccess {
             engine,
             write: OnceLock::new(),
             expected: OnceLock::new(),
+            requested: OnceLock::new(),
             state: Mutex::new(AccessState {
                 entry,
                 rules,

@@ -94,6 +94,9 @@ async fn look_up(
 ) -> Result<Indexed<ObjectVersion>, ApiError> {
     let access = context.bucket_access()?;
     let action = context.action();
+    if let Some(requested) = input.requested_bytes() {
+        access.expect_read(requested);
+    }
     if input.part_number.is_some() {
         access
             .stored_version(&input.key, input.version, action, with_content)

@@ -295,6 +295,44 @@ async fn listing_does_not_wait_for_background_work() {
         after: String::new(),
         limit: 1,
     }));
+    send_query(&meta, &query).await;
+
+    drop(closed);
+    jobs.await;
+    meta.shutdown().await;
+}
+
+#[tokio::test]
+async fn parts_do_not_wait_for_listings() {
+    let dir = tempfile::tempdir().unwrap();
+    let meta = open(dir.path()).await;
+    genesis(&meta).await.unwrap();
+    let gate = Arc::new(RwLock::new(()));
+    let closed = gate.write().await;
+    let mut listings = join_all((0..200).map(|_| {
+        let gate = Arc::clone(&gate);
+        let threads = meta.node.read_threads();
+        threads.list(move || drop(gate.blocking_read()))
+    }));
+    assert!(futures::poll!(&mut listings).is_pending());
+
+    let query = Query::Data(DataQuery::PartContents {
+        upload: UploadKey {
+            bucket: BucketId::new(1),
+            key: ObjectKey::parse("key").unwrap(),
+            upload: cairn_types::id::UploadId::new(1),
+        },
+        from: 1,
+        limit: 1,
+    });
+    send_query(&meta, &query).await;
+
+    drop(closed);
+    listings.await;
+    meta.shutdown().await;
+}
+
+async fn send_query(meta: &Meta, query: &Query) {
     let mut caller = CallerIdentity::new(ClusterId::new(1), NodeId::new(9), Role::Gateway);
     let (metadata, extensions, ()) = caller.call(Request::new(())).unwrap().into_parts();
     let request = Request::from_parts(
@@ -302,16 +340,12 @@ async fn listing_does_not_wait_for_background_work() {
         extensions,
         QueryRequest {
             group: 1,
-            query: Some((&query).into()),
+            query: Some(query.into()),
             ..QueryRequest::default()
         },
     );
     let service = MetadataService::new(Arc::clone(&meta.node));
     service.query(request).await.unwrap();
-
-    drop((closed, service));
-    jobs.await;
-    meta.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -141,6 +141,7 @@ async fn send_query(
         query: Some(query.into()),
         guard: None,
         resume: None,
+        checks_votes: false,
     };
     let mut request = Request::new(request);
     request.set_timeout(READ_TIMEOUT);

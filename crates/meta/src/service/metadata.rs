@@ -4,12 +4,12 @@ mod changes;
 mod feeds;
 mod identities;
 mod permissions;
+mod queries;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use cairn_catalog::{StoreError, query_guarded};
+use cairn_catalog::StoreError;
 use cairn_rpc::batch::{self, BatchResponses};
 use cairn_rpc::identity::{META_CALLERS, Role, holder};
 use cairn_rpc::proto::meta;
@@ -18,12 +18,13 @@ use cairn_rpc::status::{misdirected, not_leader, refused, unknown};
 use cairn_types::cluster::Topology;
 use cairn_types::id::{ClusterId, GroupId, NodeId};
 use cairn_types::namespace::{
-    DataQuery, MutationRequest, Query, Refusal, Reply, RootQuery, RootView, SettingsGuard, View,
+    MutationRequest, Query, Refusal, Reply, RootQuery, RootView, SettingsGuard, View,
 };
 use cairn_types::outcome::Outcome;
 use prost::Message;
 use tonic::{Request, Response, Status};
 
+use self::queries::IndexedResult;
 use super::rates::TokenBuckets;
 use super::{admit, members};
 use crate::group::{Group, ProposeError, ReadError};
@@ -32,7 +33,6 @@ use crate::meta::GenesisError;
 use crate::node::Node;
 use crate::restore::restored_ms;
 use crate::space;
-use crate::state::{ListingView, Tables};
 use cairn_runtime::error_chain;
 
 /// Timeout for committing a mutation, and for confirming that a read is current. If a request has an earlier
@@ -41,6 +41,9 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Longest time for which a call waits for an event. It is below the timeout of a client's first attempt.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Maximum number of groups in a request for votes. No cluster has more.
+const VOTES_MAX: usize = 1_024;
 
 /// Metadata service of a node. May run on any runtime.
 #[derive(Clone)]
@@ -69,7 +72,7 @@ impl MetadataService {
     async fn topology(&self) -> Result<Option<Topology>, Status> {
         let root = self.group(GroupId::ROOT.get().into()).map_err(refused)?;
         let query = Query::Root(RootQuery::TOPOLOGY_WITHOUT_GROUPS);
-        let (_, result) = self.read(&root, None, query).await.map_err(refused)?;
+        let (_, result) = self.read(&root, query).await.map_err(refused)?;
         Ok(match result {
             Ok(View::Root(RootView::Topology(topology))) => topology,
             _ => None,
@@ -87,10 +90,7 @@ impl MetadataService {
                 let connection = self.node.peers().connection(root.id().get(), leader.get());
                 members::request_view(connection, root.id(), &query).await
             }
-            _ => self
-                .read(&root, None, query)
-                .await
-                .map(|(_, view)| view.ok()),
+            _ => self.read(&root, query).await.map(|(_, view)| view.ok()),
         };
         let view = view.map_err(|status| {
             let reason = format!("read the active metadata format: {}", status.message());
@@ -103,38 +103,10 @@ impl MetadataService {
     }
 
     /// Runs a linearizable query.
-    async fn read(
-        &self,
-        group: &Group,
-        guard: Option<SettingsGuard>,
-        query: Query,
-    ) -> Result<IndexedResult, Status> {
-        let read = self.read_from(group, guard, query, None).await?;
+    async fn read(&self, group: &Arc<Group>, query: Query) -> Result<IndexedResult, Status> {
+        confirmed(group.prepare_query(false)).await?;
+        let read = queries::run(&self.node, group, None, query, None).await;
         read.map_err(|error| self.unreadable(group, &error))
-    }
-
-    /// Like `read`, and gives a listing a budget if `resume` is set: see `ListingView`.
-    async fn read_from(
-        &self,
-        group: &Group,
-        guard: Option<SettingsGuard>,
-        query: Query,
-        resume: Option<Bytes>,
-    ) -> Result<Result<IndexedResult, StoreError>, Status> {
-        confirmed(group.read_barrier()).await?;
-        let tables = Arc::clone(group.tables());
-        let id = group.id();
-        if !is_long(&query) {
-            return Ok(read(&tables, id, guard, &query, None));
-        }
-        let pool = if serves_requests(&query) {
-            self.node.request_pool()
-        } else {
-            self.node.pool()
-        };
-        Ok(pool
-            .run(move || read(&tables, id, guard, &query, resume.as_deref()))
-            .await)
     }
 
     fn unreadable(&self, group: &Group, error: &StoreError) -> Status {
@@ -199,15 +171,41 @@ impl Meta for MetadataService {
             permissions::check_query(&holder, &query)?;
         }
         let guard = message.guard.map(SettingsGuard::from);
-        let (index, result) = match self.read_from(&group, guard, query, message.resume).await? {
+        let unconfirmed = confirmed(group.prepare_query(message.checks_votes)).await?;
+        let read = queries::run(&self.node, &group, guard, query, message.resume).await;
+        let (index, result) = match read {
             Ok((index, result)) => (index, query_result(&result)),
             Err(StoreError::OverBudget { position }) => {
                 (0, meta::query_response::Result::Resume(position.into()))
             }
             Err(error) => return Err(self.unreadable(&group, &error)),
         };
-        let result = Some(result);
-        Ok(Response::new(meta::QueryResponse { index, result }))
+        Ok(Response::new(meta::QueryResponse {
+            index,
+            result: Some(result),
+            unconfirmed,
+        }))
+    }
+
+    async fn votes(
+        &self,
+        request: Request<meta::VotesRequest>,
+    ) -> Result<Response<meta::VotesResponse>, Status> {
+        let (_, message) = admit(&self.node, META_CALLERS, request)?;
+        if message.groups.len() > VOTES_MAX {
+            let reason = format!("a request for votes names at most {VOTES_MAX} groups");
+            return Err(Status::invalid_argument(reason));
+        }
+        let votes = message.groups.into_iter().filter_map(|group| {
+            let leader = self.group(group).ok()?.durable_vote()?.leader_id;
+            let vote = meta::GroupVote {
+                term: leader.term,
+                node: leader.node_id,
+            };
+            Some((group, vote))
+        });
+        let votes = votes.collect();
+        Ok(Response::new(meta::VotesResponse { votes }))
     }
 
     async fn batch(
@@ -439,89 +437,6 @@ impl Meta for MetadataService {
         let group = self.group(message.group)?;
         members::transfer(&group, NodeId::new(message.to)).await?;
         Ok(Response::new(meta::TransferLeaderResponse {}))
-    }
-}
-
-type IndexedResult = (u64, Result<View, Refusal>);
-
-/// Runs a query on the current tables. Also returns a log index. The result reflects all entries up to that
-/// index, and possibly later ones.
-fn read(
-    tables: &Tables,
-    group: GroupId,
-    guard: Option<SettingsGuard>,
-    query: &Query,
-    resume: Option<&[u8]>,
-) -> Result<IndexedResult, StoreError> {
-    let index = tables.applied_index();
-    let result = match resume.filter(|_| is_listing(query)) {
-        Some(resume) => query_guarded(&ListingView::new(tables, resume), group, guard, query)?,
-        None => query_guarded(&tables.freeze(), group, guard, query)?,
-    };
-    Ok((index, result))
-}
-
-fn is_listing(query: &Query) -> bool {
-    matches!(
-        query,
-        Query::Data(DataQuery::ListObjects(_) | DataQuery::ListVersions(_) | DataQuery::Uploads(_))
-    )
-}
-
-/// Whether S3 requests wait for a long query, which therefore must not queue behind background work.
-fn serves_requests(query: &Query) -> bool {
-    match query {
-        Query::Root(query) => !matches!(query, RootQuery::WorkRecords { .. }),
-        Query::Data(
-            DataQuery::Parts { .. } | DataQuery::PartContents { .. } | DataQuery::Settings { .. },
-        ) => true,
-        Query::Data(_) => is_listing(query),
-    }
-}
-
-/// Whether a query reads more than a few rows, and so must not run on an async thread.
-fn is_long(query: &Query) -> bool {
-    match query {
-        Query::Root(query) => match query {
-            RootQuery::Topology { .. }
-            | RootQuery::TopologyPage { .. }
-            | RootQuery::TopologyChanges { .. }
-            | RootQuery::Buckets { .. }
-            | RootQuery::WorkRecords { .. }
-            | RootQuery::Ledger(_)
-            | RootQuery::OwnerQuotas { .. }
-            | RootQuery::ClusterKeys { .. }
-            | RootQuery::IdentityChanges { .. }
-            | RootQuery::Identities { .. } => true,
-            RootQuery::Bucket { .. } | RootQuery::BucketById { .. } | RootQuery::Cluster => false,
-        },
-        Query::Data(query) => match query {
-            DataQuery::ListObjects(_)
-            | DataQuery::ListVersions(_)
-            | DataQuery::Parts { .. }
-            | DataQuery::Uploads(_)
-            | DataQuery::PartContents { .. }
-            | DataQuery::FreedBlobs { .. }
-            | DataQuery::CountBlobs { .. }
-            | DataQuery::BlobDigest { .. }
-            | DataQuery::AllCounters { .. }
-            | DataQuery::Blobs { .. }
-            | DataQuery::BlobsById { .. }
-            | DataQuery::DegradedBlobs { .. }
-            | DataQuery::Settings { .. }
-            | DataQuery::DataKeys { .. }
-            | DataQuery::Feed(_)
-            | DataQuery::Lifecycle(_)
-            | DataQuery::UnreferencedBlobs { .. } => true,
-            DataQuery::Object { .. }
-            | DataQuery::ObjectHead { .. }
-            | DataQuery::Upload { .. }
-            | DataQuery::Counters { .. }
-            | DataQuery::Versioning { .. }
-            | DataQuery::Share(_)
-            | DataQuery::Status => false,
-            DataQuery::Adoptions(query) => query.are_prefixes || query.names.len() > 1,
-        },
     }
 }
 

@@ -43,6 +43,9 @@ pub(crate) struct Tables {
     generation: AtomicU64,
     /// Highest generation number created so far, whether or not that generation is in use.
     newest: AtomicU64,
+    /// Numbers of the writes that have begun and that have succeeded: see `read_briefly`.
+    begun_writes: AtomicU64,
+    ended_writes: AtomicU64,
     applied: RwLock<Applied>,
     snapshot_error: Mutex<Option<String>>,
     reads: ReadCounters,
@@ -70,6 +73,8 @@ impl Tables {
             database,
             generation: AtomicU64::new(generation),
             newest: AtomicU64::new(generation),
+            begun_writes: AtomicU64::new(0),
+            ended_writes: AtomicU64::new(0),
             applied: RwLock::new(applied),
             snapshot_error: Mutex::default(),
             reads,
@@ -118,6 +123,23 @@ impl Tables {
         }
     }
 
+    /// Returns the result of `read` for a consistent view of the current state. A snapshot takes RocksDB's main
+    /// mutex twice, so `read` first runs without one. It runs again with a snapshot if a write has overlapped it.
+    pub(crate) fn read_briefly<T>(&self, read: impl Fn(&TableView<'_>) -> T) -> T {
+        let ended = self.ended_writes.load(Ordering::SeqCst);
+        let is_unchanged = || self.begun_writes.load(Ordering::SeqCst) == ended;
+        if is_unchanged() {
+            let result = read(&TableView {
+                reads: Some(&self.reads),
+                ..self.latest()
+            });
+            if is_unchanged() {
+                return result;
+            }
+        }
+        read(&self.freeze())
+    }
+
     /// Returns a view for the state machine. It needs no snapshot, because only the state machine changes the
     /// tables, and it hides the rows that it is writing.
     pub(crate) fn latest(&self) -> TableView<'_> {
@@ -144,7 +166,9 @@ impl Tables {
         }
         let is_new_membership = self.applied.read().membership != applied.membership;
         self.add_applied(&applied, is_new_membership, &mut batch);
+        self.begun_writes.fetch_add(1, Ordering::SeqCst);
         self.database.write(batch)?;
+        self.ended_writes.fetch_add(1, Ordering::SeqCst);
         self.set_applied(applied);
         Ok(())
     }

@@ -203,6 +203,34 @@ async fn interrupted_snapshot_resumes_after_its_last_row_and_bypasses_the_write_
 }
 
 #[test]
+fn brief_read_is_repeated_with_a_snapshot_if_a_write_overlaps_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let storage = Storage::open(dir.path());
+    let tables = &storage.tables;
+    let runs = std::cell::Cell::new(0_u8);
+    let count_run = || runs.replace(runs.get() + 1);
+
+    let (before, after) = tables.read_briefly(|view| {
+        let before = view.get(b"key").unwrap();
+        let latest = tables.latest();
+        let mut overlay = cairn_catalog::Overlay::new(&latest);
+        cairn_catalog::Txn::put(&mut overlay, b"key".to_vec(), vec![count_run()].into());
+        tables
+            .write(overlay.into_writes(), Applied::default())
+            .unwrap();
+        (before, view.get(b"key").unwrap())
+    });
+
+    assert_eq!((before, runs.get()), (after, 2));
+    assert_eq!(
+        tables.read_briefly(|_| count_run()),
+        2,
+        "one run without a write"
+    );
+    storage.close();
+}
+
+#[test]
 fn snapshot_that_arrives_during_a_query_is_written_once() {
     let dir = tempfile::tempdir().unwrap();
     let storage = Storage::open(dir.path());

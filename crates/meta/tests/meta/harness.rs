@@ -134,6 +134,22 @@ impl Net {
         ReceiverStream::new(incoming)
     }
 
+    /// Makes a running node of another network reachable in this one. Stopping `tasks` cuts the link.
+    pub(crate) fn link(&self, target: &Running, tasks: &Tasks) {
+        let mut incoming = self.listen(target.id).into_inner();
+        let listener = target.net.nodes.lock().unwrap()[&target.id].clone();
+        let relays = tasks.clone();
+        tasks.spawn("link", async move {
+            while let Some(Ok(mut caller)) = incoming.recv().await {
+                let (mut near, far) = tokio::io::duplex(64 * 1024);
+                drop(listener.send(Ok(far)).await);
+                relays.spawn("relay", async move {
+                    drop(tokio::io::copy_bidirectional(&mut caller, &mut near).await);
+                });
+            }
+        });
+    }
+
     fn remove(&self, node: u64) {
         self.nodes.lock().unwrap().remove(&node);
     }
@@ -348,6 +364,7 @@ pub(crate) async fn query(
 ) -> Result<Result<View, Refusal>, Status> {
     let message = meta::QueryRequest {
         resume: None,
+        checks_votes: false,
         guard: None,
         group: u32::from(group),
         query: Some(query.into()),

@@ -17,3 +17,4 @@ mod identities;
 mod restore;
 mod single;
 mod sockets;
+mod votes;

@@ -71,6 +71,11 @@ impl ReadConditions {
         })
     }
 
+    /// Whether the conditions can result in `NotModified`.
+    pub(super) fn is_revalidation(&self) -> bool {
+        self.if_none_match.is_some() || self.modified_since.is_some()
+    }
+
     /// Checks the conditions on the source of a copy.
     ///
     /// # Errors

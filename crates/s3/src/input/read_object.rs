@@ -2,6 +2,7 @@
 
 use cairn_types::etag::ETag;
 use cairn_types::name::{BucketName, ObjectKey};
+use cairn_types::namespace::data::RequestedBytes;
 use cairn_types::object::ObjectVersion;
 use cairn_types::time::Timestamp;
 use cairn_types::version::NamedVersion;
@@ -111,6 +112,21 @@ impl ReadObjectInput {
             customer_key: CustomerKey::parse_for_read(request.headers(), request.dialect)?,
             if_range: request.header("if-range")?,
             part_out_of_range: request.dialect.part_out_of_range(),
+        })
+    }
+
+    /// Returns the bytes that a GET will probably return; `None` if it checks whether the client's copy is current.
+    pub fn requested_bytes(&self) -> Option<RequestedBytes> {
+        if self.conditions.is_revalidation() {
+            return None;
+        }
+        Some(match (self.part_number, &self.range) {
+            (Some(number), _) => RequestedBytes::Part(number),
+            (None, Some((RangeSpec::From(first, last), _))) => {
+                RequestedBytes::Range(*first, last.unwrap_or(u64::MAX))
+            }
+            (None, Some((RangeSpec::Last(len), _))) => RequestedBytes::Suffix(*len),
+            (None, None) => RequestedBytes::ALL,
         })
     }
 
@@ -241,18 +257,11 @@ fn plan_part(number: u16, object: &ObjectVersion, out_of_range: Code) -> Result<
         let whole = RangeSpec::From(0, None).resolve(object.len);
         return Ok(whole.map_or(ReadPlan::Whole, ReadPlan::Range));
     };
-    let is_position = usize::from(number) <= parts.len();
-    let mut start = 0;
-    for (part, position) in parts.iter().zip(1..) {
-        if number == if is_position { position } else { part.number } {
-            return Ok(ReadPlan::Part {
-                range: RangeSpec::From(0, None)
-                    .resolve(part.len)
-                    .map(|range| ByteRange { start, ..range }),
-                part_count: parts.len(),
-            });
-        }
-        start += part.len;
+    if let Some(range) = object.content.shown_range(number) {
+        return Ok(ReadPlan::Part {
+            range: RangeSpec::From(range.start, None).resolve(range.end),
+            part_count: parts.len(),
+        });
     }
     Err(not_satisfiable().detail("ActualPartCount", parts.len().to_string()))
 }

@@ -16,7 +16,7 @@ use cairn_types::checksum::{ChecksumAlgorithm, ChecksumKind};
 use cairn_types::etag::ETag;
 use cairn_types::id::{Order, UploadId, VersionId};
 use cairn_types::name::{BucketName, ObjectKey};
-use cairn_types::namespace::data::WriteCondition;
+use cairn_types::namespace::data::{RequestedBytes, WriteCondition};
 use cairn_types::object::{Content, ObjectHeaders, ObjectVersion, PartSpan};
 use cairn_types::time::Timestamp;
 use cairn_types::version::NamedVersion;
@@ -104,7 +104,37 @@ fn object(len: u64, content: Content) -> ObjectVersion {
         headers: ObjectHeaders::default(),
         content,
         archive: None,
+        first_parts: Vec::new(),
     }
+}
+
+#[test]
+fn read_names_the_bytes_that_it_requests_unless_it_revalidates() {
+    let date = "Sun, 06 Nov 1994 08:49:37 GMT";
+    for (header, requested) in [
+        (("if-match", "*"), Some(RequestedBytes::ALL)),
+        (("range", "bytes=3-7"), Some(RequestedBytes::Range(3, 7))),
+        (
+            ("range", "bytes=3-"),
+            Some(RequestedBytes::Range(3, u64::MAX)),
+        ),
+        (("range", "bytes=-7"), Some(RequestedBytes::Suffix(7))),
+        (("if-none-match", "*"), None),
+        (("if-modified-since", date), None),
+    ] {
+        let input = parse("GET", "/bucket/key", &[header], ReadObjectInput::parse);
+        assert_eq!(input.unwrap().requested_bytes(), requested, "{header:?}");
+    }
+    let input = parse(
+        "GET",
+        "/bucket/key?partNumber=2",
+        &[],
+        ReadObjectInput::parse,
+    );
+    assert_eq!(
+        input.unwrap().requested_bytes(),
+        Some(RequestedBytes::Part(2))
+    );
 }
 
 #[test]

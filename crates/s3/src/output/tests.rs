@@ -504,6 +504,7 @@ fn stored_object() -> ObjectVersion {
         },
         content: Content::Extents(Vec::new()),
         archive: None,
+        first_parts: Vec::new(),
     }
 }
 

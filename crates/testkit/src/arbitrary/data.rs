@@ -8,7 +8,7 @@ use cairn_types::namespace::data::{
     ClockStep, Committed, CompletedPart, Counters, DeleteCondition, DeleteRefusal, DeleteTarget,
     Deleted, ETagCondition, FreedBlob, GroupStatus, HeldSource, ListObjects, ListUploads,
     ListVersions, ListedContent, ListedObject, ListedPart, ListedUpload, ListedVersion,
-    PartContent, UploadInfo, UploadKey, VersionTarget, WriteCondition,
+    PartContent, RequestedBytes, UploadInfo, UploadKey, VersionTarget, WriteCondition,
 };
 use cairn_types::namespace::{DataMutation, DataQuery, DataReply, DataView};
 use proptest::collection::vec;
@@ -293,6 +293,14 @@ pub fn data_reply() -> impl Strategy<Value = DataReply> {
     ]
 }
 
+fn requested_bytes() -> impl Strategy<Value = RequestedBytes> {
+    prop_oneof![
+        any::<(u64, u64)>().prop_map(|(first, last)| RequestedBytes::Range(first, last)),
+        any::<u64>().prop_map(RequestedBytes::Suffix),
+        any::<u16>().prop_map(RequestedBytes::Part),
+    ]
+}
+
 /// Generates queries to data groups.
 pub fn data_query() -> impl Strategy<Value = DataQuery> {
     let object = || (bucket_id(), object_key(), option::of(named_version()));
@@ -302,6 +310,14 @@ pub fn data_query() -> impl Strategy<Value = DataQuery> {
             bucket,
             key,
             version,
+        }),
+        (object(), requested_bytes()).prop_map(|((bucket, key, version), requested)| {
+            DataQuery::ObjectWithParts {
+                bucket,
+                key,
+                version,
+                requested,
+            }
         }),
         object().prop_map(|(bucket, key, version)| DataQuery::ObjectHead {
             bucket,
@@ -586,7 +602,7 @@ fn listed_part() -> impl Strategy<Value = ListedPart> {
     )
 }
 
-fn part_content() -> impl Strategy<Value = PartContent> {
+pub(super) fn part_content() -> impl Strategy<Value = PartContent> {
     let checksum = option::of(object_checksum());
     (part_number(), any::<u64>(), etag(), checksum, new_content()).prop_map(
         |(number, len, etag, checksum, content)| PartContent {

@@ -184,7 +184,7 @@ pub fn object_version() -> impl Strategy<Value = ObjectVersion> {
         etag(),
         option::of(object_checksum()),
         (object_headers(), object_settings()),
-        content(),
+        (content(), vec(super::data::part_content(), 0..2)),
         option::weighted(0.2, archive().prop_map(Box::new)),
     )
         .prop_map(
@@ -197,7 +197,7 @@ pub fn object_version() -> impl Strategy<Value = ObjectVersion> {
                 etag,
                 checksum,
                 (headers, settings),
-                content,
+                (content, first_parts),
                 archive,
             )| {
                 ObjectVersion {
@@ -212,6 +212,7 @@ pub fn object_version() -> impl Strategy<Value = ObjectVersion> {
                     settings,
                     content,
                     archive,
+                    first_parts,
                 }
             },
         )

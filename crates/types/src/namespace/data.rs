@@ -18,7 +18,7 @@ pub use mutation::{
     Committed, CompletedPart, DataMutation, DataReply, DeleteCondition, DeleteRefusal,
     DeleteTarget, Deleted, ETagCondition, UploadKey, VersionTarget, WriteCondition,
 };
-pub use query::{DataQuery, ListObjects, ListUploads, ListVersions};
+pub use query::{DataQuery, ListObjects, ListUploads, ListVersions, RequestedBytes};
 pub use sharing::{
     HELD_PART_OFFSET, HeldSource, Hold, MAX_SHARERS, Rename, RenameTarget, RenameToken, SharedCopy,
     SharedKey, SharedPart, Sharers, SharingMutation, Slice,

@@ -66,6 +66,18 @@ fn assert_shows_slices(server: &Server, key: &str) {
         .query("attributes", "")
         .header("x-amz-object-attributes", "ObjectParts");
     assert_eq!(server.root().send(attributes).ok().field("PartsCount"), "2");
+    assert_needs_one_query(server, || get().header("range", "bytes=-200"));
+}
+
+/// Checks that a request needs one query of the metadata. Repeats it while background work adds queries.
+fn assert_needs_one_query(server: &Server, request: impl Fn() -> Request) {
+    let labels = [("method", "Query")];
+    let queries = || server.scrape().count("cairn_rpc_requests_total", &labels);
+    assert!(wait::until(Duration::from_secs(20), || {
+        let before = queries();
+        assert_eq!(server.root().send(request()).status, 206);
+        queries() - before == 1
+    }));
 }
 
 #[test]

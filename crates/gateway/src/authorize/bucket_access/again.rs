@@ -44,6 +44,7 @@ impl BucketAccess {
             state: Mutex::new(state),
             write: self.write.clone(),
             expected: self.expected.clone(),
+            requested: self.requested.clone(),
             is_charged: true.into(),
             ignores_acl: self.ignores_acl.load(Ordering::Relaxed).into(),
         };

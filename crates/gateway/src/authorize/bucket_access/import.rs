@@ -264,10 +264,14 @@ impl BucketAccess {
                 }
             }
             let objects = engine.objects();
-            Ok(if with_content {
-                objects.get(&bucket, key, version).await?
-            } else {
-                objects.head(&bucket, key, version).await?
+            Ok(match self.requested.get() {
+                _ if !with_content => objects.head(&bucket, key, version).await?,
+                Some(requested) => {
+                    objects
+                        .get_with_parts(&bucket, key, version, *requested)
+                        .await?
+                }
+                None => objects.get(&bucket, key, version).await?,
             })
         };
         self.retry_on_settings_change(look_up).await

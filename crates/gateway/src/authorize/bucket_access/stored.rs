@@ -10,6 +10,7 @@ use cairn_policy::context::Context;
 use cairn_s3::code::Code;
 use cairn_s3::input::UploadInput;
 use cairn_types::name::ObjectKey;
+use cairn_types::namespace::data::RequestedBytes;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::ObjectVersion;
 use cairn_types::version::NamedVersion;
@@ -56,6 +57,11 @@ impl BucketAccess {
             });
         }
         self.authorize(check).await.map(drop)
+    }
+
+    /// Makes the look-ups with content also return the parts that have these bytes.
+    pub(crate) fn expect_read(&self, requested: RequestedBytes) {
+        self.requested.get_or_init(|| requested);
     }
 
     /// Looks up `version`, or the current version if it is `None`, and authorizes `action` on it. If

@@ -39,6 +39,7 @@ fn completed(checksum: Option<ObjectChecksum>) -> ObjectVersion {
             slices: Vec::new(),
         },
         archive: None,
+        first_parts: Vec::new(),
     }
 }
 

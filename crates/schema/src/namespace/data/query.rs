@@ -3,7 +3,7 @@
 use cairn_types::id::BucketId;
 use cairn_types::name::ObjectKey;
 use cairn_types::namespace::DataQuery;
-use cairn_types::namespace::data::{ListObjects, ListUploads, ListVersions};
+use cairn_types::namespace::data::{ListObjects, ListUploads, ListVersions, RequestedBytes};
 use cairn_types::version::NamedVersion;
 
 use super::{blob_id, optional_blob_id, upload_id, upload_id_bytes};
@@ -12,7 +12,7 @@ use crate::object::{named_version, named_version_bytes};
 use crate::proto;
 use crate::proto::data_query::{
     BlobsQuery, DataKeysQuery, DegradedBlobsQuery, FreedBlobsQuery, Kind, ObjectQuery,
-    PartContentsQuery, PartsQuery,
+    PartContentsQuery, PartsQuery, requested_bytes,
 };
 use crate::proto::{BucketTarget, Empty};
 
@@ -103,7 +103,34 @@ impl TryFrom<proto::ListUploads> for ListUploads {
     }
 }
 
+impl From<RequestedBytes> for proto::data_query::RequestedBytes {
+    fn from(requested: RequestedBytes) -> Self {
+        let kind = match requested {
+            RequestedBytes::Range(first, last) => {
+                requested_bytes::Kind::Range(requested_bytes::Range { first, last })
+            }
+            RequestedBytes::Suffix(len) => requested_bytes::Kind::SuffixLen(len),
+            RequestedBytes::Part(number) => requested_bytes::Kind::Part(number.into()),
+        };
+        Self { kind: Some(kind) }
+    }
+}
+
+impl TryFrom<proto::data_query::RequestedBytes> for RequestedBytes {
+    type Error = DecodeError;
+
+    fn try_from(message: proto::data_query::RequestedBytes) -> Result<Self, DecodeError> {
+        let at = |name| Field::new("DataQuery.RequestedBytes", name);
+        Ok(match at("kind").required(message.kind)? {
+            requested_bytes::Kind::Range(range) => Self::Range(range.first, range.last),
+            requested_bytes::Kind::SuffixLen(len) => Self::Suffix(len),
+            requested_bytes::Kind::Part(number) => Self::Part(at("part").narrow(number)?),
+        })
+    }
+}
+
 impl From<&DataQuery> for proto::DataQuery {
+    #[expect(clippy::too_many_lines, reason = "a flat match with one arm per query")]
     fn from(question: &DataQuery) -> Self {
         let kind = match question {
             DataQuery::Object {
@@ -111,6 +138,15 @@ impl From<&DataQuery> for proto::DataQuery {
                 key,
                 version,
             } => Kind::Object(object_message(*bucket, key, *version)),
+            DataQuery::ObjectWithParts {
+                bucket,
+                key,
+                version,
+                requested,
+            } => Kind::Object(ObjectQuery {
+                requested: Some((*requested).into()),
+                ..object_message(*bucket, key, *version)
+            }),
             DataQuery::ObjectHead {
                 bucket,
                 key,
@@ -187,10 +223,18 @@ impl TryFrom<proto::DataQuery> for DataQuery {
             match Field::new("DataQuery", "kind").required(message.kind)? {
                 Kind::Object(query) => {
                     let (bucket, key, version) = object(&query)?;
-                    Self::Object {
-                        bucket,
-                        key,
-                        version,
+                    match query.requested {
+                        None => Self::Object {
+                            bucket,
+                            key,
+                            version,
+                        },
+                        Some(requested) => Self::ObjectWithParts {
+                            bucket,
+                            key,
+                            version,
+                            requested: requested.try_into()?,
+                        },
                     }
                 }
                 Kind::ObjectHead(query) => {
@@ -281,6 +325,7 @@ fn object_message(bucket: BucketId, key: &ObjectKey, version: Option<NamedVersio
         bucket: bucket.get(),
         key: key.as_str().to_owned(),
         version: version.map(named_version_bytes),
+        requested: None,
     }
 }
 

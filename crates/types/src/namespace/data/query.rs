@@ -10,6 +10,22 @@ use crate::name::ObjectKey;
 use crate::namespace::feed::FeedQuery;
 use crate::version::NamedVersion;
 
+/// Bytes of a version whose length is not known yet. They may reach beyond its ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RequestedBytes {
+    /// Offsets of the first and the last byte, both inclusive.
+    Range(u64, u64),
+    /// Number of bytes at the end.
+    Suffix(u64),
+    /// Part as in `Content::shown_range`.
+    Part(u16),
+}
+
+impl RequestedBytes {
+    /// Whole version.
+    pub const ALL: Self = Self::Range(0, u64::MAX);
+}
+
 /// Request that reads a data group's state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DataQuery {
@@ -22,6 +38,18 @@ pub enum DataQuery {
         key: ObjectKey,
         /// Version; `None` means the newest one.
         version: Option<NamedVersion>,
+    },
+    /// Like `Object`, and fills `ObjectVersion::first_parts` with the first page of the parts that have the requested
+    /// bytes. Nodes of earlier releases treat it as `Object`.
+    ObjectWithParts {
+        /// Bucket of the object.
+        bucket: BucketId,
+        /// Key to look up.
+        key: ObjectKey,
+        /// Version; `None` means the newest one.
+        version: Option<NamedVersion>,
+        /// Bytes that the caller is going to read.
+        requested: RequestedBytes,
     },
     /// Like `Object`, but without inline bytes and extents: `content` is `Parts` or an empty `Extents`.
     ObjectHead {

@@ -301,7 +301,7 @@ pub struct UploadInfo {
 /// Result of a query of a data group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DataView {
-    /// Version, for `Object` and `ObjectHead`.
+    /// Version, for `Object`, `ObjectWithParts` and `ObjectHead`.
     Object(Box<ObjectVersion>),
     /// Page of current objects.
     Objects {
