@@ -61,6 +61,9 @@ class ClusterOperator(Operator):
         self.shell.record(f"aws s3 mb s3://{BUCKET}")
         assert self.client().request("PUT").is_success
         self.write(6)
+        if backup:
+            # The cluster's first backup can be older than the bucket.
+            self.admin("backup", "now", "--wait")
         self.recover()
 
     def close(self) -> None:

@@ -5,6 +5,7 @@ Importing this module adds its actions and claims to those of `cluster`.
 
 import re
 from collections.abc import Callable
+from pathlib import Path
 
 from cluster import CLAIMS, ClusterOperator, action
 from play import AREAS, RECOVERY_SECONDS, Claim, Mistake
@@ -33,7 +34,7 @@ def pull(operator: ClusterOperator, disks: list[tuple[str, str]]) -> Callable[[]
     paths = [path for _, path in disks]
     operator.halt(*nodes)
     operator.shell.run("; ".join(f"mv {path} {path}.pulled" for path in paths))
-    if left := [node for node in nodes if set(operator.process(node)["data"]) - set(paths)]:
+    if left := [node for node in nodes if any(Path(path).exists() for path in operator.process(node)["data"])]:
         operator.start(*left)
 
     def put_back() -> None:
