@@ -97,6 +97,14 @@ pub trait Disk: Send + Sync + Debug + 'static {
         self.read(segment, offset, len)
     }
 
+    /// Like `read_once`, with one system call for any length, so that other reads cause no seeks in between.
+    ///
+    /// # Errors
+    /// `NotFound`, or another I/O error.
+    fn read_in_one_pass(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        self.read_once(segment, offset, len)
+    }
+
     /// Drops whatever is cached of a segment, so that later reads get what the medium has.
     fn evict(&self, _segment: u32) {}
 

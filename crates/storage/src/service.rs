@@ -45,9 +45,6 @@ const BLOBS_MAX: usize = 65_536;
 /// Maximum number of slices in one request. It equals the maximum number of cells in a shard.
 const SLICES_MAX: usize = 16_384;
 
-/// Maximum number of slices that are read at the same time for one request.
-const READ_AHEAD: usize = 2;
-
 /// Time without a message after which a write is discarded. It is long because of slow uploads: at 10 KB/s,
 /// the largest stripe (8 MiB) takes 14 minutes to arrive. If the writer's host disappears, the connection
 /// fails before this timeout.
@@ -225,14 +222,14 @@ impl proto::storage_server::Storage for StorageService {
                 slices.map(move |slice| read_response(shards.read_probe((blob, shard), slice)));
             return Ok(Response::new(Box::pin(stream::iter(answers))));
         }
+        let check = if request.verifies_tags {
+            FrameCheck::Tags
+        } else {
+            FrameCheck::Hashes
+        };
         if slices.len() == 1
             && let Some(slice) = slices.next()
         {
-            let check = if request.verifies_tags {
-                FrameCheck::Tags
-            } else {
-                FrameCheck::Hashes
-            };
             let reading = shards.locate_and_read(blob, shard, slice, check);
             let (read, pause) = if let Some(percent) = request.share_percent {
                 // Boxed because clients' reads do not need a second copy of the future.
@@ -248,20 +245,8 @@ impl proto::storage_server::Storage for StorageService {
             });
             return Ok(Response::new(Box::pin(stream::iter([answer]))));
         }
-        let located = shards
-            .locate(blob, shard)
-            .await
-            .map_err(|error| read_status(&error))?;
-        let answers = stream::iter(slices)
-            .map(move |slice| {
-                let shards = Arc::clone(&shards);
-                let located = located.clone();
-                async move {
-                    shards.record_client_use();
-                    read_response(shards.read(located, slice).await)
-                }
-            })
-            .buffered(READ_AHEAD);
+        let answers = shards.read_slices(blob, shard, slices.collect(), check);
+        let answers = answers.map(read_response);
         Ok(Response::new(Box::pin(answers)))
     }
 

@@ -20,6 +20,7 @@ use crate::record::{CELL_LEN_MAX, Seed};
 use crate::recovery::{RecoveryError, RecoveryReport, recover};
 use crate::resources::DiskResources;
 
+mod adjacent;
 mod batches;
 mod collector;
 mod compaction;

@@ -131,6 +131,28 @@ pub(super) fn read(buffers: &Buffers, path: &Path, offset: u64, len: usize) -> i
     }
 }
 
+/// Like `read`, with one system call for any length. It reads into small pages, which is slower on a fast device.
+pub(super) fn read_in_one_call(path: &Path, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+    let skip = offset_within(offset, BLOCK_LEN);
+    let blocks_len = (skip + len).next_multiple_of(BLOCK_LEN);
+    let mut bytes = vec![0_u8; blocks_len + BLOCK_LEN];
+    let padding = bytes.as_ptr().addr().wrapping_neg() % BLOCK_LEN;
+    let blocks = bytes.split_at_mut(padding).1.split_at_mut(blocks_len).0;
+    let at = offset - skip as u64;
+    let read = open(path, OFlags::RDONLY)
+        .and_then(|file| rustix::io::retry_on_intr(|| rustix::io::pread(&file, &mut *blocks, at)));
+    match read.map_err(io::Error::from) {
+        Ok(read) if read >= skip + len => {
+            bytes.truncate(padding + skip + len);
+            bytes.drain(..padding + skip);
+            Ok(bytes)
+        }
+        Err(error) if !is_unsupported(&error) => Err(error),
+        // A normal read shows whether a short read has reached the end of the file or a bad sector.
+        Ok(_) | Err(_) => read_at(&File::open(path)?, offset, len),
+    }
+}
+
 /// Whether the file system has no direct I/O, or the device has larger blocks.
 fn is_unsupported(error: &io::Error) -> bool {
     matches!(
@@ -168,7 +190,9 @@ mod tests {
         for (from, len) in [(0, 4 << 20), (4160, 2 << 20), (64, content.len() - 64)] {
             let bytes = read(&Buffers::new(1), file.path(), from as u64, len).unwrap();
             assert!(bytes == content[from..from + len]);
+            assert!(read_in_one_call(file.path(), from as u64, len).unwrap() == bytes);
         }
+        assert!(read_in_one_call(file.path(), 64, content.len()).unwrap() == content[64..]);
     }
 
     proptest! {

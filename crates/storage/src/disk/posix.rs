@@ -338,6 +338,13 @@ impl Disk for PosixDisk {
         self.read(segment, offset, len)
     }
 
+    fn read_in_one_pass(&self, segment: u32, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        if self.has_direct_io {
+            return direct::read_in_one_call(&self.path(segment), offset, len);
+        }
+        self.read(segment, offset, len)
+    }
+
     fn evict(&self, segment: u32) {
         // An open file would also keep the content of a deleted segment readable.
         self.open_files.lock().by_segment.remove(&segment);

@@ -122,6 +122,12 @@ impl CellSlice {
             frame_count: 0,
         }
     }
+
+    /// Returns whether the slice has all frames of a cell of `cell_len` bytes.
+    pub(super) fn is_whole(self, cell_len: u32) -> bool {
+        DataRange::new(self, cell_len)
+            .is_ok_and(|range| range.from == 0 && range.to == cell_len as usize)
+    }
 }
 
 impl CellFrames {
@@ -289,6 +295,18 @@ pub(super) fn read_as(
     Err(ReadError::Missing)
 }
 
+/// Runs a read of the disk for a request, and counts it in the metrics.
+pub(super) fn measure(
+    core: &Core,
+    read: impl FnOnce() -> io::Result<Vec<u8>>,
+) -> io::Result<Vec<u8>> {
+    let _timer = Timer::start(&core.metrics.read_seconds);
+    let bytes = read()?;
+    core.metrics.read_bytes.inc_by(to_u64(bytes.len()));
+    disk_sleep::record_use();
+    Ok(bytes)
+}
+
 /// Returns the error for a shard that was not replaced, but whose bytes failed the verification.
 fn classify_mismatch(
     core: &Core,
@@ -397,19 +415,15 @@ impl DataRange {
     ) -> io::Result<Result<CellFrames, Cause>> {
         let disk = &core.disk;
         let segment = location.segment;
-        let fetch = |offset, len| {
+        let read_at = |offset, len| {
             if finder == Finder::Scrub {
                 return disk.read_medium(segment, offset, len);
             }
-            let _timer = Timer::start(&core.metrics.read_seconds);
-            let bytes = if core.recent_reads.should_bypass_cache(location, len) {
-                disk.read_once(segment, offset, len)?
+            if core.recent_reads.should_bypass_cache(location, len) {
+                measure(core, || disk.read_once(segment, offset, len))
             } else {
-                disk.read(segment, offset, len)?
-            };
-            core.metrics.read_bytes.inc_by(to_u64(bytes.len()));
-            disk_sleep::record_use();
-            Ok(bytes)
+                measure(core, || disk.read(segment, offset, len))
+            }
         };
         let stripe = self.slice.stripe;
         let expected = ExpectedCell {
@@ -420,7 +434,7 @@ impl DataRange {
         let offset = u64::from(location.offset);
         let is_single_read = self.from <= SINGLE_READ_SKIP_MAX;
         let first_len = data_start + if is_single_read { self.to } else { 0 };
-        let first = Bytes::from(fetch(offset, first_len)?);
+        let first = Bytes::from(read_at(offset, first_len)?);
         if first.len() < first_len {
             return Ok(Err(Cause::Missing));
         }
@@ -431,7 +445,7 @@ impl DataRange {
             subslice(&first, data_start + self.from, data_start + self.to)
         } else {
             let at = offset + to_u64(data_start + self.from);
-            Bytes::from(fetch(at, self.to - self.from)?)
+            Bytes::from(read_at(at, self.to - self.from)?)
         };
         if data.len() != self.to - self.from {
             return Ok(Err(Cause::Missing));

@@ -7,13 +7,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_client::shards::FrameCheck;
 use cairn_runtime::Clock;
 use cairn_storage::disk::Disk;
 use cairn_storage::index::{Batch, Index};
 use cairn_storage::label::{self, Label};
-use cairn_storage::shards::{ReadError, ScrubSettings, SourceCell};
+use cairn_storage::shards::{CellSlice, ReadError, ScrubSettings, SourceCell};
 use cairn_testkit::simulated_disk::{Faults, SimulatedDisk};
 use cairn_types::time::Timestamp;
+use futures::StreamExt;
 use futures::future::join_all;
 use tempfile::TempDir;
 
@@ -157,6 +159,38 @@ async fn scattered_sources_are_read_in_one_sweep() {
             ReadError::Damaged { stripe: 0 }
         ]
     );
+}
+
+#[tokio::test]
+async fn adjacent_cells_are_read_with_one_seek_and_damage_counts_only_against_its_cell() {
+    const CELL_LEN: usize = 100_000;
+    let (_home, disk) = new_disk();
+    let store = Store::open(disk.clone());
+    let shard = TestShard::new(blob(0), 0, &[CELL_LEN; 4]);
+    store.write(&shard).await.unwrap();
+    let read = async |stripes: [u32; 4], first_frame| {
+        let slices = stripes.map(|stripe| CellSlice {
+            stripe,
+            first_frame,
+            frame_count: 0,
+        });
+        let shards = Arc::clone(&store.shards);
+        let results = shards.read_slices(shard.blob, 0, slices.into(), FrameCheck::Hashes);
+        let cells = results.map(|result| result.map(|frames| frames.data));
+        cells.collect::<Vec<_>>().await
+    };
+    let cell = |stripe: usize| Ok(shard.cells[stripe].clone());
+    disk.take_cost();
+    // One read at a time would seek back for each of these.
+    assert!(read([3, 2, 1, 0], 0).await == [3, 2, 1, 0].map(cell));
+    assert_eq!(disk.take_cost().seeks, 1);
+    let second_frames = [0, 1, 2, 3].map(|stripe| Ok(shard.cells[stripe].slice(1 << 16..)));
+    assert!(read([0, 1, 2, 3], 1).await == second_frames);
+
+    disk.flip(1, 250_000, 0);
+    let damaged = Err(ReadError::Damaged { stripe: 2 });
+    assert!(read([0, 1, 2, 3], 0).await == [cell(0), cell(1), damaged]);
+    assert_eq!(store.list().await[0].damaged_stripes, [2]);
 }
 
 #[tokio::test]
