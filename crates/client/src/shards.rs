@@ -216,6 +216,11 @@ impl ShardClient {
         self.health.is_slow(disk)
     }
 
+    /// Returns whether each read costs the disk milliseconds, so that adjacent cells are best requested together.
+    pub fn seeks_slowly(&self, disk: DiskId) -> bool {
+        self.health.seeks_slowly(disk)
+    }
+
     /// Returns the last reported size of a disk's live shards in bytes, or 0 before the first report.
     pub fn live_bytes(&self, disk: DiskId) -> u64 {
         self.health.live_bytes(disk)

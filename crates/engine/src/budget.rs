@@ -1,8 +1,10 @@
 //! Memory budgets that limit how much object data is buffered at a time.
 
 mod reads;
+mod tally;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,7 +12,8 @@ use cairn_runtime::metrics::Gauge;
 use cairn_runtime::phases::{self, Phase};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-pub use reads::{GrantedRead, ReadBudget};
+pub(crate) use reads::{GrantedRead, Lane, ReadBudget, Shares, Turn};
+pub(crate) use tally::Counted;
 
 /// Bytes per permit of the semaphore. A reservation has at most 2³² permits, so with one byte per permit it
 /// could not exceed 4 GiB.
@@ -21,7 +24,7 @@ pub(crate) const UNIT: usize = 1024;
 #[derive(Debug, Clone)]
 pub struct Budget {
     units: Arc<Semaphore>,
-    total_units: usize,
+    total_units: Arc<AtomicUsize>,
     used: Gauge,
 }
 
@@ -47,13 +50,19 @@ pub struct Reservation {
 impl Budget {
     /// Creates a budget of `bytes`. The gauge `used` shows how many of them are reserved.
     pub fn new(bytes: u64, used: Gauge) -> Self {
-        let units = usize::try_from(bytes).unwrap_or(usize::MAX) / UNIT;
-        let total_units = units.clamp(1, Semaphore::MAX_PERMITS.min(u32::MAX as usize));
+        let total_units = budget_units(bytes);
         Self {
             units: Arc::new(Semaphore::new(total_units)),
-            total_units,
+            total_units: Arc::new(total_units.into()),
             used,
         }
+    }
+
+    /// Raises the size of the budget to `bytes`, unless it is larger already.
+    pub(crate) fn grow_to(&self, bytes: u64) {
+        let units = budget_units(bytes);
+        let before = self.total_units.fetch_max(units, Ordering::Relaxed);
+        self.units.add_permits(units.saturating_sub(before));
     }
 
     /// Reserves `bytes`, waiting for `timeout` at most. A reservation larger than the budget takes the whole
@@ -66,23 +75,26 @@ impl Budget {
         bytes: usize,
         timeout: Duration,
     ) -> Result<Reservation, BudgetExhausted> {
-        let units = bytes.div_ceil(UNIT).min(self.total_units);
-        let units = u32::try_from(units).expect("the total fits");
         let _queued = phases::wait(Phase::Queue);
-        let waiting = Arc::clone(&self.units).acquire_many_owned(units);
-        let permit = tokio::time::timeout(timeout, waiting)
+        tokio::time::timeout(timeout, self.acquire(bytes))
             .await
             .map_err(|_| BudgetExhausted {
                 wanted_bytes: bytes,
                 waited: timeout,
-            })?
-            .expect("the semaphore is never closed");
-        Ok(self.reservation(permit))
+            })
+    }
+
+    /// Like `take`, without a timeout.
+    async fn acquire(&self, bytes: usize) -> Reservation {
+        let units = bytes.div_ceil(UNIT).min(self.total_units());
+        let units = u32::try_from(units).expect("the total fits");
+        let permit = Arc::clone(&self.units).acquire_many_owned(units).await;
+        self.reservation(permit.expect("the semaphore is never closed"))
     }
 
     /// Reserves `bytes` if they are free and no other reservation waits.
     pub fn try_take(&self, bytes: usize) -> Option<Reservation> {
-        let units = u32::try_from(bytes.div_ceil(UNIT).min(self.total_units)).ok()?;
+        let units = u32::try_from(bytes.div_ceil(UNIT).min(self.total_units())).ok()?;
         let permit = Arc::clone(&self.units).try_acquire_many_owned(units);
         permit.ok().map(|permit| self.reservation(permit))
     }
@@ -92,25 +104,25 @@ impl Budget {
     pub(crate) fn is_scarce(&self) -> bool {
         // This also detects waiting callers: the semaphore assigns all free permits to the first waiter, so
         // none are available.
-        self.units.available_permits() <= self.total_units / 4
+        self.units.available_permits() <= self.total_units() / 4
     }
 
-    /// Reserves `bytes` as `try_take` does, but only if at least half of the budget stays free.
-    fn try_take_of_half(&self, bytes: usize) -> Option<Reservation> {
-        let units = bytes.div_ceil(UNIT);
-        let left = self.units.available_permits().checked_sub(units)?;
-        if left < self.total_units / 2 {
-            return None;
-        }
-        self.try_take(bytes)
+    fn total_units(&self) -> usize {
+        self.total_units.load(Ordering::Relaxed)
+    }
+
+    fn len_bytes(&self) -> usize {
+        self.total_units() * UNIT
+    }
+
+    fn free_bytes(&self) -> usize {
+        self.units.available_permits() * UNIT
     }
 
     /// Creates a second budget whose size is that of this one divided by `divisor`. Reserving from both limits
     /// how much of this budget one kind of use can take. The second budget is not reported in any gauge.
     fn cap(&self, divisor: u64) -> Self {
-        let units = u64::try_from(self.total_units).unwrap_or(u64::MAX);
-        let unit = u64::try_from(UNIT).expect("it is small");
-        Self::new(units / divisor * unit, Gauge::default())
+        Self::new(self.len_bytes() as u64 / divisor, Gauge::default())
     }
 
     fn reservation(&self, permit: OwnedSemaphorePermit) -> Reservation {
@@ -187,13 +199,25 @@ pub struct StripeBudget {
     common: Budget,
     /// Memory for short writes and single frames, so that they need not queue behind whole stripes.
     short: Budget,
-    reads: ReadBudget,
+    reads: Arc<ReadBudget>,
     copies: Budget,
     retry_reserve: Budget,
 }
 
 /// Data bytes of the widest stripe: 8 cells of 1 MiB.
 const STRIPE_LEN_MAX: u64 = 8 * 1024 * 1024;
+
+/// Number of disks for which the limits on data in flight are sized at least.
+const DISKS_MIN: usize = 4;
+
+/// Part of the memory for transfers to and from disks that each disk adds. It covers 32 cells of writes, which a hard
+/// disk stores in a third of a second. More would only wait in the memory of its node, and run into timeouts.
+const TRANSFER_BYTES_PER_DISK: u64 = 64 * 1024 * 1024;
+
+/// Returns the memory for transfers to and from `disk_count` disks, within a budget of `budget_bytes`.
+pub(crate) fn transfer_bytes(budget_bytes: u64, disk_count: usize) -> u64 {
+    (TRANSFER_BYTES_PER_DISK * disk_count.max(DISKS_MIN) as u64).min(budget_bytes / 2)
+}
 
 /// Length in bytes up to which a write counts as short.
 const SHORT_WRITE_LEN_MAX: usize = 256 * 1024;
@@ -207,11 +231,11 @@ impl StripeBudget {
         let common = Budget::new(bytes - short - copies, used.clone());
         let short = Budget::new(short, used.clone());
         Self {
-            reads: ReadBudget::new(&common, short.clone()),
+            reads: Arc::new(ReadBudget::new(&common, short.clone())),
             common,
             short,
             copies: Budget::new(copies, used.clone()),
-            retry_reserve: Budget::new(STRIPE_LEN_MAX.min(bytes / 2), used),
+            retry_reserve: Budget::new(STRIPE_LEN_MAX.clamp(bytes / 32, bytes / 2), used),
         }
     }
 
@@ -221,7 +245,7 @@ impl StripeBudget {
     }
 
     /// Returns the budget for downloads.
-    pub fn reads(&self) -> &ReadBudget {
+    pub(crate) fn reads(&self) -> &Arc<ReadBudget> {
         &self.reads
     }
 
@@ -244,7 +268,7 @@ impl StripeBudget {
         timeout: Duration,
         is_retry: bool,
     ) -> Result<Reservation, BudgetExhausted> {
-        let is_short = bytes <= SHORT_WRITE_LEN_MAX.min(self.short.total_units * UNIT);
+        let is_short = bytes <= SHORT_WRITE_LEN_MAX.min(self.short.len_bytes());
         tokio::select! {
             biased;
             taken = self.common.take(bytes, timeout) => taken,
@@ -263,6 +287,12 @@ impl<B: AsRef<[u8]>> AsRef<[u8]> for ReservedBytes<B> {
     fn as_ref(&self) -> &[u8] {
         self.bytes.as_ref()
     }
+}
+
+/// Returns the number of units in a budget of `bytes`.
+fn budget_units(bytes: u64) -> usize {
+    let units = usize::try_from(bytes).unwrap_or(usize::MAX) / UNIT;
+    units.clamp(1, Semaphore::MAX_PERMITS.min(u32::MAX as usize))
 }
 
 fn units_to_bytes(units: usize) -> i64 {
@@ -302,6 +332,31 @@ mod tests {
         assert!(budget.take(1, SOON).await.is_err());
         drop(all);
         assert!(budget.take(1, SOON).await.is_ok());
+    }
+
+    #[tokio::test]
+    async fn budget_grows_for_a_waiting_caller_but_never_shrinks() {
+        let budget = Budget::new(4096, Gauge::default());
+        let _all = budget.take(4096, SOON).await.unwrap();
+        let mut waiting = std::pin::pin!(budget.acquire(2048));
+        assert!(futures::poll!(&mut waiting).is_pending());
+        budget.grow_to(8192);
+        budget.grow_to(1024);
+        let _second = waiting.await;
+        assert!(budget.try_take(3072).is_none() && budget.try_take(2048).is_some());
+    }
+
+    #[test]
+    fn memory_for_transfers_follows_the_budget_and_the_disks() {
+        for (budget_mib, disks, transfer_mib) in [
+            (64, 4, 32),
+            (256, 6, 128),
+            (32_768, 1, 256),
+            (32_768, 36, 2304),
+            (32_768, 3600, 16_384),
+        ] {
+            assert_eq!(transfer_bytes(budget_mib << 20, disks) >> 20, transfer_mib);
+        }
     }
 
     #[tokio::test]

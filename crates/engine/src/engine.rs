@@ -35,7 +35,7 @@ pub struct Config {
     /// Maximum number of object bytes in a narrow blob, which has only two data shards; 0 for no such blobs.
     pub narrow_len_max: u64,
     /// Limit on the object data in memory, in bytes. Half is for stripes that are being read or written, and
-    /// half for data in flight to disks.
+    /// up to half for data in flight to disks.
     pub budget_bytes: u64,
     /// Time that a request waits for memory before it is rejected. It should be long enough for a burst of
     /// requests to be served one after the other.
@@ -47,7 +47,8 @@ pub struct Config {
     /// Time that a request waits for unavailable disks before it fails. Applies to a read that cannot get
     /// enough cells, and to a write that finds no usable placement group.
     pub disk_timeout: Duration,
-    /// Number of bytes that a download reads ahead of its client while memory is plentiful.
+    /// Number of bytes that a download reads ahead of its client at first, while memory is plentiful. From then on, the
+    /// amount follows the client's speed and the delay of the disks.
     pub read_ahead_bytes: usize,
     /// Lower and upper bound of the hedge delay: the time after which a cell counts as late and other cells
     /// are read instead. Within these bounds, the delay follows the recent read latencies.
@@ -167,6 +168,7 @@ impl Engine {
             metrics.counter("cairn_engine_abandoned_blobs_total", &[]),
         );
         let used = metrics.gauge("cairn_engine_budget_used_bytes", &[]);
+        let transfer_bytes = crate::budget::transfer_bytes(config.budget_bytes, 1);
         let spooled = metrics.counter("cairn_engine_spooled_bytes_total", &[]);
         let counters = Counters {
             degraded_reads: metrics.counter("cairn_engine_degraded_reads_total", &[]),
@@ -185,7 +187,7 @@ impl Engine {
                 clock: parts.clock,
                 tasks: parts.tasks,
                 stripe_budget: StripeBudget::new(config.budget_bytes / 2, used.clone()),
-                transfer_budget: Budget::new(config.budget_bytes / 2, used),
+                transfer_budget: Budget::new(transfer_bytes, used),
                 spool: Spool::new(config.spool_directory.clone(), spooled),
                 fallback_creation: crate::fallback::FallbackCreation::default(),
                 rankings: Rankings::default(),
@@ -267,6 +269,17 @@ impl Engine {
         targets: &[DeleteTarget],
     ) -> Result<Indexed<Vec<Deleted>>, MutateError> {
         self.objects.delete(bucket, targets).await
+    }
+}
+
+impl SharedEngine {
+    /// Raises the limits on data in flight if the cluster has gained disks.
+    pub(crate) fn adapt_budgets(&self) {
+        let disk_count = self.topology.current().topology().disks.len();
+        if self.stripe_budget.reads().set_disk_count(disk_count) {
+            let bytes = crate::budget::transfer_bytes(self.config.budget_bytes, disk_count);
+            self.transfer_budget.grow_to(bytes);
+        }
     }
 }
 

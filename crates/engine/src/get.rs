@@ -2,14 +2,18 @@
 
 mod background;
 pub(crate) mod blob;
+mod cell;
 mod download;
 mod hedge_budget;
 mod holders;
+mod joined;
 mod latency;
 pub(crate) mod parts;
 pub(crate) mod pin;
 pub(crate) mod plan;
+mod schedule;
 mod stripe;
+mod window;
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -19,14 +23,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_crypto::DataKey;
 use cairn_erasure::FRAME_LEN;
-use cairn_runtime::phases;
+use cairn_runtime::{phases, timer_now};
 use cairn_types::namespace::data::UploadKey;
 use cairn_types::namespace::root::BucketEntry;
 use cairn_types::object::{Content, Extent, ObjectVersion, PartSpan};
 use futures::future::BoxFuture;
 use tokio::sync::oneshot;
 
-use crate::budget::{GrantedRead, Reservation};
+use crate::budget::{Counted, GrantedRead, Reservation, Turn};
 use crate::engine::{Engine, SharedEngine};
 use crate::error::ReadError;
 pub use background::BlobReader;
@@ -37,14 +41,11 @@ pub(crate) use latency::ReadLatency;
 use parts::PartRows;
 use pin::BlobPins;
 use plan::{ReadForm, ReadPlan, ReadStep};
+use window::ReadWindow;
 
 /// Maximum wait for memory once a download has begun. It is long because the client has already received the
 /// response headers, so a failure would abort the response.
 const ONGOING_DOWNLOAD_TIMEOUT: Duration = Duration::from_mins(1);
-
-/// Maximum number of started reads of a download. It matters only for very small cells: HTTP/2 takes thousands
-/// of small requests at once for a flood, and closes the connection.
-const READS_AHEAD_MAX: usize = 64;
 
 /// Reader of the requested bytes of a version. Dropping it stops all reads.
 pub(crate) struct RangeReader {
@@ -56,8 +57,11 @@ pub(crate) struct RangeReader {
     reads: VecDeque<StartedRead>,
     /// Total number of bytes that the entries of `reads` request from disks.
     reading_bytes: usize,
-    /// Whether the last reservation was for a single frame only.
-    is_memory_scarce: bool,
+    window: ReadWindow,
+    /// Claim to a share of the memory for reads, which only a `Consumer::Client` has.
+    share: Option<Counted>,
+    /// Place in the queue for the next read, which is kept while single frames are read.
+    turn: Option<Turn>,
     /// Memory that `prepare` reserved for a copy. Successive reads reuse it.
     copy_memory: Option<Reservation>,
     /// Bytes of finished reads, in order.
@@ -92,7 +96,8 @@ enum StartedRead {
     /// Bytes from the metadata record, which need no read.
     Inline(Bytes),
     Stripe {
-        result: oneshot::Receiver<Result<ReadOutput, ReadError>>,
+        /// The bytes, and the time that it took to read them.
+        result: oneshot::Receiver<Result<(ReadOutput, Duration), ReadError>>,
         len: usize,
     },
 }
@@ -104,8 +109,8 @@ impl Engine {
     /// Returns once the first bytes have arrived, so that an immediate failure is reported here instead of in
     /// the middle of the response body.
     ///
-    /// A download takes at most `read_ahead_bytes` plus two stripes from the memory budget, or one cell or
-    /// frame while memory is scarce. The caller may consume it slowly: see `Download`.
+    /// A download reads ahead within its share of the memory budget, and otherwise takes turns with the others.
+    /// The caller may consume it slowly: see `Download`.
     ///
     /// # Errors
     /// `Superseded` if the version was replaced or removed before its parts were looked up: the caller should
@@ -150,6 +155,7 @@ impl Engine {
     ) -> Result<Download, ReadError> {
         let shared = &self.shared;
         let plan = ReadPlan::for_version(shared, rows, version, range.clone(), form).await?;
+        shared.adapt_budgets();
         if let Some(download) = Download::at_once(shared, &plan, range.end - range.start).await? {
             return Ok(download);
         }
@@ -228,7 +234,10 @@ impl RangeReader {
             consumer,
             reads: VecDeque::new(),
             reading_bytes: 0,
-            is_memory_scarce: false,
+            window: ReadWindow::new(shared.config.read_ahead_bytes),
+            share: (consumer == Consumer::Client)
+                .then(|| shared.stripe_budget.reads().add_download()),
+            turn: None,
             copy_memory: None,
             ready: VecDeque::new(),
             encrypted: None,
@@ -255,6 +264,7 @@ impl RangeReader {
     fn rewind(&mut self) {
         self.reads.clear();
         self.reading_bytes = 0;
+        self.turn = None;
         self.ready.clear();
         self.encrypted = None;
         self.plan.rewind();
@@ -281,6 +291,7 @@ impl RangeReader {
                 }
                 continue;
             }
+            self.window.end_consuming(timer_now());
             self.start_next_read().await?;
             self.read_ahead();
             if self.reads.is_empty() {
@@ -317,65 +328,22 @@ impl RangeReader {
         Ok(())
     }
 
-    /// Starts the next read if `reads` is empty. A download may wait for memory in `reserve_read`; a copy uses the
+    /// Starts the next read if `reads` is empty. A download may wait for its turn; a copy uses the
     /// memory from `prepare`. Cancel safe.
     async fn start_next_read(&mut self) -> Result<(), ReadError> {
         if !self.reads.is_empty() {
             return Ok(());
         }
-        let (size, memory) = match (self.plan.peek(ReadSize::Stripe), self.consumer) {
-            (None, _) => return Ok(()),
-            (Some(ReadStep::Inline(_)), _) => (ReadSize::Stripe, None),
-            (Some(ReadStep::Stripe(_)), Consumer::Copy) => (self.copy_read_size(), None),
-            (Some(ReadStep::Stripe(stripe)), Consumer::Client | Consumer::SlowClient) => {
-                let reserved = self.reserve_read(stripe.len()).await;
-                self.has_failed = reserved.is_err();
-                let (size, memory) = reserved?;
-                (size, Some(memory))
-            }
-        };
-        if let Some(step) = self.plan.peek(size) {
-            self.start_read(step, memory);
+        if self.consumer != Consumer::Copy && self.plan.blob().is_some() {
+            let started = self.start_in_turn().await;
+            self.has_failed = started.is_err();
+            return Ok(started?);
+        }
+        self.turn = None;
+        if let Some(step) = self.plan.peek(self.copy_read_size()) {
+            self.start_read(step, None);
         }
         Ok(())
-    }
-
-    /// Reserves memory for the next read and returns the read's size: a stripe if memory is plentiful, otherwise a
-    /// cell or a frame. A slow client always gets one frame.
-    async fn reserve_read(
-        &mut self,
-        stripe_len: usize,
-    ) -> Result<(ReadSize, Reservation), ReadError> {
-        if self.consumer == Consumer::SlowClient {
-            let reads = self.shared.stripe_budget.reads();
-            let len = self.next_read_len(ReadSize::Frame);
-            let (memory, _) = reads
-                .take((len, len), ONGOING_DOWNLOAD_TIMEOUT, true)
-                .await?;
-            return Ok((ReadSize::Frame, memory));
-        }
-        if let Some(memory) = self.shared.stripe_budget.reads().try_take(stripe_len) {
-            self.is_memory_scarce = false;
-            return Ok((ReadSize::Stripe, memory));
-        }
-        let lens = (
-            self.next_read_len(ReadSize::Cell),
-            self.next_read_len(ReadSize::Frame),
-        );
-        let timeout = if self.has_begun {
-            ONGOING_DOWNLOAD_TIMEOUT
-        } else {
-            self.shared.config.budget_timeout
-        };
-        let reads = self.shared.stripe_budget.reads();
-        let taking = reads.take(lens, timeout, self.is_memory_scarce);
-        let (memory, granted) = taking.await?;
-        self.is_memory_scarce = granted == GrantedRead::Frame;
-        let size = match granted {
-            GrantedRead::Cell => ReadSize::Cell,
-            GrantedRead::Frame => ReadSize::Frame,
-        };
-        Ok((size, memory))
     }
 
     /// Returns the largest read size that fits into `copy_memory`.
@@ -385,32 +353,7 @@ impl RangeReader {
         let mut fitting = sizes
             .into_iter()
             .filter(|size| self.next_read_len(*size) <= reserved);
-        fitting.next().unwrap_or(ReadSize::Frame)
-    }
-
-    /// Starts reads of further stripes up to `read_ahead_bytes`, as long as memory is plentiful. Does nothing
-    /// for a copy or a slow client.
-    fn read_ahead(&mut self) {
-        if self.consumer != Consumer::Client {
-            return;
-        }
-        let bytes_max = self.shared.config.read_ahead_bytes;
-        while self.reading_bytes < bytes_max && self.reads.len() < READS_AHEAD_MAX {
-            let Some(step) = self.plan.peek(ReadSize::Stripe) else {
-                return;
-            };
-            let memory = match &step {
-                ReadStep::Inline(_) => None,
-                ReadStep::Stripe(stripe) => {
-                    let reads = self.shared.stripe_budget.reads();
-                    let Some(memory) = reads.try_take(stripe.len()) else {
-                        return;
-                    };
-                    Some(memory)
-                }
-            };
-            self.start_read(step, memory);
-        }
+        fitting.next().unwrap_or(ReadSize::Frames(1))
     }
 
     /// Waits for the first started read and moves its bytes to `ready` or `encrypted`. Cancel safe.
@@ -421,15 +364,15 @@ impl RangeReader {
         match first {
             StartedRead::Inline(bytes) => self.ready.push_back(bytes.clone()),
             StartedRead::Stripe { result, len } => {
+                let _waiting = self.shared.stripe_budget.reads().add_waiting_download();
                 let result = result.await.unwrap_or(Err(ReadError::Stopping));
                 self.reading_bytes -= *len;
-                match result {
-                    Ok(ReadOutput::Ready(pieces)) => self.ready.extend(pieces),
-                    Ok(ReadOutput::Encrypted(encrypted)) => self.encrypted = Some(encrypted),
-                    Err(error) => {
-                        self.has_failed = true;
-                        return Err(error);
-                    }
+                self.has_failed = result.is_err();
+                let (output, read_time) = result?;
+                self.window.begin_consuming(*len, read_time, timer_now());
+                match output {
+                    ReadOutput::Ready(pieces) => self.ready.extend(pieces),
+                    ReadOutput::Encrypted(encrypted) => self.encrypted = Some(encrypted),
                 }
             }
         }
@@ -453,7 +396,7 @@ impl RangeReader {
 
     /// Starts the next step of the plan. A stripe is read on a task of its own, which ends when the download
     /// is dropped.
-    fn start_read(&mut self, step: ReadStep, memory: Option<Reservation>) {
+    fn start_read(&mut self, step: ReadStep, granted: Option<GrantedRead>) {
         self.plan.advance(&step);
         // The first read decrypts at once, so that its failure precedes the response.
         let time = if self.consumer == Consumer::Client && self.has_begun {
@@ -471,14 +414,17 @@ impl RangeReader {
         let (mut sender, result) = oneshot::channel();
         let shared = Arc::clone(&self.shared);
         let len = stripe.len();
+        let (memory, lane) = granted.map(|read| (read.memory, read.lane)).unzip();
         let reading = async move {
+            let start = timer_now();
             // Boxed because spawning moves a task several times.
             let result = tokio::select! {
                 result = Box::pin(stripe.run_or_defer(&shared, memory, time)) => result,
                 () = sender.closed() => return,
             };
+            drop(lane);
             // Sending fails if the download was dropped.
-            let _ = sender.send(result);
+            let _ = sender.send(result.map(|output| (output, timer_now() - start)));
         };
         self.shared
             .tasks

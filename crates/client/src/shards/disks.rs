@@ -30,6 +30,9 @@ const SLOW_FACTOR: u32 = 5;
 /// Like `SLOW_FACTOR`, for a slow disk to stay slow.
 const STILL_SLOW_FACTOR: u32 = 3;
 
+/// Time that the fastest hard disks take to reach a block.
+const SEEK_TIME_MIN: Duration = Duration::from_millis(4);
+
 /// Timeout for labelling and opening a disk.
 const ADD_TIMEOUT: Duration = Duration::from_mins(1);
 
@@ -54,6 +57,13 @@ pub struct DiskLatency {
     pub read: Latency,
     /// Whether even the fastest sync took as long as on a hard disk.
     pub is_hard_disk: bool,
+}
+
+impl DiskLatency {
+    /// Returns whether the disk is a hard disk, or has taken as long as one for a block in all recent probes.
+    pub(super) fn seeks_slowly(&self) -> bool {
+        self.is_hard_disk || self.read.lowest >= SEEK_TIME_MIN
+    }
 }
 
 /// Progress of the scrub of one disk.

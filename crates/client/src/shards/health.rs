@@ -77,6 +77,7 @@ struct DiskState {
     is_read_only: bool,
     /// Whether the disk's latency is far above that of the other disks of its node or of the cluster.
     is_slow: bool,
+    seeks_slowly: bool,
     available_bytes: Option<u64>,
     live_bytes: u64,
 }
@@ -180,6 +181,7 @@ impl KnownDisks {
                 state.is_read_only = disk.health == DiskHealth::ReadOnly;
                 state.available_bytes = Some(disk.available_bytes);
                 state.live_bytes = disk.live_bytes;
+                state.seeks_slowly = disk.latency.is_some_and(|latency| latency.seeks_slowly());
             });
         }
     }
@@ -246,6 +248,11 @@ impl KnownDisks {
     pub(super) fn is_slow(&self, disk: DiskId) -> bool {
         let disks = self.disks.lock();
         disks.get(&disk).is_some_and(|state| state.is_slow)
+    }
+
+    pub(super) fn seeks_slowly(&self, disk: DiskId) -> bool {
+        let disks = self.disks.lock();
+        disks.get(&disk).is_some_and(|state| state.seeks_slowly)
     }
 
     pub(super) fn live_bytes(&self, disk: DiskId) -> u64 {

@@ -167,11 +167,8 @@ impl ShardClient {
         // Disks leave the verification of the write probe's shards to the reader.
         let is_verified =
             !request.verifies_tags && route.0.is_in_process() && !address.blob.is_probe();
-        // With several slices, a direct stream would continue after an error.
         let reply = match route.0.direct_reads() {
-            Some(disks) if path == bulk::READ_SHARD && request.slices.len() == 1 => {
-                disks.read_shard(request).await
-            }
+            Some(disks) if path == bulk::READ_SHARD => disks.read_shard(request).await,
             Some(_) | None => {
                 let call = bulk::call::<_, ReadShardResponse>(route, path, stream::iter([request]));
                 call.await.map(StreamExt::boxed)
@@ -197,12 +194,7 @@ impl FrameStream {
     /// # Errors
     /// When the disk found damage or the connection broke. The stream ends after an error.
     pub async fn next(&mut self) -> Result<Option<Frames>, ShardError> {
-        let message = self
-            .messages
-            .try_next()
-            .await
-            .map_err(|status| self.client.record_failure(self.disk, &status))?;
-        Ok(message.map(|message| Frames {
+        Ok(self.next_message().await?.map(|message| Frames {
             stripe: message.stripe,
             first_frame: message.first_frame,
             data: message.data,
@@ -210,6 +202,24 @@ impl FrameStream {
             cell_len: message.cell_len,
             pause: Duration::from_micros(message.pause_us.into()),
         }))
+    }
+
+    /// Like `next`, but returns the frames as a stream of their own. Disks send one message for each slice.
+    ///
+    /// # Errors
+    /// See `next`.
+    pub async fn split_next(&mut self) -> Result<Option<Self>, ShardError> {
+        Ok(self.next_message().await?.map(|message| Self {
+            messages: stream::iter([Ok(message)]).boxed(),
+            client: self.client.clone(),
+            disk: self.disk,
+            is_verified: self.is_verified,
+        }))
+    }
+
+    async fn next_message(&mut self) -> Result<Option<ReadShardResponse>, ShardError> {
+        let message = self.messages.try_next().await;
+        message.map_err(|status| self.client.record_failure(self.disk, &status))
     }
 }
 

@@ -1,61 +1,190 @@
-//! Memory budget for downloads, whose clients may consume the data arbitrarily slowly.
+//! Division of memory and of the disks' time among downloads, whose clients may consume the data arbitrarily slowly.
 
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use super::{Budget, BudgetExhausted, Reservation, STRIPE_LEN_MAX, UNIT};
+use cairn_runtime::metrics::Gauge;
+use tokio::sync::Notify;
 
-/// Time that a read waits for enough memory for a whole cell before it falls back to a single frame. Fast
-/// clients release memory all the time, so this short wait is often enough.
-const CELL_WAIT_TIMEOUT: Duration = Duration::from_millis(100);
+use super::tally::{Counted, Tally};
+use super::{Budget, DISKS_MIN, Reservation, STRIPE_LEN_MAX};
+
+/// Bytes in flight that each disk adds to a `Lane`. A hard disk reads them in a quarter of a second, even with a seek
+/// for each cell. More would only wait in the memory of its node, and run into timeouts.
+const LANE_LEN_PER_DISK: usize = 16 * 1024 * 1024;
 
 /// Memory budget for data that has been read from disks but not yet consumed by clients.
 ///
 /// Any number of clients can be slow at once, and neither writes nor other reads should wait for them:
 ///
 /// - Reads take at most half of the common budget, so that some is always left for writes.
-/// - While half of that share is free, a read gets memory for whole stripes, and may read ahead of its
-///   client. Otherwise it gets memory for one cell at a time and does not read ahead.
-/// - When there is not even memory for a cell, a read gets memory for one frame at a time, from a separate
-///   budget.
+/// - Three quarters of that half are divided evenly among the downloads: see `Shares`. A download reads ahead of its
+///   client only within its share, and only while no other download waits.
+/// - A download that cannot start its next read waits for its `Turn`, in the order of arrival.
+/// - While slow clients or writes keep the turns from getting memory, the waiting downloads read one frame at a time,
+///   from a separate budget. They do not while the disks are the limit, because frames would take their time in seeks.
 /// - At most a fifth of the common budget is lent to connections, which keep it until their clients have read
 ///   the data. All other memory can be taken back from a slow client: see `Download`.
 ///
-/// A read that holds memory for a frame never waits for memory that another waiting read holds, so reads
-/// cannot deadlock.
-#[derive(Debug, Clone)]
-pub struct ReadBudget {
+/// Lock order: a lane, `cap`, `common`. The memory of a frame is released without any of them, so reads cannot
+/// deadlock.
+#[derive(Debug)]
+pub(crate) struct ReadBudget {
     common: Budget,
     /// Limit on the part of `common` that reads hold.
     cap: Budget,
     /// Limit on the read memory that is lent to connections, from where it cannot be reclaimed.
     loans: Budget,
     frames: Budget,
+    first_lane: Budget,
+    later_lane: Budget,
+    disk_count: AtomicUsize,
+    /// Downloads that have a share of the memory.
+    downloads: Tally,
+    /// Downloads whose clients are waiting for bytes.
+    waiting_downloads: Tally,
+    /// Turns that have waited too long for memory.
+    blocked_turns: Tally,
+    turn_is_blocked: Notify,
 }
 
-/// Amount of data that a reservation from `ReadBudget::take` covers.
+/// Limit on the bytes that are requested from disks and have not arrived, with its queue of waiting reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum GrantedRead {
-    /// The requested cell.
-    Cell,
-    /// One frame of the requested cell.
-    Frame,
+pub(crate) enum Lane {
+    /// First read of each download, so that short downloads do not queue behind the turns of long ones.
+    First,
+    /// All other reads.
+    Later,
+}
+
+/// Permission to start a read.
+#[derive(Debug)]
+pub(crate) struct GrantedRead {
+    pub(crate) memory: Reservation,
+    /// Room in a `Lane`, to be dropped when the disks have replied; `None` for a single frame.
+    pub(crate) lane: Option<Reservation>,
+}
+
+/// Wait for a `GrantedRead`, without a timeout. It keeps its place in the queue until it is dropped.
+pub(crate) type Turn = Pin<Box<dyn Future<Output = GrantedRead> + Send + Sync>>;
+
+/// Present limits of one download, in bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Shares {
+    /// Even share of the memory among all downloads.
+    pub(crate) memory: usize,
+    /// Even share of a lane among the downloads whose clients are waiting.
+    pub(crate) in_flight: usize,
+    /// Size of a whole lane.
+    pub(crate) lane: usize,
+    /// Even share of a lane among all disks.
+    pub(crate) per_disk: usize,
 }
 
 impl ReadBudget {
     /// Creates a read budget that takes stripes and cells from `common`, and single frames from `frames`.
     pub(super) fn new(common: &Budget, frames: Budget) -> Self {
-        Self {
+        let budget = Self {
             cap: common.cap(2),
             loans: common.cap(5),
             common: common.clone(),
             frames,
+            first_lane: Budget::new(0, Gauge::default()),
+            later_lane: Budget::new(0, Gauge::default()),
+            disk_count: AtomicUsize::new(0),
+            downloads: Tally::default(),
+            waiting_downloads: Tally::default(),
+            blocked_turns: Tally::default(),
+            turn_is_blocked: Notify::new(),
+        };
+        budget.set_disk_count(1);
+        budget
+    }
+
+    /// Widens the lanes for this number of disks. Returns whether the number has changed.
+    pub(crate) fn set_disk_count(&self, count: usize) -> bool {
+        if self.disk_count.load(Ordering::Relaxed) == count {
+            return false;
+        }
+        self.disk_count.store(count, Ordering::Relaxed);
+        let len = LANE_LEN_PER_DISK.saturating_mul(count.max(DISKS_MIN));
+        let len = len.min(self.divided_len()) as u64;
+        self.first_lane.grow_to(len);
+        self.later_lane.grow_to(len);
+        true
+    }
+
+    /// Gives a download a share of the memory.
+    pub(crate) fn add_download(&self) -> Counted {
+        self.downloads.add()
+    }
+
+    /// Records that the client of a download is waiting for bytes.
+    pub(crate) fn add_waiting_download(&self) -> Counted {
+        self.waiting_downloads.add()
+    }
+
+    /// Returns the limits of a download that does not count as waiting.
+    pub(crate) fn shares(&self) -> Shares {
+        let lane = self.later_lane.len_bytes();
+        Shares {
+            memory: self.divided_len() / self.downloads.count().max(1),
+            in_flight: lane / (self.waiting_downloads.count() + 1),
+            lane,
+            per_disk: lane / self.disk_count.load(Ordering::Relaxed).max(1),
         }
     }
 
-    /// Reserves `bytes` if they are free, and at least half of the limit for reads stays free.
-    pub fn try_take(&self, bytes: usize) -> Option<Reservation> {
-        let cap = self.cap.try_take_of_half(bytes)?;
-        Some(self.common.try_take(bytes)?.capped_by(cap))
+    /// Grants a read of `bytes` if no other read waits, and a quarter of the memory for reads stays free.
+    pub(crate) fn try_take(&self, lane: Lane, bytes: usize) -> Option<GrantedRead> {
+        if bytes > self.spare_len() {
+            return None;
+        }
+        let lane = self.lane(lane).try_take(bytes)?;
+        let cap = self.cap.try_take(bytes)?;
+        Some(GrantedRead {
+            memory: self.common.try_take(bytes)?.capped_by(cap),
+            lane: Some(lane),
+        })
+    }
+
+    /// Returns the turn for a read of `bytes`, which joins the queue when it is first polled. The turn counts as
+    /// blocked once it has room in its lane, and has waited for memory for `patience`.
+    pub(crate) fn turn(self: &Arc<Self>, lane: Lane, bytes: usize, patience: Duration) -> Turn {
+        let budget = Arc::clone(self);
+        Box::pin(async move {
+            let lane = Some(budget.lane(lane).acquire(bytes).await);
+            let mut memory = pin!(async {
+                let cap = budget.cap.acquire(bytes).await;
+                budget.common.acquire(bytes).await.capped_by(cap)
+            });
+            if let Ok(memory) = tokio::time::timeout(patience, &mut memory).await {
+                return GrantedRead { memory, lane };
+            }
+            let _blocked = budget.blocked_turns.add();
+            budget.turn_is_blocked.notify_waiters();
+            let memory = memory.await;
+            GrantedRead { memory, lane }
+        })
+    }
+
+    /// Waits until any turn is blocked. Cancel safe.
+    pub(crate) async fn await_blocked_turn(&self) {
+        // The future receives notifications from its creation on.
+        let notified = self.turn_is_blocked.notified();
+        if self.blocked_turns.count() == 0 {
+            notified.await;
+        }
+    }
+
+    /// Waits for the memory of one frame, which needs `bytes`. Has no timeout. Cancel safe.
+    pub(crate) async fn take_frame(&self, bytes: usize) -> GrantedRead {
+        GrantedRead {
+            memory: self.frames.acquire(bytes).await,
+            lane: None,
+        }
     }
 
     /// Reserves `bytes` of the allowance for buffers that are lent to connections. Returns `None` if too
@@ -67,116 +196,117 @@ impl ReadBudget {
     /// Returns whether memory for reads is scarce: either the common budget is scarce, or reads already hold
     /// so much that a stripe of the maximum size could not be read ahead.
     pub(crate) fn is_scarce(&self) -> bool {
-        let free = self.cap.units.available_permits();
-        let plentiful = free.saturating_sub(self.cap.total_units / 2) * UNIT;
-        self.common.is_scarce() || (plentiful as u64) < STRIPE_LEN_MAX
+        self.common.is_scarce() || (self.spare_len() as u64) < STRIPE_LEN_MAX
     }
 
-    /// Reserves memory for a cell of `cell_len` bytes, or for one of its frames if there is not enough for
-    /// the cell. Waits for `timeout` at most. Set `is_scarce` if the previous call got only a frame; this
-    /// call then skips the initial wait for a whole cell.
-    ///
-    /// # Errors
-    /// When no memory became free in time.
-    pub async fn take(
-        &self,
-        (cell_len, frame_len): (usize, usize),
-        timeout: Duration,
-        is_scarce: bool,
-    ) -> Result<(Reservation, GrantedRead), BudgetExhausted> {
-        let frame = async {
-            if !is_scarce {
-                tokio::time::sleep(CELL_WAIT_TIMEOUT).await;
-            }
-            self.frames.take(frame_len, timeout).await
-        };
-        tokio::select! {
-            biased;
-            cell = self.take_cell(cell_len, timeout) => Ok((cell?, GrantedRead::Cell)),
-            frame = frame => Ok((frame?, GrantedRead::Frame)),
+    /// Returns the bytes that are divided among the downloads.
+    fn divided_len(&self) -> usize {
+        self.cap.len_bytes() / 4 * 3
+    }
+
+    /// Returns the part of `divided_len` that is free.
+    fn spare_len(&self) -> usize {
+        let kept_len = self.cap.len_bytes() / 4;
+        self.cap.free_bytes().saturating_sub(kept_len)
+    }
+
+    fn lane(&self, lane: Lane) -> &Budget {
+        match lane {
+            Lane::First => &self.first_lane,
+            Lane::Later => &self.later_lane,
         }
     }
+}
 
-    async fn take_cell(
-        &self,
-        bytes: usize,
-        timeout: Duration,
-    ) -> Result<Reservation, BudgetExhausted> {
-        let taking = async {
-            let cap = self.cap.take(bytes, timeout).await?;
-            Ok(self.common.take(bytes, timeout).await?.capped_by(cap))
-        };
-        let exhausted = BudgetExhausted {
-            wanted_bytes: bytes,
-            waited: timeout,
-        };
-        let taken = tokio::time::timeout(timeout, taking).await;
-        taken.unwrap_or(Err(exhausted))
+impl GrantedRead {
+    /// Moves `bytes` of the permission into a new one, or all of it if less is granted.
+    pub(crate) fn split(&mut self, bytes: usize) -> Self {
+        Self {
+            memory: self.memory.split(bytes),
+            lane: self.lane.as_mut().map(|lane| lane.split(bytes)),
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use cairn_runtime::metrics::Gauge;
+    use futures::FutureExt;
 
     use super::*;
     use crate::budget::StripeBudget;
 
     const MIB: usize = 1024 * 1024;
-    const FRAME: usize = 64 * 1024;
     const STRIPE: usize = 4 * MIB;
-    const TIMEOUT: Duration = Duration::from_millis(300);
+    const PATIENCE: Duration = Duration::from_millis(300);
 
-    #[tokio::test]
-    async fn slow_readers_get_cells_then_frames_and_leave_memory_for_writes() {
+    #[test]
+    fn shares_follow_the_memory_the_disks_and_the_downloads() {
+        // The budget of the engine and the shares are in MiB.
+        for (budget, disks, downloads, memory, in_flight) in [
+            (64, 4, 1, 9, 9),
+            (256, 6, 1, 39, 39),
+            (256, 6, 4, 9, 9),
+            (32_768, 6, 4, 1248, 24),
+            (32_768, 3600, 256, 19, 19),
+        ] {
+            let budget = StripeBudget::new((budget << 20) / 2, Gauge::default());
+            let reads = budget.reads();
+            reads.set_disk_count(disks);
+            let _all: Vec<_> = (0..downloads).map(|_| reads.add_download()).collect();
+            let others = (1..downloads).map(|_| reads.add_waiting_download());
+            let _others: Vec<_> = others.collect();
+            let shares = reads.shares();
+            assert_eq!(shares.memory / MIB, memory);
+            assert_eq!(shares.in_flight / MIB, in_flight);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn busy_disks_serve_turns_in_order_and_first_reads_at_once() {
+        let budget = StripeBudget::new(128 * MIB as u64, Gauge::default());
+        let reads = budget.reads();
+        let take = || reads.try_take(Lane::Later, STRIPE);
+        let mut started: Vec<_> = std::iter::from_fn(take).collect();
+        let mut first = reads.turn(Lane::Later, STRIPE, PATIENCE);
+        let mut second = reads.turn(Lane::Later, STRIPE, PATIENCE);
+        let waiting = async {
+            tokio::select! {
+                biased;
+                _ = &mut first => {}
+                _ = &mut second => {}
+                () = reads.await_blocked_turn() => {}
+            }
+        };
+        assert!(tokio::time::timeout(10 * PATIENCE, waiting).await.is_err());
+        let new = reads.turn(Lane::First, STRIPE, PATIENCE).now_or_never();
+        assert!(new.is_some());
+        drop(new);
+
+        started.pop();
+        assert!(take().is_none() && futures::poll!(&mut second).is_pending());
+        assert!(first.now_or_never().is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_clients_block_turns_but_leave_memory_for_frames_and_writes() {
         let used = Gauge::default();
         let budget = StripeBudget::new(128 * MIB as u64, used.clone());
         let reads = budget.reads();
-        let mut kept = Vec::new();
-        while let Some(reservation) = reads.try_take(STRIPE) {
-            kept.push(reservation);
+        let take = || reads.turn(Lane::Later, STRIPE, PATIENCE).now_or_never();
+        let mut kept: Vec<_> = std::iter::from_fn(take).map(|read| read.memory).collect();
+        assert_eq!(kept.len(), 13);
+        let mut turn = reads.turn(Lane::Later, STRIPE, PATIENCE);
+        tokio::select! {
+            _ = &mut turn => panic!("no memory is free"),
+            () = reads.await_blocked_turn() => {}
         }
-        assert!(kept.len() >= 4, "{}", kept.len());
-        let mut cells = 0;
-        let mut frames = 0;
-        let mut is_scarce = false;
-        while let Ok((reservation, granted)) = reads.take((MIB, FRAME), TIMEOUT, is_scarce).await {
-            match granted {
-                GrantedRead::Cell => cells += 1,
-                GrantedRead::Frame => frames += 1,
-            }
-            is_scarce = granted == GrantedRead::Frame;
-            kept.push(reservation);
-        }
-        assert!(cells >= 16, "{cells}");
-        assert!(frames >= 256, "{frames}");
-        // Writes still get memory.
+        assert!(reads.take_frame(64 * 1024).now_or_never().is_some());
         assert!(budget.common().try_take(16 * MIB).is_some());
-        // A read gets memory as soon as another read returns the memory of a frame.
+
         kept.pop();
-        let (_, granted) = reads.take((MIB, FRAME), TIMEOUT, false).await.unwrap();
-        assert_eq!(granted, GrantedRead::Frame);
+        drop(turn.await);
+        assert!(reads.await_blocked_turn().now_or_never().is_none());
         drop(kept);
         assert_eq!(used.get(), 0);
-        assert!(reads.try_take(STRIPE).is_some());
-    }
-
-    #[tokio::test]
-    async fn read_gets_a_whole_cell_if_one_becomes_free_soon() {
-        let budget = StripeBudget::new(128 * MIB as u64, Gauge::default());
-        let reads = budget.reads();
-        let mut kept = Vec::new();
-        while let (reservation, GrantedRead::Cell) =
-            reads.take((MIB, FRAME), TIMEOUT, false).await.unwrap()
-        {
-            kept.push(reservation);
-        }
-        let taking = reads.take((MIB, FRAME), TIMEOUT, false);
-        let returning = async {
-            tokio::time::sleep(CELL_WAIT_TIMEOUT / 2).await;
-            kept.pop();
-        };
-        let (taken, ()) = tokio::join!(taking, returning);
-        assert_eq!(taken.unwrap().1, GrantedRead::Cell);
     }
 }

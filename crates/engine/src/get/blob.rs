@@ -11,8 +11,10 @@ use cairn_erasure::{CellSlice, FRAME_LEN, Geometry};
 use cairn_types::encryption::{PACKAGE_LEN, PACKAGE_OVERHEAD, PACKAGE_PLAIN_LEN};
 use cairn_types::id::BlobId;
 
+use super::cell::concat;
 use super::holders::Holders;
-use super::stripe::{Purpose, StripeBytes, StripeRead, concat, read_stripe};
+use super::joined::JoinedReads;
+use super::stripe::{Purpose, StripeBytes, StripeRead, read_stripe};
 use crate::budget::Reservation;
 use crate::engine::SharedEngine;
 use crate::error::ReadError;
@@ -45,8 +47,8 @@ pub(crate) enum ReadSize {
     Stripe,
     /// The rest of the current cell.
     Cell,
-    /// The rest of the current frame.
-    Frame,
+    /// The rest of this number of frames, within the current cell.
+    Frames(usize),
 }
 
 /// Single read from a blob.
@@ -58,6 +60,8 @@ pub(crate) struct BlobRead {
     pub(crate) slices: Vec<CellSlice>,
     /// Packages that the slices consist of; empty if nothing is decrypted.
     pub(crate) runs: Vec<PackageRun>,
+    /// Requests that the read shares with its neighbours.
+    pub(crate) joined: Option<Arc<JoinedReads>>,
 }
 
 /// Time at which the packages of a read are decrypted.
@@ -111,7 +115,9 @@ impl BlobLocation {
         let limit = match size {
             ReadSize::Stripe => self.geometry.stripe_range(first.stripe).end,
             ReadSize::Cell => stored.start + first.take as u64,
-            ReadSize::Frame => stored.start + first.take.min(FRAME_LEN - first.skip) as u64,
+            ReadSize::Frames(count) => {
+                stored.start + first.take.min(count * FRAME_LEN - first.skip) as u64
+            }
         };
         let end = if self.decryption.is_some() && limit < stored.end {
             limit.max(stored.start + PACKAGE_BYTES) / PACKAGE_BYTES * PACKAGE_PLAIN_BYTES
@@ -123,6 +129,7 @@ impl BlobLocation {
             location: Arc::clone(self),
             slices: self.geometry.slices(stored).collect(),
             runs: run.into_iter().collect(),
+            joined: None,
         }
     }
 }
@@ -188,6 +195,7 @@ impl BlobRead {
                 stripe: slices.first().map_or(0, |slice| slice.stripe),
                 slices,
                 purpose,
+                joined: self.joined.as_deref(),
             };
             let stripe = read_stripe(shared, &read).await?;
             all.slices.extend(stripe.slices);

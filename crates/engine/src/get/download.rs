@@ -13,6 +13,7 @@ use super::blob::ReadSize;
 use super::pin::pin_during;
 use super::plan::{ReadPlan, ReadStep};
 use super::{Consumer, RangeReader};
+use crate::budget::Lane;
 use crate::engine::SharedEngine;
 use crate::error::ReadError;
 
@@ -33,7 +34,7 @@ const AT_ONCE_LEN_MAX: u64 = 1024 * 1024;
 
 /// Stream of the requested bytes of a version. Dropping it stops all reads.
 ///
-/// If the client is slow while memory is scarce, the bytes that were read ahead are dropped. The download
+/// If the client is slow while others need its memory, the bytes that were read ahead are dropped. The download
 /// then reads one frame at a time and holds no memory in between, until the client is fast again.
 ///
 /// A buffer cannot be reclaimed while a caller holds it, so callers may hold only a limited share of the
@@ -108,13 +109,14 @@ impl Download {
             {
                 let budget = shared.stripe_budget.reads();
                 let lent_len = if is_copied { 0 } else { read.len() };
-                let (Some(loan), Some(memory)) =
-                    (budget.try_lend(lent_len), budget.try_take(read.len()))
-                else {
+                let Some(loan) = budget.try_lend(lent_len) else {
+                    return Ok(None);
+                };
+                let Some(granted) = budget.try_take(Lane::First, read.len()) else {
                     return Ok(None);
                 };
                 // Boxed because this future is large, and other downloads do not need it.
-                let reading = Box::pin(read.run(shared, Some(memory)));
+                let reading = Box::pin(read.run(shared, Some(granted.memory)));
                 let mut buffers = pin_during(shared, plan.progress(), reading).await?;
                 if is_copied {
                     buffers = vec![Bytes::from(buffers.concat())];
@@ -150,7 +152,7 @@ impl Download {
         let Delivery { reader, pace, .. } = &mut *delivery;
         pace.end_wait();
         if reader.consumer == Consumer::SlowClient && pace.timely_steps >= RECOVERY_STEPS {
-            reader.consumer = Consumer::Client;
+            reader.speed_up();
             let watching = watch(Arc::downgrade(watched));
             reader.shared.tasks.spawn("watch download", watching);
         }
@@ -227,7 +229,7 @@ fn buffer_len(len: usize) -> usize {
     (len + 2 * FRAME_LEN).min(cairn_erasure::geometry::CELL_LEN_MAX as usize)
 }
 
-/// Watches a download and reclaims its memory if the client is slow while memory is scarce. Returns after
+/// Watches a download and reclaims its memory if the client is slow while others need the memory. Returns after
 /// reclaiming it, or when the download is dropped.
 async fn watch(delivery: Weak<Mutex<Delivery>>) {
     loop {
@@ -236,10 +238,9 @@ async fn watch(delivery: Weak<Mutex<Delivery>>) {
             return;
         };
         let Delivery { reader, rest, pace } = &mut *delivery.lock().await;
-        if pace.is_slow() && reader.shared.stripe_budget.reads().is_scarce() {
+        if pace.is_slow() && reader.hinders_others() {
             *rest = Bytes::new();
-            reader.rewind();
-            reader.consumer = Consumer::SlowClient;
+            reader.slow_down();
             return;
         }
     }

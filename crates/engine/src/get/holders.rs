@@ -86,6 +86,13 @@ impl Holders {
         disks
     }
 
+    /// Returns whether any disk that may hold a shard takes long for a seek.
+    pub(crate) fn has_hard_disk(&self, shared: &SharedEngine) -> bool {
+        let list = self.lock();
+        let mut holders = list.holders.iter();
+        holders.any(|holder| shared.shards.seeks_slowly(holder.disk))
+    }
+
     /// Returns the disk that is most likely to return a shard soon.
     pub(crate) fn best(&self, engine: &SharedEngine, cell: u8) -> DiskId {
         let disk = Routes::new(engine, self).next(cell.into());

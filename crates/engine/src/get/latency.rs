@@ -15,13 +15,19 @@ const STEP: usize = 32;
 /// on busy but healthy disks, which have no seeks to spare.
 const LATE_FACTOR: u64 = 3;
 
+/// Number of latest reads that make up most of the moving mean.
+const MEAN_READS: u64 = 8;
+
 /// Sliding window over the latency of cell reads from all disks.
 pub(crate) struct ReadLatency {
     min: Duration,
     max: Duration,
     recent: Mutex<RecentReads>,
-    /// Current hedge delay in microseconds.
+    /// Hedge delay in microseconds that follows from the percentile.
     hedge_after: AtomicU64,
+    /// Moving mean in microseconds. When a burst of requests fills the queues of all disks, it rises long before the
+    /// percentile does.
+    mean: AtomicU64,
 }
 
 #[derive(Default)]
@@ -42,11 +48,15 @@ impl ReadLatency {
             max,
             recent: Mutex::default(),
             hedge_after: AtomicU64::new(micros(max)),
+            mean: AtomicU64::new(0),
         }
     }
 
     pub(crate) fn record(&self, took: Duration) {
         let mut recent = self.recent.lock();
+        let mean = self.mean.load(Ordering::Relaxed);
+        let mean = mean - mean / MEAN_READS + micros(took) / MEAN_READS;
+        self.mean.store(mean, Ordering::Relaxed);
         let at = recent.next;
         match recent.reads.get_mut(at) {
             Some(oldest) => *oldest = micros(took),
@@ -68,9 +78,13 @@ impl ReadLatency {
     }
 
     /// Returns the hedge delay: how long a stripe read waits for a reply before it first requests other
-    /// cells. It is `LATE_FACTOR` times the 95th percentile of recent read latencies, within `min` and `max`.
+    /// cells. It is `LATE_FACTOR` times the 95th percentile of recent read latencies, or times the mean of the
+    /// latest if that is higher, within `min` and `max`.
     pub(crate) fn hedge_after(&self) -> Duration {
-        Duration::from_micros(self.hedge_after.load(Ordering::Relaxed))
+        let usual = Duration::from_micros(self.hedge_after.load(Ordering::Relaxed));
+        let mean = self.mean.load(Ordering::Relaxed);
+        let latest = Duration::from_micros(mean.saturating_mul(LATE_FACTOR));
+        usual.max(latest.min(self.max))
     }
 }
 
@@ -92,7 +106,7 @@ mod tests {
             latency.record(MS(1));
         }
         assert_eq!(latency.hedge_after(), MS(10));
-        for read in 0..WINDOW as u64 {
+        for read in (0..WINDOW as u64).rev() {
             latency.record(MS(read));
         }
         assert_eq!(latency.hedge_after(), MS(3 * 243));
@@ -100,6 +114,19 @@ mod tests {
             latency.record(MS(10_000));
         }
         assert_eq!(latency.hedge_after(), MS(900));
+    }
+
+    #[test]
+    fn burst_that_fills_all_queues_makes_no_read_late() {
+        let latency = ReadLatency::new(crate::Config::default().hedge_after);
+        for _ in 0..WINDOW {
+            latency.record(MS(5));
+        }
+        // The requests were sent at once, and a reply arrives every 5 ms.
+        for waited in (1..100).map(|reply| MS(5 * reply)) {
+            assert!(waited <= latency.hedge_after(), "{waited:?}");
+            latency.record(waited);
+        }
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use cairn_crypto::DataKey;
 use cairn_crypto::body::{BodyKey, Decryptor, PackageId, PackageRun};
-use cairn_erasure::{Geometry, codec};
+use cairn_erasure::{FRAME_LEN, Geometry, codec};
 use cairn_types::encryption::{AES_256_GCM, decrypted_len, encrypted_len};
 use cairn_types::id::UploadId;
 use cairn_types::name::ObjectKey;
@@ -214,6 +214,41 @@ impl ReadPlan {
                 ReadStep::Stripe(location.first_read(self.offset..range.end, size))
             }
         })
+    }
+
+    /// Returns the blob at the position, or `None` for inline bytes and at the end.
+    pub(super) fn blob(&self) -> Option<&BlobLocation> {
+        match self.sections.get(self.section)? {
+            Section::Inline(_) => None,
+            Section::Blob { location, .. } => Some(location),
+        }
+    }
+
+    /// Returns the next reads of the blob at the position, without advancing: as many stripes as fit into `len` bytes,
+    /// or else as many frames of a cell, but at least one frame. Returns none for inline bytes and at the end.
+    pub(super) fn peek_within(&self, len: usize) -> Vec<BlobRead> {
+        let Some(Section::Blob { location, range }) = self.sections.get(self.section) else {
+            return Vec::new();
+        };
+        let mut reads = Vec::new();
+        let mut offset = self.offset;
+        let mut rest_len = len;
+        while offset < range.end && rest_len > 0 {
+            let read = location.first_read(offset..range.end, ReadSize::Stripe);
+            if read.len() > rest_len {
+                break;
+            }
+            rest_len -= read.len();
+            offset += read.requested_len();
+            reads.push(read);
+        }
+        if reads.is_empty() {
+            let frames = |count| location.first_read(offset..range.end, ReadSize::Frames(count));
+            let mut candidates = (2..=len / FRAME_LEN).rev().map(frames);
+            let fitting = candidates.find(|read| read.len() <= len);
+            reads.push(fitting.unwrap_or_else(|| frames(1)));
+        }
+        reads
     }
 
     /// Moves the position to the end of `step`, which `peek` returned.

@@ -27,21 +27,23 @@
 
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
-use cairn_client::shards::{FrameCheck, ShardAddress, Slice};
+use bytes::Bytes;
+use cairn_client::shards::FrameCheck;
 use cairn_client::{ShardError, ShardErrorKind};
-use cairn_erasure::frame::verify_frames;
 use cairn_erasure::{CellSlice, FRAME_LEN, Restore, codec};
-use cairn_runtime::Backoff;
 use cairn_runtime::phases::{self, Phase};
+use cairn_runtime::{Backoff, timer_now};
 use cairn_types::id::DiskId;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use tokio::time::error::Elapsed;
 
 use super::ONGOING_DOWNLOAD_TIMEOUT;
 use super::blob::BlobLocation;
+use super::cell::{FrameRange, frames_len, read_frames};
 use super::holders::Routes;
+use super::joined::JoinedReads;
 use crate::budget::{BudgetExhausted, Reservation};
 use crate::engine::SharedEngine;
 use crate::error::ReadError;
@@ -64,6 +66,7 @@ pub(super) struct StripeRead<'a> {
     /// Byte ranges to read, in order. There is at most one per data cell.
     pub(super) slices: &'a [CellSlice],
     pub(super) purpose: Purpose,
+    pub(super) joined: Option<&'a JoinedReads>,
 }
 
 /// Kind of work that a read belongs to.
@@ -74,13 +77,6 @@ pub(super) enum Purpose {
     /// Work within the disks' budget for repair. It is not hedged, and affects neither the hedging of other reads
     /// nor the metrics.
     Background,
-}
-
-/// Consecutive frames of a cell.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct FrameRange {
-    first: u32,
-    count: u32,
 }
 
 /// State of the request for one cell's span (see the module documentation). `Failed` and a late `InFlight`
@@ -171,7 +167,7 @@ pub(super) async fn read_stripe(
 ) -> Result<StripeBytes, ReadError> {
     let mut reader = StripeReader::new(shared, read);
     reader.request_slices();
-    let mut hedge_after = shared.read_latency.hedge_after();
+    let mut hedge_after = read.hedge_after(shared);
     let deadline = shared.clock.monotonic() + shared.config.disk_timeout;
     let mut backoff = BACKOFF;
     loop {
@@ -204,7 +200,7 @@ pub(super) async fn read_stripe(
             reader.retry_unavailable();
             continue;
         }
-        match tokio::time::timeout(hedge_after, reader.next_event()).await {
+        match reader.next_event_within(hedge_after).await {
             Ok(Some(Event::Reply(reply))) => reader.handle_reply(reply),
             Ok(Some(Event::Memory(memory))) => reader.handle_memory(memory),
             Ok(None) => {}
@@ -219,6 +215,13 @@ pub(super) async fn read_stripe(
 impl StripeRead<'_> {
     fn is_for_client(&self) -> bool {
         self.purpose != Purpose::Background
+    }
+
+    /// Returns the present hedge delay. Its minimum is longer if the disks reply only after several cells.
+    fn hedge_after(&self, shared: &SharedEngine) -> Duration {
+        let (min, max) = shared.config.hedge_after;
+        let cells = self.joined.map_or(1, JoinedReads::read_count);
+        shared.read_latency.hedge_after().max(max.min(min * cells))
     }
 }
 
@@ -250,6 +253,20 @@ impl<'a> StripeReader<'a> {
             is_hedge_due: false,
             last_error: None,
             last_exhausted: None,
+        }
+    }
+
+    /// Like `next_event`, but fails after `delay`, or after the hedge delay if that has become longer meanwhile.
+    async fn next_event_within(&mut self, delay: Duration) -> Result<Option<Event>, Elapsed> {
+        let start = timer_now();
+        let mut deadline = start + delay;
+        loop {
+            let event = tokio::time::timeout_at(deadline, self.next_event()).await;
+            let extended = start + self.read.hedge_after(self.shared);
+            if event.is_ok() || extended <= deadline {
+                return event;
+            }
+            deadline = extended;
         }
     }
 
@@ -667,121 +684,5 @@ fn frames_of(slice: &CellSlice) -> FrameRange {
     FrameRange {
         first: slice.first_frame,
         count: slice.frame_count,
-    }
-}
-
-/// Reads frames of one cell from its disk and verifies each by its hash, unless this process has done so
-/// already or the caller verifies tags. Also returns the pause that the disk demands.
-async fn read_frames(
-    engine: &SharedEngine,
-    read: &StripeRead<'_>,
-    disk: DiskId,
-    index: usize,
-    frames: FrameRange,
-) -> Result<(Bytes, Duration), ShardError> {
-    let fail = |kind, reason: &str| ShardError {
-        disk,
-        kind,
-        reason: reason.to_owned(),
-    };
-    let malformed = |reason| fail(ShardErrorKind::Malformed, reason);
-    let location = &read.location;
-    let shard = location.holders.shard(index);
-    let cell_len = location.geometry.cell_len(read.stripe);
-    let expected = frames_len(cell_len, frames)
-        .ok_or_else(|| malformed("the frames are not within the cell"))?;
-    let slice = Slice {
-        stripe: read.stripe,
-        first_frame: frames.first,
-        frame_count: frames.count,
-    };
-    let address = ShardAddress {
-        disk,
-        blob: location.blob,
-        shard,
-    };
-    let mut messages = match read.purpose {
-        Purpose::Client(check) => engine.shards.read_shard(address, &[slice], check).await?,
-        Purpose::Background => {
-            engine
-                .shards
-                .read_shard_in_background(address, slice)
-                .await?
-        }
-    };
-    let mut pause = Duration::ZERO;
-    let mut pieces: Vec<Bytes> = Vec::new();
-    let mut len = 0;
-    while let Some(message) = messages.next().await? {
-        let next_frame = usize::try_from(message.first_frame)
-            .ok()
-            .and_then(|frame| frame.checked_mul(FRAME_LEN));
-        let start = usize::try_from(frames.first).expect("a cell has 16 frames") * FRAME_LEN;
-        let is_next = message.stripe == read.stripe && next_frame == Some(start + len);
-        if !is_next || usize::try_from(message.cell_len) != Ok(cell_len) {
-            return Err(malformed("the disk sent frames that were not requested"));
-        }
-        if read.purpose != Purpose::Client(FrameCheck::Tags) && !messages.is_verified() {
-            verify_frames(
-                location.blob,
-                read.stripe,
-                shard,
-                message.first_frame,
-                &message.data,
-                &message.frame_hashes,
-            )
-            .map_err(|error| fail(ShardErrorKind::Damaged, &error.to_string()))?;
-        }
-        pause = pause.max(message.pause);
-        len += message.data.len();
-        pieces.push(message.data);
-    }
-    if len != expected {
-        return Err(malformed(
-            "the disk sent more or fewer bytes than requested",
-        ));
-    }
-    Ok((concat(pieces, len), pause))
-}
-
-/// Returns the length of these frames in bytes, or `None` if the cell ends before them.
-fn frames_len(cell_len: usize, frames: FrameRange) -> Option<usize> {
-    let start = usize::try_from(frames.first).ok()?.checked_mul(FRAME_LEN)?;
-    let len = usize::try_from(frames.count).ok()?.checked_mul(FRAME_LEN)?;
-    let end = start.checked_add(len)?.min(cell_len);
-    end.checked_sub(start).filter(|len| *len > 0)
-}
-
-/// Joins buffers of `len` bytes in all. A single buffer is returned without copying.
-pub(super) fn concat(mut pieces: Vec<Bytes>, len: usize) -> Bytes {
-    if pieces.len() == 1 {
-        return pieces.pop().unwrap_or_default();
-    }
-    let mut joined = BytesMut::with_capacity(len);
-    for piece in pieces {
-        joined.extend_from_slice(&piece);
-    }
-    joined.freeze()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn last_frame_of_a_cell_may_be_shorter() {
-        let len = |cell_len, first, count| frames_len(cell_len, FrameRange { first, count });
-        assert_eq!(len(64, 0, 1), Some(64));
-        assert_eq!(len(FRAME_LEN + 64, 0, 2), Some(FRAME_LEN + 64));
-        assert_eq!(len(FRAME_LEN + 64, 1, 1), Some(64));
-        assert_eq!(len(FRAME_LEN + 64, 2, 1), None);
-        assert_eq!(len(1 << 20, 0, 16), Some(1 << 20));
-        assert_eq!(len(1 << 20, u32::MAX, u32::MAX), None);
-    }
-
-    #[test]
-    fn messages_of_a_slice_are_joined_in_order() {
-        let pieces = vec![Bytes::from_static(b"ab"), Bytes::from_static(b"c")];
-        assert_eq!(concat(pieces, 3), Bytes::from_static(b"abc"));
     }
 }

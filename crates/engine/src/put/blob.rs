@@ -384,6 +384,7 @@ async fn reserve_transfer(
     stripe: &PlainStripe,
     uploads: &mut ShardUploads<'_>,
 ) -> Result<Reservation, BudgetExhausted> {
+    shared.adapt_budgets();
     let needed = stripe.cell_len * IN_FLIGHT_COPIES * profile.width();
     let grace = shared.config.stragglers.grace;
     if let Ok(reservation) = shared.transfer_budget.take(needed, grace).await {

@@ -65,6 +65,7 @@ pub(super) async fn start_reads<T: From<PendingRead>>(
                 .iter()
                 .filter_map(|piece| piece.run.clone())
                 .collect(),
+            joined: None,
         };
         let offsets = pieces.iter().map(|piece| piece.offset).collect();
         let memory = run.reductions().memory.reserve_buffer(read.len()).await?;

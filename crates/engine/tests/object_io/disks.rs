@@ -12,11 +12,14 @@ use cairn_rpc::bulk::ReadResponses;
 use cairn_rpc::proto::storage::storage_server::Storage;
 use cairn_rpc::proto::storage::{
     AdvanceEpochRequest, AdvanceEpochResponse, Cell, DescribeRequest, DescribeResponse,
-    DigestShardsRequest, DigestShardsResponse, DiskSummary, ListBlobsRequest, ListBlobsResponse,
-    PinBlobsRequest, PinBlobsResponse, ReadShardRequest, ReadShardResponse, RemoveBlobsRequest,
-    RemoveBlobsResponse, WriteShardRequest, WriteShardResponse, write_shard_request,
+    DigestShardsRequest, DigestShardsResponse, DiskLatency, DiskSummary, ListBlobsRequest,
+    ListBlobsResponse, PinBlobsRequest, PinBlobsResponse, ReadShardRequest, ReadShardResponse,
+    RemoveBlobsRequest, RemoveBlobsResponse, WriteShardRequest, WriteShardResponse,
+    write_shard_request,
 };
+use cairn_runtime::timer_now;
 use cairn_types::id::{BlobId, DiskId, Epoch};
+use tokio::time::Instant;
 use tokio_stream::{Stream, StreamExt};
 use tonic::{Request, Response, Status, Streaming};
 
@@ -35,6 +38,8 @@ pub(crate) struct DiskFault {
     pub(crate) fails_after: Option<usize>,
     /// Delay before each read begins.
     pub(crate) read_delay: Duration,
+    /// Time for which each read occupies the disk, so that other reads queue behind it.
+    pub(crate) seek_time: Duration,
     /// Sends cells without verifying them, like a disk that has not noticed its damage.
     pub(crate) skips_verification: bool,
 }
@@ -54,6 +59,9 @@ struct DiskStates {
     removed: HashSet<(DiskId, BlobId)>,
     pinned: HashSet<(DiskId, BlobId)>,
     requests: usize,
+    /// Time at which each disk has served the reads in its queue.
+    busy_until: HashMap<DiskId, Instant>,
+    are_hard_disks: bool,
     /// Lowest epoch of a write that the disks accept.
     epoch_min: u64,
     read_grace: Option<Duration>,
@@ -87,6 +95,11 @@ impl Disks {
     /// Sets the time for which the node reports that it keeps removed data.
     pub(crate) fn set_read_grace(&self, read_grace: Duration) {
         self.state().read_grace = Some(read_grace);
+    }
+
+    /// Makes the node report that its disks are hard disks.
+    pub(crate) fn report_hard_disks(&self) {
+        self.state().are_hard_disks = true;
     }
 
     /// Returns the number of reads, writes and removals so far.
@@ -188,6 +201,15 @@ impl Disks {
             return Err(Status::unavailable("the disk is unavailable"));
         }
         Ok(fault)
+    }
+
+    /// Queues a read of a disk, and returns the time at which it ends.
+    fn queue_read(&self, disk: DiskId, seek_time: Duration) -> Instant {
+        let now = timer_now();
+        let mut state = self.state();
+        let end = state.busy_until.entry(disk).or_insert(now);
+        *end = now.max(*end) + seek_time;
+        *end
     }
 
     async fn receive_cells(
@@ -300,6 +322,9 @@ impl Storage for Disks {
         // Even a sleep of zero length takes a tick of the timer.
         if !fault.read_delay.is_zero() {
             tokio::time::sleep(fault.read_delay).await;
+        }
+        if !fault.seek_time.is_zero() {
+            tokio::time::sleep_until(self.queue_read(disk, fault.seek_time)).await;
         }
         let state = self.state();
         let shard = state
@@ -418,6 +443,10 @@ impl Storage for Disks {
             available_bytes: 1 << 39,
             live_bytes: 0,
             removed_bytes: 0,
+            latency: state.are_hard_disks.then(|| DiskLatency {
+                is_hard_disk: true,
+                ..DiskLatency::default()
+            }),
             ..DiskSummary::default()
         });
         Ok(Response::new(DescribeResponse {

@@ -20,6 +20,7 @@ mod moves;
 mod narrow;
 mod phases;
 mod puts;
+mod read_ahead;
 mod recode;
 mod reductions;
 mod signed_chunks;
