@@ -344,7 +344,8 @@ gateway:
   drainDelaySeconds: 5
   # Limit of the temporary volume for slow uploads, which take up to 8 MiB each.
   spoolSize: 2Gi
-  # A quarter of the memory limit, at most 512 MiB, is the budget for object data in flight.
+  # The budget for object data in flight is a quarter of the memory limit, up to 512 MiB. Above
+  # 4 GiB it is an eighth, up to 512 MiB for each core.
   resources:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 1Gi}

@@ -73,7 +73,7 @@ pub struct EngineSection {
     /// are read from two disks, but take twice their size with the profile 4+2, and three times with 8+4.
     pub small_limit_bytes: u64,
     /// Memory in bytes for object data in flight, 33,554,432 (32 MiB) or more. 0 means a quarter of the
-    /// memory, or an eighth on one server below 1 GiB, but at least 32 MiB and at most 512 MiB.
+    /// memory up to 512 MiB, or an eighth up to 512 MiB per core if that is more. One server below 1 GiB takes an eighth.
     pub budget_bytes: u64,
     /// Directory of the spool: a temporary file that buffers slow uploads when the memory for object data
     /// runs low.

@@ -151,7 +151,8 @@ fn use_memory(config: &mut Config, directory: &Path) -> Memory {
         directory.clone_into(&mut config.engine.spool_directory);
     }
     if config.engine.budget_bytes == 0 {
-        config.engine.budget_bytes = settings::default_budget_bytes(memory.limit_bytes());
+        // The budget of one core fits into the headroom that objects leave free, and no read waits for a disk.
+        config.engine.budget_bytes = settings::default_budget_bytes(memory.limit_bytes(), 1);
     }
     tracing::info!("all data is kept in memory, and is lost when the server stops");
     memory
