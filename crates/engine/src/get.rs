@@ -415,6 +415,9 @@ impl RangeReader {
         let shared = Arc::clone(&self.shared);
         let len = stripe.len();
         let (memory, lane) = granted.map(|read| (read.memory, read.lane)).unzip();
+        let in_flight = memory
+            .is_some()
+            .then(|| shared.stripe_budget.reads().add_read(len));
         let reading = async move {
             let start = timer_now();
             // Boxed because spawning moves a task several times.
@@ -422,7 +425,7 @@ impl RangeReader {
                 result = Box::pin(stripe.run_or_defer(&shared, memory, time)) => result,
                 () = sender.closed() => return,
             };
-            drop(lane);
+            drop((lane, in_flight));
             // Sending fails if the download was dropped.
             let _ = sender.send(result.map(|output| (output, timer_now() - start)));
         };

@@ -9,7 +9,7 @@ use cairn_runtime::metrics::Gauge;
 use tokio::sync::Notify;
 
 use super::tally::{Counted, Tally};
-use super::{Budget, DISKS_MIN, Reservation, STRIPE_LEN_MAX};
+use super::{Budget, DISKS_MIN, Reservation, STRIPE_LEN_MAX, UNIT};
 
 /// Bytes in flight that each disk adds to a `Lane`. A hard disk reads them in a quarter of a second, even with a seek
 /// for each cell. More would only wait in the memory of its node, and run into timeouts.
@@ -40,6 +40,10 @@ pub(crate) struct ReadBudget {
     frames: Budget,
     first_lane: Budget,
     later_lane: Budget,
+    /// Limit on the frames in flight that are read instead of waiting for a turn: one `UNIT` for each disk.
+    frame_lane: Budget,
+    /// Bytes that downloads have requested from disks and not received.
+    reading_bytes: Tally,
     disk_count: AtomicUsize,
     /// Downloads that have a share of the memory.
     downloads: Tally,
@@ -63,7 +67,7 @@ pub(crate) enum Lane {
 #[derive(Debug)]
 pub(crate) struct GrantedRead {
     pub(crate) memory: Reservation,
-    /// Room in a `Lane`, to be dropped when the disks have replied; `None` for a single frame.
+    /// Room in a lane, to be dropped when the disks have replied; `None` if the read needs only one frame.
     pub(crate) lane: Option<Reservation>,
 }
 
@@ -93,6 +97,8 @@ impl ReadBudget {
             frames,
             first_lane: Budget::new(0, Gauge::default()),
             later_lane: Budget::new(0, Gauge::default()),
+            frame_lane: Budget::new(0, Gauge::default()),
+            reading_bytes: Tally::default(),
             disk_count: AtomicUsize::new(0),
             downloads: Tally::default(),
             waiting_downloads: Tally::default(),
@@ -113,17 +119,24 @@ impl ReadBudget {
         let len = len.min(self.divided_len()) as u64;
         self.first_lane.grow_to(len);
         self.later_lane.grow_to(len);
+        self.frame_lane
+            .grow_to((count.max(DISKS_MIN) * UNIT) as u64);
         true
     }
 
     /// Gives a download a share of the memory.
     pub(crate) fn add_download(&self) -> Counted {
-        self.downloads.add()
+        self.downloads.add(1)
     }
 
     /// Records that the client of a download is waiting for bytes.
     pub(crate) fn add_waiting_download(&self) -> Counted {
-        self.waiting_downloads.add()
+        self.waiting_downloads.add(1)
+    }
+
+    /// Records that `bytes` are requested from disks.
+    pub(crate) fn add_read(&self, bytes: usize) -> Counted {
+        self.reading_bytes.add(bytes)
     }
 
     /// Returns the limits of a download that does not count as waiting.
@@ -151,7 +164,7 @@ impl ReadBudget {
     }
 
     /// Returns the turn for a read of `bytes`, which joins the queue when it is first polled. The turn counts as
-    /// blocked once it has room in its lane, and has waited for memory for `patience`.
+    /// blocked once it has room in its lane, has waited for memory for `patience`, and the disks have little to do.
     pub(crate) fn turn(self: &Arc<Self>, lane: Lane, bytes: usize, patience: Duration) -> Turn {
         let budget = Arc::clone(self);
         Box::pin(async move {
@@ -160,18 +173,41 @@ impl ReadBudget {
                 let cap = budget.cap.acquire(bytes).await;
                 budget.common.acquire(bytes).await.capped_by(cap)
             });
-            if let Ok(memory) = tokio::time::timeout(patience, &mut memory).await {
-                return GrantedRead { memory, lane };
+            loop {
+                if let Ok(memory) = tokio::time::timeout(patience, &mut memory).await {
+                    return GrantedRead { memory, lane };
+                }
+                if budget.reading_bytes.count() < budget.later_lane.len_bytes() / 4 {
+                    break;
+                }
             }
-            let _blocked = budget.blocked_turns.add();
+            let _blocked = budget.blocked_turns.add(1);
             budget.turn_is_blocked.notify_waiters();
             let memory = memory.await;
             GrantedRead { memory, lane }
         })
     }
 
+    /// Like `take_frame`, for a download that waits for its turn. First waits until any turn is blocked. Cancel safe.
+    ///
+    /// A download does not use its turn while it waits for a frame. Without the limit on these frames, they would fill
+    /// the queues of slow disks, and the unused turns would keep the others blocked.
+    pub(crate) async fn take_frame_if_blocked(&self, bytes: usize) -> GrantedRead {
+        let lane = loop {
+            self.await_blocked_turn().await;
+            let lane = self.frame_lane.acquire(UNIT).await;
+            if self.blocked_turns.count() > 0 {
+                break lane;
+            }
+        };
+        GrantedRead {
+            memory: self.frames.acquire(bytes).await,
+            lane: Some(lane),
+        }
+    }
+
     /// Waits until any turn is blocked. Cancel safe.
-    pub(crate) async fn await_blocked_turn(&self) {
+    async fn await_blocked_turn(&self) {
         // The future receives notifications from its creation on.
         let notified = self.turn_is_blocked.notified();
         if self.blocked_turns.count() == 0 {
@@ -296,11 +332,22 @@ mod tests {
         let mut kept: Vec<_> = std::iter::from_fn(take).map(|read| read.memory).collect();
         assert_eq!(kept.len(), 13);
         let mut turn = reads.turn(Lane::Later, STRIPE, PATIENCE);
-        tokio::select! {
-            _ = &mut turn => panic!("no memory is free"),
-            () = reads.await_blocked_turn() => {}
+        let mut frame = async || {
+            tokio::select! {
+                _ = &mut turn => panic!("no memory is free"),
+                frame = reads.take_frame_if_blocked(64 * 1024) => Some(frame),
+                () = tokio::time::sleep(10 * PATIENCE) => None,
+            }
+        };
+        let at_disks = reads.add_read(4 * STRIPE);
+        assert!(frame().await.is_none(), "the disks are the limit");
+        drop(at_disks);
+        let mut frames = Vec::new();
+        while let Some(granted) = frame().await {
+            frames.push(granted);
         }
-        assert!(reads.take_frame(64 * 1024).now_or_never().is_some());
+        assert_eq!(frames.len(), DISKS_MIN);
+        drop(frames);
         assert!(budget.common().try_take(16 * MIB).is_some());
 
         kept.pop();

@@ -1,20 +1,24 @@
-//! Count of the values that are in some state at present.
+//! Count of the values, or of their bytes, that are in some state at present.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Number of the living `Counted` values that `add` has returned.
+/// Sum of the amounts of the living `Counted` values that `add` has returned.
 #[derive(Debug, Default)]
 pub(super) struct Tally(Arc<AtomicUsize>);
 
-/// Guard that is part of a count until it is dropped.
+/// Guard whose amount is part of a count until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Counted(Arc<AtomicUsize>);
+pub(crate) struct Counted {
+    count: Arc<AtomicUsize>,
+    amount: usize,
+}
 
 impl Tally {
-    pub(super) fn add(&self) -> Counted {
-        self.0.fetch_add(1, Ordering::SeqCst);
-        Counted(Arc::clone(&self.0))
+    pub(super) fn add(&self, amount: usize) -> Counted {
+        self.0.fetch_add(amount, Ordering::SeqCst);
+        let count = Arc::clone(&self.0);
+        Counted { count, amount }
     }
 
     pub(super) fn count(&self) -> usize {
@@ -24,6 +28,6 @@ impl Tally {
 
 impl Drop for Counted {
     fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::SeqCst);
+        self.count.fetch_sub(self.amount, Ordering::SeqCst);
     }
 }

@@ -109,10 +109,11 @@ impl RangeReader {
         let new_turn = || budget.turn(lane, len, patience);
         let turn = self.turn.get_or_insert_with(new_turn);
         let frame = async {
-            if !is_frame {
-                budget.await_blocked_turn().await;
+            if is_frame {
+                budget.take_frame(frame_len).await
+            } else {
+                budget.take_frame_if_blocked(frame_len).await
             }
-            budget.take_frame(frame_len).await
         };
         let _waiting = budget.add_waiting_download();
         let _queued = phases::wait(Phase::Queue);
