@@ -191,9 +191,16 @@ impl GroupStarter {
         appends.log.get_or_init(|| raft.data_metrics());
         // `start_heartbeats` sends the heartbeats of all groups together.
         raft.runtime_config().heartbeat(false);
+        let has_network = parts.frontiers.is_none();
         let group = Group::new(GroupParts {
             id,
-            proposals: Proposals::start(raft.clone(), window_len, self.runtime(), &parts.metrics),
+            proposals: Proposals::start(
+                raft.clone(),
+                window_len,
+                has_network,
+                self.runtime(),
+                &parts.metrics,
+            ),
             raft,
             tables,
             log,

@@ -49,15 +49,21 @@ pub(crate) struct Proposals {
 
 impl Proposals {
     /// Starts the task that passes the proposals to `raft`. Those without a result take at most `window_len` bytes.
+    /// `has_network` is `false` if all replicas run in this process.
     pub(crate) fn start(
         raft: GroupRaft,
         window_len: usize,
+        has_network: bool,
         runtime: &Handle,
         metrics: &Metrics,
     ) -> Self {
         let (sender, queue) = mpsc::channel(BATCH_LEN_MAX);
         let has_large_batch = Arc::new(Notify::new());
-        runtime.spawn(run(raft, queue, Arc::clone(&has_large_batch)));
+        let load = Load {
+            has_network,
+            ..Load::default()
+        };
+        runtime.spawn(run(raft, queue, Arc::clone(&has_large_batch), load));
         Self {
             queue: sender,
             room: Arc::new(Semaphore::new(window_len.max(MAX_COMMAND_LEN))),
@@ -102,13 +108,15 @@ struct EndedBatch {
 #[derive(Default)]
 struct Load {
     in_flight: usize,
+    /// Replicas in one process get one append at a time, so a shorter pause would only make their batches smaller.
+    has_network: bool,
     spacing: Spacing,
 }
 
 impl Load {
     fn record(&mut self, batch: &EndedBatch) {
         self.in_flight -= batch.len;
-        if let Some(latency) = batch.latency {
+        if let Some(latency) = batch.latency.filter(|_| self.has_network) {
             self.spacing.record(latency, batch.len);
         }
     }
@@ -118,9 +126,9 @@ async fn run(
     raft: GroupRaft,
     mut queue: mpsc::Receiver<QueuedProposal>,
     has_large_batch: Arc<Notify>,
+    mut load: Load,
 ) {
     let mut batches = FuturesUnordered::new();
-    let mut load = Load::default();
     loop {
         let mut batch = Vec::new();
         tokio::select! {
