@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use cairn_runtime::{Mutex, SharedClock};
+use cairn_runtime::{RwLock, SharedClock};
 use cairn_types::cluster::DiskHealth;
 use cairn_types::id::DiskId;
 
@@ -47,7 +47,7 @@ const MIN_FREE_BYTES: u64 = 16 * 1024 * 1024;
 /// State of all disks. A disk without any report counts as healthy.
 pub(super) struct KnownDisks {
     clock: SharedClock,
-    disks: Mutex<HashMap<DiskId, DiskState>>,
+    disks: RwLock<HashMap<DiskId, DiskState>>,
     /// Start of the last read or write, in seconds on the monotonic clock.
     used_at_secs: AtomicU64,
 }
@@ -93,7 +93,7 @@ impl KnownDisks {
         Self {
             used_at_secs: AtomicU64::new(clock.monotonic().as_secs()),
             clock,
-            disks: Mutex::default(),
+            disks: RwLock::default(),
         }
     }
 
@@ -103,14 +103,17 @@ impl KnownDisks {
     }
 
     pub(super) fn adopt(&self, other: &Self) {
-        let disks = other.disks.lock().clone();
-        *self.disks.lock() = disks;
+        let disks = other.disks.read().clone();
+        *self.disks.write() = disks;
     }
 
     /// Records the start of a read or a write.
     pub(super) fn record_use(&self) {
         let now = self.clock.monotonic().as_secs();
-        self.used_at_secs.store(now, Ordering::Relaxed);
+        // A store by every request would move the value between the caches of all cores.
+        if self.used_at_secs.load(Ordering::Relaxed) != now {
+            self.used_at_secs.store(now, Ordering::Relaxed);
+        }
     }
 
     pub(super) fn is_idle(&self) -> bool {
@@ -148,6 +151,10 @@ impl KnownDisks {
     }
 
     pub(super) fn record_read(&self, disk: DiskId, is_late: bool) {
+        let was_late = |state: &DiskState| state.late_reads > 0;
+        if !is_late && !self.disks.read().get(&disk).is_some_and(was_late) {
+            return;
+        }
         let now = self.clock.monotonic();
         self.update(disk, |state| {
             if !is_late {
@@ -204,7 +211,7 @@ impl KnownDisks {
 
     pub(super) fn is_writable(&self, disk: DiskId) -> bool {
         let now = self.clock.monotonic();
-        let disks = self.disks.lock();
+        let disks = self.disks.read();
         disks.get(&disk).is_none_or(|state| {
             let is_prompt = state.is_available(now) && state.late_to_write_until <= now;
             let takes_shards = !state.is_full && !state.is_read_only && !state.is_stopping;
@@ -214,7 +221,7 @@ impl KnownDisks {
 
     pub(super) fn is_away(&self, disk: DiskId) -> bool {
         let now = self.clock.monotonic();
-        let disks = self.disks.lock();
+        let disks = self.disks.read();
         disks.get(&disk).is_some_and(|state| {
             state.out_of_service || state.is_read_only || state.unavailable_until > now
         })
@@ -222,7 +229,7 @@ impl KnownDisks {
 
     pub(super) fn is_full(&self, disk: DiskId) -> bool {
         let now = self.clock.monotonic();
-        let disks = self.disks.lock();
+        let disks = self.disks.read();
         let state = disks.get(&disk);
         state.is_some_and(|state| {
             state.is_full && !state.out_of_service && state.unavailable_until <= now
@@ -231,7 +238,7 @@ impl KnownDisks {
 
     pub(super) fn is_readable(&self, disk: DiskId) -> bool {
         let now = self.clock.monotonic();
-        let disks = self.disks.lock();
+        let disks = self.disks.read();
         disks.get(&disk).is_none_or(|state| {
             let is_prompt = state.is_available(now) && state.late_to_read_until <= now;
             !state.out_of_service && !state.is_slow && is_prompt
@@ -240,33 +247,33 @@ impl KnownDisks {
 
     pub(super) fn is_suspect(&self, disk: DiskId) -> bool {
         let now = self.clock.monotonic();
-        let disks = self.disks.lock();
+        let disks = self.disks.read();
         let state = disks.get(&disk);
         state.is_some_and(|state| state.is_slow || state.suspect_until > now)
     }
 
     pub(super) fn is_slow(&self, disk: DiskId) -> bool {
-        let disks = self.disks.lock();
+        let disks = self.disks.read();
         disks.get(&disk).is_some_and(|state| state.is_slow)
     }
 
     pub(super) fn seeks_slowly(&self, disk: DiskId) -> bool {
-        let disks = self.disks.lock();
+        let disks = self.disks.read();
         disks.get(&disk).is_some_and(|state| state.seeks_slowly)
     }
 
     pub(super) fn live_bytes(&self, disk: DiskId) -> u64 {
-        let disks = self.disks.lock();
+        let disks = self.disks.read();
         disks.get(&disk).map_or(0, |state| state.live_bytes)
     }
 
     pub(super) fn available_bytes(&self, disk: DiskId) -> Option<u64> {
-        let disks = self.disks.lock();
+        let disks = self.disks.read();
         disks.get(&disk)?.available_bytes
     }
 
     fn update(&self, disk: DiskId, change: impl FnOnce(&mut DiskState)) {
-        let mut disks = self.disks.lock();
+        let mut disks = self.disks.write();
         change(disks.entry(disk).or_default());
     }
 }
