@@ -72,6 +72,8 @@ struct Pace {
     waited: Duration,
     delivered_len: usize,
     timely_steps: usize,
+    /// Time by which the client's latest waits for the server exceed the server's waits for the client.
+    starved: Duration,
 }
 
 impl Download {
@@ -151,12 +153,17 @@ impl Download {
         let mut delivery = watched.lock().await;
         let Delivery { reader, pace, .. } = &mut *delivery;
         pace.end_wait();
-        if reader.consumer == Consumer::SlowClient && pace.timely_steps >= RECOVERY_STEPS {
+        if reader.consumer == Consumer::SlowClient && pace.has_recovered() {
             reader.speed_up();
+            *pace = Pace::default();
             let watching = watch(Arc::downgrade(watched));
             reader.shared.tasks.spawn("watch download", watching);
         }
+        let requested_at = timer_now();
         let bytes = delivery.lend_or_copy().await?;
+        if delivery.reader.consumer == Consumer::SlowClient {
+            delivery.pace.starved += timer_now() - requested_at;
+        }
         if let Some(bytes) = &bytes {
             delivery.reader.plan.record_delivery(bytes.len());
             delivery.pace.start_wait(bytes.len());
@@ -200,7 +207,10 @@ impl Pace {
 
     /// Records that the client requests more bytes.
     fn end_wait(&mut self) {
-        self.waited = self.step_time();
+        let step_time = self.step_time();
+        let latest_wait = step_time.saturating_sub(self.waited);
+        self.starved = self.starved.saturating_sub(latest_wait);
+        self.waited = step_time;
         self.waiting_since = None;
         let is_slow = self.is_slow();
         if is_slow {
@@ -211,6 +221,11 @@ impl Pace {
             self.waited = Duration::ZERO;
             self.delivered_len = 0;
         }
+    }
+
+    /// Returns whether a slow client is fast again, or at least faster than single frames arrive from busy disks.
+    fn has_recovered(&self) -> bool {
+        self.timely_steps >= RECOVERY_STEPS || self.starved >= STEP_TIMEOUT
     }
 
     fn is_slow(&self) -> bool {

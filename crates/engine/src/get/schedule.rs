@@ -7,7 +7,7 @@ use cairn_runtime::phases::{self, Phase};
 use super::blob::{BlobRead, ReadSize};
 use super::joined::JoinedReads;
 use super::plan::ReadStep;
-use super::window::BlobShape;
+use super::window::{BlobShape, ReadWindow};
 use super::{Consumer, ONGOING_DOWNLOAD_TIMEOUT, RangeReader};
 use crate::budget::{BudgetExhausted, GrantedRead, Lane};
 
@@ -92,8 +92,9 @@ impl RangeReader {
         self.share = None;
     }
 
-    /// Undoes `slow_down`.
+    /// Undoes `slow_down`. The client's speed is measured anew.
     pub(super) fn speed_up(&mut self) {
+        self.window = ReadWindow::new(self.shared.config.read_ahead_bytes);
         self.consumer = Consumer::Client;
         self.share = Some(self.shared.stripe_budget.reads().add_download());
     }

@@ -210,7 +210,14 @@ async fn read_ahead_deepens_for_a_waiting_client_and_is_returned_when_it_stalls(
     );
 
     object.await_no_reservations().await;
+    object.set_faults(&DiskFault {
+        read_delay: 10 * READ_TIME,
+        ..DiskFault::default()
+    });
+    let before = object.cluster.disks.request_count();
     assert!(read(download).await.unwrap() == object.bytes[72 * STRIPE..]);
+    let requests = object.cluster.disks.request_count() - before;
+    assert!(requests <= 96 + 8, "few of {requests} reads are frames");
 }
 
 #[tokio::test]
