@@ -178,7 +178,7 @@ pub fn admin(arguments: &AdminArguments, server: &ServerCommands) -> Result<Exit
         AdminCommand::PrepareStop(stop) => {
             if arguments.target.cluster.is_some() {
                 bail!(
-                    "prepare-stop concerns one process: name it with --config or --console-address"
+                    "prepare-stop concerns one process: name it with --config or --console-address, and leave out --cluster"
                 );
             }
             return stop::run(&cli()?, stop);

@@ -251,6 +251,11 @@ impl ShardClient {
         nodes.sum()
     }
 
+    /// Returns whether the disk's node runs, but takes no new shards because it is about to stop.
+    pub fn is_stopping(&self, disk: DiskId) -> bool {
+        self.health.is_stopping(disk)
+    }
+
     /// Returns whether the disk is in service, but known to have no room for new shards.
     pub fn is_full(&self, disk: DiskId) -> bool {
         self.health.is_full(disk)

@@ -175,7 +175,8 @@ fn three_nodes_with_second_disks_keep_their_profile_until_the_hint_is_followed()
     assert!(status.contains("\nthe metadata survives the loss of 1 zone\n"));
     assert_eq!(cluster.admin(&["status"]).status.code(), Some(0));
     let other = cluster.admin(&["convert", "--all", "--profile=2+2"]);
-    assert!(String::from_utf8_lossy(&other.stderr).contains("does not offer 2+2 in place of 2+1"));
+    let refusal = String::from_utf8_lossy(&other.stderr);
+    assert!(refusal.contains("does not offer 2+2 in place of 2+1, but 4+2"));
 
     let (_, hint) = status.split_once("hint: the profile").unwrap();
     let command = hint.split('`').nth(1).unwrap().split(' ').skip(2);
@@ -185,7 +186,8 @@ fn three_nodes_with_second_disks_keep_their_profile_until_the_hint_is_followed()
             .collect::<Vec<_>>(),
     );
     assert_eq!(convert(&cluster, &[])[0]["converted"]["blobs"], OBJECTS);
-    let losses = "survives the loss of 1 disk, or 1 node, or 2 storage disks, or 1 storage zone";
+    let losses =
+        "survives the loss of 1 disk, or 1 node, or 1 storage zone, or 2 disks without metadata";
     assert!(!await_status(&cluster, losses).contains("hint: the profile"));
     let forecast = cluster.admin_stdout(&["what-if", "lose", "zone-3", "--json"]);
     let forecast: Value = serde_json::from_str(&forecast).unwrap();
@@ -205,6 +207,9 @@ fn three_nodes_with_second_disks_keep_their_profile_until_the_hint_is_followed()
     assert!(is_recorded);
     let prepared = prepare_stop(&cluster, "storage-1", &[]).output();
     assert_exit(&prepared.unwrap(), 2, "disks of other nodes are lost");
+    // The prepared node runs, so the status must explain why it takes no writes.
+    cluster.kill(&["storage-2"]);
+    await_status(&cluster, "prepare-stop --cancel` for storage-1");
     cluster.finish(&["failed to open a disk"]);
 }
 

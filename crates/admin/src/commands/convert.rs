@@ -140,11 +140,15 @@ async fn select_profile(admin: &Admin, profile: Profile) -> Result<(), ChangeErr
     }
     manager.shards.recheck_unwritable().await;
     let present = planning::present_disks(&layout, &manager.shards);
-    if profiles::improvement(&layout, &present).is_none_or(|found| found.better.profile != profile)
-    {
+    let offered = profiles::improvement(&layout, &present).map(|found| found.better.profile);
+    if offered != Some(profile) {
+        let remark = match offered {
+            Some(offered) => format!(", but {offered}"),
+            None => ": no profile is better for the disks that accept writes now".to_owned(),
+        };
         return Err(ChangeError::Refused(format!(
-            "the status does not offer {profile} in place of {}: it offers a better profile only while all disks \
-             accept writes. To choose freely, set pool.profile on all metadata nodes",
+            "the status does not offer {profile} in place of {}{remark}. To choose freely, set pool.profile on all \
+             metadata nodes",
             pool.profile
         )));
     }

@@ -67,9 +67,7 @@ impl Inspector {
         findings.extend(self.check_metadata(layout, report, responses.chosen_voters.as_ref()));
         findings.extend(disks::directories::check(server.as_ref(), &storage.disks));
         findings.append(&mut storage.findings);
-        if !self.accepts_shards(layout) {
-            findings.push(prediction::no_quorum(layout, server.is_some()));
-        }
+        findings.extend(self.check_write_quorum(layout, server.is_some()));
         findings.extend(writes::probes::check(&responses.own, list, &findings));
         findings.extend(of_other_keys.into_iter().chain(of_root_keys));
         unchecked::remove_explained(&mut findings);
@@ -178,6 +176,11 @@ impl Inspector {
         findings.extend(server.iter().flat_map(keys::copies::check_files));
         findings.extend(keys::vault::check(&self.keys, server.is_some()));
         (statuses, findings)
+    }
+
+    fn check_write_quorum(&self, layout: &Layout, is_single_server: bool) -> Option<Finding> {
+        let problem = || prediction::no_quorum(layout, &self.shards, is_single_server);
+        (!self.accepts_shards(layout)).then(problem)
     }
 
     fn check_metadata(

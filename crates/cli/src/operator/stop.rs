@@ -50,6 +50,9 @@ pub(super) fn run(cli: &Cli, arguments: &StopArguments) -> Result<ExitCode> {
     report_line(&format!(
         "cairn: requests may fail during this stop: {risk}"
     ));
+    report_line(
+        "cairn: the process takes no new work now: stop it, or repeat the command with --cancel",
+    );
     Ok(ExitCode::from(EXIT_PROBLEMS))
 }
 

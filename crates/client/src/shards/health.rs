@@ -227,6 +227,13 @@ impl KnownDisks {
         })
     }
 
+    pub(super) fn is_stopping(&self, disk: DiskId) -> bool {
+        let now = self.clock.monotonic();
+        let disks = self.disks.read();
+        let state = disks.get(&disk);
+        state.is_some_and(|state| state.is_stopping && state.unavailable_until <= now)
+    }
+
     pub(super) fn is_full(&self, disk: DiskId) -> bool {
         let now = self.clock.monotonic();
         let disks = self.disks.read();

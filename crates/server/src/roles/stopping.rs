@@ -163,7 +163,7 @@ impl StopControl for Stop {
         let Some(preparation) = self.progress.borrow().preparation.clone() else {
             return StopStatus {
                 state: StopState::Serving,
-                message: "the process is not preparing to stop".to_owned(),
+                message: "the process works normally, and is not preparing to stop".to_owned(),
                 risk: None,
             };
         };

@@ -27,15 +27,24 @@ pub(crate) fn accepts_shards(layout: &Layout, shards: &ShardClient, memo: &Write
 }
 
 /// Returns the problem of a store that accepts no shards.
-pub(crate) fn no_quorum(layout: &Layout, is_single_server: bool) -> Finding {
+pub(crate) fn no_quorum(layout: &Layout, shards: &ShardClient, is_single_server: bool) -> Finding {
     let has_pool = layout.pool(layout.topology().write_pool).is_some();
     let kind = FindingKind::NoWriteQuorum;
-    if has_pool || is_single_server {
-        kind.about_store("too few disks accept writes, so only inline objects can be stored")
-            .cure("bring back the missing and failed disks, or make room on the full ones")
-    } else {
-        kind.about_store("no pool accepts writes yet")
-            .cure("start more storage nodes")
+    if !has_pool && !is_single_server {
+        let finding = kind.about_store("no pool accepts writes yet");
+        return finding.cure("start more storage nodes");
+    }
+    let finding =
+        kind.about_store("too few disks accept writes, so only inline objects can be stored");
+    let mut disks = layout.disks_of_class("");
+    let stopping = disks.find(|disk| shards.is_stopping(disk.id));
+    match stopping.and_then(|disk| layout.node_of(disk.id)) {
+        Some(node) => finding.cure(format!(
+            "bring back the missing and failed disks, or run `cairn admin prepare-stop --cancel` for {}, \
+             which takes no writes while it is prepared to stop",
+            node.name
+        )),
+        None => finding.cure("bring back the missing and failed disks, or make room on the full ones"),
     }
 }
 

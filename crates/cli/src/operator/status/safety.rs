@@ -32,14 +32,14 @@ fn metadata_zones_line(survives: &Survival) -> Option<String> {
 
 pub(crate) fn survival_lines(survives: &Survival) -> [String; 2] {
     let counts = [
-        (Some(survives.disks), "disk"),
-        (survives.nodes, "node"),
-        (survives.storage_disks, "storage disk"),
-        (survives.zones, "storage zone"),
+        (Some(survives.disks), "disk", ""),
+        (survives.nodes, "node", ""),
+        (survives.zones, "storage zone", ""),
+        (survives.storage_disks, "disk", " without metadata"),
     ];
     let counts = counts
         .iter()
-        .filter_map(|(count, noun)| Some(counted((*count)? as u64, noun)));
+        .filter_map(|(count, noun, remark)| Some(counted((*count)? as u64, noun) + remark));
     let losses = counts.collect::<Vec<_>>().join(", or ");
     let remark = match survives.physical_disks {
         _ if survives.is_exceeded => "; some objects are unreadable now".to_owned(),
