@@ -21,6 +21,9 @@ const MEASURED_TIME_MAX: Duration = Duration::from_secs(2);
 /// it, down to a cell. With reads of a tenth of a second, a round then takes a fifth of the download's timeout.
 const FILLS_PER_ROUND: usize = 128;
 
+/// Time within which each waiting download should have a turn. Joined reads are shortened to keep to it.
+const ROUND_TIME_MAX: Duration = Duration::from_secs(4);
+
 /// Measurements of one download. Times are passed in, so that tests need no clock.
 #[derive(Debug)]
 pub(super) struct ReadWindow {
@@ -129,7 +132,11 @@ impl ReadWindow {
     /// That may exceed the download's share of the memory if the client consumes the bytes as fast as the disks read
     /// them. So fast clients take turns with long reads, and slower ones all proceed with short reads.
     pub(super) fn turn_len(&self, blob: BlobShape, shares: Shares) -> usize {
+        let timely_fills = ROUND_TIME_MAX.as_millis() / self.latest_read.as_millis().max(1);
+        let timely_fills = usize::try_from(timely_fills).expect("a few thousand");
+        let timely = shares.in_flight.saturating_mul(timely_fills);
         let fair = shares.in_flight.saturating_mul(FILLS_PER_ROUND);
+        let fair = fair.min(timely.max(blob.stripe_len));
         let useful = self.consumed_within(HOLDING_TIME_MAX);
         let limit = fair.min(useful.unwrap_or(usize::MAX)).max(blob.cell_len);
         let soon_consumed = self.consumed_within(self.latest_read);
@@ -215,7 +222,9 @@ mod tests {
             (SSD, 6, 256, 1000, 10, 4096),
             (SSD, 6, 256, 4, 1, 156),
             (SSD, 6, 1, 1, 1, 1024),
-            (HDD, 6, 256, 1000, 70, 16_384),
+            (HDD, 6, 64, 1000, 70, 16_384),
+            (HDD, 6, 256, 1000, 70, 8892),
+            (HDD, 6, 256, 1000, 500, 4096),
             (HDD, 18, 256, 1000, 70, 8192),
             (HDD, 36, 256, 1000, 70, 4096),
             (HDD, 6, 10_000, 1000, 70, 1024),
