@@ -43,6 +43,7 @@ SERVER = target/$(if $(filter release,$(BUILD_PROFILE)),release,debug)/cairn
 ANNOUNCE_QUICK = @$(if $(filter release,$(BUILD_PROFILE)),,echo 'This is a quick build, which runs slower. `make build` makes the fast one.')
 
 LIST_SUITES := sed -n 's/^    Suite("\([a-z0-9-]*\)",.*/\1/p' tests/harness/suites.py | xargs | fold -s -w 64 | sed 's/^/\t/; s/ $$//'
+RUN_SUITES = @. .ci/environment; exec python3 -B tests/harness/suites.py --only=$(ONLY) --skip=$(SKIP) $(if $(MINUTES),--minutes=$(MINUTES)) $(ARGS)
 
 # Builds the server, and links it as $(SERVER).
 define BUILD_SERVER
@@ -56,7 +57,7 @@ endef
 .PHONY: help help-all setup setup-test build install uninstall run test test-rest bench races endurance fuzz conformance model clients fmt lint deny
 .PHONY: check cluster-test topologies docs testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test manual-test
 .PHONY: active-storage faults profile scale vault-test targets-test services-test minio-test import-test website-test console-test suites
-.PHONY: monitoring-test release release-test platform-test small-machine-test sim sim-planted clumsy doors
+.PHONY: monitoring-test release release-test platform-test small-machine-test sim sim-planted clumsy doors acceptance
 
 # `make help` describes the targets whose comment begins with `###`, and `make help-all` those with `##` too.
 help:
@@ -234,6 +235,7 @@ package-test: package ## test both in a container; with CARGO_INSTALL=1 also `ca
 release: $(if $(CAIRN_BINARIES),,setup) ## build packages, image and chart for x86-64 and arm64 in target/dist; publishes nothing (CAIRN_BINARIES=)
 	@.ci/setup release
 	deploy/release/build
+	@echo 'Before you publish these files, `make acceptance` must pass on this commit.'
 
 release-test: release ## test the files of a release, and lint its workflow (ARGS=test name)
 	@.ci/setup release-test
@@ -244,9 +246,9 @@ platform-test: setup-test ## test the binaries of a release on emulated processo
 	$(if $(CAIRN_BINARIES),,deploy/release/compile x86_64 && deploy/release/compile aarch64)
 	. .ci/environment; tests/platforms/run $(ARGS)
 
-helm-test: image ## check the Helm chart, and install it in a Kubernetes cluster on this machine
+helm-test: image ## check the Helm chart, and install it in a Kubernetes cluster on this machine (ARGS='render|controller|cluster [test name]')
 	@.ci/setup helm-test
-	$(TEST_AS_ROOT) tests/deploy/helm/run
+	$(TEST_AS_ROOT) tests/deploy/helm/run $(ARGS)
 
 deploy-test: package image ## run the commands of docs/operate/cluster.md: machines with systemd in containers, and Compose
 	@.ci/setup deploy-test
@@ -304,7 +306,11 @@ deny: ## check licences, advisories and banned crates (ARGS=names of checks)
 	@.ci/setup deny
 	. .ci/environment; PATH=$$PATH:$$CAIRN_CACHE/conda/cargo-deny/bin cargo deny check $(ARGS)
 
+acceptance: $(BUILD_UNLESS_GIVEN) ### as root, run short forms of the main long suites, within an hour
+	@.ci/setup suites
+	$(RUN_SUITES) --acceptance
+
 # The last target in `make help`, which lists the names of the suites below it.
 suites: $(BUILD_UNLESS_GIVEN) ### run these long suites, for hours (ONLY=a,b SKIP=a,b MINUTES=):
 	@.ci/setup suites
-	@. .ci/environment; exec python3 -B tests/harness/suites.py --only=$(ONLY) --skip=$(SKIP) $(if $(MINUTES),--minutes=$(MINUTES)) $(ARGS)
+	$(RUN_SUITES)

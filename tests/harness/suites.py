@@ -3,6 +3,8 @@
 A failure does not stop the run. Results and logs are kept in $CAIRN_CACHE/suites by commit and binary, and a suite
 that has passed with both is not run again. The exit code is 0 only if the final table has no failure.
 
+`make acceptance` runs short forms of the most important suites. It needs root, and counts no earlier result.
+
 CAIRN_BIN is the server; the default is the output of `make build`. CEPH_SUITE, ACTIVE_STORAGE_SUITE and MINIO_SUITE
 are checkouts of ceph/s3-tests, stackhpc/s3-active-storage-compliance-suite and minio/minio-py. CEPH_WEBSITE_SUITE
 is one of ceph/s3-tests at d86ac88, which still has the tests of websites.
@@ -23,10 +25,11 @@ import subprocess
 import sys
 import time
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 from paths import BINARY, CACHE, REPOSITORY
+from released_commits import LATEST
 from waiting import WaitFailed, wait_until
 
 HOME = CACHE / "suites"
@@ -93,6 +96,29 @@ SUITES = [
     Suite("fuzz", "make fuzz", 60),
     Suite("scale", "make scale", 300, needs_root=True),
     Suite("endurance", "make endurance", 210, needs_root=True),
+]
+
+SHORT_FAULTS = "kills power-cuts contended-keys slow-disk disk-lost-6x2 restore-from-disks disasters"
+SHORT_IMPORTS = "bad_sources from_minio switch_running"
+SHORT_HELM = "make helm-test ARGS='cluster test_buckets'"
+# Suites of `make acceptance`, with a shorter command if they need one. With warm builds, all must fit into an hour.
+SHORT_FORMS = {
+    "deny": None,
+    "advisories": None,
+    "monitoring": None,
+    "manual": None,
+    "released": f"make upgrade-test ARGS='s3 --release={LATEST.commit}'",
+    "simulation": "make sim SEEDS=40",
+    "clumsy": "make clumsy SEEDS=20 ARGS=--keep-going",
+    "import": f"make import-test ARGS='{SHORT_IMPORTS} --versions=5000 --steps=200'",
+    "package": None,
+    "image": None,
+    "faults": f"make faults ARGS='{SHORT_FAULTS} --scale=0.1'",
+    "upgrade": "make upgrade-test ARGS='cluster -k FromLatestRelease.test_metadata_node'",
+    "helm": f"{SHORT_HELM} && tests/deploy/helm/run render && tests/deploy/helm/run controller",
+}
+ACCEPTANCE = [
+    replace(suite, command=SHORT_FORMS[suite.name] or suite.command) for suite in SUITES if suite.name in SHORT_FORMS
 ]
 
 
@@ -235,24 +261,53 @@ def git(*arguments: str) -> str:
     return subprocess.check_output(["git", "-C", REPOSITORY, *arguments], text=True).strip()
 
 
-def names(text: str) -> list[str]:
-    given, known = [name for name in text.split(",") if name], [suite.name for suite in SUITES]
-    if unknown := [name for name in given if name not in known]:
-        raise argparse.ArgumentTypeError(f"{unknown[0]} is none of {', '.join(known)}")
-    return given
+def choose(suites: Sequence[Suite], only: str, skip: str) -> list[Suite]:
+    """Returns the suites that two lists of names select. Raises `ValueError` for an unknown name."""
+    known = [suite.name for suite in suites]
+    wanted = [name for name in only.split(",") if name] or known
+    unwanted = [name for name in skip.split(",") if name]
+    if unknown := [name for name in wanted + unwanted if name not in known]:
+        raise ValueError(f"{unknown[0]} is none of {', '.join(known)}")
+    return [suite for suite in suites if suite.name in wanted and suite.name not in unwanted]
+
+
+def accept(suites: Sequence[Suite], directory: Path, commit: str, minutes: float = math.inf) -> int:
+    """Runs all of these suites again, and returns an exit code that also counts one without a result as a failure."""
+    (directory / "results.json").unlink(missing_ok=True)
+    results = run_suites(suites, directory, commit, minutes)
+    return report(suites, results) or int(any(result.outcome == "not run" for result in results.values()))
+
+
+def listing(title: str, suites: Sequence[Suite]) -> str:
+    return f"{title}:" + "".join(f"\n  {suite.name:<16}{suite.command}" for suite in suites)
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(
+        description=__doc__,
+        epilog=f"{listing('make suites', SUITES)}\n\n{listing('make acceptance', ACCEPTANCE)}",
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument("--acceptance", action="store_true", help="run the short forms")
+    parser.add_argument("--only", default="", metavar="A,B", help="run only these suites")
+    parser.add_argument("--skip", default="", metavar="A,B", help="do not run these suites")
+    parser.add_argument("--minutes", type=float, default=math.inf, help="stop after this time")
+    arguments = parser.parse_args()
+    try:
+        arguments.chosen = choose(ACCEPTANCE if arguments.acceptance else SUITES, arguments.only, arguments.skip)
+    except ValueError as error:
+        parser.error(str(error))
+    if not arguments.chosen:
+        parser.error("no suite is left to run")
+    if arguments.acceptance and os.geteuid() != 0:
+        parser.error("`make acceptance` starts containers and mounts disks: run it as root")
+    if not BINARY.is_file():
+        parser.error(f"{BINARY} is missing: run `make build`, or set CAIRN_BIN")
+    return arguments
 
 
 def main() -> int:
-    listed = "".join(f"\n  {suite.name:<16}{suite.command}" for suite in SUITES)
-    parser = argparse.ArgumentParser(
-        description=__doc__, epilog=f"suites:{listed}", formatter_class=argparse.RawDescriptionHelpFormatter
-    )
-    parser.add_argument("--only", type=names, default=[], metavar="A,B", help="run only these suites")
-    parser.add_argument("--skip", type=names, default=[], metavar="A,B", help="do not run these suites")
-    parser.add_argument("--minutes", type=float, default=math.inf, help="stop after this time")
-    arguments = parser.parse_args()
-    if not BINARY.is_file():
-        parser.error(f"{BINARY} is missing: run `make build`, or set CAIRN_BIN")
+    arguments = parse_arguments()
     # Like Ctrl-C, SIGTERM then ends the processes of the running suite.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     HOME.mkdir(parents=True, exist_ok=True)
@@ -263,15 +318,17 @@ def main() -> int:
             sys.exit(f"another run uses {HOME}: wait until it has ended")
         head = git("rev-parse", "--short=8", "HEAD")
         commit = f"{head}+dirty" if git("status", "--porcelain") else head
-        directory = HOME / f"{head}-{set_binary_aside(BINARY, HOME)}"
+        # A short form that has passed must not count for the long suite.
+        suffix = "-acceptance" if arguments.acceptance else ""
+        directory = HOME / f"{head}-{set_binary_aside(BINARY, HOME)}{suffix}"
         print(f"logs: {directory}", flush=True)
-        chosen = [suite for suite in SUITES if suite.name in (arguments.only or [suite.name])]
-        chosen = [suite for suite in chosen if suite.name not in arguments.skip]
         try:
-            return report(SUITES, run_suites(chosen, directory, commit, arguments.minutes))
+            if arguments.acceptance:
+                return accept(arguments.chosen, directory, commit, arguments.minutes)
+            return report(SUITES, run_suites(arguments.chosen, directory, commit, arguments.minutes))
         except KeyboardInterrupt:
-            report(SUITES, run_suites([], directory, commit))
-            sys.exit("interrupted: the same command resumes the run")
+            report(ACCEPTANCE if arguments.acceptance else SUITES, run_suites([], directory, commit))
+            sys.exit("interrupted" if arguments.acceptance else "interrupted: the same command resumes the run")
 
 
 if __name__ == "__main__":

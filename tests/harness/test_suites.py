@@ -1,6 +1,5 @@
 """Tests of suites.py with stand-in commands: `python3 -m unittest discover -s tests/harness`."""
 
-import argparse
 import contextlib
 import io
 import os
@@ -92,8 +91,22 @@ class Suites(unittest.TestCase):
         self.assertNotEqual(suites.set_binary_aside(built, self.directory), first)
 
     def test_unknown_name_is_refused(self) -> None:
-        self.assertEqual(suites.names("helm,fuzz"), ["helm", "fuzz"])
-        self.assertRaises(argparse.ArgumentTypeError, suites.names, "helm,typo")
+        chosen = suites.choose(suites.SUITES, "fuzz,helm,vault", "vault")
+        self.assertEqual([suite.name for suite in chosen], ["helm", "fuzz"])
+        self.assertRaisesRegex(ValueError, "typo", suites.choose, suites.SUITES, "helm,typo", "")
+        self.assertRaisesRegex(ValueError, "fuzz", suites.choose, suites.ACCEPTANCE, "", "fuzz")
+
+    def test_each_short_form_belongs_to_a_suite(self) -> None:
+        self.assertCountEqual([suite.name for suite in suites.ACCEPTANCE], suites.SHORT_FORMS)
+
+    def test_acceptance_counts_no_earlier_pass(self) -> None:
+        chosen = [Suite("rotting", 'test ! -e "$WORK/rot"', 1)]
+        self.assertEqual(suites.accept(chosen, self.directory, "abc"), 0)
+        (self.directory / "rot").touch()
+        self.assertEqual(suites.accept(chosen, self.directory, "abc"), 1)
+
+    def test_acceptance_fails_if_the_time_is_used_up(self) -> None:
+        self.assertEqual(suites.accept([Suite("good", "true", 1)], self.directory, "abc", minutes=0), 1)
 
 
 if __name__ == "__main__":

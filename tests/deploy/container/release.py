@@ -67,8 +67,8 @@ class Files(unittest.TestCase):
         self.assertEqual(set(re.findall(r'\bimage: "?([^"\s]+)', objects)), {f"localhost/cairn:{VERSION}"})
         self.assertNotIn("kubernetes.io/arch", objects)
 
-    def test_workflow_passes_actionlint(self) -> None:
-        run(find("actionlint", "actionlint"), REPOSITORY / ".github/workflows/release.yaml")
+    def test_workflows_pass_actionlint(self) -> None:
+        run(find("actionlint", "actionlint"), *sorted(REPOSITORY.glob(".github/workflows/*.yaml")))
 
 
 class ImageIndex(unittest.TestCase):
