@@ -1,30 +1,34 @@
 //! Operator interface: health checks, metrics and the admin API.
 //!
-//! The listener has its own address. `/-/live`, `/-/ready`, `/-/writable`, `/-/healthy` and `/metrics`
-//! need no authentication; `/admin/v1/…` requires `SigV4` signatures with the root key for the service `cairn-admin`.
+//! The listener has its own address. `/-/live`, `/-/ready`, `/-/writable`, `/-/healthy` and
+//! `/metrics` need no authentication; `/admin/v1/…` requires `SigV4` signatures with the root key
+//! for the service `cairn-admin`.
 //!
-//! A request goes from `listener` to the module of its subject in `commands`, which uses the modules before it.
-//! No module imports one that is listed after it:
+//! The crate `provisioning` reads and applies provisioning files, with the operations of `buckets`,
+//! `users` and `grants`. Only its routes are here, in [`provision`].
 //!
-//! | module | subject |
-//! |---|---|
-//! | `model` | errors, the types of the status, the disks below a directory, and units |
-//! | [`steps`] | the driver of work that a client continues in steps |
-//! | [`peer`] | the client of the admin API, for commands and for requests to other processes |
-//! | [`master_key`] | the choice of the master key for a new secret, and the rotation of master keys |
-//! | [`inspect`] | queries of the state of all nodes, and the findings that follow from it |
-//! | `monitor` | the periodic run of `inspect`, with the history of traffic and usage |
-//! | [`alerts`] | messages about findings that begin, get worse or end; the heartbeat |
-//! | [`manage`] | nodes and leaders: finding them by name, adding and removing them, and changes of the root group |
-//! | [`buckets`] | the buckets of all owners: listing, creation, changes of settings, and quotas |
-//! | [`users`] | users and the roots of accounts, with their access keys and secrets |
-//! | [`grants`] | giving and revoking access to a bucket or a folder, and the list of who has access |
-//! | `commands` | [`Admin`], and for each subject of `cairn admin` its paths, JSON types and handlers |
-//! | [`listener`] | the HTTP server, the table of routes, and the audit records |
-//! | [`gauges`] | the metrics of buckets, owners and feeds |
+//! # Modules
 //!
-//! The crate `provisioning` reads and applies provisioning files, with the operations of `buckets`, `users` and
-//! `grants`. Only its routes are here, in [`provision`].
+//! A request goes from `listener` to the module of its subject in `commands`. No module imports one
+//! that is listed after it.
+//!
+//! - `model` defines errors, the JSON of the status with the kinds of findings, and units.
+//! - `steps` drives long work that a client continues in steps, with one request for each.
+//! - `peer` is the client of the admin API, for commands and for requests to other processes.
+//! - `master_key` chooses the master key for a new secret, and rotates master keys. Their files are
+//!   handled by `cairn_process::keys`.
+//! - `inspect` queries the state of all nodes, and derives the findings of the status from it.
+//! - `monitor` runs `inspect` periodically, and keeps the history of traffic and usage.
+//! - `alerts` decides when an alert or a heartbeat is sent, and by which node. Text and delivery
+//!   are in the crate `alerts`.
+//! - `manage` adds and removes nodes, transfers leaders, and finds nodes and disks by name.
+//! - `buckets` lists, creates, changes and deletes the buckets of all owners.
+//! - `users` creates, changes and deletes users and the roots of accounts, with their access keys.
+//! - `grants` gives and revokes access to a bucket or a folder, and lists who has access.
+//! - `commands` has [`Admin`], and the paths, JSON types and handlers of each subject of
+//!   `cairn admin`. Flags and printed text are in `cairn_cli::operator`.
+//! - `listener` is the HTTP server on the console's port, with its routes and audit records.
+//! - `gauges` exports metrics for each bucket, owner and feed.
 
 pub mod alerts;
 pub mod buckets;

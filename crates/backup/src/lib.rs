@@ -1,24 +1,28 @@
 //! Backups and restores.
 //!
-//! There are two backups. That of the *metadata* consists of snapshots and the Raft log. `cairn_meta` writes it,
-//! because it follows the log and the tables. The backup of *everything* has the metadata's rows and the objects.
-//!
-//! | module | subject |
-//! |---|---|
-//! | [`places`] | storage for the files: a directory, a bucket, or the cluster's own disks |
-//! | [`metadata`] | choice of the place for the metadata's backup |
-//! | `archive` | names, encryption and packing of the files of a backup of everything |
-//! | [`points`] | states that can be restored: saving, loading, listing and selecting them |
-//! | [`schedule`] | the task that makes points, and reports what can be restored |
-//! | [`service`] | the schedule's part of a metadata node's status, and the entry of `calls` |
-//! | `calls` | requests of the admin API, which the leader of the root group serves |
-//! | `partial` | listing the contents of a point, and restoring a part of it into the running store |
-//! | `retention` | deletion of old points |
-//! | `verification` | reading points back, daily or on request |
-//! | [`histories`] | copies of a store: new histories, marks in shared places, and the choice between histories |
-//! | [`restore`] | `cairn restore`, `cairn admin restore-metadata` and `cairn salvage` |
+//! There are two backups. That of the *metadata* consists of snapshots and the Raft log.
+//! `cairn_meta` writes it, because it follows the log and the tables. The backup of *everything*
+//! has the metadata's rows and the objects.
 //!
 //! Errors that are only ever printed, in the status or by a command, are those of `anyhow`.
+//!
+//! # Modules
+//!
+//! - `places` stores the files of backups in a directory, a bucket or on the cluster's own disks.
+//! - `metadata` chooses the place for the metadata's backup.
+//! - `archive` names, encrypts and packs the files of a backup of everything.
+//! - `points` saves, loads, lists and selects points, which are the states that can be restored.
+//! - `schedule` runs the backup of everything when it is due, and reports what can be restored.
+//! - `service` adds the backup's state to a metadata node's status, and passes requests to `calls`.
+//! - `calls` serves the admin API's requests about the backup, on the leader of the root group.
+//! - `partial` lists the contents of a point, and restores a part of it into the running store.
+//! - `retention` deletes old points, and the files that only they need.
+//! - `verification` reads the newest point back, a share each day or all of it on request.
+//! - `histories` keeps a store and its copies from overwriting each other in a shared backup or
+//!   cold tier.
+//! - `restore` does the work of `cairn restore`, `cairn admin restore-metadata` and
+//!   `cairn salvage`.
+//! - `error` defines the error of the backup of everything.
 
 mod archive;
 mod calls;

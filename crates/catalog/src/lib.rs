@@ -1,17 +1,23 @@
-//! The metadata of buckets and objects as a deterministic state machine: the same commands produce the same
-//! rows on every replica.
+//! The metadata of buckets and objects as a deterministic state machine: the same commands produce
+//! the same rows on every replica.
 //!
-//! [`apply`] applies one command of a group's log to the group's rows, and [`query`] reads them. The rows are
-//! in a [`Store`] that the caller provides: RocksDB in `meta`, memory in tests. The catalog itself uses no
-//! clock, randomness, disk or network: the node that proposes a command adds the time and the random bits.
+//! [`apply`] applies one command of a group's log to the group's rows, and [`query`] reads them.
+//! The rows are in a [`Store`] that the caller provides: RocksDB in `meta`, memory in tests. The
+//! catalog itself uses no clock, randomness, disk or network: the node that proposes a command adds
+//! the time and the random bits.
 //!
+//! # Modules
+//!
+//! - `apply` applies commands to the rows, with one file for each subject of mutations.
+//! - `query` answers queries from the rows, with one file for each subject.
 //! - `key` defines where each row is stored, and why.
 //! - `record` defines the content of each row and its encoding.
-//! - `apply` has one file per subject of mutations.
-//! - `clock` derives a group's time from the clocks in its commands.
-//! - `query` has one file per subject of queries.
+//! - `store` is the interface to the ordered key-value store that holds the rows.
+//! - `clock` derives a group's time from the clocks in its commands, and handles their jumps.
+//! - `hash` keeps a running hash of all writes, by which replicas detect that they have diverged.
 //! - `restore` edits the rows of a cluster that is rebuilt from a backup or from one replica.
 //! - `audit` checks that all rows are consistent. Only tests call it.
+//! - `error` defines the error of mutations and queries.
 
 mod apply;
 #[cfg(feature = "audit")]

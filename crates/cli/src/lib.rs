@@ -1,6 +1,20 @@
 //! The command line: its arguments, `cairn admin`, `cairn healthcheck`, and the manual pages.
 //!
-//! The commands that run a server or open its files are in the crates `machine`, `backup` and `server`.
+//! The commands that run a server or open its files are in the crates `machine`, `backup` and
+//! `server`.
+//!
+//! # Modules
+//!
+//! - `arguments` defines all commands and flags. Their doc comments are the help texts.
+//! - `help` adds examples, groups of commands and hints to the help.
+//! - `manual` generates manual pages and shell completions.
+//! - `configure` builds the configuration of a single server from its flags and all other sources.
+//! - `operator` runs `cairn healthcheck` and the commands of `cairn admin`, and prints their
+//!   results. The server's side is `cairn_admin::commands`.
+//! - `ca` is `cairn admin ca`, which issues the certificates for TLS between roles.
+//! - `local_server` finds the address and the keys of the server on this machine.
+//! - `cluster_file` reads the addresses and the root key of a local cluster from `cluster.json`.
+//! - `text` prints results as lines and aligned tables.
 
 pub mod arguments;
 mod ca;

@@ -1,12 +1,56 @@
-//! Configuration: a TOML file, overridden by the environment, overridden by the command line. `cairn dev` also
-//! reads the variables of other S3 servers (see the module `aliases`).
+//! Configuration: a TOML file, overridden by the environment, overridden by the command line.
+//! `cairn dev` also reads the variables of other S3 servers (see the module `aliases`).
 //!
-//! `CAIRN_<SECTION>_<KEY>` overrides `key` of `[section]`: `CAIRN_STORAGE_READ_GRACE_MS=500`. Unknown
-//! settings are errors, in the file and in the environment: a failed start is better than a setting that is
-//! silently ignored. The module `settings` describes how to add a setting.
+//! `CAIRN_<SECTION>_<KEY>` overrides `key` of `[section]`: `CAIRN_STORAGE_READ_GRACE_MS=500`.
+//! Unknown settings are errors, in the file and in the environment: a failed start is better than a
+//! setting that is silently ignored. The module `settings` describes how to add a setting.
 //!
-//! The settings are plain values, so this crate needs only low crates. `cairn_process::settings` converts them to
-//! the types of the crates that they configure.
+//! The settings are plain values, so this crate needs only low crates. `cairn_process::settings`
+//! converts them to the types of the crates that they configure.
+//!
+//! # Modules
+//!
+//! Reading and checking:
+//!
+//! - `load` merges file, aliases and environment, and records the origin of each value.
+//! - `file` reads settings from the configuration file.
+//! - `toml_file` parses TOML, with advice for syntax errors and mistyped names.
+//! - `environment` reads the variables whose names begin with `CAIRN_`.
+//! - `aliases` translates the variables and flags of other S3 servers.
+//! - `settings` looks settings up by name, and converts input to the type of each.
+//! - `named` handles sections that the operator names, such as `[tiers.NAME]`.
+//! - `values` parses single values, such as booleans, sizes and addresses.
+//! - `period` parses durations that need a unit.
+//! - `limits` checks that settings are within their ranges and consistent with each other.
+//! - `mode` applies the mode of the process to the settings.
+//! - `keys` finds the keys of the root user.
+//! - `start_files` detects changes of the files that a process reads only at its start.
+//!
+//! The settings with their defaults:
+//!
+//! - `active_storage` has the section `[active_storage]`.
+//! - `alerts` has `[alerts]` and `[alerts.webhooks.NAME]`.
+//! - `backup` has `[backup]`.
+//! - `cluster` has `[node]`, `[cluster]` and `[pool]`.
+//! - `console` has `[console]`.
+//! - `dev` has `[dev]`, and the defaults inside a container.
+//! - `disk_classes` has `storage.disk_class` and `storage.disk_classes`.
+//! - `encryption` has `[encryption]` and `[vault]`.
+//! - `events` has `[events.targets.NAME]`.
+//! - `event_target` defines and validates the settings of one such target.
+//! - `federation` has `[oidc.NAME]`, `[ldap]` and `[outbound]`.
+//! - `frontend` has `[s3]`.
+//! - `iam` has `[iam]`.
+//! - `lifecycle` has `[lifecycle]`.
+//! - `log` has `[log]`.
+//! - `remote_bucket` has the settings of a remote bucket, for backups, cold tiers and replication.
+//! - `replication` has `[replication.remotes.NAME]`.
+//! - `request_logs` has `[access_log]` and `[audit]`.
+//! - `serve` has `[serve]`, and rejects the settings that a single server cannot use.
+//! - `store` has `[meta]`, `[storage]`, `[engine]` and `[workers]`.
+//! - `tiers` has `[tiers.NAME]`.
+//! - `tls` has `[tls]`, for the connections between the processes of a cluster.
+//! - `website` has `[website]`.
 
 mod active_storage;
 pub mod alerts;

@@ -1,27 +1,32 @@
-//! `cairn controller`: makes a store match the resources `Bucket` and `BucketAccess` of a Kubernetes cluster.
+//! `cairn controller`: makes a store match the resources `Bucket` and `BucketAccess` of a
+//! Kubernetes cluster.
 //!
-//! Each pass reads all that the controller holds in Cairn, then all resources, and removes the differences through
-//! provisioning. No pass depends on an earlier one, so the process may be killed at any step, and two may overlap.
+//! Each pass reads all that the controller holds in Cairn, then all resources, and removes the
+//! differences through provisioning. No pass depends on an earlier one, so the process may be
+//! killed at any step, and two may overlap.
 //!
-//! - Nothing is revoked unless both kinds were listed completely, and after the inventory of Cairn was read.
+//! - Nothing is revoked unless both kinds were listed completely, and after the inventory of Cairn
+//!   was read.
 //! - No bucket is ever deleted, so no resource has a finalizer.
-//! - Names in Cairn follow from the resources, and Cairn generates the secrets, so no step can be doubled.
-//! - No Secret is ever read. Its type, which Kubernetes lets nobody change, marks it as that of one access.
+//! - Names in Cairn follow from the resources, and Cairn generates the secrets, so no step can be
+//!   doubled.
+//! - No Secret is ever read. Its type, which Kubernetes lets nobody change, marks it as that of one
+//!   access.
 //!
-//! No module imports one that is listed after it:
+//! # Modules
 //!
-//! | module | subject |
-//! |---|---|
-//! | `options` | the administrator's choices: namespaces, limits, shared buckets |
-//! | `resource` | the two kinds and their status as values |
-//! | `selection` | the resources that one pass works on |
-//! | `names` | names of owners, users, roles and keys in Cairn |
-//! | `plan` | all decisions, without input or output |
-//! | `kubernetes` | the client of the API server |
-//! | `store` | the client of Cairn, which leaves out calls that would change nothing |
-//! | `pass` | the order of the steps of one pass |
-//! | `health` | the listener for probes |
-//! | `run` | the loop |
+//! No module imports one that is listed after it.
+//!
+//! - `options` holds the administrator's choices of namespaces, limits and shared buckets.
+//! - `resource` defines the two kinds of resources and their status.
+//! - `selection` selects the resources that one pass works on, within the limits of each namespace.
+//! - `names` derives the names of owners, users, roles and keys in Cairn.
+//! - `plan` makes all decisions of a pass, without input or output.
+//! - `kubernetes` is the client of the API server.
+//! - `store` is the client of Cairn, which leaves out calls that would change nothing.
+//! - `pass` reads both sides, revokes, and then applies each resource.
+//! - `health` serves the probes of Kubernetes.
+//! - `run` repeats the passes, and logs their results.
 
 mod health;
 mod kubernetes;

@@ -1,9 +1,13 @@
 //! Erasure coding of blobs and placement of shards. Pure: no I/O, no clock, no threads.
 //!
-//! - [`geometry`]: layout of a blob in stripes, cells and frames.
-//! - [`codec`]: computes parity cells, and restores lost cells from any `k`.
-//! - [`frame`]: hashes that bind each 64 KiB of a cell to its position, and the root hash of a shard.
-//! - [`placement`]: selection of the disks of a placement group.
+//! # Modules
+//!
+//! - `geometry` defines the layout of a blob in stripes, cells and frames.
+//! - `codec` computes parity cells, and restores lost cells from any `k`.
+//! - `field` does the codec's arithmetic in GF(2⁸) with vector instructions.
+//! - `frame` has the hashes that bind each 64 KiB of a cell to its position, and the root hash of a
+//!   shard.
+//! - `placement` chooses an erasure profile, and the disks of each placement group.
 
 pub mod codec;
 mod field;

@@ -1,8 +1,20 @@
 //! Event notifications of buckets.
 //!
-//! A bucket has one consumer of its change feed per receiver, which is a target of the operator or a topic of a
-//! user. `configure` turns the bucket's rules into these consumers, and `deliver` turns their entries into
-//! messages. Both find the receiver, and check the right to use it, in `receiver`.
+//! A bucket has one consumer of its change feed per receiver, which is a target of the operator or
+//! a topic of a user. The crate `feed` runs and retries the consumers, and `targets` has the
+//! protocols.
+//!
+//! # Modules
+//!
+//! - `configure` validates a bucket's new rules, and turns them into consumers.
+//! - `subscriber` defines the stored rules of a consumer.
+//! - `deliver` turns a consumer's entries into messages, and sends them.
+//! - `receiver` finds a target or topic, and checks the bucket's right to use it.
+//! - `author` checks that the author of rules for a topic could still store them.
+//! - `record` writes the JSON of an event.
+//! - `headers` reads the headers of an object for MinIO's form of that JSON.
+//! - `stream` writes the records of MinIO's stream of events.
+//! - `reads` adds events for reads to the feed, because a read commits nothing itself.
 
 mod author;
 mod configure;

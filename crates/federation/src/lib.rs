@@ -1,6 +1,14 @@
 //! Single sign-on: verification of OIDC tokens and LDAP passwords.
 //!
-//! This crate establishes facts about a person or program. Trust policies turn those facts into rights.
+//! This crate establishes facts about a person or program. Trust policies turn those facts into
+//! rights.
+//!
+//! # Modules
+//!
+//! - `oidc` verifies the tokens of OIDC providers, and signs browsers in with them.
+//! - `ldap` verifies passwords against an LDAP directory, and limits the logins.
+//! - `throttle` limits the rate of attempts for each of many callers, in bounded memory.
+//! - `config` defines the settings of single sign-on.
 
 mod config;
 mod ldap;

@@ -1,8 +1,15 @@
 //! Runs the consumers of the feeds of buckets.
 //!
-//! While a data group has consumers with work, one gateway holds the group's lease (`group`). It runs one task
-//! per consumer (`consumer`), which passes entries to a [`Handler`] and saves the cursor afterwards. An entry is
-//! therefore handled at least once. The lease only saves work: a cursor is saved by compare-and-swap.
+//! While a data group has consumers with work, one gateway holds the group's lease. It runs one
+//! task per consumer, which passes entries to a [`Handler`] and saves the cursor afterwards. An
+//! entry is therefore handled at least once. The lease only saves work: a cursor is saved by
+//! compare-and-swap.
+//!
+//! # Modules
+//!
+//! - `group` takes the lease of a data group, and starts the tasks of its consumers.
+//! - `consumer` is the task of one consumer, which reads entries, retries and saves the cursor.
+//! - `handler` is the interface that events, replication, imports and access logs implement.
 
 mod consumer;
 mod group;

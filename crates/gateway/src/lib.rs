@@ -1,17 +1,80 @@
 //! The S3 gateway: translates HTTP requests into object I/O on the cluster.
 //!
-//! `listen` accepts connections, `pipeline` takes every request from its head to its response, `authorize`
-//! decides about permissions, `ops` has one file per operation, and `api_error` maps all errors to S3 errors.
-//! `proxies` finds the client behind a load balancer. A gateway is stateless: any gateway can serve any
-//! request.
+//! A gateway is stateless: any gateway can serve any request. The crate `s3` parses requests and
+//! builds responses, and `policy` evaluates the rules of access.
 //!
-//! `active_storage` is a second API, which computes on the arrays in objects. `query_api` serves IAM and STS.
-//! `local_call` is the one door for S3 clients in this process: the console on behalf of a `browser`, the root user,
-//! and the replication with its `replication_rights`. `minio` is the entry to MinIO's own APIs.
-//! `website` serves buckets as static websites, on listeners of their own.
+//! # Modules
 //!
-//! `non_s3_paths` serves health checks and test controls. `one_server` has the options of `cairn serve` and
-//! `cairn dev`. `dev` and `faults` contain the features that only `cairn dev` has.
+//! Connections:
+//!
+//! - `listen` accepts connections up to a limit, closes those that stall, and shuts them down.
+//! - `tls` performs the handshakes of HTTPS, and negotiates the protocol.
+//! - `lookahead` inspects the first bytes of a connection, before its protocol is known.
+//! - `http2` serves HTTP/2 connections, and limits their streams and windows.
+//! - `proxies` finds the client behind trusted proxies.
+//! - `origin` holds a client's address and whether its connection is encrypted.
+//! - `framing` rejects requests whose length is ambiguous, which prevents request smuggling.
+//! - `header_case` spells the names of response headers as AWS does.
+//! - `slow_reader` disconnects clients that read responses too slowly.
+//!
+//! The steps of a request:
+//!
+//! - `pipeline` takes every request from its head to its response.
+//! - `request_id` generates the ids of requests.
+//! - `authenticate` verifies the signer of a request, for all APIs.
+//! - `authorize` decides whether a caller may perform an operation. No other place does.
+//! - `rules` caches the parsed settings of buckets.
+//! - `recheck` authorizes long requests again, so that a revocation ends them.
+//! - `rate_limit` rejects requests beyond the rate of an account or a bucket.
+//! - `cors` applies a bucket's CORS rules to requests from web pages.
+//! - `ops` has the handlers, in one file for each operation or group of similar operations.
+//! - `api_error` maps all errors to S3 error codes.
+//! - `request_log` collects the facts of a request for logs and traces.
+//! - `request_metrics` records the metrics and the log line of a request.
+//! - `write_observer` reports changes of objects, so that a restored or copied store detects its
+//!   use.
+//!
+//! Bodies:
+//!
+//! - `request_body` counts the received bytes, and aborts a request whose client stalls.
+//! - `document_body` receives bodies that are parsed as a whole, such as XML, within a memory
+//!   budget.
+//! - `upload_body` passes a request body to the engine.
+//! - `copy_body` reads the source of a copy, and computes its checksum on the way.
+//! - `body_drain` discards the unread rest of a body, so that the client gets the response.
+//! - `response_body` defines the bodies of responses.
+//! - `delayed_response` sends status 200 early and then spaces, so that slow operations do not time
+//!   out.
+//!
+//! Parts that handlers share:
+//!
+//! - `acl` resolves the grantees of ACLs, and rejects ACLs that the bucket does not allow.
+//! - `identities` looks up accounts and their names.
+//! - `encryption` chooses the encryption of new objects, and opens the data keys of existing ones.
+//! - `cold_tier` refuses reads of archived versions, and reports the state of their restores.
+//! - `bucket_headers` adds the response headers that describe the bucket.
+//! - `lifecycle_headers` adds the response headers that announce lifecycle actions.
+//! - `request_url` builds the URL for the `Location` of a new object.
+//!
+//! Entries other than S3 over the network:
+//!
+//! - `query_api` receives the requests of IAM, STS and SNS. Their actions are in the crate
+//!   `identity-api`.
+//! - `minio` recognizes MinIO's own paths and headers, and passes them on or refuses them. The
+//!   admin calls are in the crate `minio`.
+//! - `website` serves buckets as static websites, on listeners of their own.
+//! - `active_storage` serves the API that computes on the arrays in objects.
+//! - `non_s3_paths` serves health checks and test controls on the S3 port.
+//! - `local_call` carries the requests of S3 clients in this process, with all the usual checks.
+//! - `browser` describes the browser on whose behalf the console makes such requests.
+//! - `replication_rights` resolves the identities of replication, and checks their transfers.
+//!
+//! Only on a single server:
+//!
+//! - `one_server` holds the options of `cairn serve` and `cairn dev`.
+//! - `dev` adds the steps of `cairn dev` to a request, which inject faults and create missing
+//!   buckets.
+//! - `faults` holds the rules that make selected requests fail on purpose, and their effects.
 
 mod acl;
 mod active_storage;

@@ -1,7 +1,15 @@
 //! MD5 and SHA-256 of several streams at once.
 //!
-//! Each step of these hashes depends on the step before, so one stream cannot use the width of a SIMD register.
-//! Several streams can, with one in each lane. The instruction set is selected at run time.
+//! Each step of these hashes depends on the step before, so one stream cannot use the width of a
+//! SIMD register. Several streams can, with one in each lane. The instruction set is selected at
+//! run time.
+//!
+//! # Modules
+//!
+//! - `md5` computes MD5, for up to 16 streams at once.
+//! - `sha256` computes SHA-256, in lanes only with AVX2.
+//! - `stream` has what both share: blocks, padding, and the assignment of streams to lanes.
+//! - `lanes` moves the states and blocks of several streams into vectors.
 
 mod lanes;
 mod md5;

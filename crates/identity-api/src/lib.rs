@@ -1,8 +1,19 @@
 //! The IAM and STS APIs of AWS, and the topics of SNS.
 //!
-//! The gateway reads a request's [`Params`], finds its [`ApiAction`], verifies the signature, and passes the
-//! [`Call`] to [`IdentityApi::handle`]. This crate validates and authorizes the call, runs it on the
-//! identities of `cairn_identity`, and builds the response.
+//! The gateway reads a request's [`Params`], finds its [`ApiAction`], verifies the signature, and
+//! passes the [`Call`] to [`IdentityApi::handle`]. This crate validates and authorizes the call,
+//! runs it on the identities of `cairn_identity`, and builds the response.
+//!
+//! # Modules
+//!
+//! - `iam` has the table of IAM actions, their authorization and their handlers.
+//! - `sts` issues temporary credentials.
+//! - `sns` manages topics.
+//! - `action` identifies an action of any of the three services.
+//! - `call` holds the input of an action.
+//! - `query` parses the parameters and writes the XML of the protocol that the services share.
+//! - `document` reads and writes the policy documents in requests and responses.
+//! - `failure` chooses the error codes for denials and for the failures of lower layers.
 
 mod action;
 mod call;

@@ -1,7 +1,24 @@
 //! Users, groups, roles and sessions of a cluster, and the permissions that they have.
 //!
-//! The [`IdentityService`] keeps a [`Directory`] of all identities current, changes it by a [`Transaction`],
-//! and finds the [`Signer`] of a request. It authorizes nothing: `cairn_policy` decides.
+//! The [`IdentityService`] keeps a [`Directory`] of all identities current, changes it by a
+//! [`Transaction`], and finds the [`Signer`] of a request. It authorizes nothing: `cairn_policy`
+//! decides.
+//!
+//! # Modules
+//!
+//! - `service` is the entry through which a process reads and changes identities, and issues
+//!   sessions.
+//! - `directory` is an immutable snapshot of all identities, with lookups by name and ARN.
+//! - `transaction` collects changes against one snapshot, and applies them atomically.
+//! - `record` defines users, groups, roles, policies and providers, and their stored form.
+//! - `topic` defines SNS topics, which are receivers of events that users create.
+//! - `resolve` turns a user, role or session into the identity that `cairn_policy` decides about.
+//! - `cache` keeps parsed policies, within a limit in bytes.
+//! - `token` seals and opens session tokens.
+//! - `key_pair` generates access keys, and seals their secrets.
+//! - `vacant_name` removes the names of deleted users, roles and accounts from policies and ACLs.
+//! - `limits` defines the limits on the number and the size of identities.
+//! - `error` defines errors, none of which contains a secret or a token.
 
 mod cache;
 mod directory;

@@ -1,4 +1,5 @@
-//! The metadata role: Raft groups in one process, each a replicated `catalog`, over one RocksDB database.
+//! The metadata role: Raft groups in one process, each a replicated `catalog`, over one RocksDB
+//! database.
 //!
 //! Path of a mutation:
 //! 1. `service` receives it, and `node` turns it into a command with a time and random bits.
@@ -19,7 +20,61 @@
 //! - Damaged files are moved aside, never removed (`recovery`, `damage`, `salvage`).
 //! - Damage is found even if no request reads it (`scrub`).
 //! - A barrier is reached only when no gateway can use older identities (`leases`).
-//! - A backup has only committed changes (`backup`), and a restore reuses no id or epoch (`restore`).
+//! - A backup has only committed changes (`backup`), and a restore reuses no id or epoch
+//!   (`restore`).
+//!
+//! # Modules
+//!
+//! The node:
+//!
+//! - `meta` is the public interface of a node, with its start, its stop and changes of members.
+//! - `config` defines a node's configuration.
+//! - `open` opens a node from its directory.
+//! - `label` reads and writes the file with the ids of the node and its cluster.
+//! - `identify` reads the identity of a directory without opening the database.
+//! - `starter` starts the node's Raft groups.
+//! - `node` holds the state that the node's services share.
+//! - `service` has the gRPC services for gateways and operators, and for Raft between nodes.
+//! - `read_threads` has the threads for the queries that requests wait for.
+//! - `blocking` runs blocking work on the threads of Raft's runtime.
+//! - `failure` records a fatal failure, after which the process must stop.
+//!
+//! Raft:
+//!
+//! - `group` runs one Raft group, with its proposals, linearizable reads and members.
+//! - `consensus` configures openraft.
+//! - `log` stores the Raft log of a group.
+//! - `state` applies the log to a group's tables, and makes and installs snapshots.
+//! - `spacing` decides how soon a batch may follow one that is still in flight.
+//! - `node_heartbeats` sends the heartbeats of all groups on one timer.
+//! - `frontier` makes reads linearizable without messages, if all replicas run in one process.
+//! - `stand_ins` lets exactly half of the voters act for a group, if all replicas run in one
+//!   process.
+//!
+//! The disk:
+//!
+//! - `database` opens and tunes the RocksDB database of all groups.
+//! - `watermark` records how much of each log is durable, so that a shortened log is detected.
+//! - `space` keeps a reserve of free space, and refuses new data while the disk is full.
+//! - `scrub` verifies the checksums of all files periodically.
+//! - `recovery` distinguishes the effects of a power cut from damage, when the database is opened.
+//! - `damage` records damage, and moves the files of a damaged node aside.
+//! - `salvage` rebuilds a damaged node from its own files.
+//!
+//! The cluster:
+//!
+//! - `keeper` keeps the members and voters of each group as chosen, and spreads the leaders.
+//! - `growth` adds data groups to a running cluster.
+//! - `upgrade` activates a newer apply version once every process supports it.
+//! - `leases` tracks the gateways' leases on identities, so that a change can wait for all of them.
+//! - `skew` compares this node's clock with those of its peers.
+//! - `monitor` logs when peers fail or return, and when groups lose or regain their leaders.
+//! - `housekeeping` periodically checks clocks, expires records and purges logs.
+//! - `backup` writes the metadata's backup, and captures all groups at one instant for a backup of
+//!   everything.
+//! - `hold` delays proposals briefly, so that a busy store has such an instant.
+//! - `restore` rebuilds the metadata from a backup or from one replica, after the loss of a
+//!   majority.
 
 mod backup;
 mod blocking;

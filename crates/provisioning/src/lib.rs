@@ -1,7 +1,9 @@
-//! Provisioning: accounts, users, access keys, buckets and grants that must exist, read from TOML or YAML files.
+//! Provisioning: accounts, users, access keys, buckets and grants that must exist, read from TOML
+//! or YAML files.
 //!
-//! A single server, gateways and `cairn admin provision` create what is missing and update what differs.
-//! Everything that the files do not mention stays as it is, so applying the same files again changes nothing.
+//! A single server, gateways and `cairn admin provision` create what is missing and update what
+//! differs. Everything that the files do not mention stays as it is, so applying the same files
+//! again changes nothing.
 //!
 //! ```toml
 //! [[user]]
@@ -15,22 +17,25 @@
 //! quota = "1GiB"
 //! ```
 //!
-//! No module imports one that is listed after it:
+//! A new setting of buckets needs a field in `declaration/bucket.rs`, its key in `file/bucket.rs`,
+//! its stored form in `declaration/bucket/validate.rs`, and, unless it is stored as a document, a
+//! comparison in `apply/bucket/changes.rs`.
 //!
-//! | module | subject |
-//! |---|---|
-//! | [`document`] | TOML, YAML and JSON as one tree with positions; fault rules are read with it too |
-//! | `conflict` | reasons why an entry cannot be applied |
-//! | [`declaration`] | the entries as values, and their validation without a cluster |
-//! | `file` | the keys of the files, and the [`Plan`] that is read from them |
-//! | `apply` | the comparison of declarations with the cluster, and the changes that follow |
-//! | [`managed`] | owners, buckets, users and roles that a program holds, such as `cairn controller` |
-//! | [`api`] | the endpoints of the admin API, which `cairn admin provision` and managers call |
-//! | `run` | whole files inside a server: start, reload and reset, and the watch of a gateway's file |
+//! # Modules
 //!
-//! A new setting of buckets needs a field in `declaration/bucket.rs`, its key in `file/bucket.rs`, its stored form
-//! in `declaration/bucket/validate.rs`, and, unless it is stored as a document, a comparison in
-//! `apply/bucket/changes.rs`.
+//! No module imports one that is listed after it.
+//!
+//! - `document` parses TOML, YAML and JSON into one tree with positions. Fault rules are read with
+//!   it too.
+//! - `conflict` defines the reasons why an entry cannot be applied.
+//! - `declaration` defines the entries as values, and validates them without a cluster.
+//! - `file` defines the keys of the files, and reads a [`Plan`] from them.
+//! - `apply` compares declarations with the cluster, and makes the changes that follow.
+//! - `managed` handles the owners, buckets, users and roles that a program holds, such as
+//!   `cairn controller`.
+//! - `api` serves the endpoints that `cairn admin provision` and such programs call.
+//! - `run` applies whole files inside a server: at a start, reload or reset, and when a gateway's
+//!   file changes.
 
 pub mod api;
 mod apply;

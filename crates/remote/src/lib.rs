@@ -1,7 +1,14 @@
 //! HTTP client for servers outside the cluster.
 //!
-//! [`HttpClient`] sends requests to one server, directly or through a [`Proxy`]. A client for a URL that a user gives
-//! needs an [`AddressGuard`].
+//! [`HttpClient`] sends requests to one server, directly or through a [`Proxy`]. A client for a URL
+//! that a user gives needs an [`AddressGuard`].
+//!
+//! # Modules
+//!
+//! - `http_client` is the HTTP/1.1 client for one server.
+//! - `tcp` connects to a host with several addresses, or through a proxy.
+//! - `tls` verifies the certificates of servers.
+//! - `guard` keeps a URL that a user gives from leading into internal networks.
 
 mod guard;
 mod http_client;

@@ -1,11 +1,30 @@
 //! Replication of buckets to other buckets and servers.
 //!
-//! Each destination of a bucket is a consumer of its change feed. An entry only names a version: the version is
-//! read again just before it is sent, and the result is stored with it. So a repeated entry has no effect, and a
-//! deleted version is not revived.
+//! Each destination of a bucket is a consumer of its change feed. An entry only names a version:
+//! the version is read again just before it is sent, and the result is stored with it. So a
+//! repeated entry has no effect, and a deleted version is not revived.
 //!
-//! All destinations are reached by S3 requests. A *native* destination is a Cairn, which keeps version ids and
-//! times. A *foreign* one assigns its own, so the versions of a key must arrive there once and in order.
+//! All destinations are reached by S3 requests. A *native* destination is a Cairn, which keeps
+//! version ids and times. A *foreign* one assigns its own, so the versions of a key must arrive
+//! there once and in order.
+//!
+//! # Modules
+//!
+//! - `pass` copies the changes and the existing objects of one data group to one destination.
+//! - `rules` selects the versions and changes that a destination gets.
+//! - `remotes` holds the configured servers, and finds the destination that a rule names.
+//! - `sender` defines the stored identity with whose rights a bucket is copied.
+//! - `source` reads the source bucket.
+//! - `link` joins a source with one destination, and looks versions up there.
+//! - `headers` builds the standard S3 headers that describe a version.
+//! - `native` builds the headers with which another Cairn keeps the identity of a version.
+//! - `acl` carries the ACL of a version over to its copy.
+//! - `refill` defines the headers with which a resync replaces lost data at another Cairn.
+//! - `state` defines the state that a consumer saves with its cursor.
+//! - `status` reports the backlog of each destination and rule, and starts a resync.
+//! - `version_status` computes `x-amz-replication-status`.
+//! - `compare` compares a bucket with a destination, page by page.
+//! - `error` defines errors, and decides whether a failed copy is retried.
 
 mod acl;
 mod compare;

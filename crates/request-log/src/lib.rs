@@ -1,8 +1,16 @@
 //! Access logs of buckets, the audit log, and the recent requests of a process.
 //!
-//! All describe a [`RequestRecord`], and no request waits for them. `access` takes lines through a bucket's feed
-//! to log objects. `audit` writes JSON lines to places outside the cluster. `recorder` traces requests
-//! for operators, keeps slow and failed ones, and counts the busiest callers. `redact` keeps secrets out of all three.
+//! All three describe a [`RequestRecord`], and no request waits for them.
+//!
+//! # Modules
+//!
+//! - `access` takes the lines of access logs and journals through a bucket's feed to log objects.
+//! - `audit` writes one JSON line per request to places outside the cluster.
+//! - `recorder` traces requests for operators, keeps slow and failed ones, and counts the busiest
+//!   callers.
+//! - `record` describes a request that has ended.
+//! - `queue` buffers records between the requests and the task that writes their log.
+//! - `redact` removes credentials from URLs and headers, and shortens texts that clients choose.
 
 mod access;
 mod audit;

@@ -1,8 +1,38 @@
 //! gRPC transport between Cairn processes. Independent of the content of the messages.
 //!
-//! The crate `client` calls the services in `meta::service` and `storage::service`. `meta` also calls other
-//! metadata nodes, for Raft. Calls travel over sockets, or reach the same services within one process
-//! (`in_process`). Those that carry object data have a codec of their own (`bulk`).
+//! The crate `client` calls the services in `meta::service` and `storage::service`. `meta` also
+//! calls other metadata nodes, for Raft. Calls travel over sockets, or reach the same services
+//! within one process (`in_process`). Those that carry object data have a codec of their own
+//! (`bulk`).
+//!
+//! # Modules
+//!
+//! Connections:
+//!
+//! - `server` configures gRPC servers, with their windows, limits and keepalive.
+//! - `channel` is the caller's end of a connection, over a socket or within a process.
+//! - `socket` carries calls over TCP, with or without TLS.
+//! - `connector` opens TCP connections, and reports a failed attempt to all waiting calls.
+//! - `in_process` carries calls between the roles of one process, without HTTP/2.
+//! - `tls` authenticates both ends of a connection by their certificates.
+//! - `certificate_check` checks the caller's certificate for every call.
+//! - `identity` adds cluster, node and role to each call, and rejects calls that are meant for
+//!   another receiver.
+//! - `warnings` logs unreachable or rejected peers, without repetitions.
+//! - `metrics` counts and times the calls that a process serves.
+//!
+//! Calls and messages:
+//!
+//! - `proto` is generated from the services in `proto/`.
+//! - `boxed` hides the type of a service, so that only the crate that implements it compiles its
+//!   codecs.
+//! - `batch` combines concurrent metadata requests for one node in one call.
+//! - `bulk` sends object data without the copies of tonic's codec.
+//! - `status` adds to an error whether the call may have taken effect, and which node to try
+//!   instead.
+//! - `bytes` converts 128-bit identifiers to and from their wire format.
+//! - `compute` converts reductions and their results to and from messages.
+//! - `turns` lets the nodes of one role query each other's progress towards a stop.
 
 pub mod batch;
 mod boxed;

@@ -1,7 +1,48 @@
-//! Services that every Cairn process needs: time, randomness, threads, sockets, tasks, metrics, logs and text input.
+//! Services that every Cairn process needs: time, randomness, threads, sockets, tasks, metrics,
+//! logs and text input.
 //!
-//! Other crates access these services only through this crate, so that tests can stop the clock and wait for
-//! all tasks to end.
+//! Other crates access these services only through this crate, so that tests can stop the clock and
+//! wait for all tasks to end.
+//!
+//! # Modules
+//!
+//! Time, tasks and threads:
+//!
+//! - `clock` provides clocks as values, so that tests can control time.
+//! - `tasks` runs named background tasks that can be stopped and joined.
+//! - `backoff` computes growing pauses between retries.
+//! - `polling` ends the pauses of a process's periodic checks together, so that it wakes less
+//!   often.
+//! - `disk_sleep` lets the disks of an idle single server sleep, and wakes them for work.
+//! - `threads` provides threads for blocking work, and the ways in which they wait for each other.
+//! - `pool` is a pool of threads with a bounded queue.
+//! - `cpu` is the pool for erasure coding, hashing and other work that would block async threads.
+//! - `low_priority` is the pool for work that must yield the processor to the rest of the process.
+//! - `dedicated` is a second tokio runtime, for work that the load of the main one must not delay.
+//! - `locks` wraps the standard locks, so that a panic does not poison them.
+//! - `slots` shares a bounded resource, so that no caller can take all of it.
+//!
+//! The operating system:
+//!
+//! - `process` reports the cores and memory that the process can use, and its resource usage.
+//! - `huge_pages` allows transparent huge pages for selected buffers.
+//! - `net` provides TCP sockets.
+//! - `atomic_file` writes a file so that a reader finds the old or the new content, also after a
+//!   crash.
+//! - `file_system` reports the size and free space of a file system.
+//! - `random` provides random numbers.
+//! - `simulator` lets a simulation take the place of the operating system.
+//!
+//! Metrics, logs and text:
+//!
+//! - `metrics` has the table of all metrics, and counts them.
+//! - `phases` divides the time of a request among the things that it waits for.
+//! - `trace` writes the log.
+//! - `log_filter` validates the log filters that users enter.
+//! - `warnings` keeps the newest warnings and errors in memory.
+//! - `error_chain` formats an error with its causes.
+//! - `secret` wraps values that must not be printed.
+//! - `text` decodes and cleans up text from users' files and variables.
 
 pub mod atomic_file;
 mod backoff;

@@ -1,18 +1,37 @@
-//! Protobuf encoding of data types, commands and records: one schema for the Raft log, the tables and the
-//! wire.
+//! Protobuf encoding of data types, commands and records: one schema for the Raft log, the tables
+//! and the wire.
 //!
 //! All conversions between the types of `cairn-types` and their encoded form are in this crate.
-//! `proto::X::from(&x)` cannot fail. `X::try_from(proto)` validates the fields, because bytes from disks and
-//! peers are untrusted. Missing fields, unknown values, wrong lengths and invalid names return a
-//! [`DecodeError`] that names the field; no input causes a panic. Limits, such as the number of keys or the
-//! length of a part, are checked where a command is applied.
+//! `proto::X::from(&x)` cannot fail. `X::try_from(proto)` validates the fields, because bytes from
+//! disks and peers are untrusted. Missing fields, unknown values, wrong lengths and invalid names
+//! return a [`DecodeError`] that names the field; no input causes a panic. Limits, such as the
+//! number of keys or the length of a part, are checked where a command is applied.
 //!
-//! Encoding does not validate. An invalid value, such as an [`Extent`](cairn_types::object::Extent) with
-//! fewer roots than shards, is encoded, but cannot be decoded.
+//! Encoding does not validate. An invalid value, such as an [`Extent`](cairn_types::object::Extent)
+//! with fewer roots than shards, is encoded, but cannot be decoded.
 //!
-//! Unknown fields are ignored, as usual in protobuf: an older release would not notice that a command has a
-//! new field. Therefore a change in the meaning of a command requires a new apply version, and a change in
-//! its encoding requires a new [`command::VERSION`].
+//! Unknown fields are ignored, as usual in protobuf: an older release would not notice that a
+//! command has a new field. Therefore a change in the meaning of a command requires a new apply
+//! version, and a change in its encoding requires a new [`command::VERSION`].
+//!
+//! # Modules
+//!
+//! - `proto` is generated from `proto/cairn/schema/v1`.
+//! - `command` encodes the commands in the Raft log, with their format version.
+//! - `field` decodes single fields strictly, also for other crates.
+//! - `namespace` converts mutations, queries and their results.
+//! - `object` converts versions, uploads, parts, HTTP headers and checksums.
+//! - `settings` converts owners, ACLs, tags, object lock and bucket settings.
+//! - `account` converts accounts and access keys.
+//! - `identity` converts identity records and their changes.
+//! - `quota` converts the quotas of owners.
+//! - `encryption` converts sealed data keys and cluster keys.
+//! - `archive` converts the state of versions in cold tiers.
+//! - `feed` converts the mutations and queries of feeds.
+//! - `replication` converts the states and mutations of replication.
+//! - `import` converts the mutations and queries of imports.
+//! - `cluster` converts nodes, disks, pools and placement groups.
+//! - `maintenance` converts the conditions of disks, moves, controls and work records.
 
 pub mod command;
 pub mod field;

@@ -1,10 +1,21 @@
-//! The command `cairn`: the dispatch of its commands, and the three roles of a cluster with their composition.
+//! The command `cairn`: the dispatch of its commands, and the three roles of a cluster with their
+//! composition.
 //!
-//! A single server (`cairn serve`, `cairn dev`) is in `cairn-machine`. The parts that both a single server and a
-//! role start are in `cairn-process`. Arguments and the operator's commands are in `cairn-cli`.
+//! A single server (`cairn serve`, `cairn dev`) is in `cairn-machine`. The parts that both a single
+//! server and a role start are in `cairn-process`. Arguments and the operator's commands are in
+//! `cairn-cli`.
 //!
-//! This is a library, because Cargo compiles a library at the same time as its dependencies, but a binary only
-//! after them.
+//! This is a library, because Cargo compiles a library at the same time as its dependencies, but a
+//! binary only after them.
+//!
+//! # Modules
+//!
+//! - `roles` runs `cairn gateway`, `cairn meta` and `cairn storage`, from joining the cluster to an
+//!   orderly stop.
+//! - `controller` sets up the options, keys and signals of `cairn controller`. The crate
+//!   `controller` does the work.
+//! - `restore` sets up `cairn restore`, `cairn admin restore-metadata` and `cairn salvage`.
+//!   `cairn_backup::restore` does the work.
 
 mod controller;
 mod restore;

@@ -1,7 +1,17 @@
 //! Clients of the receivers of events: webhooks, message brokers and databases.
 //!
-//! The operator's settings (`cairn_config::event_target`) become the registry [`Targets`]. A [`Target`] sends a list of messages and
-//! reports the prefix that the receiver has acknowledged. Queues, retries and backoff belong to the caller.
+//! The operator's settings (`cairn_config::event_target`) become the registry [`Targets`]. A
+//! [`Target`] sends a list of messages and reports the prefix that the receiver has acknowledged.
+//! Queues, retries and backoff belong to the caller.
+//!
+//! # Modules
+//!
+//! - `registry` holds the operator's targets by name.
+//! - `target` delivers a list of messages, in order for each key.
+//! - `pool` reuses the connections of one target, and reconnects or fails over.
+//! - `protocol` has one client each for webhooks, AMQP, Kafka, MQTT, NATS, Postgres, Redis and SQS.
+//! - `credentials` reads a target's secrets and certificates from their files, for each new
+//!   connection.
 
 mod credentials;
 mod pool;

@@ -1,6 +1,16 @@
 //! Test support shared by several crates. Product code never depends on it.
 //!
-//! Each module has a Cargo feature of the same name, except `btree_store`, whose feature is `catalog`.
+//! Each module has a Cargo feature of the same name, except `btree_store`, whose feature is
+//! `catalog`.
+//!
+//! # Modules
+//!
+//! - `arbitrary` has proptest strategies for the types of `cairn-types`.
+//! - `btree_store` stores the rows of the catalog in memory.
+//! - `catalog_node` is a metadata node with the real state machine, but without Raft and RocksDB.
+//! - `metadata_service` is a fake metadata node whose replies the test supplies.
+//! - `simulated_disk` is a disk in memory that can lose unsynced writes in a power cut.
+//! - `storage_node` is a storage node in the test's process, with one disk in memory.
 
 #[cfg(feature = "arbitrary")]
 pub mod arbitrary;

@@ -1,21 +1,37 @@
 //! Background work on a cluster.
 //!
-//! - `planner` creates pools and placement groups whenever disks are added.
-//! - `coordinator` heals the cluster: it runs `disk_states`, which records the health of disks, `repair`, which
-//!   restores shards, and `moves`, which gives placement groups new members and retires surplus ones.
-//! - `reclaim` removes the shards of freed blobs. These belonged to objects or parts that were replaced or
-//!   deleted.
-//! - `convert` re-encodes blobs that are outside the pool of their storage class, or in a retiring group.
-//! - `recoder` spreads the copying for conversions and transitions over the metadata nodes.
-//! - `lifecycle` applies lifecycle rules, and `transfers` moves the bytes for its transitions and restores.
-//! - `collect` removes orphans: blobs that are on a disk although the metadata does not refer to them.
-//! - `backup` keeps all of these from removing shards that a restore of the metadata would need.
-//! - `lease` keeps them from removing the shards that a running backup of everything needs.
-//! - `uploads` aborts multipart uploads that their clients have forgotten.
+//! Reclaiming and collecting can be interrupted at any point and repeated, because each step is
+//! idempotent. It would even be safe if several processes worked for the same group. But that would
+//! waste work, so each process works only for the groups that it is responsible for.
 //!
-//! Reclaiming and collecting can be interrupted at any point and repeated, because each step is idempotent.
-//! It would even be safe if several processes worked for the same group. But that would waste work, so each
-//! process works only for the groups that it is responsible for.
+//! # Modules
+//!
+//! Pools and healing:
+//!
+//! - `planner` creates pools and placement groups whenever disks are added. The plans come from
+//!   `cairn_census::planning`.
+//! - `coordinator` heals the cluster by running `disk_states`, `repair` and `moves`.
+//! - `decisions` makes the coordinator's decisions about disks and members, without I/O.
+//! - `disk_states` polls the storage nodes, and records the health of their disks.
+//! - `repair` finds missing and damaged shards, and has the storage nodes rebuild them.
+//! - `moves` gives placement groups new members, and retires surplus groups.
+//!
+//! Changes of stored objects:
+//!
+//! - `lifecycle` applies lifecycle rules.
+//! - `transfers` moves the bytes for transitions and restores, between pools and cold tiers.
+//! - `convert` re-encodes blobs that are outside the pool of their storage class, or in a retiring
+//!   group.
+//! - `recoder` spreads the copying for conversions and transitions over the metadata nodes.
+//!
+//! Removal of data:
+//!
+//! - `reclaim` removes the freed blobs of objects and parts that were replaced or deleted.
+//! - `collect` removes orphans, which are blobs on a disk that the metadata does not refer to.
+//! - `removal` removes a blob's shards from all disks that may hold them.
+//! - `uploads` aborts multipart uploads that their clients have forgotten.
+//! - `backup` keeps all workers from removing shards that a restore of the metadata would need.
+//! - `lease` keeps them from removing shards that a running backup of everything needs.
 
 mod backup;
 pub mod collect;

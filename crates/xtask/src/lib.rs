@@ -1,9 +1,13 @@
-//! Developer tools behind the `xtask` binary:
+//! Developer tools behind the `xtask` binary.
 //!
-//! - `tidy` checks the architecture.
+//! This is a library, so that `cargo test` can run `tidy` over the repository. It is not part of
+//! the product.
+//!
+//! # Modules
+//!
+//! - `tidy` checks the architecture and the house rules.
 //! - `docs` writes the generated tables of the manual.
-//!
-//! This is a library, so that `cargo test` can run `tidy` over the repository. It is not part of the product.
+//! - `compatibility` compares the results of Cairn and AWS S3 in Ceph's public test suite.
 
 pub mod compatibility;
 pub mod docs;
