@@ -48,7 +48,8 @@ pub struct ClusterSection {
     pub provision_file: PathBuf,
     /// Time after its last part at which an unfinished multipart upload is aborted; 0 means never.
     pub abort_uploads_after: Period,
-    /// Time for which a disk or storage node may be away before other disks take its place.
+    /// Time for which a disk or storage node may be away before other disks take its place. The default outlasts the
+    /// reboot of a server, and adds little to a rebuild of hours.
     pub away_grace: Period,
 }
 

@@ -13,6 +13,7 @@ use cairn_types::namespace::root::BucketEntry;
 use futures::StreamExt;
 use tokio::sync::Notify;
 
+/// Maximum number of reads whose events wait for their commit.
 const QUEUE_LEN_MAX: usize = 20_000;
 
 /// Reads per command. With the longest keys, they stay below its limit of 1 MiB.

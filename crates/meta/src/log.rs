@@ -34,7 +34,8 @@ pub(crate) use tail::LogEnds;
 pub(crate) use writer::{Writer, WriterCounters};
 
 /// Size limit in bytes for one read of log entries, which are then sent in one message or applied in one
-/// step. The entry that reaches the limit is still included.
+/// step. The entry that reaches the limit is still included. The result fits into the largest message of every
+/// release.
 const READ_LEN: usize = 1024 * 1024;
 
 /// Raft log of one group. Clones share the same log, and openraft uses them as log readers.

@@ -13,7 +13,8 @@ use crate::bucket::{Bucket, OpenUpload};
 /// Bytes per request. A volume has 8,192 such parts, fewer than S3 allows.
 const PART_LEN: usize = 8 << 20;
 
-/// Length of a full volume in bytes, a multiple of `PART_LEN`.
+/// Length of a full volume in bytes, a multiple of `PART_LEN`. A longer one would need longer parts, and so more
+/// memory for each transfer.
 const VOLUME_LEN: u64 = 64 << 30;
 
 /// Maximum number of volumes, which together hold more than the largest S3 object, which has 10,000 parts of 5 GiB.

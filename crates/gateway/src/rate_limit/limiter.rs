@@ -32,7 +32,8 @@ const TOKEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Minimum time between a call that got too few tokens and the next call. It protects the leader from a flood.
 const EMPTY_INTERVAL: Duration = Duration::from_millis(10);
 
-/// A gateway keeps at most the rate divided by this number as spare tokens.
+/// A gateway keeps at most the rate divided by this number as spare tokens. At a lower rate it keeps none, and each
+/// request costs a round trip to the leader.
 const SPARE_DIVISOR: u32 = 50;
 
 /// Maximum number of limits for which a gateway keeps spare tokens.

@@ -14,6 +14,9 @@ use std::time::Duration;
 use crate::consensus::{LogId, Vote};
 
 /// Time between two node heartbeats. It does not depend on the election timeout, which may differ between nodes.
+///
+/// The last heartbeat may be this old when a leader stalls. With the default timeouts, a stall of 0.7 s can therefore
+/// cost the leader of a dormant group its place, and one of 0.9 s that of a group that is awake.
 pub(crate) const NODE_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(400);
 
 /// Age of a member's last acceptance from which the leader resumes the heartbeats of the group.

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// Maximum number of names in a table.
+/// Maximum number of names in a table. The count of a name is then too low by at most 1/64 of all load.
 const NAMES_MAX: usize = 128;
 
 /// Load of a request itself, in microseconds.

@@ -12,7 +12,8 @@ use cairn_types::id::{DiskId, NodeId};
 /// Time without a reply after which the disks of a node are gone.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Time that a node gets to open a disk. After that, the disk is gone, and its grace runs.
+/// Time that a node gets to open a disk. After that, the disk is gone, and its grace runs. Large disks take
+/// minutes, but the disks of a node that hangs must be rebuilt too.
 pub(super) const OPENING_TIMEOUT: Duration = Duration::from_hours(1);
 
 /// Result of the last query of each node.

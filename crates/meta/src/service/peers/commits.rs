@@ -17,7 +17,7 @@ use tokio::time::{Sleep, sleep};
 
 use crate::consensus::{LogId, TypeConfig};
 
-/// Time after an announcement during which further commits are withheld.
+/// Time after an announcement during which further commits are withheld. No client waits for a follower's tables.
 const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Maximum number of withheld commits. It is small, so that the follower still finds the entries in memory.
