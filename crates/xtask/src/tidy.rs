@@ -10,6 +10,7 @@ mod absences;
 mod docs;
 mod features;
 mod layers;
+mod modules;
 mod prose;
 mod shape;
 mod source;
@@ -64,6 +65,7 @@ pub fn check_workspace(root: &Path) -> io::Result<Vec<Finding>> {
     let tree = Tree::read(root)?;
     let checks = [
         layers::check,
+        modules::check,
         absences::check,
         shape::check,
         top_level::check,

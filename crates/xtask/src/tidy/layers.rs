@@ -1,9 +1,9 @@
-//! Compares the map in `crates/README.md` with the manifests, the imports and the files.
+//! Compares the map in `crates/README.md` with the manifests and the imports.
 //!
 //! The layer of a crate is one above the highest crate that it imports, so no import can point upward. A new
 //! dependency that lifts a crate shows as a change of the map, where a reviewer sees it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::{Finding, Tree};
 
@@ -40,13 +40,10 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let folders = tree.crate_folders();
     let mut found = Vec::new();
     for (folder, row) in &rows {
-        let messages = if folders.contains(folder) {
-            check_section(tree, map, folder)
-        } else {
-            vec![format!("there is no crate {folder}")]
-        };
-        let at_row = |message| Finding::at_line(MAP, row.line, message);
-        found.extend(messages.into_iter().map(at_row));
+        if !folders.contains(folder) {
+            let message = format!("there is no crate {folder}");
+            found.push(Finding::at_line(MAP, row.line, message));
+        }
     }
     for folder in folders {
         let path = format!("crates/{folder}/Cargo.toml");
@@ -91,37 +88,6 @@ fn rows(map: &str) -> BTreeMap<&str, Row> {
         }
     }
     rows
-}
-
-/// Compares the section of a crate, if the map has one, with the crate's `src`. Each name of the form `folder/` or
-/// `file.rs` must exist, and each top-level folder must be named.
-fn check_section(tree: &Tree, map: &str, folder: &str) -> Vec<String> {
-    let Some((_, rest)) = map.split_once(&format!("\n### `{folder}`\n")) else {
-        return Vec::new();
-    };
-    let section = rest.split("\n#").next().unwrap_or(rest);
-    let quoted = section.split('`').skip(1).step_by(2);
-    let named: BTreeSet<&str> = quoted
-        .filter(|name| name.ends_with('/') || name.strip_suffix(".rs").is_some())
-        .collect();
-    let source = format!("crates/{folder}/src/");
-    let files = tree.files().iter();
-    let paths: Vec<&str> = files
-        .filter_map(|file| file.path.strip_prefix(&source))
-        .collect();
-    let folders: BTreeSet<&str> = paths
-        .iter()
-        .filter_map(|path| path.get(..=path.find('/')?))
-        .filter(|place| *place != "tests/")
-        .collect();
-    let absent = named
-        .iter()
-        .filter(|place| !paths.iter().any(|path| path.starts_with(*place)))
-        .map(|place| format!("there is no {source}{place}"));
-    let unnamed = folders
-        .difference(&named)
-        .map(|place| format!("the section of {folder} does not name `{place}`"));
-    absent.chain(unnamed).collect()
 }
 
 fn check_package(folder: &str, manifest: &toml::Table) -> Vec<String> {
@@ -301,17 +267,10 @@ mod tests {
     }
 
     #[test]
-    fn map_names_exactly_the_crates_and_their_folders() {
+    fn map_names_exactly_the_crates() {
         assert_finds(&findings("", "", ""), "s3 is missing in the table");
         let gone = "| 0 | `s3` | HTTP |\n| | `gone` | nothing |";
         assert_finds(&findings(gone, "", ""), "no crate gone");
-        let naming = |places: &str| {
-            let text = format!("| 0 | `s3` | HTTP |\n\n### `s3`\n{places}\n## Paths\n`other/`");
-            findings(&text, "", "")
-        };
-        assert!(naming("- `route/`, `route/path.rs`: the `Route`").is_empty());
-        assert_finds(&naming("- `route/`, `xml/`"), "no crates/s3/src/xml/");
-        assert_finds(&naming("- nothing"), "does not name `route/`");
     }
 
     #[test]
