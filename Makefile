@@ -55,7 +55,7 @@ endef
 
 .DEFAULT_GOAL := help
 .PHONY: help help-all setup setup-test build install uninstall run test test-rest bench races endurance fuzz conformance model clients fmt lint deny
-.PHONY: check cluster-test topologies docs testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test manual-test
+.PHONY: check cluster-test topologies docs book testcontainers image image-test package package-test helm-test deploy-test load-balancer-test upgrade-test manual-test
 .PHONY: active-storage faults profile scale vault-test targets-test services-test minio-test import-test website-test console-test suites
 .PHONY: monitoring-test release release-test platform-test small-machine-test sim sim-planted clumsy doors acceptance
 
@@ -131,6 +131,10 @@ topologies: setup-test ## repeat the S3 tests against a cluster, whole and witho
 docs: ## update the generated tables of the manual
 	@.ci/setup
 	$(XTASK) docs
+
+book: ## build the manual as a site with search, and check its links: target/book/index.html
+	@.ci/setup book
+	deploy/package/book/build
 
 ifeq ($(firstword $(ARGS)),peers)
 bench: $(BUILD_UNLESS_GIVEN)
