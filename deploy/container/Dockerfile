@@ -26,6 +26,7 @@ ARG ARCHITECTURE=
 COPY --from=binary /cairn /usr/bin/
 COPY --from=binary /LICENSE /THIRD-PARTY-NOTICES /usr/share/doc/cairn/
 COPY --from=binary /manual/ /usr/share/doc/cairn/manual/
+COPY --from=binary /book/ /usr/share/doc/cairn/html/
 COPY deploy/container/awslocal deploy/container/mc /stand-ins/
 COPY deploy/container/assemble /assemble
 RUN /assemble /image ${ARCHITECTURE}

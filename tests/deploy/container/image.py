@@ -72,10 +72,11 @@ class Archive(unittest.TestCase):
             self.assertTrue(self.files.get(f"/usr/share/doc/{package}/copyright"), package)
         self.assertIn(b"Apache License", self.files["/usr/share/doc/cairn/LICENSE"])
         self.assertIn("/usr/share/doc/cairn/manual/start/install.md", self.files)
+        self.assertIn("/usr/share/doc/cairn/html/index.html", self.files)
         self.assertIn(b"Licence file of librocksdb-sys", self.files["/usr/share/doc/cairn/THIRD-PARTY-NOTICES"])
 
     def test_manual_has_no_dead_link(self) -> None:
-        root, manual = temporary_directory(self), "usr/share/doc/cairn/manual/"
+        root, manual = temporary_directory(self), "usr/share/doc/cairn/"
         for path, content in self.files.items():
             if path.startswith(f"/{manual}"):
                 (root / path[1:]).parent.mkdir(parents=True, exist_ok=True)

@@ -25,10 +25,11 @@ class TarArchive(unittest.TestCase):
         prefix = temporary_directory(self)
         run("tar", "--extract", "--strip-components=1", "--file", archive, "--directory", prefix)
         manual = [f"doc/cairn/manual/{page}" for page in ("README.md", "start/install.md", "reference/settings.md")]
+        manual += [f"doc/cairn/html/{name}" for name in ("index.html", "start/install.html", "THIRD-PARTY-NOTICES")]
         files = [f"cairn/{name}" for name in ("alerts.yaml", "dashboard.json", "load-balancers/haproxy.cfg")]
         for path in ("man/man1/cairn.1.gz", "bash-completion/completions/cairn", "doc/cairn/LICENSE", *manual, *files):
             self.assertGreater((prefix / "share" / path).stat().st_size, 0)
-        self.assertEqual(dead_links(prefix / "share/doc/cairn/manual"), [])
+        self.assertEqual(dead_links(prefix / "share/doc/cairn"), [])
         serve_from_empty_directory(self, prefix / "bin/cairn")
 
 
