@@ -9,9 +9,14 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::simulator;
+
+/// Number of connections that may wait to be accepted. Linux lowers it to `net.core.somaxconn`, so that setting rules.
+/// A client that finds the queue full repeats its attempt only after a second.
+pub const LISTEN_BACKLOG: u16 = u16::MAX;
 
 /// Listening socket.
 #[derive(Debug)]
@@ -45,7 +50,12 @@ impl TcpListener {
     pub async fn bind(address: impl ToString) -> io::Result<Self> {
         let address = address.to_string();
         Ok(Self(match simulator::installed() {
-            None => Provider::System(tokio::net::TcpListener::bind(address).await?),
+            None => {
+                let listener = tokio::net::TcpListener::bind(address).await?;
+                // A second call replaces tokio's backlog of 128.
+                SockRef::from(&listener).listen(LISTEN_BACKLOG.into())?;
+                Provider::System(listener)
+            }
             Some(simulator) => Provider::Simulator(simulator.bind(&address)?),
         }))
     }
@@ -197,5 +207,29 @@ impl AsyncWrite for TcpStream {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         with_socket!(&mut self.0, socket => Pin::new(socket).poll_shutdown(cx))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn burst_of_connections_waits_to_be_accepted() {
+        let system_limit = std::fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap();
+        let count = system_limit.trim().parse::<usize>().unwrap().min(400);
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+
+        // Nothing is accepted, so an attempt beyond the backlog could never succeed.
+        let mut connections = Vec::new();
+        for number in 0..count {
+            let attempt =
+                tokio::time::timeout(Duration::from_secs(10), TcpStream::connect(address));
+            let connection = attempt.await;
+            assert!(matches!(connection, Ok(Ok(_))), "connection {number}");
+            connections.push(connection);
+        }
+        assert_eq!(connections.len(), count);
     }
 }

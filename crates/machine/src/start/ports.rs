@@ -11,13 +11,10 @@ use anyhow::Result;
 use cairn_config::Config;
 use cairn_gateway::listen::ListenerKind;
 use cairn_process::system::sockets::cannot_listen;
-use cairn_runtime::net::TcpListener;
+use cairn_runtime::net::{LISTEN_BACKLOG, TcpListener};
 use tokio::net::TcpSocket;
 
 use super::small_machine;
-
-/// Maximum number of connections that wait to be accepted.
-const BACKLOG: u32 = 1024;
 
 /// Socket that is bound to its address, but still refuses connections.
 pub(super) struct ReservedPort {
@@ -66,7 +63,7 @@ impl ReservedPort {
         let listening = socket
             .set_reuseaddr(true)
             .and_then(|()| small_machine::limit_buffers(&socket))
-            .and_then(|()| socket.listen(BACKLOG))
+            .and_then(|()| socket.listen(LISTEN_BACKLOG.into()))
             .map(TcpListener::from);
         listening.map_err(|error| cannot_listen(error, &address.to_string(), setting))
     }
