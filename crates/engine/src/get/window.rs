@@ -32,6 +32,8 @@ pub(super) struct ReadWindow {
     consumed_len: usize,
     /// Length of the read that the client is consuming, and the time at which it began.
     consuming: Option<(usize, Instant)>,
+    /// Time at which the client last needed the next read.
+    needed_at: Option<Instant>,
     /// Bytes of the latest reads, and the time that it took to decrypt and send them.
     measured_len: usize,
     measured_time: Duration,
@@ -67,6 +69,7 @@ impl ReadWindow {
             initial_len,
             consumed_len: 0,
             consuming: None,
+            needed_at: None,
             measured_len: 0,
             measured_time: Duration::ZERO,
             fastest_read: None,
@@ -86,6 +89,9 @@ impl ReadWindow {
         let Some((len, since)) = self.consuming.take() else {
             return;
         };
+        if let Some(needed_at) = self.needed_at.replace(now) {
+            self.forget(since.saturating_duration_since(needed_at));
+        }
         if self.measured_len > MEASURED_LEN_MAX || self.measured_time > MEASURED_TIME_MAX {
             self.measured_len /= 2;
             self.measured_time /= 2;
@@ -147,6 +153,14 @@ impl ReadWindow {
             .min(self.batch_len(blob, shares))
             // Memory that is lent to connections may never return, but leaves this much.
             .min(shares.lane / 2)
+    }
+
+    /// Drops as much of the earlier measurements as the client has since `waited` for the disks. Otherwise a client
+    /// that has paused once would get short turns, and these would take many rounds to outweigh the pause.
+    fn forget(&mut self, waited: Duration) {
+        let kept_time = self.measured_time.saturating_sub(waited);
+        self.measured_len = self.consumed_within(kept_time).unwrap_or(0);
+        self.measured_time = kept_time;
     }
 
     /// Returns the number of bytes that the client consumes in `time`, or `None` before the first measurement.
@@ -238,5 +252,23 @@ mod tests {
             );
         }
         assert_eq!(window(0, 1, 0).turn_len(HDD, shares(6, 256)), MIB);
+    }
+
+    #[test]
+    fn pause_of_a_client_is_forgotten_while_it_waits_for_its_turn() {
+        let read_time = Duration::from_millis(50);
+        for (waited_ms, turn_mib) in [(0, 0), (2500, 4)] {
+            let mut window = ReadWindow::new(8 * MIB);
+            let mut now = timer_now();
+            window.begin_consuming(4 * MIB, read_time, now);
+            now += Duration::from_secs(1);
+            window.end_consuming(now);
+
+            now += Duration::from_millis(waited_ms);
+            window.begin_consuming(MIB / 4, read_time, now);
+            window.end_consuming(now + Duration::from_millis(1));
+
+            assert_eq!(window.turn_len(SSD, shares(6, 256)) / MIB, turn_mib);
+        }
     }
 }
