@@ -1,6 +1,7 @@
-"""Tests of the table of contents and of the links of the manual's site. `make lint` builds the real site."""
+"""Tests of the table of contents and of the links of the manual's site. They need `.ci/setup book`."""
 
 import runpy
+import subprocess
 import tempfile
 import unittest
 from pathlib import Path
@@ -22,6 +23,13 @@ class Book(unittest.TestCase):
     def contents(self, files: dict[str, str]) -> list[str]:
         """Returns the lines of the table of contents after the front page."""
         return [line for line in summary(self.create(files)).splitlines()[2:] if line]
+
+    def test_manual_becomes_a_site_without_dead_links(self) -> None:
+        directory = self.create({})
+
+        subprocess.run([REPOSITORY / "deploy/package/book/build", directory], check=True)
+
+        self.assertIn("Install", (directory / "book/start/install.html").read_text())
 
     def test_sections_are_parts_and_each_page_stands_at_its_first_link(self) -> None:
         front_page = "# Manual\n[c](c.md)\n## One\n[b](b.md), [c](c.md#top), [a](a.md)\n## Two\n[a](a.md), [c](c.md)"
