@@ -4,7 +4,9 @@ import contextlib
 import os
 import statistics
 import subprocess
+import time
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
@@ -27,6 +29,16 @@ CLIENT_GOAL, NODES_GOAL, WRITERS_GOAL = 0.95, 1, 0.8
 
 # Measurements of a rate, by the name of their column.
 Contenders = dict[str, Callable[[], float]]
+# Cairn keeps a cell in the page cache from its second read on, and MinIO from the first.
+READS_UNTIL_CACHED = 2
+
+
+@dataclass(frozen=True)
+class Round:
+    rate: float
+    # Of the whole machine, which includes the client and the delay of the packets.
+    busy_cores: float
+    kernel_cores: float
 
 
 def far_client(run: Run) -> None:
@@ -84,7 +96,11 @@ def far_nodes(run: Run) -> None:
         line.set_round_trip(run.options.node_ms)
         print_heading(f"Nodes {measured_round_trip_ms():.1f} ms apart", *buckets)
         for title, rate in rows.items():
-            compare(run, title, {name: partial(rate, bucket) for name, bucket in buckets.items()}, NODES_GOAL)
+            contenders = {name: partial(rate, bucket) for name, bucket in buckets.items()}
+            for _ in range(READS_UNTIL_CACHED if title.startswith("GET") else 0):
+                for read in contenders.values():
+                    read()
+            compare(run, title, contenders, NODES_GOAL)
 
 
 def far_writers(run: Run) -> None:
@@ -117,19 +133,41 @@ def print_heading(title: str, *columns: str) -> None:
 
 def compare(run: Run, title: str, contenders: Contenders, goal: float) -> None:
     """Prints the medians of rounds in alternating order, and the ratio of the first to the second."""
-    rates: dict[str, list[float]] = {name: [] for name in contenders}
+    rounds: dict[str, list[Round]] = {name: [] for name in contenders}
     for number in range(run.options.rounds):
         for name in reversed(contenders) if number % 2 else contenders:
-            rates[name].append(contenders[name]())
+            rounds[name].append(one_round(contenders[name]))
             # Data that is not synced yet would otherwise be written during the next turn.
             os.sync()
-    medians = [statistics.median(rounds) for rounds in rates.values()]
+    medians = [statistics.median(each.rate for each in own) for own in rounds.values()]
     row = f"  {title:<44}" + "".join(f"{median:>10,.1f}" for median in medians)
     if len(medians) == 1:
         print(row, " no MinIO to compare with")
     else:
         ratio = round(medians[0] / medians[1], 2)
-        print(row, f"{ratio:>6.2f} × ", run.verdict(str(goal), is_met=ratio >= goal))
+        cores = " and ".join(busy_cores(own) for own in rounds.values())
+        print(row, f"{ratio:>6.2f} × ", f"{run.verdict(str(goal), is_met=ratio >= goal):<20}", f"busy cores: {cores}")
+
+
+def one_round(rate: Callable[[], float]) -> Round:
+    before, start = processor_seconds(), time.monotonic()
+    measured = rate()
+    after, seconds = processor_seconds(), time.monotonic() - start
+    user, kernel = ((end - begin) / seconds for begin, end in zip(before, after, strict=True))
+    return Round(measured, user + kernel, kernel)
+
+
+def processor_seconds() -> tuple[float, float]:
+    """Returns the time that all cores have spent in programs, and in the kernel."""
+    ticks = Path("/proc/stat").read_text().split()[1:8]
+    user, nice, system, _, _, interrupts, soft_interrupts = (int(each) / os.sysconf("SC_CLK_TCK") for each in ticks)
+    return user + nice, system + interrupts + soft_interrupts
+
+
+def busy_cores(rounds: list[Round]) -> str:
+    busy = statistics.median(each.busy_cores for each in rounds)
+    kernel = statistics.median(each.kernel_cores for each in rounds)
+    return f"{busy:.1f} ({kernel:.1f} in the kernel)"
 
 
 def self_signed(directory: Path) -> tuple[Path, Path]:

@@ -21,6 +21,8 @@ POOL_NAME = re.compile(r"cpu|disk-read|rocksdb:.*")
 CLIENT_CONNECTION = re.compile(r"hyper::proto::h1::|cairn_gateway::(listen|pipeline)::")
 # Functions that only wrap a task, and so do not name it.
 WRAPPER = re.compile(r"^<?&?(mut )?(core|std|alloc|tokio\w*|futures\w*|tracing\w*|cairn_runtime|F|T)(::| as )|^__rust")
+# A pool writes the rows of applied commands, but in the order of the log.
+ROW_WRITER = re.compile(r"cairn_meta::state::tables::Tables::write")
 ALLOCATOR = re.compile(r"^(_?mi_|operator )")
 OWN_FUNCTION = re.compile(r"cairn_(?!runtime)")
 
@@ -66,7 +68,7 @@ def measure(run: Run, title: str, starter: Callable[[dict[str, str]], servers.St
                 f"for {plain_cost:,.2f} {cost_unit} of CPU time without the sampler;",
                 f"the samples add up to {sampled_cost:,.2f} ({sampled_cost / plain_cost - 1:+.0%})",
             )
-            tasks = serial_tasks(samples, id_position, thread_names, result.end - result.start)
+            tasks = serial_tasks(samples, id_position, thread_names, result.end - result.start) + row_writers(samples)
             print_busiest(run, "task", tasks, result, GOALS[workload])
             print_busiest(run, "lock", locks(samples), result, GOALS[workload])
     unseen = "" if sampler.sees_own_locks else "Cairn's own (this binary does not record them), "
@@ -95,6 +97,15 @@ def serial_tasks(
         if own[-1].time - own[0].time > seconds / 2 and is_async_task(own) and not serves_clients(own)
     ]
     return threads + tasks
+
+
+def row_writers(samples: list[Sample]) -> list[Consumer]:
+    """Returns the writes of rows of each metadata node. On one server, those of its replicas cannot be told apart."""
+    by_process: dict[int, list[Sample]] = defaultdict(list)
+    for sample in samples:
+        if any(map(ROW_WRITER.search, sample.functions)):
+            by_process[sample.process].append(sample)
+    return [Consumer("writes of applied rows", own) for pid, own in by_process.items() if process_name(pid) != "server"]
 
 
 def locks(samples: list[Sample]) -> list[Consumer]:
