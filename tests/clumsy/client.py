@@ -2,11 +2,12 @@
 
 import base64
 import hashlib
-import hmac
 import http.client
 import time
 from dataclasses import dataclass
 from xml.etree import ElementTree
+
+from signer import Signer
 
 ACCESS_KEY, SECRET_KEY = "operator", "clumsy-operator"
 BUCKET = "data"
@@ -52,12 +53,13 @@ class Client:
         self, method: str, key: str = "", content: bytes = b"", subresource: str = "", headers: dict | None = None
     ) -> Response:
         """`subresource` is one parameter of the query, with or without a value."""
-        path = f"/{self.bucket}/{key}"
         query = f"{subresource}=" if subresource and "=" not in subresource else subresource
+        target = f"/{self.bucket}/{key}?{query}".rstrip("?")
         headers = {"content-md5": base64.b64encode(hashlib.md5(content).digest()).decode(), **(headers or {})}
+        signer = Signer(self.access_key, self.secret_key, clock=lambda: time.time() + self.clock_offset_seconds)
         connection = http.client.HTTPConnection(self.address, timeout=TIMEOUT_SECONDS)
         try:
-            connection.request(method, f"{path}?{query}".rstrip("?"), content, self.sign(method, path, query, headers))
+            connection.request(method, target, content, signer.headers(method, self.address, target, headers))
             response = connection.getresponse()
             reason = response.getheader("x-cairn-reason", "")
             return Response(response.status, response.read(), reason, response.getheader("x-amz-version-id", ""))
@@ -65,17 +67,3 @@ class Client:
             return Response(0, reason=type(error).__name__)
         finally:
             connection.close()
-
-    def sign(self, method: str, path: str, query: str, headers: dict[str, str]) -> dict[str, str]:
-        """Returns `headers` with those of Signature Version 4."""
-        now = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(time.time() + self.clock_offset_seconds))
-        scope = f"{now[:8]}/us-east-1/s3/aws4_request"
-        headers = {**headers, "host": self.address, "x-amz-date": now, "x-amz-content-sha256": "UNSIGNED-PAYLOAD"}
-        names = ";".join(sorted(headers))
-        lines = "".join(f"{name}:{value}\n" for name, value in sorted(headers.items()))
-        digest = hashlib.sha256(f"{method}\n{path}\n{query}\n{lines}\n{names}\nUNSIGNED-PAYLOAD".encode()).hexdigest()
-        signature = f"AWS4{self.secret_key}".encode()
-        for text in (*scope.split("/"), f"AWS4-HMAC-SHA256\n{now}\n{scope}\n{digest}"):
-            signature = hmac.digest(signature, text.encode(), "sha256")
-        fields = f"Credential={self.access_key}/{scope}, SignedHeaders={names}, Signature={signature.hex()}"
-        return {**headers, "authorization": f"AWS4-HMAC-SHA256 {fields}"}

@@ -16,9 +16,11 @@ from typing import NamedTuple, Self
 from urllib.parse import quote, urlencode
 
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+from signer import Signer
 
 TIMEOUT_SECONDS = 90
-ALGORITHM = "AWS4-HMAC-SHA256"
+# Lifetime of links and forms.
+LIFETIME_SECONDS = 3600
 # Errors with status 400 that report the end of a session.
 ENDED_SESSION = re.compile(rb"ExpiredToken|InvalidToken")
 FRAGMENT_LEN = 16 * 1024
@@ -112,37 +114,23 @@ class Client:
         body: bytes = b"",
         service: str = "s3",
     ) -> Request:
-        path = quote(f"/{path}")
-        query_text = encode(query or {})
+        target = f"/{quote(path)}?{encode(query or {})}".removesuffix("?")
         headers = {**(headers or {}), "host": self.address}
         if self.keys.access:
-            now = timestamp()
-            digest = hashlib.sha256(body).hexdigest()
-            headers |= {"x-amz-date": now, "x-amz-content-sha256": digest} | self.token("x-amz-security-token")
-            signature = self.sign_request(now, service, [method, path, query_text], headers, digest)
-            names = ";".join(sorted(headers))
-            credential = f"{self.keys.access}/{scope(now, service)}"
-            headers["authorization"] = (
-                f"{ALGORITHM} Credential={credential},SignedHeaders={names},Signature={signature}"
-            )
-        return Request(self.address, method, f"{path}?{query_text}".removesuffix("?"), headers, body)
+            headers = self.signer(service).headers(method, self.address, target, headers, body)
+        return Request(self.address, method, target, headers, body)
 
     def configure(self, bucket: str, setting: str, document: str) -> None:
         body = document.encode()
         self.request("PUT", bucket, {setting: ""}, content_md5(body), body).send()
 
     def link(self, method: str, path: str, body: bytes = b"") -> Request:
-        now = timestamp()
-        path = quote(f"/{path}")
-        query = {"X-Amz-Algorithm": ALGORITHM, "X-Amz-Date": now, "X-Amz-Expires": "3600"}
-        query |= {"X-Amz-Credential": f"{self.keys.access}/{scope(now, 's3')}", "X-Amz-SignedHeaders": "host"}
-        text = encode(query | self.token("X-Amz-Security-Token"))
-        signature = self.sign_request(now, "s3", [method, path, text], {"host": self.address}, "UNSIGNED-PAYLOAD")
-        return Request(self.address, method, f"{path}?{text}&X-Amz-Signature={signature}", {}, body)
+        target = self.signer().presigned_target(method, self.address, quote(f"/{path}"), LIFETIME_SECONDS)
+        return Request(self.address, method, target, {}, body)
 
     def version_2_link(self, path: str) -> Request:
         path = quote(f"/{path}")
-        end = str(int(time.time()) + 3600)
+        end = str(int(time.time()) + LIFETIME_SECONDS)
         token = self.token("x-amz-security-token")
         text = "\n".join(["GET", "", "", end, *map(":".join, token.items()), path])
         signature = base64.b64encode(hmac.digest(self.keys.secret.encode(), text.encode(), "sha1")).decode()
@@ -150,12 +138,7 @@ class Client:
         return Request(self.address, "GET", f"{path}?{encode(query)}", {})
 
     def form(self, bucket: str, key: str, content: bytes) -> Request:
-        now = timestamp()
-        fields = {"key": key, "x-amz-algorithm": ALGORITHM, "x-amz-date": now}
-        fields |= {"x-amz-credential": f"{self.keys.access}/{scope(now, 's3')}"} | self.token("x-amz-security-token")
-        conditions = [{"bucket": bucket}, *({name: value} for name, value in fields.items())]
-        policy = base64.b64encode(json.dumps({"expiration": iso_time(3600), "conditions": conditions}).encode())
-        fields |= {"policy": policy.decode(), "x-amz-signature": self.sign(now, "s3", policy.decode())}
+        fields = self.signer().form_fields(bucket, key, LIFETIME_SECONDS)
         head = "--edge\r\nContent-Disposition: form-data; name="
         text = "".join(f'{head}"{name}"\r\n\r\n{value}\r\n' for name, value in fields.items())
         body = f'{text}{head}"file"; filename="file"\r\n\r\n'.encode() + content + b"\r\n--edge--\r\n"
@@ -185,17 +168,8 @@ class Client:
     def token(self, name: str) -> dict[str, str]:
         return {name: self.keys.token} if self.keys.token else {}
 
-    def sign_request(self, now: str, service: str, start: list[str], headers: Fields, digest: str) -> str:
-        names = sorted(headers)
-        lines = [*start, *(f"{name}:{headers[name]}" for name in names), "", ";".join(names), digest]
-        request_digest = hashlib.sha256("\n".join(lines).encode()).hexdigest()
-        return self.sign(now, service, f"{ALGORITHM}\n{now}\n{scope(now, service)}\n{request_digest}")
-
-    def sign(self, now: str, service: str, text: str) -> str:
-        key = f"AWS4{self.keys.secret}".encode()
-        for part in [*scope(now, service).split("/"), text]:
-            key = hmac.digest(key, part.encode(), "sha256")
-        return key.hex()
+    def signer(self, service: str = "s3") -> Signer:
+        return Signer(self.keys.access, self.keys.secret, self.keys.token, service=service)
 
 
 class Browser:
@@ -255,13 +229,5 @@ def encode(query: Fields) -> str:
     return urlencode(sorted(query.items()), quote_via=quote)
 
 
-def timestamp() -> str:
-    return time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
-
-
 def iso_time(seconds_ahead: float) -> str:
     return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + seconds_ahead))
-
-
-def scope(now: str, service: str) -> str:
-    return f"{now[:8]}/us-east-1/{service}/aws4_request"

@@ -13,9 +13,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from xml.etree import ElementTree
 
-from botocore.auth import S3SigV4Auth
-from botocore.awsrequest import AWSRequest
-from botocore.credentials import Credentials
+from signer import Signer
 
 KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
 BUCKET = "faults"
@@ -59,11 +57,6 @@ class Response:
         return "refused" if self.is_refused else "unknown"
 
 
-class Signer(S3SigV4Auth):
-    def payload(self, _request: AWSRequest) -> str:
-        return "UNSIGNED-PAYLOAD"
-
-
 class Gateway:
     """Client of one gateway, with a connection for each thread."""
 
@@ -76,7 +69,7 @@ class Gateway:
         timeout_seconds: int = TIMEOUT_SECONDS,
     ) -> None:
         self.address, self.bucket, self.timeout_seconds = address, bucket, timeout_seconds
-        self.signer = Signer(Credentials(access_key, secret_key), "s3", "us-east-1")
+        self.signer = Signer(access_key, secret_key)
         self.connections = threading.local()
 
     def for_bucket(self, bucket: str) -> "Gateway":
@@ -89,10 +82,9 @@ class Gateway:
         self, method: str, key: str = "", content: bytes = b"", query: str = "", headers: dict[str, str] | None = None
     ) -> Response:
         path = f"/{self.bucket}/{key}{query}"
-        request = AWSRequest(method, f"http://{self.address}{path}", headers)
+        headers = dict(headers or {})
         if query and content:
-            request.headers["Content-MD5"] = base64.b64encode(hashlib.md5(content).digest()).decode()
-        self.signer.add_auth(request)
+            headers["content-md5"] = base64.b64encode(hashlib.md5(content).digest()).decode()
         if not hasattr(self.connections, "own"):
             self.connections.own = http.client.HTTPConnection(self.address, timeout=self.timeout_seconds)
         connection = self.connections.own
@@ -100,7 +92,7 @@ class Gateway:
         if connection.sock and select.select([connection.sock], [], [], 0)[0]:
             connection.close()
         try:
-            connection.request(method, path, content, dict(request.headers))
+            connection.request(method, path, content, self.signer.headers(method, self.address, path, headers))
             response = connection.getresponse()
             is_refused = 400 <= response.status < 500 or response.getheader("x-cairn-effect") == "none"
             fields = {name.lower(): value for name, value in response.getheaders()}

@@ -2,12 +2,10 @@
 
 import base64
 import hashlib
-import hmac
 import http.client
 import re
 import select
 import threading
-import time
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -17,6 +15,7 @@ from urllib.parse import quote, unquote_plus
 from xml.etree import ElementTree
 
 import anycrc
+from signer import Signer
 
 KIB, MIB = 1 << 10, 1 << 20
 Fields = dict[str, str]
@@ -79,30 +78,18 @@ class Client:
         self.url, self.region = f"http://{address}", region
         self.connections = threading.local()
 
-    def sign(self, method: str, path: str, query: str, headers: Fields) -> Fields:
-        now = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
-        headers = {"host": self.address, "x-amz-date": now, "x-amz-content-sha256": "UNSIGNED-PAYLOAD"} | headers
-        names, scope = ";".join(sorted(headers)), f"{now[:8]}/{self.region}/s3/aws4_request"
-        lines = "".join(f"{name}:{headers[name]}\n" for name in sorted(headers))
-        request = f"{method}\n{path}\n{query}\n{lines}\n{names}\nUNSIGNED-PAYLOAD"
-        text = f"AWS4-HMAC-SHA256\n{now}\n{scope}\n{hashlib.sha256(request.encode()).hexdigest()}"
-        key = f"AWS4{self.secret_key}".encode()
-        for part in (*scope.split("/"), text):
-            key = hmac.digest(key, part.encode(), "sha256")
-        value = f"AWS4-HMAC-SHA256 Credential={self.access_key}/{scope}, SignedHeaders={names}, Signature={key.hex()}"
-        return headers | {"authorization": value}
-
     def send(self, method: str, path: str, body: bytes = b"", headers: Fields | None = None, **query) -> Response:
         """Sends a request for BUCKET or BUCKET/KEY. In `query`, `_` stands for `-`, and None is left out."""
         pairs = sorted((name.replace("_", "-"), str(value)) for name, value in query.items() if value is not None)
-        path, query = f"/{quote(path)}", "&".join(f"{name}={quote(value, safe='')}" for name, value in pairs)
-        headers = self.sign(method, path, query, headers or {})
+        query_text = "&".join(f"{name}={quote(value, safe='')}" for name, value in pairs)
+        target = f"/{quote(path)}?{query_text}".rstrip("?")
+        signer = Signer(self.access_key, self.secret_key, region=self.region)
+        headers = signer.headers(method, self.address, target, headers)
         if not hasattr(self.connections, "own"):
             self.connections.own = http.client.HTTPConnection(self.address, timeout=180)
         connection = self.connections.own
         if connection.sock and select.select([connection.sock], [], [], 0)[0]:
             connection.close()
-        target = f"{path}?{query}".rstrip("?")
         try:
             connection.request(method, target, body or None, {name: text.encode() for name, text in headers.items()})
             response = connection.getresponse()

@@ -14,10 +14,8 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from botocore.auth import S3SigV4Auth
-from botocore.awsrequest import AWSRequest
-from botocore.credentials import Credentials
 from loopback import HTTP
+from signer import Signer
 from store import TIMEOUT_SECONDS, Json, Server
 
 
@@ -37,9 +35,9 @@ def missing_output(server: Server, recorded: Json) -> list[str]:
         offered = fields(server.report(report))
         missing += [f"{report}: {name}" for name in names if name not in offered]
     for bucket, names in recorded["changes"].items():
-        request = AWSRequest("GET", f"{server.endpoint}/{bucket}?changes=")
-        S3SigV4Auth(Credentials(server.access_key, server.secret_key), "s3", "us-east-1").add_auth(request)
-        offered = fields(json.loads(fetch(request.url, dict(request.headers))))
+        target = f"/{bucket}?changes="
+        headers = Signer(server.access_key, server.secret_key).headers("GET", server.address, target, body=b"")
+        offered = fields(json.loads(fetch(f"{server.endpoint}{target}", headers)))
         missing += [f"changes of {bucket}: {name}" for name in names if name not in offered]
     metrics = re.findall(r"(?m)^# TYPE (\S+ \S+)", fetch(f"http://{server.console}/metrics", {}))
     return missing + [f"metric {metric}" for metric in recorded["metrics"] if metric not in metrics]

@@ -1,8 +1,6 @@
 """Loads with which people evaluate a store. No request is repeated, so every error counts."""
 
 import contextlib
-import hashlib
-import hmac
 import http.client
 import random
 import time
@@ -10,11 +8,12 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
+from signer import Signer
+
 CLIENTS = 20
 # The defaults of `warp mixed`: https://docs.min.io/enterprise/minio-warp/reference/cli/mixed
 MIXED_OBJECT_BYTES = 10 << 20
 MIXED_SHARES = {"GET": 45, "HEAD": 30, "PUT": 15, "DELETE": 10}
-SIGNED_HEADERS = "host;x-amz-content-sha256;x-amz-date"
 
 
 @dataclass(frozen=True)
@@ -30,28 +29,16 @@ class Client:
 
     def __init__(self, bucket: Bucket) -> None:
         self.bucket = bucket
+        self.signer = Signer(bucket.access_key, bucket.secret_key)
         self.connection = http.client.HTTPConnection(bucket.host, timeout=300)
 
     def request(self, method: str, key: str, body: bytes | None = None) -> bytes:
         path = f"/{self.bucket.name}/{key}"
-        self.connection.request(method, path, body, self.signed_headers(method, path))
+        self.connection.request(method, path, body, self.signer.headers(method, self.bucket.host, path))
         response = self.connection.getresponse()
         content = response.read()
         assert response.status in (200, 204), f"{method} {path}: status {response.status}: {content!r}"
         return content
-
-    def signed_headers(self, method: str, path: str) -> dict[str, str]:
-        now = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
-        scope = f"{now[:8]}/us-east-1/s3/aws4_request"
-        headers = {"host": self.bucket.host, "x-amz-content-sha256": "UNSIGNED-PAYLOAD", "x-amz-date": now}
-        lines = "".join(f"{name}:{value}\n" for name, value in headers.items())
-        request = f"{method}\n{path}\n\n{lines}\n{SIGNED_HEADERS}\nUNSIGNED-PAYLOAD"
-        text = f"AWS4-HMAC-SHA256\n{now}\n{scope}\n{hashlib.sha256(request.encode()).hexdigest()}"
-        digest = f"AWS4{self.bucket.secret_key}".encode()
-        for part in (*scope.split("/"), text):
-            digest = hmac.digest(digest, part.encode(), "sha256")
-        fields = f"Credential={self.bucket.access_key}/{scope}, SignedHeaders={SIGNED_HEADERS}"
-        return headers | {"authorization": f"AWS4-HMAC-SHA256 {fields}, Signature={digest.hex()}"}
 
 
 def in_parallel(bucket: Bucket, work: Callable[[Client, int], int]) -> int:
